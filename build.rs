@@ -1,10 +1,12 @@
-//! Sets `DROPSCALE_VERSION`, the text of `--version`: `0.5.0 (abc1234)`. For tests, it also looks for the servers that they start.
+//! Sets `DROPSCALE_VERSION`, the text of `--version`: `0.5.0 (abc1234)`. For tests, it also looks
+//! for the servers that they start.
 
 use std::env;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// What some tests need. They are ignored without the `cfg`, which is set if all of its programs are installed.
+/// What some tests need. They are ignored without the `cfg`, which is set if all of its programs
+/// are installed.
 const SERVERS: [(&str, &[&str]); 4] = [
     ("has_sshd", &["sshd", "/usr/bin/ssh"]),
     ("has_haproxy", &["haproxy"]),
@@ -22,7 +24,8 @@ fn main() {
     let detail = if optimised { read_commit() } else { Some("debug build".to_owned()) };
     let suffix = detail.map(|detail| format!(" ({detail})")).unwrap_or_default();
     println!("cargo::rustc-env=DROPSCALE_VERSION={}{suffix}", env!("CARGO_PKG_VERSION"));
-    // A script cannot tell whether tests are built. Programs that use the library have none of them.
+    // A script cannot tell whether tests are built. Programs that use the library have none of
+    // them.
     if option_env!("CARGO_PRIMARY_PACKAGE").is_some() {
         find_servers(optimised);
     }
@@ -41,13 +44,18 @@ fn find_servers(optimised: bool) {
     if missing.is_empty() || optimised {
         return;
     }
-    // Look again after a package was installed. `PATH` is not watched: an editor and a shell would rebuild the crate in turns.
-    for folder in ["/usr/bin", "/usr/sbin"].into_iter().filter(|folder| Path::new(folder).exists()) {
+    // Look again after a package was installed. `PATH` is not watched: an editor and a shell would
+    // rebuild the crate in turns.
+    for folder in ["/usr/bin", "/usr/sbin"].into_iter().filter(|folder| Path::new(folder).exists())
+    {
         println!("cargo::rerun-if-changed={folder}");
     }
     println!("cargo::rerun-if-env-changed={REQUIRE_SERVERS}");
     if env::var_os(REQUIRE_SERVERS).is_some() {
-        println!("cargo::error={REQUIRE_SERVERS} is set, but these programs are missing: {}", missing.join(", "));
+        println!(
+            "cargo::error={REQUIRE_SERVERS} is set, but these programs are missing: {}",
+            missing.join(", ")
+        );
     }
 }
 
@@ -55,11 +63,17 @@ fn find_servers(optimised: bool) {
 fn find_program(name: &str) -> bool {
     // Often only root has the `sbin` beside each `bin` in its path.
     let folders = env::var_os("PATH").unwrap_or_default();
-    let folders = env::split_paths(&folders).flat_map(|folder| [folder.with_file_name("sbin"), folder]);
+    let folders =
+        env::split_paths(&folders).flat_map(|folder| [folder.with_file_name("sbin"), folder]);
     // The droplets behind `sshd` are this machine, and need its `/proc`.
     let is_usable = name != "sshd" || cfg!(target_os = "linux");
-    let path = folders.map(|folder| folder.join(name)).find(|path| is_usable && path.is_absolute() && path.is_file());
-    println!("cargo::rustc-env=DROPSCALE_PATH_{name}={}", path.as_deref().unwrap_or(Path::new(name)).display());
+    let path = folders
+        .map(|folder| folder.join(name))
+        .find(|path| is_usable && path.is_absolute() && path.is_file());
+    println!(
+        "cargo::rustc-env=DROPSCALE_PATH_{name}={}",
+        path.as_deref().unwrap_or(Path::new(name)).display()
+    );
     path.inspect(|path| println!("cargo::rerun-if-changed={}", path.display())).is_some()
 }
 
@@ -81,14 +95,21 @@ fn read_commit() -> Option<String> {
     git(&["rev-parse", "--short=7", "HEAD"])
 }
 
-/// Watches one of git's files. Returns false if it is missing: cargo would treat it as changed in every build.
+/// Watches one of git's files. Returns false if it is missing: cargo would treat it as changed in
+/// every build.
 fn watch(name: &str) -> bool {
-    let path = git(&["rev-parse", "--git-path", name]).map(PathBuf::from).filter(|path| path.exists());
+    let path =
+        git(&["rev-parse", "--git-path", name]).map(PathBuf::from).filter(|path| path.exists());
     path.inspect(|path| println!("cargo::rerun-if-changed={}", path.display())).is_some()
 }
 
 fn git(arguments: &[&str]) -> Option<String> {
     // Inside a git hook, these variables may point to another repository.
-    let output = Command::new("git").args(arguments).env_remove("GIT_DIR").env_remove("GIT_WORK_TREE").output().ok()?;
+    let output = Command::new("git")
+        .args(arguments)
+        .env_remove("GIT_DIR")
+        .env_remove("GIT_WORK_TREE")
+        .output()
+        .ok()?;
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }

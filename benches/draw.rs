@@ -1,4 +1,5 @@
-//! Measures how long drawing a frame takes, at 200×60 with 1,000 droplets: `cargo bench --profile dist`.
+//! Measures how long drawing a frame takes, at 200×60 with 1,000 droplets:
+//! `cargo bench --profile dist`.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -15,16 +16,23 @@ const TIME: Duration = Duration::from_secs(2);
 fn main() {
     let empty = measure(|_| {});
     println!("an empty frame: {empty:?}");
-    for (name, keys) in
-        [("dashboard", ""), ("filtered", "/web5"), ("chart", "c"), ("events", "e"), ("confirmation", "d")]
-    {
+    for (name, keys) in [
+        ("dashboard", ""),
+        ("filtered", "/web5"),
+        ("chart", "c"),
+        ("events", "e"),
+        ("confirmation", "d"),
+    ] {
         let state = Fixture::new(1000).findings().build();
         let mut app = App::new(Arc::new(state), fixtures::options());
         for key in keys.chars() {
             app.handle_event(&Event::Key(KeyCode::Char(key).into()));
         }
         let time = measure(|frame| app.draw(frame));
-        println!("1,000 droplets, {name}: {time:?} per frame, {:.1} × an empty one", time.div_duration_f64(empty));
+        println!(
+            "1,000 droplets, {name}: {time:?} per frame, {:.1} × an empty one",
+            time.div_duration_f64(empty)
+        );
     }
 }
 

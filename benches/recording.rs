@@ -1,4 +1,5 @@
-//! Measures the size of a recording with `record = true`, and the time to open and scroll it: `cargo bench --bench recording`.
+//! Measures the size of a recording with `record = true`, and the time to open and scroll it:
+//! `cargo bench --bench recording`.
 
 #[path = "../tests/recording/cluster.rs"]
 #[expect(dead_code, clippy::unwrap_used, reason = "it belongs to the tests")]
@@ -13,7 +14,9 @@ use cluster::{API, HOUR_S, RETENTION, RecordedCluster};
 use crossterm::event::{Event, KeyCode};
 use dropscale::findings::Level;
 use dropscale::live::MAX_STREAMS;
-use dropscale::recording::{LiveRecorder, Playback, RecordedPeriod, RecordingKey, find_incidents, read_live};
+use dropscale::recording::{
+    LiveRecorder, Playback, RecordedPeriod, RecordingKey, find_incidents, read_live,
+};
 use dropscale::tui::fixtures::{self, Fixture};
 use dropscale::tui::{App, RecordedPast};
 use dropscale::worker::PastMetrics;
@@ -31,13 +34,17 @@ fn main() -> io::Result<()> {
     println!("a week of 10 droplets: {:.1} MB", megabytes(week.path())?);
     let recording_time = record_night((10, MAX_STREAMS), night.path())?;
     let [in_week, alone] = [open(week.path())?, open(night.path())?];
-    println!("opening a night of the week: {:.2} × that night alone ({alone:.0?})", in_week.div_duration_f64(alone));
+    println!(
+        "opening a night of the week: {:.2} × that night alone ({alone:.0?})",
+        in_week.div_duration_f64(alone)
+    );
     // The second row shows the growth without the limit on logins.
     for sampled in [MAX_STREAMS, 100] {
         let large = tempfile::tempdir()?;
         let large_time = record_night((100, sampled), large.path())?;
         println!(
-            "100 droplets, {sampled} with programs: {:.1} × the space, {:.1} × the time to open, {:.1} × the time to record",
+            "100 droplets, {sampled} with programs: {:.1} × the space, {:.1} × the time to open, \
+             {:.1} × the time to record",
             megabytes(large.path())? / megabytes(night.path())?,
             open(large.path())?.div_duration_f64(alone),
             large_time.div_duration_f64(recording_time),
@@ -51,11 +58,13 @@ fn main() -> io::Result<()> {
     Ok(())
 }
 
-/// Returns how long the Events tab takes to open a week with this many events, and to move to the next one.
+/// Returns how long the Events tab takes to open a week with this many events, and to move to the
+/// next one.
 fn browse(events: i64) -> io::Result<[Duration; 2]> {
     const STEPS: u32 = 40;
     let (folder, week_s, now) = (tempfile::tempdir()?, 167 * HOUR_S, fixtures::now());
-    let mut cluster = RecordedCluster::new(10, now.as_second() - week_s, folder.path(), "bench", RETENTION);
+    let mut cluster =
+        RecordedCluster::new(10, now.as_second() - week_s, folder.path(), "bench", RETENTION);
     for number in 0..events {
         cluster.report(Level::Warning, &format!("event {number}"));
         cluster.pass(week_s / events);
@@ -88,7 +97,12 @@ fn record_night(droplets: (usize, usize), folder: &Path) -> io::Result<Duration>
 }
 
 /// Something happens once an hour. Returns how long the recording took.
-fn record((droplets, max_sampled): (usize, usize), start: i64, hours: i64, folder: &Path) -> Duration {
+fn record(
+    (droplets, max_sampled): (usize, usize),
+    start: i64,
+    hours: i64,
+    folder: &Path,
+) -> Duration {
     let started = Instant::now();
     let mut cluster = RecordedCluster::new(droplets, start, folder, "bench", RETENTION);
     (cluster.live, cluster.max_sampled) = (Some(LiveRecorder::default()), max_sampled);
@@ -115,5 +129,7 @@ fn open(folder: &Path) -> io::Result<Duration> {
 }
 
 fn megabytes(folder: &Path) -> io::Result<f64> {
-    fs::read_dir(folder.join("recording/v1"))?.map(|file| Ok(file?.metadata()?.len() as f64 / 1e6)).sum()
+    fs::read_dir(folder.join("recording/v1"))?
+        .map(|file| Ok(file?.metadata()?.len() as f64 / 1e6))
+        .sum()
 }

@@ -1,4 +1,5 @@
-//! Measures the memory of a worker that scales and records for a week of virtual time: `cargo bench --bench service_memory`.
+//! Measures the memory of a worker that scales and records for a week of virtual time:
+//! `cargo bench --bench service_memory`.
 
 use std::error::Error;
 use std::fs;
@@ -49,26 +50,39 @@ impl Hooks for Recording {
 
 #[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let (folder, clock) = (tempfile::tempdir()?, Arc::new(TokioClock::starting_at(Timestamp::now())));
+    let (folder, clock) =
+        (tempfile::tempdir()?, Arc::new(TokioClock::starting_at(Timestamp::now())));
     let world = SharedWorld::new(&Scenario::parse(SCENARIO, "week")?, 1, clock.clone())?;
     let config = parse_str(CONFIG, "week.toml")?;
     let (spec, policy) = (Arc::clone(&config.cluster().spec), Arc::clone(&config.cluster().policy));
-    let setup = Setup::new(vec![ClusterSetup { spec, policy, auto: true }], Arc::new(|| Nonce::new(fastrand::u64(..))));
+    let setup = Setup::new(
+        vec![ClusterSetup { spec, policy, auto: true }],
+        Arc::new(|| Nonce::new(fastrand::u64(..))),
+    );
     let cloud = Arc::new(SimulatedCloud::new(world.clone(), clock.clone()));
     let handle = worker::start(cloud, Setup { range: Duration::ZERO, ..setup });
-    let recorder = Arc::new(Recorder::new(folder.path(), "api", "bench", RecordingLimits::new(7, 200)));
+    let recorder =
+        Arc::new(Recorder::new(folder.path(), "api", "bench", RecordingLimits::new(7, 200)));
     tokio::spawn(record_state(Arc::clone(&recorder), handle.state.clone()));
-    record_live(Arc::clone(&recorder), handle.state.clone(), (Arc::new(world), clock, Arc::new(Recording)));
+    record_live(
+        Arc::clone(&recorder),
+        handle.state.clone(),
+        (Arc::new(world), clock, Arc::new(Recording)),
+    );
     for day in 1..=7 {
         for _ in 0..24 * 60 {
             tokio::time::sleep(Duration::from_secs(60)).await;
             recorder.flush(Duration::from_secs(10));
         }
         let status = fs::read_to_string("/proc/self/status")?;
-        let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap_or_default().trim();
+        let resident =
+            status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap_or_default().trim();
         let files = fs::read_dir(folder.path().join("recording/v1"))?;
         let bytes: u64 = files.flatten().filter_map(|file| Some(file.metadata().ok()?.len())).sum();
-        println!("day {day}: {resident} resident with the simulated cloud, {} kB recorded", bytes / 1000);
+        println!(
+            "day {day}: {resident} resident with the simulated cloud, {} kB recorded",
+            bytes / 1000
+        );
     }
     Ok(())
 }

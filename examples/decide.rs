@@ -1,13 +1,14 @@
 //! Decides like `dropscale auto`, for tools that judge autoscalers on recorded traffic.
 //!
-//! Reads one JSON object per line and answers each with the desired number of droplets, or `null` for no change:
-//! `{"now", "serving", "booting", "leaving", "samples": [{"at", "cpu", "load", "requests", "p95", "serving", "reporting"}]}`.
-//! Times are in seconds, `cpu` is from 0 to 1, `requests` are per second at the load balancer or null, and `samples` are only the new
-//! ones.
+//! Reads one JSON object per line and answers each with the desired number of droplets, or `null`
+//! for no change: `{"now", "serving", "booting", "leaving", "samples": [{"at", "cpu", "load",
+//! "requests", "p95", "serving",
+//! "reporting"}]}`. Times are in seconds, `cpu` is from 0 to 1, `requests` are per second at the load balancer or null, and `samples`
+//! are only the new ones.
 //!
-//! `cargo run --profile dist --example decide` uses the defaults of a new configuration. Arguments set another
-//! CPU target or turn the forecast on: `decide 70 full`. The policy gets what the API has: the CPU usage of the last 90 minutes, and the
-//! requests of two weeks.
+//! `cargo run --profile dist --example decide` uses the defaults of a new configuration. Arguments
+//! set another CPU target or turn the forecast on: `decide 70 full`. The policy gets what the API
+//! has: the CPU usage of the last 90 minutes, and the requests of two weeks.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -16,7 +17,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::backtest::cluster;
-use dropscale::cluster::{ClusterSpec, Estimate, LoadSample, Metric, Nonce, Observation, OperationTag, Sample, Series};
+use dropscale::cluster::{
+    ClusterSpec, Estimate, LoadSample, Metric, Nonce, Observation, OperationTag, Sample, Series,
+};
 use dropscale::policy::{FORECAST_RANGE, ForecastMode, Policy, ScalingAction, decide};
 use dropscale::simulator::Scenario;
 use jiff::Timestamp;
@@ -58,14 +61,19 @@ impl SampleInput {
             serving: self.serving,
             reporting: self.reporting,
             missing: 0,
-            values: values.into_iter().flatten().map(|(metric, value)| (metric, Estimate::exact(value))).collect(),
+            values: values
+                .into_iter()
+                .flatten()
+                .map(|(metric, value)| (metric, Estimate::exact(value)))
+                .collect(),
         })
     }
 }
 
 fn main() -> Result<(), Box<dyn Error>> {
     let spec = Scenario::named("demo")?.cluster_spec();
-    let mut policy = Policy { max: 1000, targets: BTreeMap::from([(Metric::Cpu, 60.0)]), ..Policy::default() };
+    let mut policy =
+        Policy { max: 1000, targets: BTreeMap::from([(Metric::Cpu, 60.0)]), ..Policy::default() };
     for argument in std::env::args().skip(1) {
         match argument.as_str() {
             "on" => policy.forecast = ForecastMode::On,
@@ -84,7 +92,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         }
         newest.0 = input.serving + input.booting;
         // Nothing is new between two samples.
-        if let Some((_, answer)) = last.as_ref().filter(|(known, _)| *known == counts && input.samples.is_empty()) {
+        if let Some((_, answer)) =
+            last.as_ref().filter(|(known, _)| *known == counts && input.samples.is_empty())
+        {
             writeln!(stdout(), "{answer}")?;
             continue;
         }
@@ -101,7 +111,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         }
         let decision = decide(&observation, &spec, &policy);
         let answer = (decision.action != ScalingAction::NoChange).then_some(decision.desired);
-        (history, requests) = (std::mem::take(&mut observation.history), std::mem::take(&mut observation.requests));
+        (history, requests) =
+            (std::mem::take(&mut observation.history), std::mem::take(&mut observation.requests));
         let answer = serde_json::to_string(&answer)?;
         writeln!(stdout(), "{answer}")?;
         last = Some((counts, answer));
@@ -110,11 +121,19 @@ fn main() -> Result<(), Box<dyn Error>> {
 }
 
 /// A healthy cluster with so many droplets that serve, start and leave.
-fn observe(spec: &ClusterSpec, at: Timestamp, [serving, booting, leaving]: [usize; 3]) -> Observation {
+fn observe(
+    spec: &ClusterSpec,
+    at: Timestamp,
+    [serving, booting, leaving]: [usize; 3],
+) -> Observation {
     let mut observation = cluster::observe(spec, at, serving + booting + leaving, None);
     let operation = OperationTag { at, nonce: Nonce::new(1) };
     for (index, member) in observation.members.iter_mut().enumerate().skip(serving) {
-        member.droplet.tags.push(if index < serving + booting { operation.pending() } else { operation.draining() });
+        member.droplet.tags.push(if index < serving + booting {
+            operation.pending()
+        } else {
+            operation.draining()
+        });
     }
     observation
 }

@@ -1,4 +1,5 @@
-//! Prints how often releases end with the right verdict: `cargo run --release --example verdicts -- 1000`
+//! Prints how often releases end with the right verdict:
+//! `cargo run --release --example verdicts -- 1000`
 
 #![expect(clippy::unwrap_used, reason = "it is a test that runs for longer")]
 
@@ -14,9 +15,14 @@ fn main() {
     for case in cases::CASES {
         let [two, four, twenty] = [2, 4, 20].map(|droplets| {
             let count = move |first| {
-                (0..runs).skip(first).step_by(threads).filter(|seed| cases::is_right(case, droplets, *seed)).count()
+                (0..runs)
+                    .skip(first)
+                    .step_by(threads)
+                    .filter(|seed| cases::is_right(case, droplets, *seed))
+                    .count()
             };
-            let parts: Vec<_> = (0..threads).map(|first| thread::spawn(move || count(first))).collect();
+            let parts: Vec<_> =
+                (0..threads).map(|first| thread::spawn(move || count(first))).collect();
             parts.into_iter().map(|part| part.join().unwrap()).sum::<usize>()
         });
         println!("| {case:?} | {two} | {four} | {twenty} |");

@@ -1,7 +1,8 @@
 //! `dropscale` monitors and autoscales a cluster of DigitalOcean Droplets from the terminal.
 //!
-//! The library contains all code; `main.rs` only starts it. It is there for the program and its tests, and for tools that reuse the
-//! scaling rule ([`policy`]) or the simulated cloud ([`simulator`]). `docs/architecture.md` explains the folders and their order.
+//! The library contains all code; `main.rs` only starts it. It is there for the program and its
+//! tests, and for tools that reuse the scaling rule ([`policy`]) or the simulated cloud
+//! ([`simulator`]). `docs/architecture.md` explains the folders and their order.
 
 #[cfg(not(unix))]
 compile_error!("dropscale only runs on Linux and macOS");

@@ -1,5 +1,5 @@
-//! What the architecture page promises: imports point one way, and each fault of the replaced function has a
-//! test that exists, or a reason.
+//! What the architecture page promises: imports point one way, and each fault of the replaced
+//! function has a test that exists, or a reason.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -22,14 +22,18 @@ fn sources(folder: &Path) -> Vec<(PathBuf, String)> {
     found
 }
 
-/// The modules in the order of the page, such as `model::cluster` or `tui`. Each only imports modules before it.
+/// The modules in the order of the page, such as `model::cluster` or `tui`. Each only imports
+/// modules before it.
 fn modules() -> Vec<String> {
     let page = fs::read_to_string(root().join("docs/architecture.md")).unwrap();
     let table = page.split("| folder |").nth(1).unwrap().split("\n\n").next().unwrap();
     let of_row = |row: &str| {
         let mut names = row.split('`').skip(1).step_by(2);
         let folder = names.next().unwrap();
-        names.map(|module| format!("{folder}::{module}")).chain([folder.to_owned()]).collect::<Vec<_>>()
+        names
+            .map(|module| format!("{folder}::{module}"))
+            .chain([folder.to_owned()])
+            .collect::<Vec<_>>()
     };
     table.lines().skip(2).flat_map(of_row).collect()
 }
@@ -38,9 +42,13 @@ fn modules() -> Vec<String> {
 fn imports_point_one_way() {
     let modules = modules();
     let place = |path: &str| {
-        let is_in =
-            |module: &String| path.strip_prefix(module).is_some_and(|rest| !rest.starts_with(char::is_alphabetic));
-        modules.iter().position(is_in).unwrap_or_else(|| unreachable!("docs/architecture.md lacks {path:.30}"))
+        let is_in = |module: &String| {
+            path.strip_prefix(module).is_some_and(|rest| !rest.starts_with(char::is_alphabetic))
+        };
+        modules
+            .iter()
+            .position(is_in)
+            .unwrap_or_else(|| unreachable!("docs/architecture.md lacks {path:.30}"))
     };
     for (path, text) in sources(&root().join("src")) {
         let file = path.strip_prefix(root().join("src")).unwrap().display().to_string();
@@ -48,11 +56,16 @@ fn imports_point_one_way() {
             continue;
         }
         let code = text.split("#[cfg(test)]").next().unwrap();
-        // Two released outputs hold released inputs, and `tui` cannot have a stand-in, since the folder has its public name.
-        let code =
-            code.replace("use crate::compat::scaling as released;", "").replace("pub use crate::compat::tui::", "");
+        // Two released outputs hold released inputs, and `tui` cannot have a stand-in, since the
+        // folder has its public name.
+        let code = code
+            .replace("use crate::compat::scaling as released;", "")
+            .replace("pub use crate::compat::tui::", "");
         for import in code.split("crate::").skip(1) {
-            assert!(place(import) <= place(&file.replace('/', "::")), "{file} imports {import:.40}");
+            assert!(
+                place(import) <= place(&file.replace('/', "::")),
+                "{file} imports {import:.40}"
+            );
         }
     }
 }
@@ -78,13 +91,21 @@ fn the_pure_modules_have_no_clock_and_no_io() {
 #[test]
 fn only_the_launcher_starts_the_binary() {
     let variable = concat!("CARGO_BIN_EXE", "_dropscale");
-    let starters = sources(&root().join("tests")).into_iter().filter(|(_, text)| text.contains(variable));
-    assert_eq!(starters.map(|(path, _)| path).collect::<Vec<_>>(), [root().join("tests/real_time/launcher.rs")]);
+    let starters =
+        sources(&root().join("tests")).into_iter().filter(|(_, text)| text.contains(variable));
+    assert_eq!(
+        starters.map(|(path, _)| path).collect::<Vec<_>>(),
+        [root().join("tests/real_time/launcher.rs")]
+    );
 }
 
 /// All code there is.
 pub fn code() -> String {
-    ["src", "tests"].iter().flat_map(|folder| sources(&root().join(folder))).map(|(_, text)| text).collect()
+    ["src", "tests"]
+        .iter()
+        .flat_map(|folder| sources(&root().join(folder)))
+        .map(|(_, text)| text)
+        .collect()
 }
 
 #[test]
@@ -97,10 +118,17 @@ fn each_fault_of_the_replaced_function_has_a_test_or_a_reason() {
             unreachable!("fault {number} is missing in docs/contributing.md");
         });
         let shown_by = line.trim_end_matches('|').rsplit('|').next().unwrap();
-        let names: Vec<&str> = shown_by.split('`').skip(1).step_by(2).filter(|n| n.contains('_')).collect();
-        assert!(!names.is_empty() || shown_by.len() > 30, "fault {number} has neither test nor reason");
+        let names: Vec<&str> =
+            shown_by.split('`').skip(1).step_by(2).filter(|n| n.contains('_')).collect();
+        assert!(
+            !names.is_empty() || shown_by.len() > 30,
+            "fault {number} has neither test nor reason"
+        );
         for name in names {
-            assert!(code.contains(&format!("fn {name}(")), "fault {number}: there is no test {name}");
+            assert!(
+                code.contains(&format!("fn {name}(")),
+                "fault {number}: there is no test {name}"
+            );
         }
     }
 }

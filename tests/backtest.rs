@@ -11,7 +11,8 @@ use jiff::Timestamp;
 
 use crate::sample::small_or_full;
 
-const DROPLETS: Droplets = Droplets { capacity: 100.0, price: Some(Price { hourly: 0.017_86, monthly: 12.0 }) };
+const DROPLETS: Droplets =
+    Droplets { capacity: 100.0, price: Some(Price { hourly: 0.017_86, monthly: 12.0 }) };
 
 /// One sample every two minutes.
 fn samples(hours: u32, rate: impl Fn(f64) -> Option<f64>) -> Vec<Sample> {
@@ -37,14 +38,25 @@ fn policy(target: f64) -> Policy {
 }
 
 fn run(traffic: &Traffic, policy: &Policy) -> ReplayOutcome {
-    replay(traffic, &[], DROPLETS, &Scenario::named("demo").unwrap().cluster_spec(), &replayable(policy).unwrap())
+    replay(
+        traffic,
+        &[],
+        DROPLETS,
+        &Scenario::named("demo").unwrap().cluster_spec(),
+        &replayable(policy).unwrap(),
+    )
 }
 
 #[test]
 fn a_lower_target_costs_more_and_overloads_less() {
     let traffic = traffic(72, |hour| Some(daily(hour)));
     let [low, high] = [40.0, 80.0].map(|target| run(&traffic, &policy(target)));
-    assert!(low.droplet_hours > high.droplet_hours * 1.2, "{} {}", low.droplet_hours, high.droplet_hours);
+    assert!(
+        low.droplet_hours > high.droplet_hours * 1.2,
+        "{} {}",
+        low.droplet_hours,
+        high.droplet_hours
+    );
     assert!(low.monthly_cost > high.monthly_cost);
     assert!(low.overloaded < high.overloaded, "{:?} {:?}", low.overloaded, high.overloaded);
     assert!(high.changes.unwrap() > 6);
@@ -55,7 +67,10 @@ fn constant_traffic_changes_nothing_and_costs_the_monthly_price() {
     let outcome = run(&traffic(48, |_| Some(170.0)), &policy(60.0));
     assert_eq!((outcome.changes, outcome.overloaded), (Some(0), Duration::ZERO));
     assert!((outcome.droplet_hours - 3.0 * 48.0).abs() < 0.1, "{}", outcome.droplet_hours);
-    assert!((outcome.monthly_cost.unwrap() - 36.0).abs() < 1e-9, "at most the monthly price of each");
+    assert!(
+        (outcome.monthly_cost.unwrap() - 36.0).abs() < 1e-9,
+        "at most the monthly price of each"
+    );
 }
 
 #[test]
@@ -80,8 +95,10 @@ fn a_gap_changes_nothing_and_does_not_count() {
 
 #[test]
 fn the_maximum_is_respected_and_named_as_the_cause() {
-    let outcome =
-        run(&traffic(24, |hour| Some(daily(hour))), &Policy { max: 3, mode: ScalingMode::Advise, ..policy(60.0) });
+    let outcome = run(
+        &traffic(24, |hour| Some(daily(hour))),
+        &Policy { max: 3, mode: ScalingMode::Advise, ..policy(60.0) },
+    );
     assert_eq!(outcome.serving.iter().flatten().max(), Some(&3));
     assert!(outcome.overloaded > Duration::from_secs(6 * 3600));
     assert!(outcome.overloaded_at_maximum > outcome.overloaded * 9 / 10);
@@ -90,7 +107,8 @@ fn the_maximum_is_respected_and_named_as_the_cause() {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn a_forecast_learns_from_earlier_traffic() {
-    let office_hours = |hour: f64| Some(if (9.0..17.0).contains(&(hour % 24.0)) { 900.0 } else { 150.0 });
+    let office_hours =
+        |hour: f64| Some(if (9.0..17.0).contains(&(hour % 24.0)) { 900.0 } else { 150.0 });
     let all = samples(small_or_full(15 * 24 + 10, 17 * 24), office_hours);
     let (earlier, last_days) = all.split_at(15 * 24 * 30);
     let [reactive, forecast] = [ForecastMode::Off, ForecastMode::Full].map(|mode| {
@@ -108,7 +126,8 @@ fn a_day_of_steady_traffic_with_noise_has_at_most_three_changes() {
     let random = std::cell::RefCell::new(fastrand::Rng::with_seed(7));
     // The sum of twelve uniform numbers is nearly normal.
     let noise = || (0..12).map(|_| random.borrow_mut().f64()).sum::<f64>() - 6.0;
-    let all = samples(small_or_full(10 * 24 + 6, 11 * 24), |_| Some(900.0 * (1.0 + 0.03 * noise())));
+    let all =
+        samples(small_or_full(10 * 24 + 6, 11 * 24), |_| Some(900.0 * (1.0 + 0.03 * noise())));
     let (earlier, last_days) = all.split_at(10 * 24 * 30);
     let policy = replayable(&Policy { forecast: ForecastMode::Full, ..policy(60.0) }).unwrap();
     let spec = Scenario::named("demo").unwrap().cluster_spec();

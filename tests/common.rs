@@ -3,10 +3,12 @@
 use dropscale::simulator::Scenario;
 
 /// The configuration of the cluster in [`scenario`].
-pub const NAMES: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\n\
-                     load_balancer = 'lb'\nscale_up = { load = 90.0 }\n";
+pub const NAMES: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = \
+                         'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\nscale_up = { load = \
+                         90.0 }\n";
 
-/// A base droplet `base` and clones `web001`, `web002`, … with this load per vCPU on each. Droplets boot immediately.
+/// A base droplet `base` and clones `web001`, `web002`, … with this load per vCPU on each. Droplets
+/// boot immediately.
 pub fn scenario(clones: u32, load: f64) -> Scenario {
     // A request per second is a load of 0.01; an idle droplet has 0.02.
     let requests_per_second = (load - 0.02) * 100.0 * f64::from(clones + 1);
@@ -28,11 +30,13 @@ pub fn scenario(clones: u32, load: f64) -> Scenario {
 /// A configuration of workers with these settings.
 pub fn workers_configuration(settings: &str) -> String {
     format!(
-        "[clusters.jobs]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\nload_balancer = false\n{settings}\n"
+        "[clusters.jobs]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = \
+         'web'\nload_balancer = false\n{settings}\n"
     )
 }
 
-/// Returns the requests that change something, such as `DELETE /v2/droplets/5`, except for those that tell who scales the cluster.
+/// Returns the requests that change something, such as `DELETE /v2/droplets/5`, except for those
+/// that tell who scales the cluster.
 pub fn changes(requests: Vec<String>) -> Vec<String> {
     let mut changes: Vec<String> = Vec::new();
     for request in requests.into_iter().filter(|request| !request.starts_with("GET ")) {

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use dropscale::cloud::{Clock, Cloud};
 use dropscale::cluster::{Droplet, LogSource};
-use dropscale::logs::{Collector, LogBatch, LogEnd, LogLine, LogQuery, LogReader, LogReport, LogSink, Severity};
+use dropscale::logs::{
+    Collector, LogBatch, LogEnd, LogLine, LogQuery, LogReader, LogReport, LogSink, Severity,
+};
 use dropscale::simulator::{SharedWorld, SimulatedCloud, TokioClock};
 use futures::future::BoxFuture;
 use jiff::Timestamp;
@@ -21,7 +23,11 @@ async fn cluster(clones: u32) -> (SharedWorld, Vec<Droplet>, LogQuery) {
     let world = SharedWorld::new(&scenario(clones, 0.3), 1, clock.clone()).unwrap();
     let droplets = SimulatedCloud::new(world.clone(), clock.clone()).droplets("web").await.unwrap();
     let (source, since) = (LogSource::default(), clock.now() - SECOND * 5);
-    (world, droplets, LogQuery { source, since, end: LogEnd::Never, grep: String::new(), max_past_lines: 10_000 })
+    (
+        world,
+        droplets,
+        LogQuery { source, since, end: LogEnd::Never, grep: String::new(), max_past_lines: 10_000 },
+    )
 }
 
 async fn collect(collector: &mut Collector, seconds: u32) -> LogBatch {
@@ -32,7 +38,8 @@ async fn collect(collector: &mut Collector, seconds: u32) -> LogBatch {
     all
 }
 
-/// Each droplet writes a line at the start and one ten seconds later. The slower the droplet, the older its lines.
+/// Each droplet writes a line at the start and one ten seconds later. The slower the droplet, the
+/// older its lines.
 struct Slow;
 
 impl LogReader for Slow {
@@ -43,7 +50,8 @@ impl LogReader for Slow {
             _ => SECOND * 4,
         };
         let (source, text, origin) = (String::new(), droplet.name, sink.origin.clone());
-        let line = LogLine { at: query.since - delay, origin, source, severity: Severity::Info, text };
+        let line =
+            LogLine { at: query.since - delay, origin, source, severity: Severity::Info, text };
         Box::pin(async move {
             sleep(delay).await;
             sink.send(LogReport::Past(vec![line.clone()])).await;
@@ -58,9 +66,15 @@ async fn lines_wait_one_second_for_slow_droplets_and_later_ones_are_not_lost() {
     let (_, droplets, query) = cluster(2).await;
     let mut collector = Collector::new(Arc::new(Slow), query);
     collector.set_droplets(&droplets.iter().collect::<Vec<_>>());
-    for (seconds, expected) in [(3, "web001 base"), (7, "web002"), (2, "web001 base"), (5, "web002")] {
-        let texts: Vec<String> =
-            collect(&mut collector, seconds).await.lines.into_iter().map(|line| line.text).collect();
+    for (seconds, expected) in
+        [(3, "web001 base"), (7, "web002"), (2, "web001 base"), (5, "web002")]
+    {
+        let texts: Vec<String> = collect(&mut collector, seconds)
+            .await
+            .lines
+            .into_iter()
+            .map(|line| line.text)
+            .collect();
         assert_eq!(texts.join(" "), expected);
     }
 }
@@ -68,14 +82,24 @@ async fn lines_wait_one_second_for_slow_droplets_and_later_ones_are_not_lost() {
 #[tokio::test(start_paused = true)]
 async fn only_the_first_fifty_droplets_are_read_and_one_that_returns_repeats_nothing() {
     let (world, droplets, query) = cluster(59).await;
-    let (mut collector, mut droplets) = (Collector::new(Arc::new(world), query), droplets.iter().collect::<Vec<_>>());
+    let (mut collector, mut droplets) =
+        (Collector::new(Arc::new(world), query), droplets.iter().collect::<Vec<_>>());
     let mut seen = BTreeSet::new();
     for _ in 0..3 {
         collector.set_droplets(&droplets);
         let (first, later) = (collect(&mut collector, 3).await, collect(&mut collector, 3).await);
         let read: BTreeSet<_> = later.lines.iter().map(|line| line.origin.id).collect();
-        assert_eq!((read, later.left_out), (droplets[..50].iter().map(|droplet| droplet.id).collect(), 10));
-        assert!(first.lines.iter().chain(&later.lines).all(|line| seen.insert((line.origin.id, line.at))));
+        assert_eq!(
+            (read, later.left_out),
+            (droplets[..50].iter().map(|droplet| droplet.id).collect(), 10)
+        );
+        assert!(
+            first
+                .lines
+                .iter()
+                .chain(&later.lines)
+                .all(|line| seen.insert((line.origin.id, line.at)))
+        );
         droplets.reverse();
     }
 }
@@ -86,8 +110,11 @@ async fn simulated_logs_fit_the_state_of_their_droplets() {
     let mut collector = Collector::new(Arc::new(world.clone()), query);
     collector.set_droplets(&droplets.iter().collect::<Vec<_>>());
     let mut failing = async || {
-        let errors =
-            collect(&mut collector, 10).await.lines.into_iter().filter(|line| line.severity == Severity::Error);
+        let errors = collect(&mut collector, 10)
+            .await
+            .lines
+            .into_iter()
+            .filter(|line| line.severity == Severity::Error);
         errors.map(|line| line.origin.id).collect::<BTreeSet<_>>()
     };
     assert_eq!(failing().await, [].into());

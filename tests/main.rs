@@ -1,7 +1,13 @@
-//! The tests that never wait: pure functions, screens in memory, and the engine in virtual time. Folders mirror `src`. Whatever depends on
-//! the real clock is in `real_time`, which cargo runs afterwards, so that these tests cannot slow it down.
+//! The tests that never wait: pure functions, screens in memory, and the engine in virtual time.
+//! Folders mirror `src`. Whatever depends on the real clock is in `real_time`, which cargo runs
+//! afterwards, so that these tests cannot slow it down.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    reason = "a test fails by panicking"
+)]
 
 mod account;
 mod architecture;

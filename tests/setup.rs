@@ -1,11 +1,13 @@
-//! Setting up a cluster in virtual time. Whichever request fails, and wherever the program is killed: the next run continues, and
-//! nothing is created twice.
+//! Setting up a cluster in virtual time. Whichever request fails, and wherever the program is
+//! killed: the next run continues, and nothing is created twice.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::setup::{Builder, Cluster, Configured, Inventory, SetupError, Wishes, propose};
-use dropscale::simulator::{ApiError, ApiFault, Scenario, SharedWorld, SimulatedCloud, TokioClock, World};
+use dropscale::simulator::{
+    ApiError, ApiFault, Scenario, SharedWorld, SimulatedCloud, TokioClock, World,
+};
 use jiff::Timestamp;
 
 use crate::sample::{pairs, sample};
@@ -28,8 +30,9 @@ impl Account {
 
     fn with_snapshot_time(time: &str) -> Self {
         let text = format!(
-            "description = \"a test\"\nhistory = \"10m\"\ncluster = {{ plain = true, base = \"web-1\" }}\n\
-             snapshot = {{ time = \"{time}\" }}\nlimits = {{ hour = 0, minute = 0 }}\n[workload]\nbase = 40.0\n"
+            "description = \"a test\"\nhistory = \"10m\"\ncluster = {{ plain = true, base = \
+             \"web-1\" }}\nsnapshot = {{ time = \"{time}\" }}\nlimits = {{ hour = 0, minute = 0 \
+             }}\n[workload]\nbase = 40.0\n"
         );
         let clock = TokioClock::starting_at(Timestamp::from_second(EPOCH).unwrap());
         let scenario = Scenario::parse(&text, "test").unwrap();
@@ -54,8 +57,9 @@ impl Account {
     /// Describes everything that the account has.
     fn resources(&self) -> String {
         self.world.with(|world| {
-            let droplets =
-                world.droplets().map(|droplet| format!("{} {} {:?}", droplet.name, droplet.status(), droplet.tags));
+            let droplets = world
+                .droplets()
+                .map(|droplet| format!("{} {} {:?}", droplet.name, droplet.status(), droplet.tags));
             let balancers = world.balancers().iter().map(|lb| format!("{} {:?}", lb.name, lb.tag));
             let snapshots = world.images().iter().map(|image| image.name.clone());
             let tags = world.tags().into_iter().map(|(tag, _)| tag.to_owned());
@@ -65,16 +69,23 @@ impl Account {
     }
 }
 
-const COMPLETE: &str = "web-1 active {\"dropscale-serving:web\", \"web\"}, web-lb Some(\"dropscale-serving:web\"), web-snapshot, \
-                        dropscale-serving:web, web";
+const COMPLETE: &str = "web-1 active {\"dropscale-serving:web\", \"web\"}, web-lb \
+                        Some(\"dropscale-serving:web\"), web-snapshot, dropscale-serving:web, web";
 
 #[tokio::test(start_paused = true)]
 async fn one_droplet_becomes_a_cluster() {
     let account = Account::new();
     let cluster = account.set_up(false).await.unwrap().unwrap();
-    assert_eq!((cluster.load_balancer.ip.as_deref(), cluster.is_healthy), (Some("192.0.2.80"), true));
+    assert_eq!(
+        (cluster.load_balancer.ip.as_deref(), cluster.is_healthy),
+        (Some("192.0.2.80"), true)
+    );
     assert_eq!(account.resources(), COMPLETE);
-    assert_eq!(account.set_up(false).await.unwrap().unwrap(), cluster, "the second run only finds it");
+    assert_eq!(
+        account.set_up(false).await.unwrap().unwrap(),
+        cluster,
+        "the second run only finds it"
+    );
     assert_eq!(account.resources(), COMPLETE);
 }
 
@@ -84,14 +95,22 @@ async fn health_checks_that_cannot_be_read_are_reported() {
         let (account, said) = (Account::new(), std::sync::Mutex::new(String::new()));
         let error = ApiFault::Error(ApiError::new(status, "no"));
         account.world.with(|world| {
-            world.inject(move |call| if call.path.contains("/monitoring/") { error.clone() } else { ApiFault::None });
+            world.inject(move |call| {
+                if call.path.contains("/monitoring/") { error.clone() } else { ApiFault::None }
+            });
         });
         let cloud = SimulatedCloud::new(account.world.clone(), Arc::new(account.clock));
         let inventory = Inventory::read(&cloud).await.unwrap();
         let proposal = propose(&inventory, &Wishes::default(), &Configured::default()).unwrap();
         let say = |text: &str| text.clone_into(&mut said.lock().unwrap());
-        let cluster = Builder::new(&cloud, &say).build(&proposal, false, std::future::pending()).await.unwrap();
-        assert!(!cluster.is_healthy && said.lock().unwrap().starts_with("Cannot read the health of web-1: "));
+        let cluster = Builder::new(&cloud, &say)
+            .build(&proposal, false, std::future::pending())
+            .await
+            .unwrap();
+        assert!(
+            !cluster.is_healthy
+                && said.lock().unwrap().starts_with("Cannot read the health of web-1: ")
+        );
     }
 }
 
@@ -151,14 +170,22 @@ async fn an_interrupted_run_is_continued_without_creating_anything_twice() {
             let account = Account::new();
             let injected = fault.clone();
             account.world.with(|world| {
-                world.inject(move |call| if call.number == number { injected.clone() } else { ApiFault::None });
+                world.inject(
+                    move |call| {
+                        if call.number == number { injected.clone() } else { ApiFault::None }
+                    },
+                );
             });
             let mut runs = 1;
             while !matches!(account.set_up(power_off).await, Some(Ok(_))) {
                 runs += 1;
                 assert!(runs <= 2, "{fault:?} in request {number}: {}", account.resources());
             }
-            assert_eq!(account.resources(), COMPLETE, "{fault:?} in request {number}, power_off: {power_off}");
+            assert_eq!(
+                account.resources(),
+                COMPLETE,
+                "{fault:?} in request {number}, power_off: {power_off}"
+            );
         }
     }
 }
@@ -173,7 +200,8 @@ async fn a_snapshot_that_was_finished_during_the_confirmation_is_not_taken_again
     };
     let (builder, proposal) = (Builder::new(&cloud, &|_| {}), propose().await);
     let mut interrupted = Box::pin(builder.build(&proposal, false, std::future::pending()));
-    let is_taking = || account.world.with(|world| world.all_actions().any(|action| action.kind == "snapshot"));
+    let is_taking =
+        || account.world.with(|world| world.all_actions().any(|action| action.kind == "snapshot"));
     while !is_taking() {
         assert!(tokio::time::timeout(Duration::from_secs(1), &mut interrupted).await.is_err());
     }

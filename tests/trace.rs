@@ -21,90 +21,137 @@ fn rates(trace: &Trace) -> Vec<f64> {
 
 fn refusal(text: &str) -> String {
     let write = |name: &str, value: &str| format!("--{name} {value}");
-    read(text).map_or_else(|error| error.explain(write), |trace| panic!("{text}\nis read as {trace}"))
+    read(text)
+        .map_or_else(|error| error.explain(write), |trace| panic!("{text}\nis read as {trace}"))
 }
 
 /// Each file has 20, 30 and 40 requests per second in three minutes from 2 March 2026, 10:00 UTC.
 const MINUTES: &[(&str, &str)] = &[
     (
         "Grafana",
-        "\"Time\",\"sum(rate(http_requests_total[5m]))\"\n1772445600000,20\n1772445660000,30\n1772445720000,40\n",
+        "\"Time\",\"sum(rate(http_requests_total[5m]))\"\n1772445600000,20\n1772445660000,30\n\
+         1772445720000,40\n",
     ),
     (
         "Grafana for Excel",
-        "sep=,\r\n\"Time\",\"rps\"\r\n\"2026-03-02 10:00:00\",20\r\n\"2026-03-02 10:01:00\",30\r\n\"2026-03-02 10:02:00\",40\r\n",
+        "sep=,\r\n\"Time\",\"rps\"\r\n\"2026-03-02 10:00:00\",20\r\n\"2026-03-02 \
+         10:01:00\",30\r\n\"2026-03-02 10:02:00\",40\r\n",
     ),
-    ("Grafana, joined", "Time,a,b\n1772445600000,5.5,14.5\n1772445660000,15,15\n1772445720000,20,20\n"),
+    (
+        "Grafana, joined",
+        "Time,a,b\n1772445600000,5.5,14.5\n1772445660000,15,15\n1772445720000,20,20\n",
+    ),
     (
         "Grafana, series in rows",
-        "\"Series\";\"Time\";\"Value\"\na;2026-03-02T10:00:00+00:00;5.5\na;2026-03-02T10:01:00+00:00;10\na;2026-03-02T10:02:00+00:00;10\nb;2026-03-02T10:00:00+00:00;14.5\nb;2026-03-02T10:01:00+00:00;20\nb;2026-03-02T10:02:00+00:00;30\n",
+        "\"Series\";\"Time\";\"Value\"\na;2026-03-02T10:00:00+00:00;5.5\na;2026-03-02T10:01:00+00:\
+         00;10\na;2026-03-02T10:02:00+00:00;10\nb;2026-03-02T10:00:00+00:00;14.5\nb;2026-03-02T10:\
+         01:00+00:00;20\nb;2026-03-02T10:02:00+00:00;30\n",
     ),
     (
         "Grafana, formatted",
-        "Time,web\n2026-03-02 10:00:00,20 req/s\n2026-03-02 10:01:00,30 req/s\n2026-03-02 10:02:00,0.04K req/s\n",
+        "Time,web\n2026-03-02 10:00:00,20 req/s\n2026-03-02 10:01:00,30 req/s\n2026-03-02 \
+         10:02:00,0.04K req/s\n",
     ),
     (
         "Grafana, formatted per minute",
-        "Time,web\n2026-03-02 10:00:00,1.2K req/min\n2026-03-02 10:01:00,1.8K req/min\n2026-03-02 10:02:00,2.4K req/min\n",
+        "Time,web\n2026-03-02 10:00:00,1.2K req/min\n2026-03-02 10:01:00,1.8K req/min\n2026-03-02 \
+         10:02:00,2.4K req/min\n",
     ),
     (
         "thousands",
-        "Time;requests per minute\n2026-03-02T10:00:00Z;1,200\n2026-03-02T10:01:00Z;1,800\n2026-03-02T10:02:00Z;2,400\n",
+        "Time;requests per \
+         minute\n2026-03-02T10:00:00Z;1,200\n2026-03-02T10:01:00Z;1,800\n2026-03-02T10:02:00Z;2,\
+         400\n",
     ),
     (
         "German Excel",
-        "Zeit;Anfragen pro Sekunde\r\n02.03.2026 10:00;20,0\r\n02.03.2026 10:01;30,0\r\n02.03.2026 10:02;40,0\r\n",
+        "Zeit;Anfragen pro Sekunde\r\n02.03.2026 10:00;20,0\r\n02.03.2026 \
+         10:01;30,0\r\n02.03.2026 10:02;40,0\r\n",
     ),
     (
         "German Excel, thousands",
-        "Zeit;Anfragen\r\n02.03.2026 10:00;1.200\r\n02.03.2026 10:01;1.800\r\n02.03.2026 10:02;2.400\r\n",
+        "Zeit;Anfragen\r\n02.03.2026 10:00;1.200\r\n02.03.2026 10:01;1.800\r\n02.03.2026 \
+         10:02;2.400\r\n",
     ),
-    ("Excel", "Time,Requests\r\n3/2/2026 10:00,1200\r\n3/2/2026 10:01,1800\r\n3/2/2026 10:02,2400\r\n"),
-    ("old Mac", "Time,Requests\r3/2/2026 10:00 AM,1200\r3/2/2026 10:01 AM,1800\r3/2/2026 10:02 AM,2400\r"),
+    (
+        "Excel",
+        "Time,Requests\r\n3/2/2026 10:00,1200\r\n3/2/2026 10:01,1800\r\n3/2/2026 10:02,2400\r\n",
+    ),
+    (
+        "old Mac",
+        "Time,Requests\r3/2/2026 10:00 AM,1200\r3/2/2026 10:01 AM,1800\r3/2/2026 10:02 AM,2400\r",
+    ),
     (
         "American date and time",
-        "Date,Time,Requests\n3/2/2026,10:00:00 AM,\"1,200\"\n3/2/2026,10:01:00 AM,\"1,800\"\n3/2/2026,10:02:00 AM,\"2,400\"\n",
+        "Date,Time,Requests\n3/2/2026,10:00:00 AM,\"1,200\"\n3/2/2026,10:01:00 \
+         AM,\"1,800\"\n3/2/2026,10:02:00 AM,\"2,400\"\n",
     ),
-    ("date and time", "Datum;Uhrzeit;Anfragen\n02.03.2026;10:00;1200\n02.03.2026;10:01;1800\n02.03.2026;10:02;2400\n"),
+    (
+        "date and time",
+        "Datum;Uhrzeit;Anfragen\n02.03.2026;10:00;1200\n02.03.2026;10:01;1800\n02.03.2026;10:02;\
+         2400\n",
+    ),
     (
         "titles, totals and notes",
-        "Traffic report;\n;\nTime;Requests\n2026-03-02 10:00;1200\n2026-03-02 10:01;1800\n\n2026-03-02 10:02;2400\nTotal;5400\nExported by hand;\n",
+        "Traffic report;\n;\nTime;Requests\n2026-03-02 10:00;1200\n2026-03-02 \
+         10:01;1800\n\n2026-03-02 10:02;2400\nTotal;5400\nExported by hand;\n",
     ),
     (
         "titles again",
-        "time,requests\n2026-03-02 10:00,1200\n2026-03-02 10:01,1800\ntime,requests\n2026-03-02 10:02,2400\n",
+        "time,requests\n2026-03-02 10:00,1200\n2026-03-02 10:01,1800\ntime,requests\n2026-03-02 \
+         10:02,2400\n",
     ),
     (
         "psql",
-        " minute | count \n---------------------+-------\n 2026-03-02 10:00:00 |  1200\n 2026-03-02 10:01:00 |  1800\n 2026-03-02 10:02:00 |  2400\n(3 rows)\n",
+        " minute | count \n---------------------+-------\n 2026-03-02 10:00:00 |  1200\n \
+         2026-03-02 10:01:00 |  1800\n 2026-03-02 10:02:00 |  2400\n(3 rows)\n",
     ),
-    ("index", ",time,requests\n0,2026-03-02 10:00,1200\n1,2026-03-02 10:01,1800\n2,2026-03-02 10:02,2400\n"),
-    ("newest first", "time,requests\n2026-03-02 10:02,2400\n2026-03-02 10:01,1800\n2026-03-02 10:00,1200\n"),
-    ("reversed columns", "requests,time\n1200,2026-03-02 10:00\n1800,2026-03-02 10:01\n2400,2026-03-02 10:02\n"),
+    (
+        "index",
+        ",time,requests\n0,2026-03-02 10:00,1200\n1,2026-03-02 10:01,1800\n2,2026-03-02 \
+         10:02,2400\n",
+    ),
+    (
+        "newest first",
+        "time,requests\n2026-03-02 10:02,2400\n2026-03-02 10:01,1800\n2026-03-02 10:00,1200\n",
+    ),
+    (
+        "reversed columns",
+        "requests,time\n1200,2026-03-02 10:00\n1800,2026-03-02 10:01\n2400,2026-03-02 10:02\n",
+    ),
     (
         "status codes",
-        "minute,status,count\n2026-03-02 10:00:00 UTC,200,1100\n2026-03-02 10:00:00 UTC,404,100\n2026-03-02 10:01:00 UTC,200,1800\n2026-03-02 10:02:00 UTC,200,2400\n",
+        "minute,status,count\n2026-03-02 10:00:00 UTC,200,1100\n2026-03-02 10:00:00 \
+         UTC,404,100\n2026-03-02 10:01:00 UTC,200,1800\n2026-03-02 10:02:00 UTC,200,2400\n",
     ),
     (
         "other columns",
-        "time,requests,errors,latency_ms,users\n2026-03-02 10:00,1200,1,12.5,7\n2026-03-02 10:01,1800,2,13.5,8\n2026-03-02 10:02,2400,3,11,9\n",
+        "time,requests,errors,latency_ms,users\n2026-03-02 10:00,1200,1,12.5,7\n2026-03-02 \
+         10:01,1800,2,13.5,8\n2026-03-02 10:02,2400,3,11,9\n",
     ),
     (
         "total next to its parts",
-        "time,total requests,cached requests\n2026-03-02 10:00,1200,7\n2026-03-02 10:01,1800,8\n2026-03-02 10:02,2400,9\n",
+        "time,total requests,cached requests\n2026-03-02 10:00,1200,7\n2026-03-02 \
+         10:01,1800,8\n2026-03-02 10:02,2400,9\n",
     ),
     (
         "CloudWatch",
-        "Id,m1\nFull label,RequestCount\nStatistic,Sum\nPeriod,60\n2026/03/02 10:00:00,1200\n2026/03/02 10:01:00,1800\n2026/03/02 10:02:00,2400\n",
+        "Id,m1\nFull label,RequestCount\nStatistic,Sum\nPeriod,60\n2026/03/02 \
+         10:00:00,1200\n2026/03/02 10:01:00,1800\n2026/03/02 10:02:00,2400\n",
     ),
-    ("InfluxDB", "time,rps\n1772445600000000000,20\n1772445660000000000,30\n1772445720000000000,40\n"),
+    (
+        "InfluxDB",
+        "time,rps\n1772445600000000000,20\n1772445660000000000,30\n1772445720000000000,40\n",
+    ),
     (
         "VictoriaMetrics",
-        "http_requests:rate,20.0,1772445600000\nhttp_requests:rate,30.5,1772445660000\nhttp_requests:rate,40,1772445720000\n",
+        "http_requests:rate,20.0,1772445600000\nhttp_requests:rate,30.5,1772445660000\n\
+         http_requests:rate,40,1772445720000\n",
     ),
     (
         "dropscale",
-        "at,requests,serving\r\n2026-03-02T10:00:00Z,10,2\r\n2026-03-02T10:01:00Z,10,3\r\n2026-03-02T10:02:00Z,20,2\r\n",
+        "at,requests,serving\r\n2026-03-02T10:00:00Z,10,2\r\n2026-03-02T10:01:00Z,10,3\r\n\
+         2026-03-02T10:02:00Z,20,2\r\n",
     ),
     (
         "dropscale, JSON",
@@ -124,7 +171,9 @@ const MINUTES: &[(&str, &str)] = &[
     ),
     (
         "JSON lines",
-        "{\"minute\":\"2026-03-02 10:00:00\",\"requests\":\"1200\"}\n{\"minute\":\"2026-03-02 10:01:00\",\"requests\":\"1800\"}\n{\"minute\":\"2026-03-02 10:02:00\",\"requests\":\"2400\"}\n",
+        "{\"minute\":\"2026-03-02 10:00:00\",\"requests\":\"1200\"}\n{\"minute\":\"2026-03-02 \
+         10:01:00\",\"requests\":\"1800\"}\n{\"minute\":\"2026-03-02 \
+         10:02:00\",\"requests\":\"2400\"}\n",
     ),
 ];
 
@@ -133,10 +182,14 @@ fn exports_of_many_programs_are_read() {
     let start: Timestamp = "2026-03-02T10:00:00Z".parse().unwrap();
     for (name, text) in MINUTES {
         let trace = read(text).unwrap_or_else(|error| panic!("{name}: {error:?}"));
-        let expected = if *name == "VictoriaMetrics" { [20.0, 30.5, 40.0] } else { [20.0, 30.0, 40.0] };
+        let expected =
+            if *name == "VictoriaMetrics" { [20.0, 30.5, 40.0] } else { [20.0, 30.0, 40.0] };
         assert_eq!(rates(&trace), expected, "{name}");
         assert_eq!(trace.samples[0].at, start, "{name}");
-        assert!(trace.to_string().starts_with("3 rows, one a minute, requests "), "{name}: {trace}");
+        assert!(
+            trace.to_string().starts_with("3 rows, one a minute, requests "),
+            "{name}: {trace}"
+        );
     }
 }
 
@@ -160,7 +213,8 @@ fn files_that_released_versions_read_have_the_same_result() {
 
 #[test]
 fn the_summary_names_rows_unit_and_time() {
-    let minutes: Vec<String> = (0..10_080).map(|minute| format!("{},20.5\n", 1_772_409_600 + minute * 60)).collect();
+    let minutes: Vec<String> =
+        (0..10_080).map(|minute| format!("{},20.5\n", 1_772_409_600 + minute * 60)).collect();
     for (text, expected) in [
         (
             format!("time,rps\n{}", minutes.concat()),
@@ -189,10 +243,10 @@ fn the_summary_names_rows_unit_and_time() {
 
 #[test]
 fn reports_of_goaccess_are_read() {
-    let csv = "\"0\",,\"general\",,,,,,,,\"2026-03-02\",\"date_time\"\n\
-               \"0\",,\"visitors\",\"86400\",\"50%\",\"9\",\"50%\",\"7\",\"1%\",,,,,,\"02/Mar/2026\"\n\
-               \"1\",,\"visitors\",\"172800\",\"50%\",\"9\",\"50%\",\"7\",\"1%\",,,,,,\"03/Mar/2026\"\n\
-               \"0\",,\"requests\",\"9\",\"50%\",\"9\",\"50%\",\"7\",\"1%\",,,,\"GET\",\"HTTP/1.1\",\"/\"\n";
+    let csv = "\"0\",,\"general\",,,,,,,,\"2026-03-02\",\"date_time\"\n\"0\",,\"visitors\",\"\
+               86400\",\"50%\",\"9\",\"50%\",\"7\",\"1%\",,,,,,\"02/Mar/2026\"\n\"1\",,\"visitors\"\
+               ,\"172800\",\"50%\",\"9\",\"50%\",\"7\",\"1%\",,,,,,\"03/Mar/2026\"\n\"0\",,\"\
+               requests\",\"9\",\"50%\",\"9\",\"50%\",\"7\",\"1%\",,,,\"GET\",\"HTTP/1.1\",\"/\"\n";
     let json = r#"{"general": {"total_requests": 9}, "visitors": {"metadata": {"hits": {"total": {"value": 9}}}, "data": [
         {"hits": {"count": 172800, "percent": "50"}, "visitors": {"count": 9}, "data": "20260303"},
         {"hits": {"count": 86400, "percent": "50"}, "visitors": {"count": 9}, "data": "20260302"}
@@ -201,7 +255,9 @@ fn reports_of_goaccess_are_read() {
         let trace = read(text).unwrap();
         assert_eq!(rates(&trace), [1.0, 2.0]);
         assert!(
-            trace.to_string().starts_with("2 rows, one a day, requests since the previous row, 2 to 3 March 2026"),
+            trace.to_string().starts_with(
+                "2 rows, one a day, requests since the previous row, 2 to 3 March 2026"
+            ),
             "{trace}"
         );
     }
@@ -209,15 +265,24 @@ fn reports_of_goaccess_are_read() {
 
 #[test]
 fn requests_in_an_access_log_are_counted() {
-    let line =
-        |time: &str| format!("192.0.2.1 - - [02/Mar/2026:{time} +0100] \"GET /[1] HTTP/1.1\" 200 5 \"-\" \"x\"\n");
+    let line = |time: &str| {
+        format!(
+            "192.0.2.1 - - [02/Mar/2026:{time} +0100] \"GET /[1] HTTP/1.1\" 200 5 \"-\" \"x\"\n"
+        )
+    };
     let text: String = ["10:00:01", "10:00:59", "10:03:00", "10:02:07"].map(line).concat();
     let trace = read(&text).unwrap();
-    assert_eq!(trace.samples.iter().map(|sample| sample.value * 60.0).collect::<Vec<_>>(), [2.0, 0.0, 1.0, 1.0]);
+    assert_eq!(
+        trace.samples.iter().map(|sample| sample.value * 60.0).collect::<Vec<_>>(),
+        [2.0, 0.0, 1.0, 1.0]
+    );
     assert_eq!(trace.to_string(), "4 rows, one a minute, requests per minute, 2 March 2026, UTC");
 
-    let json =
-        |time: &str| format!("{{\"time\": \"2026-03-02T{time}+01:00\", \"request\": \"GET /\", \"status\": 200}}\n");
+    let json = |time: &str| {
+        format!(
+            "{{\"time\": \"2026-03-02T{time}+01:00\", \"request\": \"GET /\", \"status\": 200}}\n"
+        )
+    };
     let text_of_json: String = ["10:00:01", "10:00:59", "10:03:00", "10:02:07"].map(json).concat();
     assert_eq!(read(&text_of_json), Ok(trace));
 
@@ -237,9 +302,18 @@ fn missing_values_are_gaps() {
 #[test]
 fn what_is_ambiguous_is_refused_with_the_option_that_settles_it() {
     for (text, message) in [
-        ("time,requests_total\n0,6.5\n60,6\n", "the numbers can be a rate, a count or an average. Use --unit second"),
-        ("time,rps\r\n0,\"7,200\"\r\n", "line 2: 7,200 can be 7200 or 7.2. Use --decimal point or --decimal comma"),
-        ("time;rps\n0;7.200\n60;8.400\n", "line 2: 7.200 can be 7.2 or 7200. Use --decimal point or --decimal comma"),
+        (
+            "time,requests_total\n0,6.5\n60,6\n",
+            "the numbers can be a rate, a count or an average. Use --unit second",
+        ),
+        (
+            "time,rps\r\n0,\"7,200\"\r\n",
+            "line 2: 7,200 can be 7200 or 7.2. Use --decimal point or --decimal comma",
+        ),
+        (
+            "time;rps\n0;7.200\n60;8.400\n",
+            "line 2: 7.200 can be 7.2 or 7200. Use --decimal point or --decimal comma",
+        ),
         (
             "time,requests\n01/02/2026 10:00,5\n01/02/2026 10:01,5\n",
             "line 2: 01/02/2026 10:00 can be 1 February or 2 January. Use --date_order day-first",
@@ -250,17 +324,25 @@ fn what_is_ambiguous_is_refused_with_the_option_that_settles_it() {
         ),
         (
             "time,requests_total\n0,5\n60,6\n120,7\n",
-            "the numbers only grow, as if they counted all requests since a server started. Export their rate instead",
+            "the numbers only grow, as if they counted all requests since a server started. \
+             Export their rate instead",
         ),
         (
             "time,a,requests per minute,requests per second\n0,1,5,5\n60,1,6,6\n",
-            "the columns \"requests per minute\" and \"requests per second\" count in different units.",
+            "the columns \"requests per minute\" and \"requests per second\" count in different \
+             units.",
         ),
         ("time,cpu\n0,5.5\n60,6\n", "no column counts requests."),
-        ("time,web-1,web-2\n0,5.5,\n30,,6\n60,5,\n90,,6\n120,5,\n", "the series have values at different times"),
+        (
+            "time,web-1,web-2\n0,5.5,\n30,,6\n60,5,\n90,,6\n120,5,\n",
+            "the series have values at different times",
+        ),
         ("time,rps\n0,5.5\n60,about 6\n", "line 3: \"about 6\" is not a number of requests"),
         ("time,rps\n0,5.5\n60,-6\n", "line 3: \"-6\" is not a number of requests"),
-        ("time,rps\n0,5.5\nnoon,6\n60,7\n", "line 3: \"noon\" is not a time like those in the other rows"),
+        (
+            "time,rps\n0,5.5\nnoon,6\n60,7\n",
+            "line 3: \"noon\" is not a time like those in the other rows",
+        ),
         ("time,rps\n", "there are no rows with a date and a number of requests"),
         ("", "the file is empty"),
     ] {
@@ -277,8 +359,12 @@ fn options_settle_what_is_ambiguous() {
         date_order: Some(DateOrder::DayFirst),
         ..TraceOptions::default()
     };
-    let trace = read_with("time,web\n01/02/2026 10:00,60\n01/02/2026 10:01,120\n", &options).unwrap();
-    assert_eq!((rates(&trace), trace.samples[0].at.to_string().as_str()), (vec![1.0, 2.0], "2026-02-01T09:00:00Z"));
+    let trace =
+        read_with("time,web\n01/02/2026 10:00,60\n01/02/2026 10:01,120\n", &options).unwrap();
+    assert_eq!(
+        (rates(&trace), trace.samples[0].at.to_string().as_str()),
+        (vec![1.0, 2.0], "2026-02-01T09:00:00Z")
+    );
 }
 
 proptest! {

@@ -1,7 +1,9 @@
-//! Measures terminal programs: startup time, output and CPU usage while idle, response time to keys, and memory. Compare
-//! several programs on the same machine, since the numbers depend on it. Needs Linux.
+//! Measures terminal programs: startup time, output and CPU usage while idle, response time to
+//! keys, and memory. Compare several programs on the same machine, since the numbers depend on it.
+//! Needs Linux.
 //!
-//! `cargo run --profile dist --example terminal_cost -- --command "target/dist/dropscale demo" --command btop`
+//! `cargo run --profile dist --example terminal_cost -- --command "target/dist/dropscale demo"
+//! --command btop`
 
 mod measures;
 mod process;
@@ -70,7 +72,8 @@ fn main() -> ExitCode {
 
 const HEADINGS: &str = "\
    first frame ms │           idle                       │ response to a key, ms        │   peak │
-  median    worst │    B/s  bursts/s  silent s     CPU % │   p50     p99    max  missed │    MiB │ command";
+  median    worst │    B/s  bursts/s  silent s     CPU % │   p50     p99    max  missed │    MiB │ \
+                        command";
 
 const EXPLANATION: &str = "\
 first frame: from the start to the first visible character. bursts: output without a pause of 5 ms.
@@ -79,7 +82,8 @@ silent: seconds without output. CPU: of one core, all threads. peak: largest res
 fn row(figures: &Figures, command: &str) -> String {
     let Figures { starts, idle, responses, peak_bytes } = figures;
     format!(
-        "{:8.1} {:8.1} │ {:6.0} {:9.2} {:>9} {:9.2} │ {:5.1} {:7.1} {:6.1} {:7} │ {:6.1} │ {command}",
+        "{:8.1} {:8.1} │ {:6.0} {:9.2} {:>9} {:9.2} │ {:5.1} {:7.1} {:6.1} {:7} │ {:6.1} │ \
+         {command}",
         starts.quantile(0.5),
         starts.quantile(1.0),
         idle.bytes_per_second,

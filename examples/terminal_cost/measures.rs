@@ -55,14 +55,19 @@ pub struct Times(Vec<f64>);
 
 impl Times {
     fn new(times: impl IntoIterator<Item = Duration>) -> Self {
-        let mut times: Vec<f64> = times.into_iter().map(|time| time.as_secs_f64() * 1000.0).collect();
+        let mut times: Vec<f64> =
+            times.into_iter().map(|time| time.as_secs_f64() * 1000.0).collect();
         times.sort_by(f64::total_cmp);
         Self(times)
     }
 
     /// Returns a quantile, or NaN without any times.
     pub fn quantile(&self, part: f64) -> f64 {
-        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a part of a length")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            clippy::cast_sign_loss,
+            reason = "a part of a length"
+        )]
         let rank = (part * number(self.0.len())).ceil() as usize;
         self.0.get(rank.saturating_sub(1)).copied().unwrap_or(f64::NAN)
     }
@@ -84,7 +89,12 @@ pub fn measure(command: &str, plan: &Plan) -> io::Result<Figures> {
     program.until(Instant::now() + plan.settle)?;
     let idle = measure_idle(&mut program, plan.idle)?;
     let responses = measure_responses(&mut program, plan)?;
-    Ok(Figures { starts: Times::new(starts), idle, responses, peak_bytes: process::peak_memory(program.pid)? })
+    Ok(Figures {
+        starts: Times::new(starts),
+        idle,
+        responses,
+        peak_bytes: process::peak_memory(program.pid)?,
+    })
 }
 
 /// Returns the time from the start to the first visible character.
@@ -110,7 +120,9 @@ fn measure_idle(program: &mut Program, time: Duration) -> io::Result<Idle> {
         seconds: time.as_secs(),
         bytes_per_second: number(bytes) / seconds,
         bursts_per_second: number(bursts(&chunks)) / seconds,
-        silent_seconds: (0..time.as_secs()).filter(|second| busy.clone().all(|other| other != *second)).count(),
+        silent_seconds: (0..time.as_secs())
+            .filter(|second| busy.clone().all(|other| other != *second))
+            .count(),
         cpu_percent: cpu_time.as_secs_f64() / seconds * 100.0,
     })
 }

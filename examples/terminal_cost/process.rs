@@ -25,7 +25,8 @@ pub fn cpu_time(pid: u32) -> io::Result<Duration> {
 /// Returns the largest resident memory in bytes.
 pub fn peak_memory(pid: u32) -> io::Result<f64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let kibibytes =
-        status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB")?.parse().ok());
+    let kibibytes = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB")?.parse().ok());
     kibibytes.map(|kibibytes: f64| kibibytes * 1024.0).ok_or_else(|| missing("peak memory"))
 }

@@ -40,13 +40,21 @@ impl Program {
     /// Starts a command, which is split at spaces.
     pub fn start(command: &str, (columns, rows): Size) -> io::Result<Self> {
         let pair = native_pty_system()
-            .openpty(PtySize { rows: rows.get(), cols: columns.get(), pixel_width: 0, pixel_height: 0 })
+            .openpty(PtySize {
+                rows: rows.get(),
+                cols: columns.get(),
+                pixel_width: 0,
+                pixel_height: 0,
+            })
             .map_err(io::Error::other)?;
         let mut words = command.split_whitespace();
         let name = words.next().ok_or_else(|| io::Error::other("no command"))?;
         let folder = std::env::current_dir()?;
-        let mut builder =
-            if name.contains('/') { CommandBuilder::new(folder.join(name)) } else { CommandBuilder::new(name) };
+        let mut builder = if name.contains('/') {
+            CommandBuilder::new(folder.join(name))
+        } else {
+            CommandBuilder::new(name)
+        };
         builder.args(words);
         builder.cwd(folder);
         builder.env("TERM", "xterm-256color");
@@ -60,7 +68,8 @@ impl Program {
         thread::spawn(move || {
             let mut buffer = vec![0; 64 * 1024];
             while let Ok(length @ 1..) = reader.read(&mut buffer) {
-                if to.send(Chunk { at: Instant::now(), bytes: buffer[..length].to_vec() }).is_err() {
+                if to.send(Chunk { at: Instant::now(), bytes: buffer[..length].to_vec() }).is_err()
+                {
                     return;
                 }
             }
@@ -71,7 +80,8 @@ impl Program {
         Ok(Self { started_at, pid, child, writer, chunks, _master: pair.master })
     }
 
-    /// Waits for the next output. Replies to queries of the cursor position, since some programs wait for that.
+    /// Waits for the next output. Replies to queries of the cursor position, since some programs
+    /// wait for that.
     pub fn next(&mut self, until: Instant) -> io::Result<Option<Chunk>> {
         match self.chunks.recv_timeout(until.saturating_duration_since(Instant::now())) {
             Ok(chunk) => {
@@ -81,7 +91,9 @@ impl Program {
                 Ok(Some(chunk))
             }
             Err(RecvTimeoutError::Timeout) => Ok(None),
-            Err(RecvTimeoutError::Disconnected) => Err(io::Error::other("it has exited. Try it in a terminal first")),
+            Err(RecvTimeoutError::Disconnected) => {
+                Err(io::Error::other("it has exited. Try it in a terminal first"))
+            }
         }
     }
 

@@ -1,4 +1,5 @@
-//! What a person or systemd starts: the commands, the service, and what both need of the process and its console.
+//! What a person or systemd starts: the commands, the service, and what both need of the process
+//! and its console.
 
 pub mod commands;
 pub(crate) mod program;

@@ -1,7 +1,9 @@
-//! The types and functions that only programs built on the library use. Released types cannot grow, so the program has its own
-//! inputs. The old ones are here, each with a conversion from old to new.
+//! The types and functions that only programs built on the library use. Released types cannot grow,
+//! so the program has its own inputs. The old ones are here, each with a conversion from old to
+//! new.
 //!
-//! Each module stands in for the program's module of the same name: it offers all of that, and replaces what has changed since.
+//! Each module stands in for the program's module of the same name: it offers all of that, and
+//! replaces what has changed since.
 
 pub mod commands;
 pub mod observe;

@@ -70,7 +70,8 @@ impl<C: Cloud> Observer<C> {
         self.0.read().await
     }
 
-    /// Reads what the start of a release is checked against: also all sizes and images, and the account's other droplets.
+    /// Reads what the start of a release is checked against: also all sizes and images, and the
+    /// account's other droplets.
     pub async fn read_for_release(&mut self) -> Result<Observation, CloudError> {
         self.0.read_for_release().await
     }

@@ -1,4 +1,5 @@
-//! The scaling rule: an observation and a [`Policy`] give a [`Decision`] with all its reasons. It does no I/O and has no clock.
+//! The scaling rule: an observation and a [`Policy`] give a [`Decision`] with all its reasons. It
+//! does no I/O and has no clock.
 
 #[doc(hidden)]
 pub use crate::model::cluster::ReleaseFailure;
@@ -29,18 +30,25 @@ pub enum ReleaseStep {
     Finish,
 }
 
-/// Returns the next step of the running release without regard to limits, or `None` if none is running.
+/// Returns the next step of the running release without regard to limits, or `None` if none is
+/// running.
 #[doc(hidden)]
 pub fn next_release_step(observation: &Observation, spec: &ClusterSpec) -> Option<ReleaseStep> {
     observation.releasing?;
     let unlimited = Policy { max: usize::MAX / 2, ..Policy::default() };
-    let Some(rollout) = Rollout::running(observation, spec, &unlimited) else { return Some(ReleaseStep::Finish) };
+    let Some(rollout) = Rollout::running(observation, spec, &unlimited) else {
+        return Some(ReleaseStep::Finish);
+    };
     Some(match rollout.step() {
         _ if observation.replacements().any(Member::is_unfinished) => ReleaseStep::Wait,
-        NextStep::Do(StepAction::Add { version, replaced, .. }) => ReleaseStep::Add { version, replaced },
+        NextStep::Do(StepAction::Add { version, replaced, .. }) => {
+            ReleaseStep::Add { version, replaced }
+        }
         NextStep::Do(StepAction::Judge(Verdict::Fails(why))) => ReleaseStep::Reject(why),
         NextStep::Do(StepAction::Judge(_)) => ReleaseStep::Accept,
-        NextStep::Do(StepAction::Remove(ids) | StepAction::Discard(ids)) => ReleaseStep::Remove(ids),
+        NextStep::Do(StepAction::Remove(ids) | StepAction::Discard(ids)) => {
+            ReleaseStep::Remove(ids)
+        }
         NextStep::Do(StepAction::Finish) => ReleaseStep::Finish,
         NextStep::Do(_) => ReleaseStep::Remove(Vec::new()),
         _ => ReleaseStep::Wait,

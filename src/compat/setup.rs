@@ -15,8 +15,8 @@ impl<'a, C: Cloud> Builder<'a, C> {
         Self(ClusterBuilder::new(cloud, report), PhantomData)
     }
 
-    /// Creates everything that is missing. `stop` only ends the time during which the base droplet is off; it is powered on again
-    /// first.
+    /// Creates everything that is missing. `stop` only ends the time during which the base droplet
+    /// is off; it is powered on again first.
     pub async fn build(
         &self,
         proposal: &Proposal,
@@ -31,7 +31,8 @@ impl<'a, C: Cloud> Builder<'a, C> {
         self.0.take_snapshot(droplet, name).await
     }
 
-    /// Powers a droplet on and removes the tag that asks for it. Retries until it succeeds, unless the API refuses it.
+    /// Powers a droplet on and removes the tag that asks for it. Retries until it succeeds, unless
+    /// the API refuses it.
     pub async fn power_on(&self, droplet: &Droplet) -> Result<(), SetupError> {
         self.0.power_on(droplet).await
     }

@@ -71,15 +71,16 @@ impl App {
     }
 }
 
-/// Runs the interface until the user quits, a signal arrives, or the terminal is gone. Call it on the main thread and outside of
-/// any runtime.
+/// Runs the interface until the user quits, a signal arrives, or the terminal is gone. Call it on
+/// the main thread and outside of any runtime.
 pub fn run(
     state: watch::Receiver<Arc<AppState>>,
     commands: mpsc::Sender<Command>,
     options: watch::Receiver<Options>,
 ) -> Result<TuiExit, TuiError> {
     let (sender, received) = mpsc::channel(1);
-    let runtime = tokio::runtime::Builder::new_current_thread().build().map_err(TuiError::Terminal)?;
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().build().map_err(TuiError::Terminal)?;
     let pass = move || runtime.block_on(convert(received, commands, Command::describing));
     thread::Builder::new().name("commands".to_owned()).spawn(pass).map_err(TuiError::Terminal)?;
     show(state, watch::channel(Arc::default()).1, sender, options, None, palette::parse)

@@ -1,6 +1,7 @@
 //! The events that a user can be notified of.
 
-/// An event that a user can be notified of. Events added after 0.3.0, such as `certificate_expiring`, are not included.
+/// An event that a user can be notified of. Events added after 0.3.0, such as
+/// `certificate_expiring`, are not included.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NotifyEvent {
     /// The cluster needs more droplets than it may have.
@@ -13,7 +14,8 @@ pub enum NotifyEvent {
     TokenRefused,
     /// A new version works and replaces the clones.
     ReleaseAccepted,
-    /// A release was rolled back, because its version does not work or because a person asked for it.
+    /// A release was rolled back, because its version does not work or because a person asked for
+    /// it.
     ReleaseRejected,
     /// A release cannot go on, or the state on the base droplet needs a person.
     ReleaseProblem,

@@ -15,8 +15,8 @@ use super::policy::{check_policy, read_policy};
 use super::release::{read_kept_snapshots, read_release};
 use crate::io::hook::CloneHooks;
 use crate::model::cluster::{
-    CloneSpec, ClusterSpec, MAX_TAG_LENGTH, Metric, Timing, check_prefix, clone_number, format_duration,
-    is_reserved_tag, ownership_tag,
+    CloneSpec, ClusterSpec, MAX_TAG_LENGTH, Metric, Timing, check_prefix, clone_number,
+    format_duration, is_reserved_tag, ownership_tag,
 };
 use crate::model::policy::{ForecastMode, Policy};
 use crate::model::release::SnapshotRetention;
@@ -24,10 +24,16 @@ use crate::model::release::SnapshotRetention;
 /// The most bytes that DigitalOcean accepts as user data.
 const MAX_USER_DATA_BYTES: u64 = 64 * 1024;
 
-pub static CLUSTER: Section =
-    Section { name: "", in_cluster: true, doc: "One table for each cluster. Replace `NAME` with any name." };
-pub static CLONE: Section =
-    Section { name: "clone", in_cluster: true, doc: "How new clones differ from the base droplet." };
+pub static CLUSTER: Section = Section {
+    name: "",
+    in_cluster: true,
+    doc: "One table for each cluster. Replace `NAME` with any name.",
+};
+pub static CLONE: Section = Section {
+    name: "clone",
+    in_cluster: true,
+    doc: "How new clones differ from the base droplet.",
+};
 static TIMING: Section = Section {
     name: "timing",
     in_cluster: true,
@@ -45,8 +51,8 @@ pub struct ClusterConfig {
     pub settings: Vec<Setting>,
 }
 
-/// Reads the settings of a cluster. `resolve` turns a configured path into one that can be opened. The result is only valid
-/// if `input` has no problems afterwards.
+/// Reads the settings of a cluster. `resolve` turns a configured path into one that can be opened.
+/// The result is only valid if `input` has no problems afterwards.
 pub fn read_cluster(
     name: &str,
     input: &mut Input<'_>,
@@ -54,14 +60,17 @@ pub fn read_cluster(
 ) -> (ClusterConfig, CloneHooks) {
     let tag = input.read(
         &CLUSTER,
-        text("tag", "a name of letters, digits, '_', '-' and ':'", is_tag).variable("CLUSTER_TAG").example("web"),
+        text("tag", "a name of letters, digits, '_', '-' and ':'", is_tag)
+            .variable("CLUSTER_TAG")
+            .example("web"),
         "All droplets with this tag belong to the cluster.",
     );
     let base_droplet = input.read(
         &CLUSTER,
         name_or_id("base_droplet").variable("BASE_DROPLET").example("web-base"),
-        "The droplet from which the snapshot was taken, by name or ID. It is never removed. Before you choose a clone, tag it \
-         `dropscale:protect`, because machines with the old configuration may still remove it.",
+        "The droplet from which the snapshot was taken, by name or ID. It is never removed. \
+         Before you choose a clone, tag it `dropscale:protect`, because machines with the old \
+         configuration may still remove it.",
     );
     let snapshot = input.read(
         &CLUSTER,
@@ -70,24 +79,33 @@ pub fn read_cluster(
     );
     let clone_prefix = input.read(
         &CLUSTER,
-        text("clone_prefix", "at most 40 letters, digits and dashes, starting with a letter or digit", |prefix| {
-            check_prefix(prefix).is_ok()
-        })
+        text(
+            "clone_prefix",
+            "at most 40 letters, digits and dashes, starting with a letter or digit",
+            |prefix| check_prefix(prefix).is_ok(),
+        )
         .variable("CLONE_PREFIX")
         .example("web"),
-        "Clones are named with this prefix and a number, such as web001. Use a different prefix for each cluster.",
+        "Clones are named with this prefix and a number, such as web001. Use a different prefix \
+         for each cluster.",
     );
     let load_balancer = input.read(
         &CLUSTER,
         load_balancer_name().variable("LOAD_BALANCER").example("web-lb"),
-        "The load balancer in front of the cluster, by name or ID. Write `false` for droplets that fetch their own jobs.",
+        "The load balancer in front of the cluster, by name or ID. Write `false` for droplets \
+         that fetch their own jobs.",
     );
     let protect = input.read(
         &CLUSTER,
         names("protect", "a list of names or IDs").example(vec!["web007"]),
-        "Droplets that are never removed, by name or ID. The tag `dropscale:protect` has the same effect.",
+        "Droplets that are never removed, by name or ID. The tag `dropscale:protect` has the same \
+         effect.",
     );
-    let auto = input.read(&CLUSTER, flag("auto").default(false), "Start the terminal interface with autoscaling on.");
+    let auto = input.read(
+        &CLUSTER,
+        flag("auto").default(false),
+        "Start the terminal interface with autoscaling on.",
+    );
     let logs = input.read(
         &CLUSTER,
         log_source("logs").optional("the whole systemd journal").lenient(),
@@ -97,7 +115,8 @@ pub fn read_cluster(
     let records = input.read(
         &CLUSTER,
         flag("record").default(false),
-        "Log in to the droplets to record their programs, and the final logs of clones that fail. docs/recording.md explains it.",
+        "Log in to the droplets to record their programs, and the final logs of clones that fail. \
+         docs/recording.md explains it.",
     );
     let mut policy = read_policy(input, resolve);
     let (clone, hooks) = read_clone(input, resolve);
@@ -112,12 +131,30 @@ pub fn read_cluster(
     let is_quoted_false = load_balancer.eq_ignore_ascii_case("false") && !clone.drain.is_empty();
     let load_balancer = if is_quoted_false { String::new() } else { load_balancer };
     let name = name.to_owned();
-    let spec =
-        ClusterSpec { name, tag, base_droplet, snapshot, clone_prefix, load_balancer, clone, protect, timing, logs };
+    let spec = ClusterSpec {
+        name,
+        tag,
+        base_droplet,
+        snapshot,
+        clone_prefix,
+        load_balancer,
+        clone,
+        protect,
+        timing,
+        logs,
+    };
     check_spec(input, &spec);
     check_intake(input, &spec, &policy);
     check_policy(input, &policy, &spec.timing, &spec.name);
-    (ClusterConfig { spec: Arc::new(spec), policy: Arc::new(policy), auto, settings: input.settings.clone() }, hooks)
+    (
+        ClusterConfig {
+            spec: Arc::new(spec),
+            policy: Arc::new(policy),
+            auto,
+            settings: input.settings.clone(),
+        },
+        hooks,
+    )
 }
 
 pub const fn seconds(seconds: u64) -> Duration {
@@ -126,9 +163,11 @@ pub const fn seconds(seconds: u64) -> Duration {
 
 pub const DAY: Duration = seconds(86_400);
 
-/// Returns true for letters, digits, `_`, `-` and `:`, the characters that DigitalOcean accepts in tags.
+/// Returns true for letters, digits, `_`, `-` and `:`, the characters that DigitalOcean accepts in
+/// tags.
 pub fn is_tag(text: &str) -> bool {
-    (1..=MAX_TAG_LENGTH).contains(&text.len()) && text.chars().all(|c| c.is_ascii_alphanumeric() || "_-:".contains(c))
+    (1..=MAX_TAG_LENGTH).contains(&text.len())
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || "_-:".contains(c))
 }
 
 /// The name of a load balancer, which is empty for `false`.
@@ -147,11 +186,13 @@ fn names(name: &'static str, expects: &str) -> Field<Vec<String>> {
 fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> (CloneSpec, CloneHooks) {
     const AS_BASE: &str = "same as the base droplet";
     let slug = |name, expects| {
-        let is_slug =
-            |text: &str| !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
+        let is_slug = |text: &str| {
+            !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+        };
         text(name, expects, is_slug).optional(AS_BASE)
     };
-    let size = input.read(&CLONE, slug("size", "the slug of a size").example("s-1vcpu-2gb"), "The size.");
+    let size =
+        input.read(&CLONE, slug("size", "the slug of a size").example("s-1vcpu-2gb"), "The size.");
     let fallback_sizes = input.read(
         &CLONE,
         names("fallback_sizes", "a list of slugs").example(vec!["s-1vcpu-2gb-amd", "s-2vcpu-2gb"]),
@@ -172,19 +213,24 @@ fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> (Clon
         flag("public_networking").optional(AS_BASE).example(false),
         "Whether clones can be reached from the internet, and not only from their VPC.",
     );
-    let ipv6 = input.read(&CLONE, flag("ipv6").optional(AS_BASE).example(true), "Whether clones get an IPv6 address.");
+    let ipv6 = input.read(
+        &CLONE,
+        flag("ipv6").optional(AS_BASE).example(true),
+        "Whether clones get an IPv6 address.",
+    );
     let project = input.read(
         &CLONE,
         text("project", "the UUID of a project", is_name)
             .optional("same as the load balancer")
             .example("4e1bfbc3-dc3e-41f2-a18f-1b4d7ba71679"),
-        "The project. The token needs the scope `project:update`. Without a load balancer, the default is your default project.",
+        "The project. The token needs the scope `project:update`. Without a load balancer, the \
+         default is your default project.",
     );
     let ssh_keys = input.read(
         &CLONE,
         names("ssh_keys", "a list of IDs or fingerprints").example(vec!["289794"]),
-        "SSH keys that can log in as root. The API does not reveal those of the base droplet. Without any, DigitalOcean emails a \
-         root password for each clone.",
+        "SSH keys that can log in as root. The API does not reveal those of the base droplet. \
+         Without any, DigitalOcean emails a root password for each clone.",
     );
     let user_data_file = input.read(
         &CLONE,
@@ -200,14 +246,21 @@ fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> (Clon
     );
     let extra_tags = input.read(
         &CLONE,
-        list("extra_tags", "a list of tags", extra_tag).default(Vec::<Value>::new()).example(vec!["env:production"]),
+        list("extra_tags", "a list of tags", extra_tag)
+            .default(Vec::<Value>::new())
+            .example(vec!["env:production"]),
         "Tags in addition to the cluster's tag.",
     );
     let (ClonePrograms { check, drain, drain_timeout }, hooks) = read_hooks(input, resolve);
     let user_data = user_data_file.and_then(|path| {
         let path = resolve(&path);
         read_text(&path, MAX_USER_DATA_BYTES)
-            .map_err(|error| input.problem("clone.user_data_file", format!("cannot use {}: {error}", path.display())))
+            .map_err(|error| {
+                input.problem(
+                    "clone.user_data_file",
+                    format!("cannot use {}: {error}", path.display()),
+                )
+            })
             .ok()
     });
     let clone = CloneSpec {
@@ -233,13 +286,19 @@ fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> (Clon
 fn check_intake(input: &mut Input<'_>, spec: &ClusterSpec, policy: &Policy) {
     if spec.has_load_balancer() {
         if !spec.clone.drain.is_empty() {
-            input.contradiction("clone.drain", "load_balancer", "clone.drain needs `load_balancer = false`");
+            input.contradiction(
+                "clone.drain",
+                "load_balancer",
+                "clone.drain needs `load_balancer = false`",
+            );
         }
         return;
     }
-    let metrics = policy.metrics().filter(|metric| matches!(metric, Metric::Requests | Metric::ResponseTime));
-    let keys = metrics
-        .flat_map(|metric| ["target", "scale_up", "scale_down"].map(|table| format!("{table}.{}", metric.key())));
+    let metrics =
+        policy.metrics().filter(|metric| matches!(metric, Metric::Requests | Metric::ResponseTime));
+    let keys = metrics.flat_map(|metric| {
+        ["target", "scale_up", "scale_down"].map(|table| format!("{table}.{}", metric.key()))
+    });
     let forecast = (policy.forecast != ForecastMode::Off).then(|| "forecast".to_owned());
     let retire_base = policy.release.retires_base.then(|| "release.retire_base".to_owned());
     for key in keys.chain(forecast).chain(retire_base) {
@@ -314,7 +373,10 @@ fn check_spec(input: &mut Input<'_>, spec: &ClusterSpec) {
         let max = tag.len().saturating_sub(excess);
         input.problem(
             "tag",
-            format!("tag is too long: with the clone_prefix {clone_prefix:?}, it can have at most {max} characters"),
+            format!(
+                "tag is too long: with the clone_prefix {clone_prefix:?}, it can have at most \
+                 {max} characters"
+            ),
         );
     }
     if timing.metrics_window < timing.metrics_step * 2 {
@@ -322,12 +384,16 @@ fn check_spec(input: &mut Input<'_>, spec: &ClusterSpec) {
         input.contradiction("timing.metrics_window", "timing.metrics_step", rule);
     }
     if timing.backoff_max < timing.backoff {
-        input.contradiction("timing.backoff_max", "timing.backoff", "timing.backoff_max must not be shorter");
+        input.contradiction(
+            "timing.backoff_max",
+            "timing.backoff",
+            "timing.backoff_max must not be shorter",
+        );
     }
     if !clone_prefix.is_empty() && clone_number(clone_prefix, base_droplet).is_some() {
         input.warnings.push(format!(
-            "cluster {name:?}: the base droplet {base_droplet:?} is named like a clone. It is never removed. To avoid confusion, \
-             set base_droplet to its ID"
+            "cluster {name:?}: the base droplet {base_droplet:?} is named like a clone. It is \
+             never removed. To avoid confusion, set base_droplet to its ID"
         ));
     }
 }

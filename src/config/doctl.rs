@@ -46,15 +46,26 @@ fn candidates(environment: &Environment) -> Vec<PathBuf> {
 
 /// Lists the candidates for an error message.
 pub fn searched(environment: &Environment) -> String {
-    candidates(environment).iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(", ")
+    candidates(environment)
+        .iter()
+        .map(|path| path.display().to_string())
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
-/// Returns the token of a context, or of doctl's current one. It is an error if a requested context has no token.
-pub fn find(environment: &Environment, context: Option<&str>) -> Result<Option<DoctlToken>, String> {
+/// Returns the token of a context, or of doctl's current one. It is an error if a requested context
+/// has no token.
+pub fn find(
+    environment: &Environment,
+    context: Option<&str>,
+) -> Result<Option<DoctlToken>, String> {
     let Some(path) = candidates(environment).into_iter().find(|path| path.is_file()) else {
         return context.map_or(Ok(None), |context| {
             let searched = searched(environment);
-            Err(format!("cannot use the doctl context {context:?}: doctl has no configuration (searched {searched})"))
+            Err(format!(
+                "cannot use the doctl context {context:?}: doctl has no configuration (searched \
+                 {searched})"
+            ))
         });
     };
     let config = parse(&path)?;
@@ -68,36 +79,50 @@ pub fn find(environment: &Environment, context: Option<&str>) -> Result<Option<D
         contexts.get(&name).or_else(|| contexts.get(&name.to_lowercase())).cloned().flatten()
     };
     match secret.filter(|secret| !secret.trim().is_empty()) {
-        Some(secret) => Ok(Some(DoctlToken { secret: secret.trim().to_owned().into(), context: name, path })),
+        Some(secret) => {
+            Ok(Some(DoctlToken { secret: secret.trim().to_owned().into(), context: name, path }))
+        }
         None if requested.is_some() => {
-            let known: Vec<&str> = contexts.keys().map(String::as_str).chain([DEFAULT_CONTEXT]).collect();
+            let known: Vec<&str> =
+                contexts.keys().map(String::as_str).chain([DEFAULT_CONTEXT]).collect();
             let suggestion = did_you_mean(&name, known.iter().copied());
             let known = known.join(", ");
-            Err(format!("{} has no token for the context {name:?} (contexts: {known}){suggestion}", path.display()))
+            Err(format!(
+                "{} has no token for the context {name:?} (contexts: {known}){suggestion}",
+                path.display()
+            ))
         }
         None => Ok(None),
     }
 }
 
-/// Reads doctl's configuration. An error only names the line, never its text, which may hold a token.
+/// Reads doctl's configuration. An error only names the line, never its text, which may hold a
+/// token.
 fn parse(path: &Path) -> Result<DoctlConfig, String> {
-    let text = read_text(path, MAX_FILE_BYTES)
-        .map_err(|error| format!("cannot read doctl's configuration {}: {error}", path.display()))?;
+    let text = read_text(path, MAX_FILE_BYTES).map_err(|error| {
+        format!("cannot read doctl's configuration {}: {error}", path.display())
+    })?;
     parse_yaml(&text).map_err(|line| {
         let path = path.display();
-        format!("cannot parse doctl's configuration {path} (line {line}). Run `doctl auth init` to repair it")
+        format!(
+            "cannot parse doctl's configuration {path} (line {line}). Run `doctl auth init` to \
+             repair it"
+        )
     })
 }
 
-/// Reads the YAML that doctl writes: one `key: value` per line, and the contexts indented below `auth-contexts`. Returns
-/// the number of a line that it cannot read.
+/// Reads the YAML that doctl writes: one `key: value` per line, and the contexts indented below
+/// `auth-contexts`. Returns the number of a line that it cannot read.
 fn parse_yaml(text: &str) -> Result<DoctlConfig, usize> {
     let mut config = DoctlConfig::default();
     let mut section = None;
     for (index, line) in text.lines().enumerate() {
         let is_nested = line.starts_with([' ', '-']) && section.is_some();
         let content = line.trim_end();
-        if content.trim_start().is_empty() || content.trim_start().starts_with('#') || content == "---" {
+        if content.trim_start().is_empty()
+            || content.trim_start().starts_with('#')
+            || content == "---"
+        {
             continue;
         }
         if is_nested && section != Some("auth-contexts") {
@@ -106,7 +131,9 @@ fn parse_yaml(text: &str) -> Result<DoctlConfig, usize> {
         let (key, value) = content.split_once(':').ok_or(index + 1)?;
         let value = scalar(value).map_err(|()| index + 1)?;
         match (is_nested, key) {
-            (true, name) => drop(config.auth_contexts.insert(unquote(name.trim()).to_owned(), value)),
+            (true, name) => {
+                drop(config.auth_contexts.insert(unquote(name.trim()).to_owned(), value))
+            }
             (false, key) if key.starts_with([' ', '\t', '-']) => return Err(index + 1),
             (false, "access-token") => config.access_token = value,
             (false, "context") => config.context = value,
@@ -135,10 +162,14 @@ mod tests {
 
     #[test]
     fn the_file_that_doctl_writes_is_read() {
-        let text = "access-token: \"dop_v1_a\"\napi-url: \"\"\nauth-contexts:\n    team-b: dop_v1_b\n    'c': ~\n\
-                    compute:\n    ssh:\n        - x\n    y\ncontext: team-b\noutput: text\n";
+        let text = "access-token: \"dop_v1_a\"\napi-url: \"\"\nauth-contexts:\n    team-b: \
+                    dop_v1_b\n    'c': ~\ncompute:\n    ssh:\n        - x\n    y\ncontext: \
+                    team-b\noutput: text\n";
         let config = parse_yaml(text).unwrap();
-        assert_eq!((config.access_token.as_deref(), config.context.as_deref()), (Some("dop_v1_a"), Some("team-b")));
+        assert_eq!(
+            (config.access_token.as_deref(), config.context.as_deref()),
+            (Some("dop_v1_a"), Some("team-b"))
+        );
         let contexts = [("c".to_owned(), None), ("team-b".to_owned(), Some("dop_v1_b".to_owned()))];
         assert_eq!(config.auth_contexts, contexts.into());
     }

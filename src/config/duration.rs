@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use jiff::{Span, SpanRelativeTo};
 
-/// Parses a duration: `120` (seconds), `90s`, `1h 30m`, `1h30`, `500ms`, `7d`, `7 days` or `half an hour`.
+/// Parses a duration: `120` (seconds), `90s`, `1h 30m`, `1h30`, `500ms`, `7d`, `7 days` or
+/// `half an hour`.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let text = text.trim();
     let span = |text: &str| {
@@ -25,10 +26,13 @@ fn spell_out(text: &str) -> Option<String> {
     let text = Some(text.to_lowercase().replace(" and ", " ")).filter(|_| !is_unclear)?;
     if text == "half an hour" {
         return Some("30m".to_owned());
-    } else if let Some(unit) = ["a ", "an ", "one "].into_iter().find_map(|one| text.strip_prefix(one)) {
+    } else if let Some(unit) =
+        ["a ", "an ", "one "].into_iter().find_map(|one| text.strip_prefix(one))
+    {
         return Some(format!("1 {unit}"));
-    } else if let Some(days) =
-        ["d", "days"].into_iter().find_map(|unit| text.strip_suffix(unit)?.trim().parse::<f64>().ok())
+    } else if let Some(days) = ["d", "days"]
+        .into_iter()
+        .find_map(|unit| text.strip_suffix(unit)?.trim().parse::<f64>().ok())
     {
         return Some(format!("{:.6}h", days * 24.0));
     }

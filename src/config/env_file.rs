@@ -1,15 +1,22 @@
-//! Reads `.env` files and single values as people paste them: with quotes, comments and references to other variables.
+//! Reads `.env` files and single values as people paste them: with quotes, comments and references
+//! to other variables.
 
 use std::collections::BTreeMap;
 
-/// Reads the variables of an `.env` file. `is_used` tells which ones matter: mistakes in the others are ignored.
-pub fn parse_env_file(text: &str, is_used: impl Fn(&str) -> bool) -> Result<BTreeMap<String, String>, String> {
+/// Reads the variables of an `.env` file. `is_used` tells which ones matter: mistakes in the others
+/// are ignored.
+pub fn parse_env_file(
+    text: &str,
+    is_used: impl Fn(&str) -> bool,
+) -> Result<BTreeMap<String, String>, String> {
     let mut variables = BTreeMap::new();
     for (number, line) in (1..).zip(text.lines()) {
         let Some((name, value)) = split_assignment(line) else { continue };
         match parse_value(value, &variables) {
             Ok(value) => drop(variables.insert(name.to_owned(), value)),
-            Err(mistake) if is_used(name) => return Err(format!("line {number}: {name} {mistake}")),
+            Err(mistake) if is_used(name) => {
+                return Err(format!("line {number}: {name} {mistake}"));
+            }
             Err(_) => {}
         }
     }
@@ -36,7 +43,8 @@ pub fn unquote(value: &str) -> &str {
 fn parse_value(value: &str, variables: &BTreeMap<String, String>) -> Result<String, String> {
     let Some((open, close)) = QUOTES.into_iter().find(|(open, _)| value.starts_with(*open)) else {
         let is_comment = |before: &&str| before.is_empty() || before.ends_with(char::is_whitespace);
-        let value = value.match_indices('#').map(|(at, _)| &value[..at]).find(is_comment).unwrap_or(value);
+        let value =
+            value.match_indices('#').map(|(at, _)| &value[..at]).find(is_comment).unwrap_or(value);
         return expand(value.trim(), variables);
     };
     let quoted = value.strip_prefix(open).and_then(|rest| rest.split_once(close));
@@ -54,8 +62,10 @@ fn expand(value: &str, variables: &BTreeMap<String, String>) -> Result<String, S
             Some(name) => name.split_once('}').ok_or("has an opening brace but no closing one")?,
             None => after.split_at(after.find(is_end).unwrap_or(after.len())),
         };
-        let value = if name.is_empty() { Some("$") } else { variables.get(name).map(String::as_str) };
-        let unknown = || format!("refers to ${{{name}}}, which no line before sets. Write its value instead");
+        let value =
+            if name.is_empty() { Some("$") } else { variables.get(name).map(String::as_str) };
+        let unknown =
+            || format!("refers to ${{{name}}}, which no line before sets. Write its value instead");
         expanded = expanded + before + value.ok_or_else(unknown)?;
         rest = after;
     }
@@ -105,7 +115,10 @@ mod tests {
             let text = format!("C=1\n{line}\n");
             let error = parse_env_file(&text, |_| true).unwrap_err();
             assert!(error.starts_with(mistake), "{error}");
-            assert_eq!(parse_env_file(&text, |name| name == "C").map(|variables| variables.len()), Ok(1));
+            assert_eq!(
+                parse_env_file(&text, |name| name == "C").map(|variables| variables.len()),
+                Ok(1)
+            );
         }
     }
 

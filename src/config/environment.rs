@@ -31,7 +31,9 @@ impl Environment {
             home: folders.as_ref().map(|folders| folders.home_dir().to_owned()),
             native_config: folders.as_ref().map(|folders| folders.config_dir().to_owned()),
             // Only Linux distinguishes state from data.
-            native_state: folders.as_ref().map(|f| f.state_dir().unwrap_or_else(|| f.data_local_dir()).to_owned()),
+            native_state: folders
+                .as_ref()
+                .map(|f| f.state_dir().unwrap_or_else(|| f.data_local_dir()).to_owned()),
         }
     }
 
@@ -46,16 +48,22 @@ impl Environment {
         }
     }
 
-    /// Reads an `.env` file. Such an environment has no folders. Mistakes in variables that are not used are ignored.
+    /// Reads an `.env` file. Such an environment has no folders. Mistakes in variables that are not
+    /// used are ignored.
     pub fn from_env_file(path: &Path) -> Result<Self, String> {
         let is_used = |name: &str| {
-            TOKEN_VARIABLES.contains(&name) || fields().iter().any(|field| field.variable.as_deref() == Some(name))
+            TOKEN_VARIABLES.contains(&name)
+                || fields().iter().any(|field| field.variable.as_deref() == Some(name))
         };
-        let text =
-            read_text(path, MAX_FILE_BYTES).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-        let variables = parse_env_file(&text, is_used).map_err(|error| format!("{}, {error}", path.display()))?;
+        let text = read_text(path, MAX_FILE_BYTES)
+            .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+        let variables = parse_env_file(&text, is_used)
+            .map_err(|error| format!("{}, {error}", path.display()))?;
         if !variables.keys().any(|name| is_used(name)) {
-            return Err(format!("{} sets none of the variables of dropscale, such as CLUSTER_TAG", path.display()));
+            return Err(format!(
+                "{} sets none of the variables of dropscale, such as CLUSTER_TAG",
+                path.display()
+            ));
         }
         Ok(Self { variables, ..Self::default() })
     }
@@ -68,9 +76,13 @@ impl Environment {
         environment
     }
 
-    /// Returns the value of a variable without blanks and quotes around it. Empty variables count as missing.
+    /// Returns the value of a variable without blanks and quotes around it. Empty variables count
+    /// as missing.
     pub fn variable(&self, name: &str) -> Option<&str> {
-        self.variables.get(name).map(|value| unquote(value.trim()).trim()).filter(|value| !value.is_empty())
+        self.variables
+            .get(name)
+            .map(|value| unquote(value.trim()).trim())
+            .filter(|value| !value.is_empty())
     }
 
     /// Returns true if a variable is set, but has no value.
@@ -124,7 +136,11 @@ mod tests {
 
     #[test]
     fn quotes_that_docker_leaves_around_a_value_are_removed() {
-        let environment = Environment::new(Path::new("/"), [("A", "\"web\""), ("B", " '' "), ("C", "a\"b\"")]);
-        assert_eq!(["A", "B", "C"].map(|name| environment.variable(name)), [Some("web"), None, Some("a\"b\"")]);
+        let environment =
+            Environment::new(Path::new("/"), [("A", "\"web\""), ("B", " '' "), ("C", "a\"b\"")]);
+        assert_eq!(
+            ["A", "B", "C"].map(|name| environment.variable(name)),
+            [Some("web"), None, Some("a\"b\"")]
+        );
     }
 }

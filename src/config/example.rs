@@ -9,15 +9,17 @@ use super::load::fields;
 
 const HEAD: &str = "\
 # Configuration of dropscale. Lines that are commented out show the default or an example.
-# Environment variables and flags override this file. `dropscale info` shows each value and its origin.
+# Environment variables and flags override this file. `dropscale info` shows each value and its \
+                    origin.
 # Do not store the API token here: use --token-file, DIGITALOCEAN_ACCESS_TOKEN or doctl.
 ";
 
 /// The sections and names of the optional settings whose examples are not commented out.
 const RECOMMENDED: [(&str, &str); 2] = [("", "forecast"), ("target", "cpu")];
 
-/// Returns a configuration to start from: examples for the required and the recommended settings, all others commented out. Thresholds are
-/// left out, because a cluster is scaled by targets or by thresholds.
+/// Returns a configuration to start from: examples for the required and the recommended settings,
+/// all others commented out. Thresholds are left out, because a cluster is scaled by targets or by
+/// thresholds.
 pub fn example_file() -> String {
     let mut text = HEAD.to_owned();
     let mut section = String::new();
@@ -34,11 +36,15 @@ pub fn example_file() -> String {
 
 fn write_field(text: &mut String, field: &FieldInfo) {
     let default = match &field.fallback {
-        Fallback::Default(value) if value.as_array().is_none_or(|items| !items.is_empty()) => Some(value),
+        Fallback::Default(value) if value.as_array().is_none_or(|items| !items.is_empty()) => {
+            Some(value)
+        }
         _ => None,
     };
     let is_recommended = RECOMMENDED.contains(&(field.section.name, field.name));
-    let Some(value) = default.filter(|_| !is_recommended).or(field.example.as_ref()) else { return };
+    let Some(value) = default.filter(|_| !is_recommended).or(field.example.as_ref()) else {
+        return;
+    };
     if field.section.name == "keys" {
         let line = format!("# {} = {}", field.name, key_or_list(value));
         let _ = writeln!(text, "{line:<44}  # {}", field.doc);

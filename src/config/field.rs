@@ -1,5 +1,5 @@
-//! The declaration of a setting: name, type, default, environment variable and flag. The documentation and the example file are
-//! generated from it.
+//! The declaration of a setting: name, type, default, environment variable and flag. The
+//! documentation and the example file are generated from it.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -15,7 +15,8 @@ use crate::util::suggest::did_you_mean;
 /// A table of the configuration file.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Section {
-    /// The name of the table; empty for the settings at the top of the file and directly in a cluster's table.
+    /// The name of the table; empty for the settings at the top of the file and directly in a
+    /// cluster's table.
     pub name: &'static str,
     /// Whether each cluster has such a table.
     pub in_cluster: bool,
@@ -72,8 +73,8 @@ pub struct FieldInfo {
     pub doc: String,
 }
 
-/// Checks and converts a value. It may replace the value by a clearer notation, which `info` then shows. An error may
-/// add a detail to the standard message.
+/// Checks and converts a value. It may replace the value by a clearer notation, which `info` then
+/// shows. An error may add a detail to the standard message.
 type Parse<T> = Box<dyn Fn(&mut Value) -> Result<T, String>>;
 
 /// A setting of type `T`.
@@ -169,7 +170,11 @@ pub fn parsed<T: 'static>(
 }
 
 pub fn text(name: &'static str, expects: &str, is_valid: fn(&str) -> bool) -> Field<String> {
-    parsed(name, expects, move |text| if is_valid(text) { Ok(text.to_owned()) } else { Err(String::new()) })
+    parsed(
+        name,
+        expects,
+        move |text| if is_valid(text) { Ok(text.to_owned()) } else { Err(String::new()) },
+    )
 }
 
 pub fn is_name(text: &str) -> bool {
@@ -183,7 +188,11 @@ pub fn name_or_id(name: &'static str) -> Field<String> {
 pub fn one_of(name: &'static str, words: &'static [&'static str]) -> Field<String> {
     parsed(name, &format!("one of {}", words.join(", ")), move |text| {
         let text = current_value(name, text);
-        if words.contains(&text) { Ok(text.to_owned()) } else { Err(did_you_mean(text, words.iter().copied())) }
+        if words.contains(&text) {
+            Ok(text.to_owned())
+        } else {
+            Err(did_you_mean(text, words.iter().copied()))
+        }
     })
 }
 
@@ -205,7 +214,8 @@ pub fn list<T: PartialEq + 'static>(
     })
 }
 
-/// A list of tables that `parse` converts. Like for other fields, it may replace each by a clearer notation.
+/// A list of tables that `parse` converts. Like for other fields, it may replace each by a clearer
+/// notation.
 pub fn tables<T: 'static>(
     name: &'static str,
     expects: &str,
@@ -235,7 +245,10 @@ pub fn keys(name: &'static str) -> Field<Vec<Key>> {
 
 pub fn flag(name: &'static str) -> Field<bool> {
     Field::new(name, "true or false", |value| {
-        value.as_bool().or_else(|| value.as_str()?.to_lowercase().parse().ok()).ok_or_else(String::new)
+        value
+            .as_bool()
+            .or_else(|| value.as_str()?.to_lowercase().parse().ok())
+            .ok_or_else(String::new)
     })
 }
 
@@ -250,10 +263,14 @@ pub fn to_number(value: &Value) -> Option<f64> {
 }
 
 pub fn count(name: &'static str, range: RangeInclusive<usize>) -> Field<usize> {
-    Field::new(name, &format!("a whole number from {} to {}", range.start(), range.end()), move |value| {
-        let count = to_text(value).and_then(|text| text.parse().ok());
-        count.filter(|count| range.contains(count)).ok_or_else(String::new)
-    })
+    Field::new(
+        name,
+        &format!("a whole number from {} to {}", range.start(), range.end()),
+        move |value| {
+            let count = to_text(value).and_then(|text| text.parse().ok());
+            count.filter(|count| range.contains(count)).ok_or_else(String::new)
+        },
+    )
 }
 
 /// A threshold of a metric, or `None` if it is turned off.
@@ -267,15 +284,23 @@ pub fn percent_or_off(name: &'static str, range: RangeInclusive<f64>) -> Field<O
     number_or_off(name, range, true)
 }
 
-pub fn number_or_off(name: &'static str, range: RangeInclusive<f64>, is_percent: bool) -> Field<Option<f64>> {
+pub fn number_or_off(
+    name: &'static str,
+    range: RangeInclusive<f64>,
+    is_percent: bool,
+) -> Field<Option<f64>> {
     let (min, max) = range.into_inner();
     Field::new(name, &format!("a number from {min} to {max}, or \"off\""), move |value| {
-        if is_percent && let Some(percentage) = value.as_str().and_then(|text| text.strip_suffix('%')) {
+        if is_percent
+            && let Some(percentage) = value.as_str().and_then(|text| text.strip_suffix('%'))
+        {
             *value = percentage.trim().into();
         }
         let number = to_number(value);
         // `scale.go` documented -1 as "off".
-        if value.as_str().is_some_and(|text| text.eq_ignore_ascii_case("off")) || number == Some(-1.0) {
+        if value.as_str().is_some_and(|text| text.eq_ignore_ascii_case("off"))
+            || number == Some(-1.0)
+        {
             *value = "off".into();
             return Ok(None);
         }
@@ -284,11 +309,17 @@ pub fn number_or_off(name: &'static str, range: RangeInclusive<f64>, is_percent:
 }
 
 pub fn duration(name: &'static str, range: RangeInclusive<Duration>) -> Field<Duration> {
-    let expects = format!("a duration from {} to {}", format_duration(*range.start()), format_duration(*range.end()));
+    let expects = format!(
+        "a duration from {} to {}",
+        format_duration(*range.start()),
+        format_duration(*range.end())
+    );
     Field::new(name, &expects, move |value| {
         let text = to_text(value).ok_or_else(String::new)?;
-        let duration =
-            parse_duration(&text).ok().filter(|duration| range.contains(duration)).ok_or_else(String::new)?;
+        let duration = parse_duration(&text)
+            .ok()
+            .filter(|duration| range.contains(duration))
+            .ok_or_else(String::new)?;
         if text.bytes().all(|byte| byte.is_ascii_digit()) {
             *value = format!("{text}s").into();
         }

@@ -10,12 +10,14 @@ use super::permissions::refuse_if_writable;
 use super::problem::{Origin, Place};
 use crate::util::sandbox::explain_io;
 
-/// Reads a text file that no other user can change. The limit also protects against devices that never end.
+/// Reads a text file that no other user can change. The limit also protects against devices that
+/// never end.
 pub fn read_text(path: &Path, max_bytes: u64) -> Result<String, String> {
     let file = File::open(path).map_err(|error| explain_io(&error))?;
     refuse_if_writable(path, &file)?;
     let mut bytes = Vec::new();
-    let length = file.take(max_bytes + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
+    let length =
+        file.take(max_bytes + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
     if length as u64 > max_bytes {
         return Err(format!("it is larger than {} KiB", max_bytes / 1024));
     }
@@ -43,7 +45,8 @@ impl<'a> SourceFile<'a> {
     pub fn origin(&self, span: &Range<usize>) -> Origin {
         let line = self.line_starts.partition_point(|start| *start <= span.start);
         let start = self.line_starts[line - 1];
-        let column = self.text.get(start..span.start).map_or(0, |before| before.chars().count()) + 1;
+        let column =
+            self.text.get(start..span.start).map_or(0, |before| before.chars().count()) + 1;
         Origin::File(Place { file: Arc::clone(&self.name), line, column })
     }
 }

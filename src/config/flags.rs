@@ -18,7 +18,13 @@ pub struct Flags {
     #[arg(skip)]
     pub any_cluster: bool,
     /// Read the API token from this file
-    #[arg(long, global = true, value_name = "FILE", conflicts_with = "context", hide_short_help = true)]
+    #[arg(
+        long,
+        global = true,
+        value_name = "FILE",
+        conflicts_with = "context",
+        hide_short_help = true
+    )]
     pub token_file: Option<PathBuf>,
     /// Use the API token of this doctl context
     #[arg(long, global = true, value_name = "NAME", hide_short_help = true)]

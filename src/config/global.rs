@@ -3,7 +3,9 @@
 use toml::{Table, Value};
 
 use super::environment::Environment;
-use super::field::{Field, Section, count, flag, is_name, keys, list, name_or_id, one_of, parsed, text};
+use super::field::{
+    Field, Section, count, flag, is_name, keys, list, name_or_id, one_of, parsed, text,
+};
 use super::flags::Flags;
 use super::input::Input;
 use super::load::Config;
@@ -17,12 +19,16 @@ use crate::util::suggest::did_you_mean;
 
 const API_URL_VARIABLE: &str = "DIGITALOCEAN_API_URL";
 
-static TOP: Section =
-    Section { name: "", in_cluster: false, doc: "Settings at the top of the file, before the first table." };
+static TOP: Section = Section {
+    name: "",
+    in_cluster: false,
+    doc: "Settings at the top of the file, before the first table.",
+};
 static KEYS: Section = Section {
     name: "keys",
     in_cluster: false,
-    doc: "Key bindings of the terminal interface. Each action takes a key, a list of keys, or `[]` for none.",
+    doc: "Key bindings of the terminal interface. Each action takes a key, a list of keys, or \
+          `[]` for none.",
 };
 
 pub fn read_default_cluster(input: &mut Input<'_>, flags: &Flags) -> Option<String> {
@@ -32,7 +38,8 @@ pub fn read_default_cluster(input: &mut Input<'_>, flags: &Flags) -> Option<Stri
             .flag("--cluster", flags.cluster.clone())
             .optional("the only cluster")
             .example("web"),
-        "The cluster that commands use without `--cluster`. Without it, the terminal interface starts with all clusters.",
+        "The cluster that commands use without `--cluster`. Without it, the terminal interface \
+         starts with all clusters.",
     )
 }
 
@@ -50,11 +57,20 @@ fn api_url() -> Field<ApiUrl> {
     Field { parse: Box::new(move |value| parse(value).inspect_err(|_| hide(value))), ..field }
 }
 
-/// Warns if an empty variable leads to the real API. A script that failed to fill it in probably meant a simulator.
-pub(crate) fn api_url_warning(config: &Config, flags: &Flags, environment: &Environment) -> Option<String> {
+/// Warns if an empty variable leads to the real API. A script that failed to fill it in probably
+/// meant a simulator.
+pub(crate) fn api_url_warning(
+    config: &Config,
+    flags: &Flags,
+    environment: &Environment,
+) -> Option<String> {
     let is_real = flags.api_url.is_none() && config.api_url == ApiUrl::default();
-    (is_real && environment.is_empty(API_URL_VARIABLE))
-        .then(|| format!("{API_URL_VARIABLE} is set but empty, so the real API at {} is used", config.api_url))
+    (is_real && environment.is_empty(API_URL_VARIABLE)).then(|| {
+        format!(
+            "{API_URL_VARIABLE} is set but empty, so the real API at {} is used",
+            config.api_url
+        )
+    })
 }
 
 /// Returns a configuration without clusters, and separately the receivers of notifications.
@@ -84,12 +100,14 @@ pub fn read_global(input: &mut Input<'_>, flags: &Flags) -> (Config, Vec<Subscri
         colors: input.read(
             &TOP,
             one_of("colors", &["auto", "none", "16", "256"]).default("auto").lenient(),
-            "The number of colours that the terminal supports, if it is not detected correctly. `--color` overrides it.",
+            "The number of colours that the terminal supports, if it is not detected correctly. \
+             `--color` overrides it.",
         ),
         mouse: input.read(
             &TOP,
             flag("mouse").default(false).flag("--mouse", flags.mouse.then_some(true)).lenient(),
-            "Use the mouse in the terminal interface, as with `--mouse`. Hold Shift to select text.",
+            "Use the mouse in the terminal interface, as with `--mouse`. Hold Shift to select \
+             text.",
         ),
         live: input.read(
             &TOP,
@@ -125,7 +143,8 @@ fn read_subscriptions(input: &mut Input<'_>) -> Vec<Subscription> {
     input.read(
         &TOP,
         notify("notify").default(Vec::<Value>::new()).example(vec![example]),
-        "The receivers of notifications from `dropscale auto --watch`, each with its `events`. docs/service.md explains it.",
+        "The receivers of notifications from `dropscale auto --watch`, each with its `events`. \
+         docs/service.md explains it.",
     )
 }
 
@@ -136,8 +155,8 @@ fn read_columns(input: &mut Input<'_>) -> Option<Vec<Column>> {
             .optional("chosen automatically")
             .lenient()
             .example(vec!["status", "cpu", "memory", "age", "price"]),
-        "The columns of the droplet table after the name. Columns that do not fit are left out, starting with the last. \
-         Type `:columns` in the terminal interface to try them out.",
+        "The columns of the droplet table after the name. Columns that do not fit are left out, \
+         starting with the last. Type `:columns` in the terminal interface to try them out.",
     )
 }
 
@@ -171,15 +190,16 @@ fn read_ssh(input: &mut Input<'_>) -> Ssh {
     let address = input.read(
         &TOP,
         one_of("ssh_address", &["auto", "public", "private"]).default("auto").lenient(),
-        "The address of a droplet that SSH uses. `auto` takes the private one if this machine is in its subnet or there is no \
-         public one.",
+        "The address of a droplet that SSH uses. `auto` takes the private one if this machine is \
+         in its subnet or there is no public one.",
     );
     let address = match address.as_str() {
         "public" => AddressChoice::Public,
         "private" => AddressChoice::Private,
         _ => AddressChoice::Auto,
     };
-    let runtime_folder = input.environment.and_then(|environment| environment.variable("XDG_RUNTIME_DIR"));
+    let runtime_folder =
+        input.environment.and_then(|environment| environment.variable("XDG_RUNTIME_DIR"));
     Ssh { user, address, runtime_folder: runtime_folder.map(str::to_owned) }
 }
 
@@ -194,7 +214,8 @@ fn column_names() -> Vec<&'static str> {
 }
 
 fn column(name: &str) -> Result<Column, String> {
-    Column::from_key(current_value("columns", name)).ok_or_else(|| did_you_mean(name, column_names()))
+    Column::from_key(current_value("columns", name))
+        .ok_or_else(|| did_you_mean(name, column_names()))
 }
 
 pub fn read_keymap(input: &mut Input<'_>) -> Keymap {

@@ -19,12 +19,15 @@ pub struct ClonePrograms {
     pub drain_timeout: Duration,
 }
 
-pub fn read_hooks(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> (ClonePrograms, CloneHooks) {
+pub fn read_hooks(
+    input: &mut Input<'_>,
+    resolve: &dyn Fn(&str) -> PathBuf,
+) -> (ClonePrograms, CloneHooks) {
     let prepare = input.read(
         &CLONE,
         hook("prepare").example(vec!["/usr/local/bin/install-release"]),
-        "Runs once for each new droplet before its check, for example to fetch your current code. Every machine that scales needs it. \
-         docs/hooks.md explains it.",
+        "Runs once for each new droplet before its check, for example to fetch your current code. \
+         Every machine that scales needs it. docs/hooks.md explains it.",
     );
     let timeout = input.read(
         &CLONE,
@@ -34,18 +37,21 @@ pub fn read_hooks(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> (
     let check = input.read(
         &CLONE,
         hook("check").example(vec!["/usr/local/bin/check-droplet"]),
-        "Checks each new droplet before it gets requests. Without a load balancer, it is repeated as the health check. \
-         docs/hooks.md explains it.",
+        "Checks each new droplet before it gets requests. Without a load balancer, it is repeated \
+         as the health check. docs/hooks.md explains it.",
     );
     let drain = input.read(
         &CLONE,
         hook("drain").example(vec!["/usr/local/bin/drain-worker"]),
-        "Without a load balancer: stops a droplet from taking jobs, and succeeds once it is idle. docs/hooks.md explains it.",
+        "Without a load balancer: stops a droplet from taking jobs, and succeeds once it is idle. \
+         docs/hooks.md explains it.",
     );
     let drain_timeout = input.read(
         &CLONE,
-        duration("drain_timeout", seconds(1)..=DAY * 30).default(format_duration(CloneSpec::default().drain_timeout)),
-        "Report a droplet that is not idle after this time, and stop automatic removals. It is not removed while it is busy.",
+        duration("drain_timeout", seconds(1)..=DAY * 30)
+            .default(format_duration(CloneSpec::default().drain_timeout)),
+        "Report a droplet that is not idle after this time, and stop automatic removals. It is \
+         not removed while it is busy.",
     );
     let [prepare, check, drain] = [prepare, check, drain].map(|mut command| {
         if let Some(HookCommand::Local(words)) = &mut command {
@@ -61,7 +67,8 @@ pub fn read_hooks(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> (
     )
 }
 
-/// Returns the words for `CloneSpec`, and the line for the droplet. The name of such a line is no program, so it cannot run here.
+/// Returns the words for `CloneSpec`, and the line for the droplet. The name of such a line is no
+/// program, so it cannot run here.
 fn split(command: Option<HookCommand>) -> (Vec<String>, Option<String>) {
     let name = command.iter().map(HookCommand::name).collect();
     match command {
@@ -71,7 +78,8 @@ fn split(command: Option<HookCommand>) -> (Vec<String>, Option<String>) {
     }
 }
 
-/// A program on this machine, or a line for the droplet. Its arguments are never shown, since they may contain a secret.
+/// A program on this machine, or a line for the droplet. Its arguments are never shown, since they
+/// may contain a secret.
 fn hook(name: &'static str) -> Field<Option<HookCommand>> {
     let expects = r#"a command, a list of a command and its arguments, or { ssh = "COMMAND" }"#;
     let field = Field::new(name, expects, |value| {
@@ -85,7 +93,9 @@ fn hook(name: &'static str) -> Field<Option<HookCommand>> {
             HookCommand::Local(words) => words.len() > 1,
             HookCommand::Remote(line) => line.trim().contains(char::is_whitespace),
         };
-        *value = format!("{}{}", command.name(), if has_arguments { " (arguments hidden)" } else { "" }).into();
+        *value =
+            format!("{}{}", command.name(), if has_arguments { " (arguments hidden)" } else { "" })
+                .into();
         Ok(command)
     });
     field.optional("none")
@@ -93,6 +103,9 @@ fn hook(name: &'static str) -> Field<Option<HookCommand>> {
 
 fn parse_hook(value: &Value) -> Option<HookCommand> {
     let Value::Table(table) = value else { return parse_program(value).map(HookCommand::Local) };
-    let line = table.get("ssh")?.as_str().filter(|line| !line.trim().is_empty() && !line.contains('\0'))?;
+    let line = table
+        .get("ssh")?
+        .as_str()
+        .filter(|line| !line.trim().is_empty() && !line.contains('\0'))?;
     (table.len() == 1).then(|| HookCommand::Remote(line.to_owned()))
 }

@@ -1,5 +1,6 @@
-//! Reads settings from the command line, the environment and a table of the file, in this order. It remembers where each
-//! value came from and what is wrong, so that all mistakes are reported together.
+//! Reads settings from the command line, the environment and a table of the file, in this order. It
+//! remembers where each value came from and what is wrong, so that all mistakes are reported
+//! together.
 
 use std::time::Duration;
 
@@ -47,23 +48,47 @@ impl<'a> Input<'a> {
         environment: Option<&'a Environment>,
     ) -> Self {
         let (settings, problems, warnings, fields) = Default::default();
-        Self { file: file.clone(), table, origin, environment, settings, problems, warnings, fields }
+        Self {
+            file: file.clone(),
+            table,
+            origin,
+            environment,
+            settings,
+            problems,
+            warnings,
+            fields,
+        }
     }
 
-    /// Returns the value of a setting or its default. After a mistake, which is recorded, it returns `T::default()`.
-    pub fn read<T: Default + 'static>(&mut self, section: &'static Section, field: Field<T>, doc: &str) -> T {
+    /// Returns the value of a setting or its default. After a mistake, which is recorded, it
+    /// returns `T::default()`.
+    pub fn read<T: Default + 'static>(
+        &mut self,
+        section: &'static Section,
+        field: Field<T>,
+        doc: &str,
+    ) -> T {
         let key = section.key(field.name);
         let given = self.find(section, &field);
         let accepted = given.map(|(value, origin)| self.accept(key.clone(), &field, value, origin));
         let value = match (accepted, &field.fallback) {
             (Some(value), _) if value.is_some() || !field.is_lenient => value,
-            (_, Fallback::Default(value)) => self.accept(key, &field, value.clone(), Origin::Default),
+            (_, Fallback::Default(value)) => {
+                self.accept(key, &field, value.clone(), Origin::Default)
+            }
             (_, Fallback::Unset(meaning)) => {
-                self.settings.push(Setting { key, value: (*meaning).to_owned(), origin: Origin::Default });
+                self.settings.push(Setting {
+                    key,
+                    value: (*meaning).to_owned(),
+                    origin: Origin::Default,
+                });
                 None
             }
             (_, Fallback::Required) => {
-                let variable = field.variable.iter().map(|name| format!(" or set the environment variable {name}"));
+                let variable = field
+                    .variable
+                    .iter()
+                    .map(|name| format!(" or set the environment variable {name}"));
                 let text = format!(
                     "{key} is missing. Add it to the cluster{}. {}",
                     variable.collect::<String>(),
@@ -78,14 +103,23 @@ impl<'a> Input<'a> {
     }
 
     /// Returns the value of a setting if one is given, ignoring the default.
-    pub fn read_given<T: 'static>(&mut self, section: &'static Section, field: Field<T>, doc: &str) -> Option<T> {
+    pub fn read_given<T: 'static>(
+        &mut self,
+        section: &'static Section,
+        field: Field<T>,
+        doc: &str,
+    ) -> Option<T> {
         let value = self.read_undocumented(section, &field);
         self.record_field(section, field, doc);
         value
     }
 
     /// Like [`Self::read_given`], for a setting that the documentation does not contain.
-    pub fn read_undocumented<T: 'static>(&mut self, section: &Section, field: &Field<T>) -> Option<T> {
+    pub fn read_undocumented<T: 'static>(
+        &mut self,
+        section: &Section,
+        field: &Field<T>,
+    ) -> Option<T> {
         let (value, origin) = self.find(section, field)?;
         self.accept(section.key(field.name), field, value, origin)
     }
@@ -95,7 +129,9 @@ impl<'a> Input<'a> {
             return Some((value.clone(), Origin::Flag(flag)));
         }
         let variable = field.variable.as_ref();
-        if let Some((name, text)) = variable.and_then(|name| Some((name, self.environment?.variable(name)?))) {
+        if let Some((name, text)) =
+            variable.and_then(|name| Some((name, self.environment?.variable(name)?)))
+        {
             return Some((text.into(), Origin::Variable(name.clone())));
         }
         let (name, value) = self.section(section)?.get_key_value(field.name)?;
@@ -113,7 +149,13 @@ impl<'a> Input<'a> {
         }
     }
 
-    fn accept<T>(&mut self, key: String, field: &Field<T>, mut value: Value, origin: Origin) -> Option<T> {
+    fn accept<T>(
+        &mut self,
+        key: String,
+        field: &Field<T>,
+        mut value: Value,
+        origin: Origin,
+    ) -> Option<T> {
         match (field.parse)(&mut value) {
             Ok(parsed) => {
                 self.settings.push(Setting { key, value: plain(&value), origin });
@@ -135,14 +177,23 @@ impl<'a> Input<'a> {
 
     fn record_field<T>(&mut self, section: &'static Section, field: Field<T>, doc: &str) {
         let Field { name, expects, fallback, variable, example, .. } = field;
-        self.fields.push(FieldInfo { section, name, expects, fallback, variable, example, doc: doc.to_owned() });
+        self.fields.push(FieldInfo {
+            section,
+            name,
+            expects,
+            fallback,
+            variable,
+            example,
+            doc: doc.to_owned(),
+        });
     }
 
     pub fn setting(&self, key: &str) -> Option<&Setting> {
         self.settings.iter().find(|setting| setting.key == key)
     }
 
-    /// Replaces a default that does not fit another setting, so that the other one can be set alone.
+    /// Replaces a default that does not fit another setting, so that the other one can be set
+    /// alone.
     pub fn adapt_default(&mut self, key: &str, value: &mut Duration, fitting: Duration) {
         if self.is_default(key) {
             *value = fitting;
@@ -173,9 +224,12 @@ impl<'a> Input<'a> {
         self.warnings.push(ConfigError { origin, text: text.into() }.to_string());
     }
 
-    /// Records that two settings contradict each other, unless one of them is already known to be wrong.
+    /// Records that two settings contradict each other, unless one of them is already known to be
+    /// wrong.
     pub fn contradiction(&mut self, key: &str, other: &str, rule: &str) {
-        let (Some(mut first), Some(mut second)) = (self.setting(key), self.setting(other)) else { return };
+        let (Some(mut first), Some(mut second)) = (self.setting(key), self.setting(other)) else {
+            return;
+        };
         if first.origin == Origin::Default {
             (first, second) = (second, first);
         }
@@ -190,7 +244,8 @@ impl<'a> Input<'a> {
 
 /// Only a number that is too large cannot be converted. Infinity is rejected by every setting.
 fn to_value(value: &Spanned<DeValue<'_>>) -> Value {
-    Value::deserialize(ValueDeserializer::from(value.clone())).unwrap_or(Value::Float(f64::INFINITY))
+    Value::deserialize(ValueDeserializer::from(value.clone()))
+        .unwrap_or(Value::Float(f64::INFINITY))
 }
 
 fn plain(value: &Value) -> String {

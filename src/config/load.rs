@@ -1,4 +1,5 @@
-//! Loads the configuration: finds the file, reads all settings, and decides which cluster is selected.
+//! Loads the configuration: finds the file, reads all settings, and decides which cluster is
+//! selected.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -10,7 +11,9 @@ use super::environment::Environment;
 use super::field::FieldInfo;
 use super::file::{SourceFile, read_text};
 use super::flags::Flags;
-use super::global::{Retention, api_url_warning, read_default_cluster, read_global, read_keymap, read_retention};
+use super::global::{
+    Retention, api_url_warning, read_default_cluster, read_global, read_keymap, read_retention,
+};
 use super::input::{Input, Setting};
 use super::notify::{Notify, Receiver, Subscription};
 use super::problem::{ConfigError, ConfigErrors, Origin};
@@ -29,7 +32,8 @@ pub const MAX_FILE_BYTES: u64 = 1024 * 1024;
 #[derive(Debug, Clone, PartialEq)]
 #[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub struct Config {
-    /// The clusters, in the order of the file. There is at least one, except from [`super::load_existing`].
+    /// The clusters, in the order of the file. There is at least one, except from
+    /// [`super::load_existing`].
     pub clusters: Vec<ClusterConfig>,
     /// The index of the selected cluster. `None` if there are several and none had to be selected.
     pub chosen: Option<usize>,
@@ -97,7 +101,8 @@ impl ProgramConfig {
 
     /// Loads the configuration to which a cluster will be added.
     pub fn load_existing(flags: &Flags, environment: &Environment) -> Result<Self, ConfigErrors> {
-        let variables: Vec<String> = cluster_variables().filter_map(|field| field.variable).collect();
+        let variables: Vec<String> =
+            cluster_variables().filter_map(|field| field.variable).collect();
         let environment = environment.without(&variables);
         let flags = Flags { cluster: None, any_cluster: true, ..flags.clone() };
         let path = flags.config.clone().or_else(|| environment.default_config_path());
@@ -112,13 +117,20 @@ impl ProgramConfig {
 }
 
 /// Loads the configuration for a command that runs no hook.
-pub(crate) fn load_ignoring_hooks(flags: &Flags, environment: &Environment) -> Result<Config, ConfigErrors> {
+pub(crate) fn load_ignoring_hooks(
+    flags: &Flags,
+    environment: &Environment,
+) -> Result<Config, ConfigErrors> {
     Ok(ProgramConfig::load(flags, environment)?.config)
 }
 
-/// Returns the settings if they are valid and contain no cluster. Otherwise [`ProgramConfig::load`] has the clusters or the mistakes.
+/// Returns the settings if they are valid and contain no cluster. Otherwise [`ProgramConfig::load`]
+/// has the clusters or the mistakes.
 pub(crate) fn load_without_cluster(flags: &Flags, environment: &Environment) -> Option<Config> {
-    let path = flags.config.clone().or_else(|| environment.default_config_path().filter(|path| path.exists()));
+    let path = flags
+        .config
+        .clone()
+        .or_else(|| environment.default_config_path().filter(|path| path.exists()));
     let text = path.as_deref().map(read_file).transpose().ok()?;
     read(&text.unwrap_or_default(), path.as_deref(), flags, environment, false)
         .ok()
@@ -128,7 +140,8 @@ pub(crate) fn load_without_cluster(flags: &Flags, environment: &Environment) -> 
 
 fn read_file(path: &Path) -> Result<String, ConfigError> {
     read_text(path, MAX_FILE_BYTES).map_err(|error| {
-        let advice = if path.exists() { "" } else { ". `dropscale init` creates a configuration file" };
+        let advice =
+            if path.exists() { "" } else { ". `dropscale init` creates a configuration file" };
         ConfigError::general(format!("cannot read {}: {error}{advice}", path.display()))
     })
 }
@@ -186,22 +199,28 @@ fn read(
     for (index, ClusterTable { name, origin, table }) in tables.into_iter().enumerate() {
         let variables = (config.selected() == index).then_some(environment);
         let mut cluster_input = Input::new(&file, table, origin, variables);
-        let (cluster, its_hooks) = read_cluster(&name, &mut cluster_input, &|path| environment.resolve(path, folder));
+        let (cluster, its_hooks) =
+            read_cluster(&name, &mut cluster_input, &|path| environment.resolve(path, folder));
         config.clusters.push(cluster);
         hooks.insert(name, its_hooks);
         input.problems.append(&mut cluster_input.problems);
         input.warnings.append(&mut cluster_input.warnings);
     }
     for hooks in hooks.values_mut() {
-        hooks.snapshots.configured = config.clusters.iter().map(|cluster| cluster.spec.snapshot.clone()).collect();
+        hooks.snapshots.configured =
+            config.clusters.iter().map(|cluster| cluster.spec.snapshot.clone()).collect();
     }
     check_overlap(&config.clusters, &mut input);
     report_syntax_errors(&file, &syntax_errors, &mut input.problems);
     if !input.problems.is_empty() {
         return Err(ConfigErrors::new(input.problems));
     }
-    let config =
-        Config { file: path.map(Path::to_owned), warnings: input.warnings, settings: input.settings, ..config };
+    let config = Config {
+        file: path.map(Path::to_owned),
+        warnings: input.warnings,
+        settings: input.settings,
+        ..config
+    };
     Ok(ProgramConfig { config, hooks, retention, subscriptions })
 }
 
@@ -232,16 +251,20 @@ fn cluster_variables() -> impl Iterator<Item = FieldInfo> {
 }
 
 fn configures_cluster(environment: &Environment) -> bool {
-    cluster_variables().any(|field| field.variable.is_some_and(|name| environment.variable(&name).is_some()))
+    cluster_variables()
+        .any(|field| field.variable.is_some_and(|name| environment.variable(&name).is_some()))
 }
 
 fn no_cluster(path: Option<&Path>, environment: &Environment) -> ConfigError {
     ConfigError::general(match (path, environment.default_config_path()) {
-        (Some(path), _) => format!("{} configures no cluster. Add a table [clusters.web]", path.display()),
+        (Some(path), _) => {
+            format!("{} configures no cluster. Add a table [clusters.web]", path.display())
+        }
         (None, Some(path)) => {
             let path = path.display();
             format!(
-                "no configuration found. Run `dropscale init` to create {path}, `dropscale` to see your droplets, or `dropscale demo` to try dropscale"
+                "no configuration found. Run `dropscale init` to create {path}, `dropscale` to \
+                 see your droplets, or `dropscale demo` to try dropscale"
             )
         }
         (None, None) => "no configuration found. Pass a file with --config".to_owned(),
@@ -271,8 +294,10 @@ fn choose(
         }
         None if names.len() > 1 => {
             if !may_choose_none {
-                let text =
-                    format!("several clusters are configured. Choose one with --cluster or default_cluster: {known}");
+                let text = format!(
+                    "several clusters are configured. Choose one with --cluster or \
+                     default_cluster: {known}"
+                );
                 input.problems.push(ConfigError::general(text));
             }
             None
@@ -285,22 +310,37 @@ fn choose(
 fn check_overlap(clusters: &[ClusterConfig], input: &mut Input<'_>) {
     let (mut tags, mut prefixes) = (BTreeMap::new(), BTreeMap::new());
     for cluster in clusters {
-        let (name, tag, prefix) = (&cluster.spec.name, &cluster.spec.tag, &cluster.spec.clone_prefix);
+        let (name, tag, prefix) =
+            (&cluster.spec.name, &cluster.spec.tag, &cluster.spec.clone_prefix);
         if tag.is_empty() || prefix.is_empty() {
             continue;
         }
         if let Some(other) = tags.insert(tag.to_ascii_lowercase(), name) {
-            let origin = cluster.settings.iter().find(|setting| setting.key == "tag").map(|tag| tag.origin.clone());
-            let text = format!("clusters {other:?} and {name:?} have the same tag {tag:?}. Each cluster needs its own");
+            let origin = cluster
+                .settings
+                .iter()
+                .find(|setting| setting.key == "tag")
+                .map(|tag| tag.origin.clone());
+            let text = format!(
+                "clusters {other:?} and {name:?} have the same tag {tag:?}. Each cluster needs \
+                 its own"
+            );
             input.problems.push(ConfigError { origin, text });
         } else if let Some(other) = prefixes.insert(prefix, name) {
-            input.warnings.push(format!("clusters {other:?} and {name:?} have the same clone_prefix {prefix:?}, so their clones get the same names. Use a different prefix for each cluster"));
+            input.warnings.push(format!(
+                "clusters {other:?} and {name:?} have the same clone_prefix {prefix:?}, so their \
+                 clones get the same names. Use a different prefix for each cluster"
+            ));
         }
     }
 }
 
 /// Adds the syntax errors, and drops other problems on the same lines: they are consequences.
-fn report_syntax_errors(file: &SourceFile<'_>, errors: &[toml::de::Error], problems: &mut Vec<ConfigError>) {
+fn report_syntax_errors(
+    file: &SourceFile<'_>,
+    errors: &[toml::de::Error],
+    problems: &mut Vec<ConfigError>,
+) {
     let line = |problem: &ConfigError| match &problem.origin {
         Some(Origin::File(place)) => Some(place.line),
         _ => None,
@@ -310,6 +350,8 @@ fn report_syntax_errors(file: &SourceFile<'_>, errors: &[toml::de::Error], probl
         ConfigError { origin, text: format!("invalid TOML: {}", error.message()) }
     };
     let errors: Vec<ConfigError> = errors.iter().map(syntax).collect();
-    problems.retain(|problem| line(problem).is_none() || !errors.iter().any(|error| line(error) == line(problem)));
+    problems.retain(|problem| {
+        line(problem).is_none() || !errors.iter().any(|error| line(error) == line(problem))
+    });
     problems.extend(errors);
 }

@@ -12,7 +12,8 @@ pub fn log_source(name: &'static str) -> Field<LogSource> {
 }
 
 fn parse(value: &Value) -> Result<LogSource, String> {
-    let entry = value.as_table().filter(|table| table.len() == 1).and_then(|table| table.iter().next());
+    let entry =
+        value.as_table().filter(|table| table.len() == 1).and_then(|table| table.iter().next());
     let (key, value) = entry.ok_or_else(String::new)?;
     let items = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice).iter();
     let names: Option<Vec<String>> =
@@ -20,9 +21,13 @@ fn parse(value: &Value) -> Result<LogSource, String> {
     match (key.as_str(), names, value.as_str()) {
         ("units", Some(units), _) => Ok(LogSource::Journal(units)),
         ("files", Some(files), _) if !files.is_empty() => Ok(LogSource::Files(files)),
-        ("command", _, Some(command)) if !command.trim().is_empty() => Ok(LogSource::Command(command.to_owned())),
+        ("command", _, Some(command)) if !command.trim().is_empty() => {
+            Ok(LogSource::Command(command.to_owned()))
+        }
         ("units" | "files", ..) => Err(format!(". Write {key} as a list of names")),
-        ("command", ..) => Err(". Write the command as one text, such as \"docker logs -f -t app\"".to_owned()),
+        ("command", ..) => {
+            Err(". Write the command as one text, such as \"docker logs -f -t app\"".to_owned())
+        }
         _ => Err(did_you_mean(key, ["units", "files", "command"])),
     }
 }
@@ -38,7 +43,9 @@ mod tests {
         assert_eq!(source("files = ['/a']"), Ok(LogSource::Files(vec!["/a".to_owned()])));
         assert_eq!(source("command = 'a b'"), Ok(LogSource::Command("a b".to_owned())));
         assert!(source("unit = 'shop'").unwrap_err().contains("\"units\""));
-        for invalid in ["", "files = []", "units = [1]", "command = ''", "units = []\ncommand = 'a'"] {
+        for invalid in
+            ["", "files = []", "units = [1]", "command = ''", "units = []\ncommand = 'a'"]
+        {
             assert!(source(invalid).is_err(), "{invalid}");
         }
     }

@@ -30,15 +30,24 @@ pub struct ConfiguredMetric {
 }
 
 /// `resolve` turns a configured path into one that can be opened.
-pub fn read_metrics(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> Vec<ConfiguredMetric> {
-    let backlog = toml::toml! { backlog = { command = ["/usr/local/bin/count-jobs"], per_droplet = 8 } };
-    let field = Field::new("metrics", "a table for each metric", take_tables).unset("none").example(backlog);
-    let doc = "Custom metrics as targets, from a command or a Prometheus query. docs/own-metrics.md explains them.";
+pub fn read_metrics(
+    input: &mut Input<'_>,
+    resolve: &dyn Fn(&str) -> PathBuf,
+) -> Vec<ConfiguredMetric> {
+    let backlog =
+        toml::toml! { backlog = { command = ["/usr/local/bin/count-jobs"], per_droplet = 8 } };
+    let field = Field::new("metrics", "a table for each metric", take_tables)
+        .unset("none")
+        .example(backlog);
+    let doc = "Custom metrics as targets, from a command or a Prometheus query. \
+               docs/own-metrics.md explains them.";
     let mut metrics = Vec::new();
     for (name, table) in input.read(&CLUSTER, field, doc) {
         match parse_metric(&name, &table, resolve) {
             Ok(metric) => metrics.push(metric),
-            Err(problem) => input.problem("metrics", format!("metrics.{} {problem}", name.escape_debug())),
+            Err(problem) => {
+                input.problem("metrics", format!("metrics.{} {problem}", name.escape_debug()))
+            }
         }
     }
     metrics
@@ -57,8 +66,13 @@ fn take_tables(value: &mut Value) -> Result<Table, String> {
     Ok(tables)
 }
 
-fn parse_metric(name: &str, table: &Value, resolve: &dyn Fn(&str) -> PathBuf) -> Result<ConfiguredMetric, String> {
-    let table = table.as_table().ok_or("must be a table, such as [clusters.NAME.metrics.backlog]")?;
+fn parse_metric(
+    name: &str,
+    table: &Value,
+    resolve: &dyn Fn(&str) -> PathBuf,
+) -> Result<ConfiguredMetric, String> {
+    let table =
+        table.as_table().ok_or("must be a table, such as [clusters.NAME.metrics.backlog]")?;
     let is_word = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
     if !is_word || !(1..=MAX_NAME_LENGTH).contains(&name.len()) {
         return Err(format!("needs a name of at most {MAX_NAME_LENGTH} letters, digits and '_'"));
@@ -69,9 +83,12 @@ fn parse_metric(name: &str, table: &Value, resolve: &dyn Fn(&str) -> PathBuf) ->
     if let Some(key) = table.keys().find(|key| !known().any(|known| known == *key)) {
         return Err(format!("has the unknown setting {key:?}{}", did_you_mean(key, known())));
     }
-    let targets: Vec<_> = KINDS.iter().filter_map(|(key, kind)| Some((key, kind, table.get(*key)?))).collect();
+    let targets: Vec<_> =
+        KINDS.iter().filter_map(|(key, kind)| Some((key, kind, table.get(*key)?))).collect();
     let [(key, kind, target)] = targets[..] else {
-        return Err("needs exactly one target: per_droplet (for a total), average or latency".to_owned());
+        return Err(
+            "needs exactly one target: per_droplet (for a total), average or latency".to_owned()
+        );
     };
     let metric = Metric::own(name, *kind, parse_access(table, resolve)?);
     let (min, max) = metric.threshold_range();
@@ -85,9 +102,11 @@ fn parse_metric(name: &str, table: &Value, resolve: &dyn Fn(&str) -> PathBuf) ->
 fn parse_access(table: &Table, resolve: &dyn Fn(&str) -> PathBuf) -> Result<ServerAccess, String> {
     let url = table.get("prometheus").and_then(Value::as_str).map(str::to_ascii_lowercase);
     let tenant = table.get("tenant").map(|tenant| {
-        let tenant =
-            to_text(tenant).filter(|text| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic()));
-        tenant.filter(|_| url.is_some()).ok_or("needs `prometheus` for its tenant, and a name without blanks")
+        let tenant = to_text(tenant)
+            .filter(|text| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic()));
+        tenant
+            .filter(|_| url.is_some())
+            .ok_or("needs `prometheus` for its tenant, and a name without blanks")
     });
     let ca_file = table.get("ca_file").map(|path| {
         let is_https = url.as_ref().is_some_and(|url| url.starts_with("https:"));
@@ -102,12 +121,14 @@ fn parse_access(table: &Table, resolve: &dyn Fn(&str) -> PathBuf) -> Result<Serv
 fn parse_origin(table: &Table, resolve: &dyn Fn(&str) -> PathBuf) -> Result<MetricOrigin, String> {
     match SOURCE_KEYS.map(|key| table.get(key)) {
         [Some(command), None, None, None] => {
-            let mut words =
-                parse_program(command).ok_or("needs `command`: a path, or a list of a command and its arguments")?;
+            let mut words = parse_program(command)
+                .ok_or("needs `command`: a path, or a list of a command and its arguments")?;
             locate_program(&mut words, resolve);
             Ok(MetricOrigin::Command(words))
         }
-        [None, Some(Value::String(url)), Some(Value::String(query)), file] if file.is_none_or(Value::is_str) => {
+        [None, Some(Value::String(url)), Some(Value::String(query)), file]
+            if file.is_none_or(Value::is_str) =>
+        {
             let credentials_file = file.and_then(Value::as_str).map(resolve);
             Ok(MetricOrigin::Prometheus {
                 url: parse_url(url, credentials_file.is_some())?,
@@ -115,7 +136,10 @@ fn parse_origin(table: &Table, resolve: &dyn Fn(&str) -> PathBuf) -> Result<Metr
                 credentials_file,
             })
         }
-        _ => Err(r#"needs either command = […], or prometheus = "https://…" and query = "…""#.to_owned()),
+        _ => {
+            Err(r#"needs either command = […], or prometheus = "https://…" and query = "…""#
+                .to_owned())
+        }
     }
 }
 
@@ -123,13 +147,21 @@ fn parse_url(text: &str, has_credentials: bool) -> Result<String, String> {
     let url = Url::parse(text).map_err(|error| format!("has an invalid URL: {error}"))?;
     let host = url.host_str().filter(|_| url.scheme() == "http");
     let path = url.path().trim_end_matches('/');
-    let has_api_path = ["/api/v1", "/api/v1/query", "/api/v1/query_range"].iter().any(|end| path.ends_with(end));
-    if url.scheme() != "https" && !host.is_some_and(|host| is_loopback(host) || is_private_address(host)) {
-        Err("needs a URL that starts with https, or with http and a private IP address or this machine".to_owned())
+    let has_api_path =
+        ["/api/v1", "/api/v1/query", "/api/v1/query_range"].iter().any(|end| path.ends_with(end));
+    if url.scheme() != "https"
+        && !host.is_some_and(|host| is_loopback(host) || is_private_address(host))
+    {
+        Err("needs a URL that starts with https, or with http and a private IP address or this \
+             machine"
+            .to_owned())
     } else if has_credentials && host.is_some_and(|host| !is_loopback(host)) {
-        Err("has credentials, so it needs a URL that starts with https, or with http on this machine".to_owned())
+        Err("has credentials, so it needs a URL that starts with https, or with http on this \
+             machine"
+            .to_owned())
     } else if !url.username().is_empty() || url.password().is_some() {
-        Err("has credentials in its URL. Put them into a file, and name that as credentials_file".to_owned())
+        Err("has credentials in its URL. Put them into a file, and name that as credentials_file"
+            .to_owned())
     } else if url.query().is_some() || url.fragment().is_some() || has_api_path {
         Err("needs the URL of the server, without /api/v1 and parameters".to_owned())
     } else {

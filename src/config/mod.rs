@@ -1,10 +1,11 @@
 //! The configuration: a TOML file, environment variables and flags.
 //!
-//! `cluster`, `policy`, `hooks` and `global` declare the settings. Each declaration is used to read the value, to show it in `info`, and to
-//! write the example file and docs/configuration.md. `input` finds the values, `field` holds the types of settings, `moment` parses times,
-//! `renamed` maps names of earlier versions to current ones, `structure` reports unknown names, and `load` puts everything together.
-//! `token`, `doctl` and `env_file` find the API token, and `permissions` checks who else can
-//! change or read a file.
+//! `cluster`, `policy`, `hooks` and `global` declare the settings. Each declaration is used to read
+//! the value, to show it in `info`, and to write the example file and docs/configuration.md.
+//! `input` finds the values, `field` holds the types of settings, `moment` parses times, `renamed`
+//! maps names of earlier versions to current ones, `structure` reports unknown names, and `load`
+//! puts everything together. `token`, `doctl` and `env_file` find the API token, and `permissions`
+//! checks who else can change or read a file.
 
 mod alert_event;
 mod cluster;

@@ -27,8 +27,12 @@ impl Moment {
     pub fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim();
         let duration = || parse_duration(text.trim_start_matches("in ")).ok().map(Self::After);
-        let examples = || format!("{text:?} is not a time. Examples: \"2026-11-28 06:00\", 18:00, 12h, 2d");
-        parse_date(text).or_else(|| parse_time_of_day(text).map(Self::TimeOfDay)).or_else(duration).ok_or_else(examples)
+        let examples =
+            || format!("{text:?} is not a time. Examples: \"2026-11-28 06:00\", 18:00, 12h, 2d");
+        parse_date(text)
+            .or_else(|| parse_time_of_day(text).map(Self::TimeOfDay))
+            .or_else(duration)
+            .ok_or_else(examples)
     }
 
     /// Like [`Self::parse`], and also `1 hour ago`. Here `01:00:00` is a duration.
@@ -50,7 +54,11 @@ impl Moment {
     }
 
     /// Returns the start of a period that ends now, or why it is none.
-    pub(crate) fn resolve_past(self, now: Timestamp, time_zone: &TimeZone) -> Result<Timestamp, &'static str> {
+    pub(crate) fn resolve_past(
+        self,
+        now: Timestamp,
+        time_zone: &TimeZone,
+    ) -> Result<Timestamp, &'static str> {
         let start = match self {
             Self::After(duration) => Some(now.checked_sub(duration).unwrap_or_default()),
             Self::TimeOfDay(time) => days_around(now, time, time_zone).rfind(|at| *at <= now),
@@ -63,14 +71,21 @@ impl Moment {
 }
 
 /// Returns a time of yesterday, today and tomorrow.
-fn days_around(now: Timestamp, time: Time, zone: &TimeZone) -> impl DoubleEndedIterator<Item = Timestamp> {
+fn days_around(
+    now: Timestamp,
+    time: Time,
+    zone: &TimeZone,
+) -> impl DoubleEndedIterator<Item = Timestamp> {
     let today = zone.to_datetime(now).date().to_datetime(time);
-    (-1..=1).filter_map(move |days: i32| zone.to_timestamp(today.checked_add(days.days()).ok()?).ok())
+    (-1..=1)
+        .filter_map(move |days: i32| zone.to_timestamp(today.checked_add(days.days()).ok()?).ok())
 }
 
 /// Parses a date with or without a time. Without a time, it is the start of the day.
 fn parse_date(text: &str) -> Option<Moment> {
-    if let Ok(at) = text.parse::<ZonedDateTime>().map(|zoned| zoned.timestamp()).or_else(|_| text.parse()) {
+    if let Ok(at) =
+        text.parse::<ZonedDateTime>().map(|zoned| zoned.timestamp()).or_else(|_| text.parse())
+    {
         return Some(Moment::Exact(at));
     }
     // Our own messages start with the weekday.
@@ -79,7 +94,8 @@ fn parse_date(text: &str) -> Option<Moment> {
         .filter(|_| text.get(..14).is_some_and(|day| Date::strptime("%a %F", day).is_ok()))
         .map_or(text, |(_, rest)| rest);
     let (date, rest) = text.split_once([' ', 'T', 't']).unwrap_or((text, "00:00"));
-    let (time, zone) = rest.split_at(rest.bytes().take_while(|c| c.is_ascii_digit() || b":.,".contains(c)).count());
+    let (time, zone) = rest
+        .split_at(rest.bytes().take_while(|c| c.is_ascii_digit() || b":.,".contains(c)).count());
     let date = Date::strptime("%Y-%m-%d", date).ok().filter(|date| date.year() >= 1000)?;
     let at = date.to_datetime(parse_time_of_day(time).or_else(|| time.parse().ok())?);
     let (zones, rest) = split_zone(zone);
@@ -92,17 +108,22 @@ fn parse_date(text: &str) -> Option<Moment> {
 
 /// Parses `6:00`, `18:00:30`, `6pm`, `6.30 p.m.` or `noon`.
 pub(super) fn parse_time_of_day(text: &str) -> Option<Time> {
-    let clock = |text: &str| ["%H:%M", "%H:%M:%S"].into_iter().find_map(|format| Time::strptime(format, text).ok());
-    let lower = text.to_lowercase().replace(".m.", "m");
-    let (time, added_hours) = match (lower.as_str(), lower.strip_suffix("am"), lower.strip_suffix("pm")) {
-        ("midnight", ..) => ("12", 0),
-        ("noon", ..) => ("12", 12),
-        (_, Some(time), _) => (time, 0),
-        (.., Some(time)) => (time, 12),
-        _ => return clock(text),
+    let clock = |text: &str| {
+        ["%H:%M", "%H:%M:%S"].into_iter().find_map(|format| Time::strptime(format, text).ok())
     };
+    let lower = text.to_lowercase().replace(".m.", "m");
+    let (time, added_hours) =
+        match (lower.as_str(), lower.strip_suffix("am"), lower.strip_suffix("pm")) {
+            ("midnight", ..) => ("12", 0),
+            ("noon", ..) => ("12", 12),
+            (_, Some(time), _) => (time, 0),
+            (.., Some(time)) => (time, 12),
+            _ => return clock(text),
+        };
     let time = time.trim_end().replace('.', ":");
-    let time = clock(&time).or_else(|| clock(&format!("{time}:00"))).filter(|time| (1..=12).contains(&time.hour()))?;
+    let time = clock(&time)
+        .or_else(|| clock(&format!("{time}:00")))
+        .filter(|time| (1..=12).contains(&time.hour()))?;
     time.with().hour(time.hour() % 12 + added_hours).build().ok()
 }
 
@@ -121,7 +142,10 @@ mod tests {
     #[test]
     fn the_forms_of_released_versions_keep_their_meaning() {
         assert_eq!(Moment::parse_past("01:00:00"), Ok(Moment::After(Duration::from_secs(3600))));
-        assert_eq!(Moment::parse("20261228T06:00-00"), Ok(Moment::Exact("2026-12-28T06:00Z".parse().unwrap())));
+        assert_eq!(
+            Moment::parse("20261228T06:00-00"),
+            Ok(Moment::Exact("2026-12-28T06:00Z".parse().unwrap()))
+        );
     }
 
     #[test]
@@ -129,8 +153,11 @@ mod tests {
         let mut rng = fastrand::Rng::with_seed(1);
         for _ in 0..1000 {
             let at = Timestamp::from_millisecond(rng.i64(0..4_000_000_000_000)).unwrap();
-            let text =
-                at.display_with_offset(jiff::tz::Offset::from_seconds(rng.i32(-48..56) * 900).unwrap()).to_string();
+            let text = at
+                .display_with_offset(
+                    jiff::tz::Offset::from_seconds(rng.i32(-48..56) * 900).unwrap(),
+                )
+                .to_string();
             assert_eq!(Moment::parse(&text), Ok(Moment::Exact(at)), "{text}");
             let (start, end) = text.split_at(rng.usize(..text.len()));
             assert!(Moment::parse(&format!("{start}é{end}")).is_err());
@@ -157,10 +184,18 @@ mod tests {
             let moment = Moment::parse(text).unwrap();
             assert_eq!(moment.resolve(now, &berlin).unwrap().to_string(), expected, "{text}");
         }
-        for (text, expected) in [("1 hour ago", "2026-11-26T11:00:00Z"), ("18:00", "2026-11-25T17:00:00Z")] {
-            assert_eq!(Moment::parse_past(text).unwrap().resolve_past(now, &berlin).unwrap().to_string(), expected);
+        for (text, expected) in
+            [("1 hour ago", "2026-11-26T11:00:00Z"), ("18:00", "2026-11-25T17:00:00Z")]
+        {
+            assert_eq!(
+                Moment::parse_past(text).unwrap().resolve_past(now, &berlin).unwrap().to_string(),
+                expected
+            );
         }
-        assert_eq!(parse_date_time("2026-11-28T06:00-08:00", &berlin).unwrap().to_string(), "2026-11-28T15:00:00");
+        assert_eq!(
+            parse_date_time("2026-11-28T06:00-08:00", &berlin).unwrap().to_string(),
+            "2026-11-28T15:00:00"
+        );
         for invalid in [
             "",
             "2026-11-28 06:00 IST",

@@ -24,7 +24,8 @@ impl SecretUrl {
 
     fn parse(text: &str) -> Result<Self, String> {
         let url = Url::parse(text).map_err(|error| format!(". The URL is invalid: {error}"))?;
-        let is_safe = url.scheme() == "https" || url.scheme() == "http" && url.host_str().is_some_and(is_loopback);
+        let is_safe = url.scheme() == "https"
+            || url.scheme() == "http" && url.host_str().is_some_and(is_loopback);
         if is_safe {
             Ok(Self(url))
         } else {
@@ -86,8 +87,13 @@ pub(crate) struct Subscription {
 impl Subscription {
     /// Leaves out the events that [`NotifyEvent`] lacks.
     pub fn to_notify(&self) -> Notify {
-        let released = |event: &AlertEvent| NotifyEvent::ALL.into_iter().find(|it| AlertEvent::from(*it) == *event);
-        Notify { receiver: self.receiver.clone(), events: self.events.iter().filter_map(released).collect() }
+        let released = |event: &AlertEvent| {
+            NotifyEvent::ALL.into_iter().find(|it| AlertEvent::from(*it) == *event)
+        };
+        Notify {
+            receiver: self.receiver.clone(),
+            events: self.events.iter().filter_map(released).collect(),
+        }
     }
 }
 
@@ -118,14 +124,18 @@ fn parse_entry(value: &mut Value) -> Result<Subscription, String> {
     if let Some(key) = table.keys().find(|key| !KEYS.contains(&key.as_str())) {
         return Err(format!(". Unknown key {key:?}{}", did_you_mean(key, KEYS)));
     }
-    let url = |key| table.get(key).map(|url| SecretUrl::parse(url.as_str().unwrap_or_default())).transpose();
+    let url = |key| {
+        table.get(key).map(|url| SecretUrl::parse(url.as_str().unwrap_or_default())).transpose()
+    };
     let webhook = url("webhook")?.map(Receiver::Webhook);
     let slack = url("slack")?.map(Receiver::Slack);
     let command = table.get("command").map(parse_command).transpose()?.map(Receiver::Command);
     let heartbeat = url("heartbeat")?.map(Receiver::Heartbeat);
     let mut receivers = [webhook, slack, command, heartbeat].into_iter().flatten();
     let (Some(receiver), None) = (receivers.next(), receivers.next()) else {
-        return Err(". Each entry needs exactly one of `webhook`, `slack`, `command` and `heartbeat`".to_owned());
+        return Err(". Each entry needs exactly one of `webhook`, `slack`, `command` and \
+                    `heartbeat`"
+            .to_owned());
     };
     if matches!(receiver, Receiver::Heartbeat(_)) {
         if table.contains_key("events") {
@@ -141,7 +151,9 @@ fn parse_entry(value: &mut Value) -> Result<Subscription, String> {
 }
 
 fn parse_command(value: &Value) -> Result<Vec<String>, String> {
-    parse_program(value).ok_or_else(|| ". `command` must be a path, or a list of a command and its arguments".into())
+    parse_program(value).ok_or_else(|| {
+        ". `command` must be a path, or a list of a command and its arguments".into()
+    })
 }
 
 fn parse_events(table: &Table) -> Result<Vec<AlertEvent>, String> {
@@ -151,7 +163,11 @@ fn parse_events(table: &Table) -> Result<Vec<AlertEvent>, String> {
         let name = value.as_str().unwrap_or_default();
         let event = AlertEvent::all().find(|event| event.key() == name);
         event.ok_or_else(|| {
-            format!(". {value} is not one of {}{}", names.join(", "), did_you_mean(name, names.iter().copied()))
+            format!(
+                ". {value} is not one of {}{}",
+                names.join(", "),
+                did_you_mean(name, names.iter().copied())
+            )
         })
     };
     events.as_array().ok_or(". `events` must be a list")?.iter().map(parse).collect()
@@ -161,8 +177,8 @@ fn parse_events(table: &Table) -> Result<Vec<AlertEvent>, String> {
 mod tests {
     use crate::config::parse_str;
 
-    const CLUSTER: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\n\
-                           clone_prefix = 'web'\nload_balancer = 'lb'\n";
+    const CLUSTER: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = \
+                           'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
 
     #[test]
     fn entries_are_read_and_shown_without_their_secrets() {
@@ -174,7 +190,12 @@ mod tests {
         assert_eq!(config.notify.len(), 3);
         assert_eq!([0, 1, 2].map(|index| config.notify[index].events.len()), [1, 10, 10]);
         let shown = config.settings.iter().find(|setting| setting.key == "notify").unwrap();
-        assert!(shown.value.starts_with("slack hooks.example.com (at_maximum), command /usr/bin/page ("), "{shown:?}");
+        assert!(
+            shown
+                .value
+                .starts_with("slack hooks.example.com (at_maximum), command /usr/bin/page ("),
+            "{shown:?}"
+        );
         assert!(!format!("{config:?}").contains("/T0/secret"));
     }
 
@@ -185,10 +206,15 @@ mod tests {
             ("slack = 'hooks.example.com/secret'", "The URL is invalid"),
             ("webhook = 'https://a.b/secret'\ncommand = 'x'", "exactly one of"),
             ("webhok = 'https://a.b/secret'", "did you mean \"webhook\"?"),
-            ("webhook = 'https://a.b/secret'\nevents = ['at_maximun']", "did you mean \"at_maximum\"?"),
+            (
+                "webhook = 'https://a.b/secret'\nevents = ['at_maximun']",
+                "did you mean \"at_maximum\"?",
+            ),
             ("command = []", "must be a path"),
         ] {
-            let errors = parse_str(&format!("{CLUSTER}[[notify]]\n{entry}\n"), "config.toml").unwrap_err().to_string();
+            let errors = parse_str(&format!("{CLUSTER}[[notify]]\n{entry}\n"), "config.toml")
+                .unwrap_err()
+                .to_string();
             assert!(errors.contains(message) && !errors.contains("secret"), "{errors}");
         }
     }

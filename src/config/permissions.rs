@@ -1,4 +1,5 @@
-//! Checks whether other users can change a file, who could then have the token sent to them, or read a secret in it.
+//! Checks whether other users can change a file, who could then have the token sent to them, or
+//! read a secret in it.
 
 use std::fs::{File, Metadata};
 use std::os::unix::fs::MetadataExt;
@@ -7,13 +8,16 @@ use std::path::Path;
 use nix::unistd::{Gid, Group, Uid, User};
 use rustix::process::geteuid;
 
-/// Returns an error if other users can change an open file. Its owner may be anybody, because services and containers often read
-/// files of another user.
+/// Returns an error if other users can change an open file. Its owner may be anybody, because
+/// services and containers often read files of another user.
 pub fn refuse_if_writable(path: &Path, file: &File) -> Result<(), String> {
     let metadata = file.metadata().map_err(|error| error.to_string())?;
     if has_others(&metadata, 0o022) {
         let command = format!("chmod go-w {}", shell_words::quote(&path.to_string_lossy()));
-        return Err(format!("other users can change it (mode {:03o}). Run `{command}`", metadata.mode() & 0o777));
+        return Err(format!(
+            "other users can change it (mode {:03o}). Run `{command}`",
+            metadata.mode() & 0o777
+        ));
     }
     Ok(())
 }
@@ -26,21 +30,32 @@ pub fn warn_if_readable(path: &Path) -> Option<String> {
     has_others(&metadata, if is_own { 0o044 } else { 0o004 }).then(|| {
         let advice = format!(". Run `chmod 600 {}`", shell_words::quote(&path.to_string_lossy()));
         let advice = if is_own { &advice } else { "" };
-        format!("other users can read the secret in {} (mode {:03o}){advice}", path.display(), metadata.mode() & 0o777)
+        format!(
+            "other users can read the secret in {} (mode {:03o}){advice}",
+            path.display(),
+            metadata.mode() & 0o777
+        )
     })
 }
 
 /// Returns true if anybody but the owner has one of these permissions.
 fn has_others(file: &Metadata, permissions: u32) -> bool {
     let granted = file.mode() & permissions;
-    file.is_file() && (granted & 0o007 != 0 || granted & 0o070 != 0 && !is_private_group(file.gid(), file.uid()))
+    file.is_file()
+        && (granted & 0o007 != 0
+            || granted & 0o070 != 0 && !is_private_group(file.gid(), file.uid()))
 }
 
-/// Returns true if no other user is a member of a group. Many systems create such a group for each user, and let it write to new files.
+/// Returns true if no other user is a member of a group. Many systems create such a group for each
+/// user, and let it write to new files.
 fn is_private_group(group: u32, user: u32) -> bool {
     // In containers, the groups of volumes often have no name.
     let Ok(Some(known)) = Group::from_gid(Gid::from_raw(group)) else { return true };
-    let owner = User::from_uid(Uid::from_raw(user)).ok().flatten().map(|user| user.name).unwrap_or_default();
+    let owner = User::from_uid(Uid::from_raw(user))
+        .ok()
+        .flatten()
+        .map(|user| user.name)
+        .unwrap_or_default();
     (group == user || known.name == owner) && known.mem.iter().all(|member| *member == owner)
 }
 
@@ -54,7 +69,8 @@ mod tests {
     /// A group that every system has, and that is not the private group of a user who runs tests.
     const DAEMON: u32 = 1;
 
-    /// Returns whether a file is refused, and whether it causes a warning. `None` if only root can create such a file.
+    /// Returns whether a file is refused, and whether it causes a warning. `None` if only root can
+    /// create such a file.
     fn check(mode: u32, owner_and_group: Option<(u32, u32)>) -> Option<(bool, bool)> {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("token");
@@ -90,7 +106,10 @@ mod tests {
             (0o660, 12345, 12346, (false, false)),
         ] {
             let result = check(mode, Some((owner, group)));
-            assert!(result.is_none_or(|result| result == expected), "{mode:o} {owner} {group}: {result:?}");
+            assert!(
+                result.is_none_or(|result| result == expected),
+                "{mode:o} {owner} {group}: {result:?}"
+            );
         }
     }
 }

@@ -10,17 +10,21 @@ use crate::io::hook::is_executable;
 pub fn parse_program(value: &Value) -> Option<Vec<String>> {
     let words = match value {
         Value::String(program) => vec![program.clone()],
-        Value::Array(words) => words.iter().map(|word| word.as_str().map(str::to_owned)).collect::<Option<_>>()?,
+        Value::Array(words) => {
+            words.iter().map(|word| word.as_str().map(str::to_owned)).collect::<Option<_>>()?
+        }
         _ => return None,
     };
     words.first().is_some_and(|program| !program.is_empty()).then_some(words)
 }
 
-/// Finds a program beside the configuration or in the home folder, unless it can be started as it is written. Arguments stay as they
-/// are, since they may be meant for another machine.
+/// Finds a program beside the configuration or in the home folder, unless it can be started as it
+/// is written. Arguments stay as they are, since they may be meant for another machine.
 pub fn locate_program(words: &mut [String], resolve: &dyn Fn(&str) -> PathBuf) {
     let Some(program) = words.first_mut().filter(|program| !is_executable(program)) else { return };
-    let path = std::path::absolute(resolve(program)).ok().filter(|path| path.is_file() || program.starts_with("~/"));
+    let path = std::path::absolute(resolve(program))
+        .ok()
+        .filter(|path| path.is_file() || program.starts_with("~/"));
     if let Some(path) = path.as_deref().and_then(Path::to_str) {
         path.clone_into(program);
     }

@@ -1,4 +1,5 @@
-//! The loaders for other programs. They refuse the settings that [`Config`] cannot hold: a hook must never load as none.
+//! The loaders for other programs. They refuse the settings that [`Config`] cannot hold: a hook
+//! must never load as none.
 
 use super::{Config, ConfigError, ConfigErrors, Environment, Flags, ProgramConfig};
 use crate::io::hook::CloneHooks;
@@ -8,24 +9,36 @@ pub fn load(flags: &Flags, environment: &Environment) -> Result<Config, ConfigEr
     without_hooks(ProgramConfig::load(flags, environment)?)
 }
 
-/// Loads the configuration to which a cluster will be added. There may be no cluster yet, and no file. Environment variables
-/// that configure a cluster are ignored.
+/// Loads the configuration to which a cluster will be added. There may be no cluster yet, and no
+/// file. Environment variables that configure a cluster are ignored.
 pub fn load_existing(flags: &Flags, environment: &Environment) -> Result<Config, ConfigErrors> {
     without_hooks(ProgramConfig::load_existing(flags, environment)?)
 }
 
-/// Reads a configuration without flags and environment variables. `file_name` appears in error messages.
+/// Reads a configuration without flags and environment variables. `file_name` appears in error
+/// messages.
 pub fn parse_str(text: &str, file_name: &str) -> Result<Config, ConfigErrors> {
     without_hooks(ProgramConfig::parse(text, file_name)?)
 }
 
-fn without_hooks(ProgramConfig { config, hooks, .. }: ProgramConfig) -> Result<Config, ConfigErrors> {
+fn without_hooks(
+    ProgramConfig { config, hooks, .. }: ProgramConfig,
+) -> Result<Config, ConfigErrors> {
     // Ignoring these two does no harm: nothing is recorded, and no snapshot is deleted.
     let has_hook = |hooks: &CloneHooks| {
-        *hooks != CloneHooks { records: hooks.records, snapshots: hooks.snapshots.clone(), ..CloneHooks::default() }
+        *hooks
+            != CloneHooks {
+                records: hooks.records,
+                snapshots: hooks.snapshots.clone(),
+                ..CloneHooks::default()
+            }
     };
-    let Some((name, _)) = hooks.iter().find(|(_, hooks)| has_hook(hooks)) else { return Ok(config) };
-    let text =
-        format!("cluster {name} has `clone.prepare` or a hook with `ssh`, which only the dropscale program can run");
+    let Some((name, _)) = hooks.iter().find(|(_, hooks)| has_hook(hooks)) else {
+        return Ok(config);
+    };
+    let text = format!(
+        "cluster {name} has `clone.prepare` or a hook with `ssh`, which only the dropscale \
+         program can run"
+    );
     Err(ConfigError::general(text).into())
 }

@@ -1,5 +1,5 @@
-//! Names that earlier versions used, so that configurations written for them keep working. Theme files are read by `tui::theme`,
-//! which has their old names as aliases.
+//! Names that earlier versions used, so that configurations written for them keep working. Theme
+//! files are read by `tui::theme`, which has their old names as aliases.
 
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -14,7 +14,8 @@ enum NameScope {
     Table(&'static str),
     /// As the value of this setting.
     Value(&'static str),
-    /// In the table `[keys]`, for an action that is now part of another one. It got its keys only in this context.
+    /// In the table `[keys]`, for an action that is now part of another one. It got its keys only
+    /// in this context.
     Keys(&'static [KeyContext]),
 }
 
@@ -73,8 +74,9 @@ const RENAMED: &[(NameScope, &str, &str)] = &[
 
 /// Returns the current name of a value, such as a theme.
 pub fn current_value<'a>(setting: &str, value: &'a str) -> &'a str {
-    let renamed =
-        RENAMED.iter().find(|(place, old, _)| matches!(place, Value(name) if *name == setting) && *old == value);
+    let renamed = RENAMED
+        .iter()
+        .find(|(place, old, _)| matches!(place, Value(name) if *name == setting) && *old == value);
     renamed.map_or(value, |(_, _, new)| new)
 }
 
@@ -94,9 +96,12 @@ pub fn merged_actions() -> impl Iterator<Item = MergedAction> {
     })
 }
 
-/// Gives the settings in a table and in those within it their current names. `path` is its name in the documentation.
+/// Gives the settings in a table and in those within it their current names. `path` is its name in
+/// the documentation.
 pub fn rename_settings(path: &str, table: &mut DeTable<'_>) {
-    for (_, old, new) in RENAMED.iter().filter(|(place, ..)| matches!(place, Table(table) if *table == path)) {
+    for (_, old, new) in
+        RENAMED.iter().filter(|(place, ..)| matches!(place, Table(table) if *table == path))
+    {
         // With both names, the old one is reported as unknown.
         if table.contains_key(*new) {
             continue;

@@ -28,7 +28,8 @@ pub fn time_zone(name: &'static str) -> Field<Option<TimeZone>> {
         if name == "UTC" {
             return Ok(Some(TimeZone::UTC));
         }
-        let known = || tz::db().available().map(|name| name.as_str().to_owned()).collect::<Vec<_>>();
+        let known =
+            || tz::db().available().map(|name| name.as_str().to_owned()).collect::<Vec<_>>();
         TimeZone::get(name).map(Some).map_err(|_| match known().as_slice() {
             [] => ". This system has no time zones: install the package tzdata".to_owned(),
             known => did_you_mean(name, known.iter().map(String::as_str)),
@@ -49,22 +50,30 @@ fn parse_entry(value: &mut Value, zone: &TimeZone) -> Result<ScheduleEntry, Stri
         return Err(format!(". Unknown key {key:?}{}", did_you_mean(key, KEYS)));
     }
     // TOML has dates of its own, without quotes.
-    let text = |key| table.get(key).map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
+    let text = |key| {
+        table.get(key).map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned))
+    };
     let at = text("at").ok_or(". `at` is missing, such as \"Mon-Fri 08:00\"")?;
     let period = match (parse_date_time(&at, zone), text("until")) {
         (Some(from), until) => parse_dates(from, until, zone)?,
         (None, Some(_)) => {
-            return Err(format!(". With `until`, `at` must be a date such as \"2026-11-27 08:00\", not {at:?}"));
+            return Err(format!(
+                ". With `until`, `at` must be a date such as \"2026-11-27 08:00\", not {at:?}"
+            ));
         }
         (None, None) => parse_weekly(&at)?,
     };
-    let count = |key| match table.get(key).map(|value| value.as_integer().and_then(|n| usize::try_from(n).ok())) {
+    let count = |key| match table
+        .get(key)
+        .map(|value| value.as_integer().and_then(|n| usize::try_from(n).ok()))
+    {
         None => Ok(None),
         Some(Some(count @ 1..=1000)) => Ok(Some(count)),
         Some(_) => Err(format!(". `{key}` must be a whole number from 1 to 1000")),
     };
     let (min, max) = (count("min")?, count("max")?);
-    let limits = [("min", min), ("max", max)].map(|(key, count)| count.map(|count| format!(" {key} {count}")));
+    let limits = [("min", min), ("max", max)]
+        .map(|(key, count)| count.map(|count| format!(" {key} {count}")));
     let limits: String = limits.into_iter().flatten().collect();
     if limits.is_empty() {
         return Err(format!(". The entry {at:?} needs `min` or `max`"));
@@ -74,7 +83,11 @@ fn parse_entry(value: &mut Value, zone: &TimeZone) -> Result<ScheduleEntry, Stri
     Ok(ScheduleEntry { period, min, max })
 }
 
-fn parse_dates(from: DateTime, until: Option<String>, zone: &TimeZone) -> Result<SchedulePeriod, String> {
+fn parse_dates(
+    from: DateTime,
+    until: Option<String>,
+    zone: &TimeZone,
+) -> Result<SchedulePeriod, String> {
     const EXAMPLE: &str = "a date such as \"2026-11-28 06:00\"";
     let until = until.ok_or_else(|| format!(". An entry for a date needs `until`, {EXAMPLE}"))?;
     match parse_date_time(&until, zone) {
@@ -91,7 +104,8 @@ fn parse_weekly(at: &str) -> Result<SchedulePeriod, String> {
     let split = whole.or_else(|| blanks.find(|(_, time)| parse_time_of_day(time.trim()).is_some()));
     let (days, time) = split.or_else(|| at.trim().rsplit_once(' ')).unwrap_or(("Mon-Sun", at));
     let time = time.trim();
-    let time = parse_time_of_day(time).ok_or_else(|| format!(". {time:?} is not a time from 00:00 to 23:59"))?;
+    let time = parse_time_of_day(time)
+        .ok_or_else(|| format!(". {time:?} is not a time from 00:00 to 23:59"))?;
     let days = days.split(',').map(parse_days).collect::<Result<Vec<_>, _>>()?.concat();
     Ok(SchedulePeriod::Weekly { days, time })
 }

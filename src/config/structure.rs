@@ -13,7 +13,8 @@ use crate::util::suggest::did_you_mean;
 /// The table of key bindings.
 const KEYS: &str = "keys";
 
-/// Checks the names in the whole file. Unknown key bindings are only warnings, since a service does not need them.
+/// Checks the names in the whole file. Unknown key bindings are only warnings, since a service does
+/// not need them.
 pub fn check(input: &mut Input<'_>, root: &DeTable<'_>) {
     Checker { fields: fields(), input }.table("", root);
 }
@@ -42,18 +43,29 @@ impl Checker<'_, '_> {
             let text = if child == "clusters" || is_section.any(|section| section == child) {
                 match value.get_ref() {
                     DeValue::Table(_) if path == "clusters" && !is_tag(name) => {
-                        format!("the cluster name {name:?} may only contain letters, digits, '_', '-' and ':'")
+                        format!(
+                            "the cluster name {name:?} may only contain letters, digits, '_', '-' \
+                             and ':'"
+                        )
                     }
                     DeValue::Table(table) => {
                         self.table(&child, table);
                         continue;
                     }
                     _ if path == "clusters" => {
-                        format!("{name} does not belong to a cluster. Write [clusters.NAME] above it")
+                        format!(
+                            "{name} does not belong to a cluster. Write [clusters.NAME] above it"
+                        )
                     }
-                    _ => format!("{name} must be a table, such as [{}]", child.replace("NAME", "web")),
+                    _ => format!(
+                        "{name} must be a table, such as [{}]",
+                        child.replace("NAME", "web")
+                    ),
                 }
-            } else if self.fields.iter().any(|field| field.name == name && field.section.path() == path)
+            } else if self
+                .fields
+                .iter()
+                .any(|field| field.name == name && field.section.path() == path)
                 || path == KEYS && merged_actions().any(|action| action.old_name == name)
             {
                 continue;
@@ -71,10 +83,15 @@ impl Checker<'_, '_> {
 
     fn advice(&self, path: &str, name: &str, value: &DeValue<'_>) -> String {
         if ["token", "secret", "password"].iter().any(|word| name.to_lowercase().contains(word)) {
-            return ". Do not store the token in this file: use --token-file, DIGITALOCEAN_ACCESS_TOKEN or doctl"
+            return ". Do not store the token in this file: use --token-file, \
+                    DIGITALOCEAN_ACCESS_TOKEN or doctl"
                 .to_owned();
         }
-        let sections = self.fields.iter().map(|field| field.section).filter(|section| !section.name.is_empty());
+        let sections = self
+            .fields
+            .iter()
+            .map(|field| field.section)
+            .filter(|section| !section.name.is_empty());
         if let Some(section) = sections.clone().find(|section| section.name == name) {
             return format!(". Write [{}]", section.path());
         }
@@ -87,8 +104,10 @@ impl Checker<'_, '_> {
         if path.is_empty() && value.get("tag").is_some() {
             return format!(". To configure a cluster, write [clusters.{name}]");
         }
-        let fields = self.fields.iter().filter(|field| field.section.path() == path).map(|field| field.name);
-        let tables = sections.filter(|section| section.parent() == path).map(|section| section.name);
+        let fields =
+            self.fields.iter().filter(|field| field.section.path() == path).map(|field| field.name);
+        let tables =
+            sections.filter(|section| section.parent() == path).map(|section| section.name);
         did_you_mean(name, fields.chain(tables).chain(path.is_empty().then_some("clusters")))
     }
 }

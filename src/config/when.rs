@@ -1,4 +1,5 @@
-//! Times as people say them, such as `tomorrow 6pm` or `Dec 28 18:00 UTC`. They mean the next such time, or the last one.
+//! Times as people say them, such as `tomorrow 6pm` or `Dec 28 18:00 UTC`. They mean the next such
+//! time, or the last one.
 
 use jiff::civil::{Date, Time, Weekday};
 use jiff::tz::TimeZone;
@@ -13,7 +14,8 @@ use crate::util::zone::split_zone;
 const MAX_LENGTH: usize = 100;
 /// February 29 can be this many days away.
 const MAX_SEARCHED_DAYS: i32 = 8 * 366;
-const WEEKDAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
+const WEEKDAYS: [&str; 7] =
+    ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
 /// What a time is given for. Released versions read `02:00:00` differently for each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,21 +62,33 @@ impl When {
         let moment = match purpose {
             TimeUse::Since => Moment::parse_past(text),
             TimeUse::Until => Moment::parse(text),
-            TimeUse::Pause => parse_duration(text).map(Moment::After).or_else(|_| Moment::parse(text)),
+            TimeUse::Pause => {
+                parse_duration(text).map(Moment::After).or_else(|_| Moment::parse(text))
+            }
         };
         if let Some(moment) = moment.ok().or_else(|| parse_offset(text, purpose)) {
-            return Ok(Self { form: TimeForm::Moment(moment), note: other_meaning(text, moment, purpose) });
+            return Ok(Self {
+                form: TimeForm::Moment(moment),
+                note: other_meaning(text, moment, purpose),
+            });
         }
         let mut words = TimeWords::parse(text).map_err(|why| {
             let day = if purpose == TimeUse::Since { "yesterday" } else { "tomorrow" };
-            format!("{text:?} is not a time{why}. Examples: 2h, 6pm, \"{day} 06:00\", \"2026-11-28 06:00 UTC\"")
+            format!(
+                "{text:?} is not a time{why}. Examples: 2h, 6pm, \"{day} 06:00\", \"2026-11-28 \
+                 06:00 UTC\""
+            )
         })?;
         words.is_end_of_day = words.says_midnight && words.has_day() && purpose != TimeUse::Since;
         Ok(Self { note: words.other_meaning(text, purpose), form: TimeForm::Words(words) })
     }
 
     pub fn duration(&self) -> Option<std::time::Duration> {
-        if let TimeForm::Moment(Moment::After(duration)) = self.form { Some(duration) } else { None }
+        if let TimeForm::Moment(Moment::After(duration)) = self.form {
+            Some(duration)
+        } else {
+            None
+        }
     }
 
     /// Returns the next such time, or the only one.
@@ -89,7 +103,9 @@ impl When {
     pub fn resolve_past(&self, now: Timestamp, zone: &TimeZone) -> Result<Timestamp, &'static str> {
         match &self.form {
             TimeForm::Moment(moment) => *moment,
-            TimeForm::Words(words) => Moment::Exact(words.find(now, zone, -1).ok_or("there is no such day")?),
+            TimeForm::Words(words) => {
+                Moment::Exact(words.find(now, zone, -1).ok_or("there is no such day")?)
+            }
         }
         .resolve_past(now, zone)
     }
@@ -102,8 +118,11 @@ fn parse_offset(text: &str, purpose: TimeUse) -> Option<Moment> {
     } else if text.eq_ignore_ascii_case("now") {
         return Some(Moment::After(std::time::Duration::ZERO));
     }
-    let prefixes =
-        if purpose == TimeUse::Since { ["now-", "-", "last ", "past "] } else { ["now+", "for ", "in ", "next "] };
+    let prefixes = if purpose == TimeUse::Since {
+        ["now-", "-", "last ", "past "]
+    } else {
+        ["now+", "for ", "in ", "next "]
+    };
     let rest = prefixes.into_iter().find_map(|prefix| text.strip_prefix(prefix))?;
     // `last hour` has no number. `next week` could also mean Monday.
     let one = ["hour", "minute"].contains(&rest).then(|| format!("1 {rest}"));
@@ -118,18 +137,30 @@ fn other_meaning(text: &str, moment: Moment, purpose: TimeUse) -> Option<String>
     let is_number = text.bytes().all(|c| c.is_ascii_digit());
     let (taken, other) = match moment {
         Moment::After(time) if is_number && !time.is_zero() => {
-            let other =
-                if text.len() >= 10 { format!("Unix time, write @{text}") } else { format!("minutes, write {text}m") };
+            let other = if text.len() >= 10 {
+                format!("Unix time, write @{text}")
+            } else {
+                format!("minutes, write {text}m")
+            };
             (format!("seconds ({})", format_duration(time)), other)
         }
         Moment::After(time) => {
-            let clock = text.split_once('h').map_or(text.to_owned(), |(hour, minute)| format!("{hour}:{minute}"));
+            let clock = text
+                .split_once('h')
+                .map_or(text.to_owned(), |(hour, minute)| format!("{hour}:{minute}"));
             parse_time_of_day(&clock).filter(|_| text.ends_with(|c: char| c.is_ascii_digit()))?;
-            (format!("a duration of {}", format_duration(time)), format!("the time of day, write \"at {clock}\""))
+            (
+                format!("a duration of {}", format_duration(time)),
+                format!("the time of day, write \"at {clock}\""),
+            )
         }
-        Moment::At(_) if purpose != TimeUse::Since && !text.contains(':') => return Some(start_of_day_note(text)),
+        Moment::At(_) if purpose != TimeUse::Since && !text.contains(':') => {
+            return Some(start_of_day_note(text));
+        }
         // `18:00` is clearly a time of day, so it needs no note.
-        Moment::TimeOfDay(time) if text.matches(':').count() == 2 || text.len() == 4 && text.contains(':') => {
+        Moment::TimeOfDay(time)
+            if text.matches(':').count() == 2 || text.len() == 4 && text.contains(':') =>
+        {
             let duration = format_duration(time.duration_since(Time::midnight()).unsigned_abs());
             ("a time of day".to_owned(), format!("a duration, write {}", duration.replace(' ', "")))
         }
@@ -163,7 +194,10 @@ fn set<T>(place: &mut Option<T>, value: T) -> Option<()> {
 /// Returns the position of a name, which may be cut to three letters or more.
 fn position(names: &[&str], word: &str) -> Option<i8> {
     let word = word.trim_end_matches('.');
-    (1..).zip(names).find(|(_, name)| word.len() >= 3 && name.starts_with(word)).map(|(number, _)| number)
+    (1..)
+        .zip(names)
+        .find(|(_, name)| word.len() >= 3 && name.starts_with(word))
+        .map(|(number, _)| number)
 }
 
 impl TimeWords {
@@ -172,10 +206,15 @@ impl TimeWords {
         let mut parts = Self::default();
         let mut words = text.split([' ', ',']).filter(|word| !word.is_empty()).peekable();
         while let Some(word) = words.next() {
-            let is_half = |next: &str| ["am", "pm"].contains(&&*next.to_lowercase().replace('.', ""));
-            let is_offset =
-                |next: &str| ["UTC", "GMT"].contains(&&*word.to_uppercase()) && next.starts_with(['+', '-']);
-            let word = format!("{word}{}", words.next_if(|next| is_half(next) || is_offset(next)).unwrap_or_default());
+            let is_half =
+                |next: &str| ["am", "pm"].contains(&&*next.to_lowercase().replace('.', ""));
+            let is_offset = |next: &str| {
+                ["UTC", "GMT"].contains(&&*word.to_uppercase()) && next.starts_with(['+', '-'])
+            };
+            let word = format!(
+                "{word}{}",
+                words.next_if(|next| is_half(next) || is_offset(next)).unwrap_or_default()
+            );
             if parts.add(&word).is_none() {
                 return Err(explain(&word, word != text));
             }
@@ -195,10 +234,12 @@ impl TimeWords {
     fn other_meaning(&self, text: &str, purpose: TimeUse) -> Option<String> {
         match (self.says_midnight, purpose) {
             _ if !self.has_day() || self.says_tonight => None,
-            (true, TimeUse::Since) => {
-                Some(format!("{text} was read as the start of that day. For its end, name the next day"))
+            (true, TimeUse::Since) => Some(format!(
+                "{text} was read as the start of that day. For its end, name the next day"
+            )),
+            (true, _) => {
+                Some(format!("{text} was read as the end of that day. For its start, write 00:00"))
             }
-            (true, _) => Some(format!("{text} was read as the end of that day. For its start, write 00:00")),
             (false, TimeUse::Since) => None,
             (false, _) => self.time.is_none().then(|| start_of_day_note(text)),
         }
@@ -208,8 +249,12 @@ impl TimeWords {
         let lower = word.to_lowercase();
         self.says_midnight |= lower.starts_with("midnight");
         self.says_tonight |= lower == "tonight";
-        let digits = ["st", "nd", "rd", "th", "."].iter().find_map(|end| lower.strip_suffix(end)).unwrap_or(&lower);
-        let number: Option<i16> = digits.parse().ok().filter(|_| digits.starts_with(|c: char| c.is_ascii_digit()));
+        let digits = ["st", "nd", "rd", "th", "."]
+            .iter()
+            .find_map(|end| lower.strip_suffix(end))
+            .unwrap_or(&lower);
+        let number: Option<i16> =
+            digits.parse().ok().filter(|_| digits.starts_with(|c: char| c.is_ascii_digit()));
         match (lower.as_str(), number) {
             ("at" | "on" | "until" | "since" | "this" | "of", _) => Some(()),
             ("yesterday", _) => set(&mut self.days_from_today, -1),
@@ -224,7 +269,9 @@ impl TimeWords {
                 month::number(lower.trim_end_matches('.')),
                 parse_numeric_date(word),
             ) {
-                (Some(day), ..) => set(&mut self.weekday, Weekday::from_monday_one_offset(day).ok()?),
+                (Some(day), ..) => {
+                    set(&mut self.weekday, Weekday::from_monday_one_offset(day).ok()?)
+                }
                 (_, Some(month), _) => set(&mut self.month, month),
                 (.., Some((date, time))) => {
                     set(&mut self.year, date.year())?;
@@ -240,8 +287,9 @@ impl TimeWords {
     /// Adds `6pm`, `UTC` or `18:00+01:00`.
     fn add_time_or_zone(&mut self, word: &str) -> Option<()> {
         let mut ends = (1..=word.len()).rev().filter_map(|end| word.split_at_checked(end));
-        let (time, zone) =
-            ends.find_map(|(time, zone)| Some((Some(parse_time_of_day(time)?), zone))).unwrap_or((None, word));
+        let (time, zone) = ends
+            .find_map(|(time, zone)| Some((Some(parse_time_of_day(time)?), zone)))
+            .unwrap_or((None, word));
         time.map_or(Some(()), |time| set(&mut self.time, time))?;
         let name = if zone.contains('/') { zone.to_owned() } else { zone.to_uppercase() };
         match split_zone(&name) {
@@ -260,7 +308,8 @@ impl TimeWords {
                 && self.month.zip(self.day).is_none_or(|it| it == (date.month(), date.day()))
         };
         // `tonight 2am` is after midnight.
-        let is_next_day = self.is_end_of_day || (self.says_tonight && self.time.is_none_or(|time| time.hour() < 12));
+        let is_next_day = self.is_end_of_day
+            || (self.says_tonight && self.time.is_none_or(|time| time.hour() < 12));
         let at = |date: Date| {
             let date = if is_next_day { date.tomorrow().ok()? } else { date };
             zone.to_timestamp(date.to_datetime(self.time.unwrap_or(Time::midnight()))).ok()
@@ -270,20 +319,24 @@ impl TimeWords {
             (Some(days), _) => at(after(days).filter(fits)?),
             (_, Some(year)) => at(Date::new(year, self.month?, self.day?).ok().filter(fits)?),
             _ => {
-                let days =
-                    (i32::from(self.direction.is_some())..MAX_SEARCHED_DAYS).filter_map(|days| after(days * step));
+                let days = (i32::from(self.direction.is_some())..MAX_SEARCHED_DAYS)
+                    .filter_map(|days| after(days * step));
                 days.filter(fits).filter_map(at).find(|at| (*at > now) == (step > 0))
             }
         }
     }
 }
 
-/// Parses a date in which the order of day and month is certain. Returns the time that follows without a space.
+/// Parses a date in which the order of day and month is certain. Returns the time that follows
+/// without a space.
 fn parse_numeric_date(word: &str) -> Option<(Date, &str)> {
     let (date, time) = word.split_once(['T', ':']).unwrap_or((word, ""));
-    let formats = ["%Y-%m-%d", "%Y/%m/%d", "%d.%m.%Y", "%d/%b/%Y", "%d-%b-%Y", "%d/%m/%Y", "%m/%d/%Y"];
-    let mut dates =
-        formats.into_iter().filter_map(|format| Date::strptime(format, date).ok()).filter(|it| it.year() >= 1970);
+    let formats =
+        ["%Y-%m-%d", "%Y/%m/%d", "%d.%m.%Y", "%d/%b/%Y", "%d-%b-%Y", "%d/%m/%Y", "%m/%d/%Y"];
+    let mut dates = formats
+        .into_iter()
+        .filter_map(|format| Date::strptime(format, date).ok())
+        .filter(|it| it.year() >= 1970);
     let first = dates.next()?;
     dates.all(|other| other == first).then_some((first, time))
 }
@@ -291,7 +344,8 @@ fn parse_numeric_date(word: &str) -> Option<(Date, &str)> {
 fn explain(word: &str, is_part: bool) -> String {
     if split_zone(&word.to_uppercase()).0.len() > 1 {
         format!(": several zones are called {word}. Write an offset such as +01:00")
-    } else if word.split('/').count() > 1 && word.split('/').all(|part| part.parse::<u16>().is_ok()) {
+    } else if word.split('/').count() > 1 && word.split('/').all(|part| part.parse::<u16>().is_ok())
+    {
         ": write the year first, or the name of the month".to_owned()
     } else if is_part {
         format!(": {word:?} does not fit")
@@ -308,7 +362,8 @@ mod tests {
 
     /// It is Thursday, 13:00 in Berlin.
     fn resolve(text: &str, purpose: TimeUse) -> Result<String, String> {
-        let (now, berlin) = ("2026-11-26T12:00:00Z".parse().unwrap(), TimeZone::get("Europe/Berlin").unwrap());
+        let (now, berlin) =
+            ("2026-11-26T12:00:00Z".parse().unwrap(), TimeZone::get("Europe/Berlin").unwrap());
         let when = When::parse(text, purpose)?;
         let at = if purpose == TimeUse::Since {
             when.resolve_past(now, &berlin)?
@@ -323,33 +378,44 @@ mod tests {
         for (expected, texts) in [
             (
                 "26-11-26 18:00",
-                "6pm|6 PM|6:00 p.m.|6.00pm|at 18:00|until 6pm|today 18:00|17:00 UTC|17:00z|5pm utc|thu 6pm|18:00:00",
-            ),
-            ("26-11-26 18:00", "12:00 America/New_York|09:00-08:00|17:00 +0000|@1795712400|now+5h|for 5 hours|in 5h"),
-            ("26-11-26 14:30", "1h30|1H30|1.5h|1 hour and 30 minutes|90 Minutes|+90m"),
-            (
-                "26-11-27 06:00",
-                "tomorrow 06:00|Tomorrow at 6am|6am tomorrow|6am|fri 6:00|Friday, 6 am|27 Nov 6am|Nov 27th 2026 06:00",
-            ),
-            (
-                "26-11-27 06:00",
-                "27.11.2026 06:00|2026/11/27 6:00|11/27/2026 6am|27/11/2026 6am|2026-11-27 6:00 am|2026-11-27T6am",
-            ),
-            (
-                "26-11-27 06:00",
-                "Fri Nov 27 05:00:00 UTC 2026|Fri, 27 Nov 2026 05:00:00 +0000|27/Nov/2026:05:00:00 +0000",
-            ),
-            (
-                "26-11-27 00:00",
-                "tomorrow|midnight|12am|friday|tonight|midnight tonight|today midnight|Thursday midnight",
-            ),
-            (
-                "26-11-28 00:00",
-                "Friday midnight|midnight on fri|tomorrow at midnight|2026-11-27 midnight|Nov 27 midnight UTC+1",
+                "6pm|6 PM|6:00 p.m.|6.00pm|at 18:00|until 6pm|today 18:00|17:00 UTC|17:00z|5pm \
+                 utc|thu 6pm|18:00:00",
             ),
             (
                 "26-11-26 18:00",
-                "6pm UTC+1|18:00 GMT+1|6pm utc +1|12:00 UTC-5|22:30 UTC+5:30|2026-11-26 18:00 UTC+1|6pm tonight",
+                "12:00 America/New_York|09:00-08:00|17:00 +0000|@1795712400|now+5h|for 5 hours|in \
+                 5h",
+            ),
+            ("26-11-26 14:30", "1h30|1H30|1.5h|1 hour and 30 minutes|90 Minutes|+90m"),
+            (
+                "26-11-27 06:00",
+                "tomorrow 06:00|Tomorrow at 6am|6am tomorrow|6am|fri 6:00|Friday, 6 am|27 Nov \
+                 6am|Nov 27th 2026 06:00",
+            ),
+            (
+                "26-11-27 06:00",
+                "27.11.2026 06:00|2026/11/27 6:00|11/27/2026 6am|27/11/2026 6am|2026-11-27 6:00 \
+                 am|2026-11-27T6am",
+            ),
+            (
+                "26-11-27 06:00",
+                "Fri Nov 27 05:00:00 UTC 2026|Fri, 27 Nov 2026 05:00:00 \
+                 +0000|27/Nov/2026:05:00:00 +0000",
+            ),
+            (
+                "26-11-27 00:00",
+                "tomorrow|midnight|12am|friday|tonight|midnight tonight|today midnight|Thursday \
+                 midnight",
+            ),
+            (
+                "26-11-28 00:00",
+                "Friday midnight|midnight on fri|tomorrow at midnight|2026-11-27 midnight|Nov 27 \
+                 midnight UTC+1",
+            ),
+            (
+                "26-11-26 18:00",
+                "6pm UTC+1|18:00 GMT+1|6pm utc +1|12:00 UTC-5|22:30 UTC+5:30|2026-11-26 18:00 \
+                 UTC+1|6pm tonight",
             ),
             ("26-11-27 02:00", "tonight 2am"),
             ("26-11-27 12:00", "noon|12pm"),
@@ -379,7 +445,8 @@ mod tests {
 
     #[test]
     fn what_is_uncertain_is_refused() {
-        let texts = "|at|UTC|13pm|0am|6pm 7pm|tomorrow 6|next|next week|November|Feb 30|mon 2026-11-27 6pm|1M|1 month|1h ago|-1h|24:00";
+        let texts = "|at|UTC|13pm|0am|6pm 7pm|tomorrow 6|next|next week|November|Feb 30|mon \
+                     2026-11-27 6pm|1M|1 month|1h ago|-1h|24:00";
         for text in texts.split('|') {
             assert!(resolve(text, TimeUse::Until).is_err(), "{text}");
         }
@@ -391,15 +458,31 @@ mod tests {
     #[test]
     fn a_form_with_two_meanings_says_which_was_taken_and_the_other_can_be_written() {
         let note = |text, purpose| When::parse(text, purpose).unwrap().note.unwrap_or_default();
-        let duration = "08:02:00 was read as a duration of 8h 2m. For the time of day, write \"at 08:02:00\"";
-        assert_eq!([note("08:02:00", TimeUse::Since), note("08:02:00", TimeUse::Pause)], [duration; 2]);
+        let duration =
+            "08:02:00 was read as a duration of 8h 2m. For the time of day, write \"at 08:02:00\"";
+        assert_eq!(
+            [note("08:02:00", TimeUse::Since), note("08:02:00", TimeUse::Pause)],
+            [duration; 2]
+        );
         assert_eq!(resolve("at 08:02:00", TimeUse::Since).unwrap(), "26-11-26 08:02");
-        assert_eq!(note("18:00:00", TimeUse::Until), "18:00:00 was read as a time of day. For a duration, write 18h");
-        assert_eq!(note("1:30", TimeUse::Pause), "1:30 was read as a time of day. For a duration, write 1h30m");
-        assert_eq!(note("90", TimeUse::Since), "90 was read as seconds (1m 30s). For minutes, write 90m");
+        assert_eq!(
+            note("18:00:00", TimeUse::Until),
+            "18:00:00 was read as a time of day. For a duration, write 18h"
+        );
+        assert_eq!(
+            note("1:30", TimeUse::Pause),
+            "1:30 was read as a time of day. For a duration, write 1h30m"
+        );
+        assert_eq!(
+            note("90", TimeUse::Since),
+            "90 was read as seconds (1m 30s). For minutes, write 90m"
+        );
         assert!(note("Friday midnight", TimeUse::Until).contains("the end of that day"));
         for day in ["Friday", "2026-11-27"] {
-            assert!(note(day, TimeUse::Pause).ends_with(&format!("For its end, write \"{day} midnight\"")));
+            assert!(
+                note(day, TimeUse::Pause)
+                    .ends_with(&format!("For its end, write \"{day} midnight\""))
+            );
         }
         assert!(note("18h30", TimeUse::Pause).ends_with("\"at 18:30\""));
         assert_eq!(["18:00", "2h", "1h30m", "6pm"].map(|text| note(text, TimeUse::Pause)), [""; 4]);

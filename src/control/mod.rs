@@ -1,4 +1,5 @@
-//! Reads a cluster, applies the rules of the model, changes the cluster, and records that. Nothing here knows how it is displayed.
+//! Reads a cluster, applies the rules of the model, changes the cluster, and records that. Nothing
+//! here knows how it is displayed.
 
 pub mod backtest;
 pub mod doctor;

@@ -1,5 +1,5 @@
-//! The outside world: DigitalOcean's API, droplets over SSH, the user's commands and metrics, and files with past traffic. Nothing here
-//! decides anything.
+//! The outside world: DigitalOcean's API, droplets over SSH, the user's commands and metrics, and
+//! files with past traffic. Nothing here decides anything.
 
 pub mod cloud;
 pub mod hook;

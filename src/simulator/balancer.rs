@@ -58,11 +58,14 @@ pub struct Traffic {
 impl Traffic {
     /// Returns the traffic of this many requests with the responses of all members.
     pub fn new(requests_per_second: f64, responses: impl IntoIterator<Item = Response>) -> Self {
-        responses.into_iter().fold(Self { requests_per_second, ..Self::default() }, |traffic, response| Self {
-            responses_per_second: traffic.responses_per_second + response.per_second,
-            p95_s: traffic.p95_s.max(response.p95_s),
-            ..traffic
-        })
+        responses.into_iter().fold(
+            Self { requests_per_second, ..Self::default() },
+            |traffic, response| Self {
+                responses_per_second: traffic.responses_per_second + response.per_second,
+                p95_s: traffic.p95_s.max(response.p95_s),
+                ..traffic
+            },
+        )
     }
 }
 
@@ -75,11 +78,17 @@ impl Balancer {
     /// Replaces the members. Those that stay keep their health.
     pub fn set_members(&mut self, ids: impl IntoIterator<Item = u64>) {
         let old = std::mem::take(&mut self.members);
-        self.members = ids.into_iter().map(|id| (id, old.get(&id).copied().unwrap_or_default())).collect();
+        self.members =
+            ids.into_iter().map(|id| (id, old.get(&id).copied().unwrap_or_default())).collect();
     }
 
     /// Checks the health of each member.
-    pub fn check_health(&mut self, now_ms: i64, healthy_after_ms: i64, is_ready: impl Fn(u64) -> bool) {
+    pub fn check_health(
+        &mut self,
+        now_ms: i64,
+        healthy_after_ms: i64,
+        is_ready: impl Fn(u64) -> bool,
+    ) {
         for (id, member) in &mut self.members {
             if is_ready(*id) {
                 let since = *member.passing_since_ms.get_or_insert(now_ms);

@@ -1,21 +1,24 @@
-//! The simulation as a [`Cloud`] in memory, with the same limits, faults and latency as over HTTP. It never retries, so its
-//! callers see every fault.
+//! The simulation as a [`Cloud`] in memory, with the same limits, faults and latency as over HTTP.
+//! It never retries, so its callers see every fault.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future;
 
-use super::convert::{to_droplet, to_droplet_action, to_image, to_invoice_item, to_load_balancer, to_series, to_size};
+use super::convert::{
+    to_droplet, to_droplet_action, to_image, to_invoice_item, to_load_balancer, to_series, to_size,
+};
 use super::{ApiError, ApiFault, SharedWorld, State, World, droplet, size, world};
 use crate::io::cloud::{
-    Account, ActionId, Clock, Cloud, CloudError, CloudErrorKind, DropletAction, NewDroplet, NewLoadBalancer,
-    RebootMethod, RecentRequests, Result, ServerClock, SnapshotListing, TagSummary, Usage, Window,
+    Account, ActionId, Clock, Cloud, CloudError, CloudErrorKind, DropletAction, NewDroplet,
+    NewLoadBalancer, RebootMethod, RecentRequests, Result, ServerClock, SnapshotListing,
+    TagSummary, Usage, Window,
 };
 use crate::io::hook::{Hooks, Processes};
 use crate::model::cluster::{
-    BalancerBilling, Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer,
-    LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
+    BalancerBilling, Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem,
+    LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
 };
 
 /// The API's maximum.
@@ -36,7 +39,13 @@ pub struct SimulatedCloud {
 impl SimulatedCloud {
     /// Returns a client with this local clock, which may differ from the world's.
     pub fn new(world: SharedWorld, clock: Arc<dyn Clock>) -> Self {
-        Self { world, clock: ServerClock::new(clock), caller: 0, hides_releases: false, hooks: Arc::new(Processes) }
+        Self {
+            world,
+            clock: ServerClock::new(clock),
+            caller: 0,
+            hides_releases: false,
+            hooks: Arc::new(Processes),
+        }
     }
 
     /// Replaces the user's programs, which cannot run in virtual time.
@@ -52,8 +61,9 @@ impl SimulatedCloud {
         Self { caller, ..self }
     }
 
-    /// Shows droplets like version `b6bcf51` sees them. It knows no releases of new versions: it ignores tags that start
-    /// with `dropscale-`, and stops when it sees an unknown one that starts with `dropscale:`.
+    /// Shows droplets like version `b6bcf51` sees them. It knows no releases of new versions: it
+    /// ignores tags that start with `dropscale-`, and stops when it sees an unknown one that starts
+    /// with `dropscale:`.
     #[must_use]
     pub fn as_second_release(self) -> Self {
         Self { hides_releases: true, ..self }
@@ -90,7 +100,9 @@ impl SimulatedCloud {
         sleep(latency).await;
         match &admission.fault {
             ApiFault::Error(error) => return Err(error.clone().into_cloud_error(request)),
-            ApiFault::LoginPage => return failed(CloudErrorKind::LoginPage, Some(401), "an HTML page"),
+            ApiFault::LoginPage => {
+                return failed(CloudErrorKind::LoginPage, Some(401), "an HTML page");
+            }
             ApiFault::ConnectionLost => {
                 return failed(CloudErrorKind::Unreachable, None, "the connection was closed");
             }
@@ -107,8 +119,12 @@ impl SimulatedCloud {
         match admission.fault {
             ApiFault::ErrorAfter(error) => Err(error.into_cloud_error(request)),
             ApiFault::CallerKilled { .. } => std::future::pending().await,
-            ApiFault::ResponseLost => failed(CloudErrorKind::Unreachable, None, "the connection was closed"),
-            ApiFault::InvalidResponse => failed(CloudErrorKind::InvalidResponse, Some(200), "it is not JSON"),
+            ApiFault::ResponseLost => {
+                failed(CloudErrorKind::Unreachable, None, "the connection was closed")
+            }
+            ApiFault::InvalidResponse => {
+                failed(CloudErrorKind::InvalidResponse, Some(200), "it is not JSON")
+            }
             _ => result.map_err(|error| error.into_cloud_error(request)),
         }
     }
@@ -158,7 +174,12 @@ impl Cloud for SimulatedCloud {
         let path = format!("/v2/droplets?tag_name={tag}");
         let droplets = self.call("GET", path.clone(), |world| {
             let listed = |droplet: &droplet::Droplet| Droplet {
-                tags: droplet.tags_at(world.listed_ms()).unwrap_or(&droplet.tags).iter().cloned().collect(),
+                tags: droplet
+                    .tags_at(world.listed_ms())
+                    .unwrap_or(&droplet.tags)
+                    .iter()
+                    .cloned()
+                    .collect(),
                 ..to_droplet(droplet, world)
             };
             Ok(world.droplets_tagged(tag).into_iter().map(listed).collect::<Vec<_>>())
@@ -169,7 +190,10 @@ impl Cloud for SimulatedCloud {
         }
         // Further pages cost further requests.
         let pages = 2..=droplets.len().div_ceil(DROPLETS_PER_PAGE);
-        future::try_join_all(pages.map(|page| self.call("GET", format!("{path}&page={page}"), |_| Ok(())))).await?;
+        future::try_join_all(
+            pages.map(|page| self.call("GET", format!("{path}&page={page}"), |_| Ok(()))),
+        )
+        .await?;
         Ok(droplets)
     }
 
@@ -196,14 +220,20 @@ impl Cloud for SimulatedCloud {
     async fn create_droplet(&self, new: &NewDroplet) -> Result<Droplet> {
         self.call("POST", "/v2/droplets".to_owned(), |world| {
             let (id, _) = world.create_droplet(new)?;
-            let created = world.droplets().find(|droplet| droplet.id == id).ok_or_else(ApiError::not_found)?;
+            let created = world
+                .droplets()
+                .find(|droplet| droplet.id == id)
+                .ok_or_else(ApiError::not_found)?;
             Ok(to_droplet(created, world))
         })
         .await
     }
 
     async fn delete_droplet(&self, id: DropletId) -> Result<()> {
-        ignore_not_found(self.call("DELETE", format!("/v2/droplets/{id}"), |world| world.delete_droplet(id.0)).await)
+        ignore_not_found(
+            self.call("DELETE", format!("/v2/droplets/{id}"), |world| world.delete_droplet(id.0))
+                .await,
+        )
     }
 
     async fn shut_down(&self, id: DropletId) -> Result<Option<ActionId>> {
@@ -215,29 +245,42 @@ impl Cloud for SimulatedCloud {
     }
 
     async fn power_on(&self, id: DropletId) -> Result<Option<ActionId>> {
-        self.change_power(id, |droplet| droplet.state != State::Off, |world| world.power_on(id.0)).await
+        self.change_power(id, |droplet| droplet.state != State::Off, |world| world.power_on(id.0))
+            .await
     }
 
     async fn reboot(&self, id: DropletId, method: RebootMethod) -> Result<ActionId> {
         let path = format!("/v2/droplets/{id}/actions");
-        self.call("POST", path, |world| world.reboot(id.0, method).map(|action| ActionId(action.id))).await
+        self.call("POST", path, |world| {
+            world.reboot(id.0, method).map(|action| ActionId(action.id))
+        })
+        .await
     }
 
     async fn take_snapshot(&self, id: DropletId, name: &str) -> Result<ActionId> {
         let path = format!("/v2/droplets/{id}/actions");
-        self.call("POST", path, |world| world.take_snapshot(id.0, name).map(|action| ActionId(action.id))).await
+        self.call("POST", path, |world| {
+            world.take_snapshot(id.0, name).map(|action| ActionId(action.id))
+        })
+        .await
     }
 
     async fn action(&self, droplet: DropletId, action: ActionId) -> Result<DropletAction> {
         let path = format!("/v2/droplets/{droplet}/actions/{}", action.0);
-        self.call("GET", path, |world| world.action(action.0).map(|action| to_droplet_action(action, world.now_ms())))
-            .await
+        self.call("GET", path, |world| {
+            world.action(action.0).map(|action| to_droplet_action(action, world.now_ms()))
+        })
+        .await
     }
 
     async fn actions(&self, droplet: DropletId) -> Result<Vec<DropletAction>> {
         self.call("GET", format!("/v2/droplets/{droplet}/actions"), |world| {
             let now = world.now_ms();
-            Ok(world.actions(droplet.0)?.into_iter().map(|action| to_droplet_action(action, now)).collect())
+            Ok(world
+                .actions(droplet.0)?
+                .into_iter()
+                .map(|action| to_droplet_action(action, now))
+                .collect())
         })
         .await
     }
@@ -265,7 +308,10 @@ impl Cloud for SimulatedCloud {
     }
 
     async fn delete_snapshot(&self, id: u64) -> Result<()> {
-        ignore_not_found(self.call("DELETE", format!("/v2/snapshots/{id}"), |world| world.remove_snapshot(id)).await)
+        ignore_not_found(
+            self.call("DELETE", format!("/v2/snapshots/{id}"), |world| world.remove_snapshot(id))
+                .await,
+        )
     }
 
     async fn sizes(&self) -> Result<Vec<Size>> {
@@ -281,7 +327,11 @@ impl Cloud for SimulatedCloud {
 
     async fn load_balancers(&self) -> Result<Vec<LoadBalancer>> {
         self.call("GET", "/v2/load_balancers".to_owned(), |world| {
-            Ok(world.balancers().iter().map(|balancer| to_load_balancer(balancer, world.now_ms())).collect())
+            Ok(world
+                .balancers()
+                .iter()
+                .map(|balancer| to_load_balancer(balancer, world.now_ms()))
+                .collect())
         })
         .await
     }
@@ -303,19 +353,28 @@ impl Cloud for SimulatedCloud {
 
     async fn pool_members(&self) -> Result<Vec<DropletId>> {
         let path = "/v2/droplets/autoscale".to_owned();
-        self.call("GET", path, |world| Ok(world.pool_members().into_iter().map(DropletId).collect())).await
+        self.call("GET", path, |world| {
+            Ok(world.pool_members().into_iter().map(DropletId).collect())
+        })
+        .await
     }
 
     async fn pools(&self) -> Result<Vec<Pool>> {
-        let pools = self.call("GET", "/v2/droplets/autoscale".to_owned(), |world| Ok(world.pools())).await?;
+        let pools = self
+            .call("GET", "/v2/droplets/autoscale".to_owned(), |world| Ok(world.pools()))
+            .await?;
         for pool in &pools {
-            self.call("GET", format!("/v2/droplets/autoscale/{}/members", pool.id), |_| Ok(())).await?;
+            self.call("GET", format!("/v2/droplets/autoscale/{}/members", pool.id), |_| Ok(()))
+                .await?;
         }
         Ok(pools)
     }
 
     async fn pool_history(&self, pool: &str) -> Result<Vec<PoolEvent>> {
-        self.call("GET", format!("/v2/droplets/autoscale/{pool}/history"), |world| Ok(world.pool_history())).await
+        self.call("GET", format!("/v2/droplets/autoscale/{pool}/history"), |world| {
+            Ok(world.pool_history())
+        })
+        .await
     }
 
     async fn firewalls(&self) -> Result<Vec<Firewall>> {
@@ -343,14 +402,17 @@ impl Cloud for SimulatedCloud {
                 name: name.to_owned(),
                 droplets: u64::try_from(droplets).unwrap_or(u64::MAX),
             };
-            let is_known = |(name, _): &(&str, usize)| !self.hides_releases || !name.starts_with("dropscale-");
+            let is_known =
+                |(name, _): &(&str, usize)| !self.hides_releases || !name.starts_with("dropscale-");
             Ok(world.tags().into_iter().filter(is_known).map(summary).collect())
         })
         .await
     }
 
     async fn count_tagged(&self, tag: &str) -> Result<u64> {
-        let count = |world: &mut World| Ok(world.tag(tag).map_or(0, |count| u64::try_from(count).unwrap_or(u64::MAX)));
+        let count = |world: &mut World| {
+            Ok(world.tag(tag).map_or(0, |count| u64::try_from(count).unwrap_or(u64::MAX)))
+        };
         self.call("GET", format!("/v2/tags/{tag}"), count).await
     }
 
@@ -359,11 +421,14 @@ impl Cloud for SimulatedCloud {
     }
 
     async fn delete_tag(&self, tag: &str) -> Result<()> {
-        ignore_not_found(self.call("DELETE", format!("/v2/tags/{tag}"), |world| world.delete_tag(tag)).await)
+        ignore_not_found(
+            self.call("DELETE", format!("/v2/tags/{tag}"), |world| world.delete_tag(tag)).await,
+        )
     }
 
     async fn tag_droplet(&self, tag: &str, id: DropletId) -> Result<()> {
-        self.call("POST", format!("/v2/tags/{tag}/resources"), |world| world.tag_droplet(tag, id.0)).await
+        self.call("POST", format!("/v2/tags/{tag}/resources"), |world| world.tag_droplet(tag, id.0))
+            .await
     }
 
     async fn untag_droplet(&self, tag: &str, id: DropletId) -> Result<()> {
@@ -381,7 +446,10 @@ impl Cloud for SimulatedCloud {
     async fn account(&self) -> Result<Account> {
         self.call("GET", "/v2/account".to_owned(), |world| {
             let limit = world.scenario().account.droplet_limit;
-            Ok(Account { id: Some(super::TEAM_ID.to_owned()), droplet_limit: u64::try_from(limit).ok() })
+            Ok(Account {
+                id: Some(super::TEAM_ID.to_owned()),
+                droplet_limit: u64::try_from(limit).ok(),
+            })
         })
         .await
     }
@@ -394,7 +462,10 @@ impl Cloud for SimulatedCloud {
     ) -> Result<Vec<LabelledSeries>> {
         let (start, end) = (window.start.as_second(), window.end.as_second());
         let path = format!("/v2/monitoring/metrics/droplet/{series:?}?host_id={id}");
-        self.call("GET", path, |world| Ok(to_series(world.droplet_series(id.0, series, start, end)))).await
+        self.call("GET", path, |world| {
+            Ok(to_series(world.droplet_series(id.0, series, start, end)))
+        })
+        .await
     }
 
     async fn load_balancer_series(
@@ -405,7 +476,10 @@ impl Cloud for SimulatedCloud {
     ) -> Result<Vec<LabelledSeries>> {
         let (start, end) = (window.start.as_second(), window.end.as_second());
         let path = format!("/v2/monitoring/metrics/load_balancer/{series:?}?lb_id={id}");
-        self.call("GET", path, |world| Ok(to_series(world.balancer_series(&id.0, series, start, end)))).await
+        self.call("GET", path, |world| {
+            Ok(to_series(world.balancer_series(&id.0, series, start, end)))
+        })
+        .await
     }
 
     fn load_balancer_billing(&self, id: &LoadBalancerId) -> BalancerBilling {

@@ -6,8 +6,8 @@ use super::balancer::PROJECT;
 use super::{Balancer, LabelledSamples, State, World, droplet, size, world};
 use crate::io::cloud::{ActionId, ActionStatus, DropletAction};
 use crate::model::cluster::{
-    Address, Droplet, DropletId, DropletStatus, HealthCheck, Image, InvoiceItem, LabelledSeries, LoadBalancer,
-    LoadBalancerId, Membership, Price, Sample, Size,
+    Address, Droplet, DropletId, DropletStatus, HealthCheck, Image, InvoiceItem, LabelledSeries,
+    LoadBalancer, LoadBalancerId, Membership, Price, Sample, Size,
 };
 
 /// Times of the API have whole seconds.
@@ -40,7 +40,13 @@ pub fn to_image(image: &world::Image) -> Image {
 pub fn to_invoice_item(charge: world::Charge) -> InvoiceItem {
     let until = timestamp(charge.until_ms);
     let world::Charge { droplet, uuid, description, amount, .. } = charge;
-    InvoiceItem { droplet: droplet.map(DropletId), uuid, description, amount: Some(amount), until: Some(until) }
+    InvoiceItem {
+        droplet: droplet.map(DropletId),
+        uuid,
+        description,
+        amount: Some(amount),
+        until: Some(until),
+    }
 }
 
 fn to_address((ip, public): (String, bool)) -> Address {
@@ -101,7 +107,10 @@ pub fn to_droplet_action(action: &world::Action, now_ms: i64) -> DropletAction {
         kind: action.kind.to_owned(),
         status,
         started_at: timestamp(action.started_at_ms),
-        completed_at: action.completed_at_ms.filter(|_| status == ActionStatus::Completed).map(timestamp),
+        completed_at: action
+            .completed_at_ms
+            .filter(|_| status == ActionStatus::Completed)
+            .map(timestamp),
     }
 }
 

@@ -83,7 +83,8 @@ pub struct Blueprint {
 
 impl Droplet {
     pub fn new(id: u64, now_ms: i64, blueprint: Blueprint, machine: Machine) -> Self {
-        let Blueprint { name, size, region, vpc, image, tags, monitoring, is_private, has_ipv6 } = blueprint;
+        let Blueprint { name, size, region, vpc, image, tags, monitoring, is_private, has_ipv6 } =
+            blueprint;
         Self {
             id,
             name,
@@ -133,18 +134,22 @@ impl Droplet {
 
     /// Returns true if it answers requests.
     pub fn is_ready(&self, now_ms: i64) -> bool {
-        self.state == State::Active && !self.unhealthy && self.ready_at_ms.is_some_and(|at| at <= now_ms)
+        self.state == State::Active
+            && !self.unhealthy
+            && self.ready_at_ms.is_some_and(|at| at <= now_ms)
     }
 
-    /// Returns its addresses, and whether they are public. A new droplet has none. They reach `ssh`, so they are from ranges that
-    /// are not routed: 198.18.0.0/15 and `2001:db8::/32`.
+    /// Returns its addresses, and whether they are public. A new droplet has none. They reach
+    /// `ssh`, so they are from ranges that are not routed: 198.18.0.0/15 and `2001:db8::/32`.
     pub fn addresses(&self) -> Vec<(String, bool)> {
         if self.is_locked() {
             return Vec::new();
         }
         let (high, low) = ((self.id / 250) % 250, self.id % 250 + 2);
         let public = (!self.is_private).then(|| (format!("198.18.{high}.{low}"), true));
-        let ipv6 = self.has_ipv6.then(|| (format!("2001:db8::{:x}:{:x}", self.id >> 16, self.id & 0xffff), true));
+        let ipv6 = self
+            .has_ipv6
+            .then(|| (format!("2001:db8::{:x}:{:x}", self.id >> 16, self.id & 0xffff), true));
         [(format!("198.19.{high}.{low}"), false)].into_iter().chain(public).chain(ipv6).collect()
     }
 

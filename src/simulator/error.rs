@@ -48,7 +48,10 @@ impl ApiError {
 
     /// The token lacks a scope. The capital letter is DigitalOcean's.
     pub fn missing_scope() -> Self {
-        Self { id: "Forbidden", ..Self::new(403, "You are not authorized to perform this operation") }
+        Self {
+            id: "Forbidden",
+            ..Self::new(403, "You are not authorized to perform this operation")
+        }
     }
 
     /// The load balancer still applies the last change.
@@ -98,7 +101,8 @@ impl ApiError {
 
     /// A rate limit is reached: the minute's with a time to wait, the hour's without.
     pub fn rate_limited(retry_after_s: Option<u64>) -> Self {
-        let kind = CloudErrorKind::RateLimited { retry_after: retry_after_s.map(Duration::from_secs) };
+        let kind =
+            CloudErrorKind::RateLimited { retry_after: retry_after_s.map(Duration::from_secs) };
         Self { retry_after_s, kind, ..Self::new(429, "API Rate limit exceeded.") }
     }
 

@@ -1,5 +1,6 @@
-//! The SSH servers of simulated droplets, in virtual time. As on real ones, the key comes late, cloud-init holds the lock of apt,
-//! connections drop, and a hook goes on when nobody waits for it any more.
+//! The SSH servers of simulated droplets, in virtual time. As on real ones, the key comes late,
+//! cloud-init holds the lock of apt, connections drop, and a hook goes on when nobody waits for it
+//! any more.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,7 +14,9 @@ use futures::future::{BoxFuture, pending};
 use tokio::time::{sleep, timeout};
 
 use super::SharedWorld;
-use crate::io::hook::{CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, WAIT_FOR_CLOUD_INIT};
+use crate::io::hook::{
+    CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, WAIT_FOR_CLOUD_INIT,
+};
 use crate::io::ssh::{LoginPauses, Purpose, SshError};
 use crate::model::cluster::{Droplet, DropletId, Nonce};
 
@@ -36,13 +39,19 @@ pub struct FirstMinute {
 }
 
 impl FirstMinute {
-    /// Chooses faults that each pass within two minutes, and sometimes a preparation that outlives this timeout.
+    /// Chooses faults that each pass within two minutes, and sometimes a preparation that outlives
+    /// this timeout.
     pub fn random(rng: &mut Rng, timeout: Duration) -> Self {
-        let mut maybe = |longest_s| Duration::from_secs(if rng.bool() { rng.u64(0..longest_s) } else { 0 });
+        let mut maybe =
+            |longest_s| Duration::from_secs(if rng.bool() { rng.u64(0..longest_s) } else { 0 });
         let (key_after, cloud_init) = (maybe(120), maybe(90));
         let mut outages = Vec::new();
         // Whoever was refused has logged in by then, so that two faults are never one long one.
-        let mut start = if key_after.is_zero() { Duration::ZERO } else { key_after * 3 + Duration::from_secs(20) };
+        let mut start = if key_after.is_zero() {
+            Duration::ZERO
+        } else {
+            key_after * 3 + Duration::from_secs(20)
+        };
         for _ in 0..3 {
             start += maybe(300);
             let end = start + Duration::from_secs(1) + maybe(119);
@@ -59,7 +68,8 @@ impl FirstMinute {
 pub struct ServerLog {
     /// For each droplet, the mark and the end of each run of `clone.prepare`.
     pub preparations: BTreeMap<u64, Vec<(Option<Nonce>, i64)>>,
-    /// For each client and droplet, when the last attempt has ended, and whether the connection has failed it.
+    /// For each client and droplet, when the last attempt has ended, and whether the connection has
+    /// failed it.
     pub last_attempts: BTreeMap<(u32, u64), (i64, bool)>,
     /// The logins that were refused.
     pub refusals: u64,
@@ -78,7 +88,10 @@ pub struct SshServers {
 
 impl SshServers {
     /// `first_minute` gets the ID of a droplet.
-    pub fn new(world: &SharedWorld, first_minute: impl Fn(u64) -> FirstMinute + Send + Sync + 'static) -> Self {
+    pub fn new(
+        world: &SharedWorld,
+        first_minute: impl Fn(u64) -> FirstMinute + Send + Sync + 'static,
+    ) -> Self {
         Self { world: world.clone(), first_minute: Arc::new(first_minute), log: Arc::default() }
     }
 
@@ -87,9 +100,21 @@ impl SshServers {
         self.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the hooks of a process. `programs` answers all but `clone.prepare`, wherever they run.
-    pub fn client(&self, number: u32, settings: CloneHooks, programs: Arc<dyn Hooks>) -> Arc<dyn Hooks> {
-        Arc::new(Client { servers: self.clone(), number, settings, programs, pauses: Arc::default() })
+    /// Returns the hooks of a process. `programs` answers all but `clone.prepare`, wherever they
+    /// run.
+    pub fn client(
+        &self,
+        number: u32,
+        settings: CloneHooks,
+        programs: Arc<dyn Hooks>,
+    ) -> Arc<dyn Hooks> {
+        Arc::new(Client {
+            servers: self.clone(),
+            number,
+            settings,
+            programs,
+            pauses: Arc::default(),
+        })
     }
 
     fn now_ms(&self) -> i64 {
@@ -100,15 +125,20 @@ impl SshServers {
     fn age(&self, id: u64) -> Option<Duration> {
         self.world.with(|world| {
             let droplet = world.droplet(id).ok().filter(|droplet| droplet.is_on())?;
-            let creation = world.all_actions().find(|action| action.droplet == id && action.kind == "create");
-            let booted_at_ms = creation.and_then(|action| action.completed_at_ms).unwrap_or(droplet.created_at_ms);
-            Some(Duration::from_millis(u64::try_from(world.now_ms() - booted_at_ms).unwrap_or_default()))
+            let creation =
+                world.all_actions().find(|action| action.droplet == id && action.kind == "create");
+            let booted_at_ms =
+                creation.and_then(|action| action.completed_at_ms).unwrap_or(droplet.created_at_ms);
+            Some(Duration::from_millis(
+                u64::try_from(world.now_ms() - booted_at_ms).unwrap_or_default(),
+            ))
         })
     }
 
     /// Returns the droplet's age.
     fn log_in(&self, id: u64, minute: &FirstMinute) -> Result<Duration, SshError> {
-        let age = self.age(id).filter(|age| !minute.outages.iter().any(|outage| outage.contains(age)));
+        let age =
+            self.age(id).filter(|age| !minute.outages.iter().any(|outage| outage.contains(age)));
         let age = age.ok_or_else(|| SshError::Connection("connection refused".to_owned()))?;
         if age < minute.key_after {
             self.log().refusals += 1;
@@ -118,7 +148,12 @@ impl SshServers {
     }
 
     /// Starts `clone.prepare`, and returns how long it takes and its exit code.
-    fn start_preparation(&self, call: &CloneCall, minute: &FirstMinute, age: Duration) -> (Duration, i32) {
+    fn start_preparation(
+        &self,
+        call: &CloneCall,
+        minute: &FirstMinute,
+        age: Duration,
+    ) -> (Duration, i32) {
         let (now_ms, log) = (self.now_ms(), &mut *self.log());
         let runs = log.preparations.entry(call.droplet.id.0).or_default();
         if age < minute.cloud_init || runs.iter().any(|(_, end_ms)| *end_ms > now_ms) {
@@ -148,7 +183,8 @@ impl fmt::Debug for Client {
 }
 
 impl Client {
-    /// Logs in, and runs a command until it ends or the connection drops. It gets the droplet's age.
+    /// Logs in, and runs a command until it ends or the connection drops. It gets the droplet's
+    /// age.
     async fn connect<T, F: Future<Output = Result<T, HookError>>>(
         &self,
         id: DropletId,
@@ -158,8 +194,11 @@ impl Client {
         let login = async { Ok(self.servers.log_in(id.0, &minute)?) };
         let result = match self.pauses.attempt((id, "root"), Purpose::Hook, login).await {
             Ok(age) => {
-                let left = minute.outages.iter().filter_map(|outage| outage.start.checked_sub(age)).min();
-                let outage = async { if let Some(left) = left { sleep(left).await } else { pending().await } };
+                let left =
+                    minute.outages.iter().filter_map(|outage| outage.start.checked_sub(age)).min();
+                let outage = async {
+                    if let Some(left) = left { sleep(left).await } else { pending().await }
+                };
                 tokio::select! {
                     biased;
                     result = command(minute, age) => result,
@@ -171,7 +210,8 @@ impl Client {
             }
             Err(error) => Err(error.into()),
         };
-        let attempt = (self.servers.now_ms(), result.as_ref().is_err_and(HookError::is_of_connection));
+        let attempt =
+            (self.servers.now_ms(), result.as_ref().is_err_and(HookError::is_of_connection));
         self.servers.log().last_attempts.insert((self.number, id.0), attempt);
         result
     }
@@ -186,13 +226,22 @@ impl Client {
         let (time, code) = if line == WAIT_FOR_CLOUD_INIT {
             // As after a warning.
             (minute.cloud_init.saturating_sub(age), 2)
-        } else if self.settings.prepare.as_ref().is_some_and(|preparation| preparation.command == call.command) {
+        } else if self
+            .settings
+            .prepare
+            .as_ref()
+            .is_some_and(|preparation| preparation.command == call.command)
+        {
             self.servers.start_preparation(call, &minute, age)
         } else {
             return self.programs.run(call.here(&[line.to_owned()])).await.map(drop);
         };
         timeout(call.limit, sleep(time)).await.map_err(|_| HookError::TimedOut)?;
-        if code == 0 { Ok(()) } else { Err(HookError::Failed { code: Some(code), text: format!("exit code {code}") }) }
+        if code == 0 {
+            Ok(())
+        } else {
+            Err(HookError::Failed { code: Some(code), text: format!("exit code {code}") })
+        }
     }
 }
 
@@ -205,12 +254,21 @@ impl Hooks for Client {
         self.settings.clone()
     }
 
-    fn is_running(&self, droplet: &Droplet, mark: &Nonce) -> BoxFuture<'static, Result<bool, HookError>> {
+    fn is_running(
+        &self,
+        droplet: &Droplet,
+        mark: &Nonce,
+    ) -> BoxFuture<'static, Result<bool, HookError>> {
         let (client, id, mark) = (self.clone(), droplet.id, Some(mark.clone()));
         Box::pin(async move {
             let find = |_, _| async {
                 let (now_ms, log) = (client.servers.now_ms(), client.servers.log());
-                Ok(log.preparations.get(&id.0).into_iter().flatten().any(|run| run.0 == mark && run.1 > now_ms))
+                Ok(log
+                    .preparations
+                    .get(&id.0)
+                    .into_iter()
+                    .flatten()
+                    .any(|run| run.0 == mark && run.1 > now_ms))
             };
             client.connect(id, find).await
         })
@@ -221,8 +279,9 @@ impl Hooks for Client {
             return self.programs.run_for(call);
         };
         async move {
-            let result =
-                client.connect(call.droplet.id, |minute, age| client.run_line(&line, &call, minute, age)).await;
+            let result = client
+                .connect(call.droplet.id, |minute, age| client.run_line(&line, &call, minute, age))
+                .await;
             result.map(|()| String::new()).into()
         }
         .boxed()

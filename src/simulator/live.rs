@@ -7,7 +7,9 @@ use futures::future::BoxFuture;
 
 use super::logs::value_at;
 use super::{Droplet, SharedWorld, World};
-use crate::io::live::{Disk, Gauge, KEPT_S, LiveSample, LiveSink, LiveSource, ProgramUsage, SCAN_INTERVAL_S, Scan};
+use crate::io::live::{
+    Disk, Gauge, KEPT_S, LiveSample, LiveSink, LiveSource, ProgramUsage, SCAN_INTERVAL_S, Scan,
+};
 use crate::io::ssh::SshError;
 use crate::model::cluster::{self, DropletSeries};
 
@@ -52,10 +54,12 @@ impl Probe {
     fn read(&mut self, world: &World, since: i64, now: i64) -> Option<Vec<LiveSample>> {
         let droplet = world.droplet(self.id).ok()?;
         let booted = droplet.ready_at_ms? / 1000;
-        let past =
-            (since < now).then(|| world.droplet_series(self.id, DropletSeries::Load1, since, now).pop()).flatten();
+        let past = (since < now)
+            .then(|| world.droplet_series(self.id, DropletSeries::Load1, since, now).pop())
+            .flatten();
         let metrics = droplet.machine.snapshot();
-        let (used_bytes, available_bytes) = (metrics.disk_size - metrics.disk_free, metrics.disk_free);
+        let (used_bytes, available_bytes) =
+            (metrics.disk_size - metrics.disk_free, metrics.disk_free);
         let disks = Arc::new(vec![Disk {
             path: "/".to_owned(),
             used_bytes,
@@ -67,10 +71,13 @@ impl Probe {
         let sample = |second: i64| {
             let mut rng = Rng::with_seed(Rng::with_seed(self.id).u64(..) ^ second.unsigned_abs());
             let busy = value_at(past.as_ref(), second).unwrap_or(droplet.machine.busy_vcpus);
-            let busy = if busy >= cores { cores } else { (busy * (0.9 + 0.2 * rng.f64())).min(cores) };
+            let busy =
+                if busy >= cores { cores } else { (busy * (0.9 + 0.2 * rng.f64())).min(cores) };
             if self.scan.is_none() || second % SCAN_INTERVAL_S == 0 {
-                let (seconds, programs) = ((second - SCAN_INTERVAL_S, second), programs(droplet, second, booted, busy));
-                self.scan = Some(Arc::new(Scan::new(seconds, cores, true, programs, self.scan.as_deref())));
+                let (seconds, programs) =
+                    ((second - SCAN_INTERVAL_S, second), programs(droplet, second, booted, busy));
+                self.scan =
+                    Some(Arc::new(Scan::new(seconds, cores, true, programs, self.scan.as_deref())));
             }
             let work = if runaway_since(droplet, second).is_some() { busy / 2.0 } else { busy };
             LiveSample::new(second, (second - booted) as f64, self.scan.clone(), Arc::clone(&disks))
@@ -81,7 +88,10 @@ impl Probe {
                 .with(Gauge::CpuPressure, (busy / cores).powi(4) * 60.0)
                 .with(Gauge::MemoryPressure, 0.0)
                 .with(Gauge::IoPressure, rng.f64())
-                .with(Gauge::Memory, (1.0 - metrics.memory_available / metrics.memory_total) * 100.0)
+                .with(
+                    Gauge::Memory,
+                    (1.0 - metrics.memory_available / metrics.memory_total) * 100.0,
+                )
                 .with(Gauge::FreeMemory, metrics.memory_available / 1e6)
                 .with(Gauge::OomKills, 0.0)
                 .with(Gauge::Inbound, work * 2.6)
@@ -107,9 +117,13 @@ fn programs(droplet: &Droplet, second: i64, booted: i64, busy_vcpus: f64) -> Vec
         started_s: u32::try_from(since - booted).unwrap_or(0),
         pid: 48_113,
     });
-    let work = (percent(busy_vcpus) - runaway.as_ref().map_or(0.0, |program| program.cpu_percent)).max(0.0);
+    let work = (percent(busy_vcpus) - runaway.as_ref().map_or(0.0, |program| program.cpu_percent))
+        .max(0.0);
     // The mailer exits when it cannot reach the database.
-    let running = PROGRAMS.into_iter().zip(811..).filter(|((name, ..), _)| !(droplet.unhealthy && *name == "mailer"));
+    let running = PROGRAMS
+        .into_iter()
+        .zip(811..)
+        .filter(|((name, ..), _)| !(droplet.unhealthy && *name == "mailer"));
     let usual = running.map(|((name, processes, share, mib), pid)| ProgramUsage {
         name: name.into(),
         processes,

@@ -1,4 +1,5 @@
-//! The logs of simulated droplets: a shop behind nginx. They are derived from the recorded load and health, so they fit the charts.
+//! The logs of simulated droplets: a shop behind nginx. They are derived from the recorded load and
+//! health, so they fit the charts.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -10,12 +11,20 @@ use jiff::Timestamp;
 use tokio::time::sleep;
 
 use super::{LabelledSamples, SharedWorld, World};
-use crate::io::logs::{LogEnd, LogLine, LogNotice, LogOrigin, LogQuery, LogReader, LogReport, LogSink, Severity};
+use crate::io::logs::{
+    LogEnd, LogLine, LogNotice, LogOrigin, LogQuery, LogReader, LogReport, LogSink, Severity,
+};
 use crate::model::cluster::{self, DropletSeries, LoadBalancerSeries};
 use crate::util::text::contains_ignoring_case;
 
-const REQUESTS: [&str; 6] =
-    ["GET /", "GET /products?page=3", "GET /cart", "GET /search?q=kettle", "POST /login", "POST /checkout"];
+const REQUESTS: [&str; 6] = [
+    "GET /",
+    "GET /products?page=3",
+    "GET /cart",
+    "GET /search?q=kettle",
+    "POST /login",
+    "POST /checkout",
+];
 
 /// The load per vCPU from which on requests wait, and from which on they fail.
 const BUSY_LOAD: f64 = 0.85;
@@ -37,17 +46,25 @@ enum Condition {
 type Message = (&'static str, Severity, String);
 
 impl LogReader for SharedWorld {
-    fn read(&self, _droplet: cluster::Droplet, query: LogQuery, sink: LogSink) -> BoxFuture<'static, ()> {
+    fn read(
+        &self,
+        _droplet: cluster::Droplet,
+        query: LogQuery,
+        sink: LogSink,
+    ) -> BoxFuture<'static, ()> {
         let world = self.clone();
         Box::pin(async move {
             let now = || world.clock().now().as_second();
             let lines = |seconds| {
                 let mut lines = world.with(|world| log_lines(world, &sink.origin, seconds));
-                lines.retain(|line| line.at >= query.since && contains_ignoring_case(&line.text, &query.grep));
+                lines.retain(|line| {
+                    line.at >= query.since && contains_ignoring_case(&line.text, &query.grep)
+                });
                 lines
             };
             sink.notify(LogNotice::Connected).await;
-            let mut until = if let LogEnd::At(end) = query.end { end.as_second().min(now()) } else { now() };
+            let mut until =
+                if let LogEnd::At(end) = query.end { end.as_second().min(now()) } else { now() };
             let mut past = lines(query.since.as_second()..until);
             if past.drain(..past.len().saturating_sub(query.max_past_lines)).count() > 0 {
                 sink.notify(LogNotice::Truncated(query.max_past_lines)).await;
@@ -71,7 +88,9 @@ impl World {
     /// Returns the last minute of a droplet's journal.
     pub(crate) fn last_log_lines(&self, droplet: &cluster::Droplet) -> Vec<String> {
         let (origin, now) = (LogOrigin::new(droplet), self.now_ms() / 1000);
-        let format = |line: &LogLine| format!("{:.0} {} {}: {}", line.at, droplet.name, line.source, line.text);
+        let format = |line: &LogLine| {
+            format!("{:.0} {} {}: {}", line.at, droplet.name, line.source, line.text)
+        };
         log_lines(self, &origin, now - 60..now).iter().map(format).collect()
     }
 }
@@ -100,15 +119,24 @@ fn conditions(world: &World, id: u64, seconds: Range<i64>) -> Option<Vec<(i64, C
     let start = seconds.start - i64::try_from(world.scenario().metrics.step.as_secs()).ok()? * 3;
     let load = world.droplet_series(id, DropletSeries::Load1, start, seconds.end).pop();
     let checks = world.balancers().last().filter(|_| droplet.unhealthy).and_then(|balancer| {
-        let all = world.balancer_series(&balancer.id, LoadBalancerSeries::HealthChecks, start, seconds.end);
+        let all = world.balancer_series(
+            &balancer.id,
+            LoadBalancerSeries::HealthChecks,
+            start,
+            seconds.end,
+        );
         all.into_iter().find(|(labels, _)| labels.get("server") == Some(&format!("node-{id}")))
     });
     let condition = |second| {
         if second == ready_at {
             Condition::Starting
-        } else if droplet.answers_errors && droplet.machine.runaway_since_s.is_some_and(|since| since < second) {
+        } else if droplet.answers_errors
+            && droplet.machine.runaway_since_s.is_some_and(|since| since < second)
+        {
             Condition::Starved
-        } else if droplet.unhealthy && value_at(checks.as_ref(), second).is_none_or(|result| result == 0.0) {
+        } else if droplet.unhealthy
+            && value_at(checks.as_ref(), second).is_none_or(|result| result == 0.0)
+        {
             Condition::Unhealthy
         } else if droplet.answers_errors {
             Condition::AnswersErrors
@@ -117,13 +145,19 @@ fn conditions(world: &World, id: u64, seconds: Range<i64>) -> Option<Vec<(i64, C
             Condition::Serving(load / f64::from(droplet.size.vcpus))
         }
     };
-    Some((seconds.start.max(ready_at)..seconds.end).map(|second| (second, condition(second))).collect())
+    Some(
+        (seconds.start.max(ready_at)..seconds.end)
+            .map(|second| (second, condition(second)))
+            .collect(),
+    )
 }
 
 /// Returns the last sample up to a second, or else the first one.
 pub(super) fn value_at(series: Option<&LabelledSamples>, second: i64) -> Option<f64> {
     let (_, samples) = series?;
-    samples.get(samples.partition_point(|(at, _)| *at <= second).saturating_sub(1)).map(|(_, value)| *value)
+    samples
+        .get(samples.partition_point(|(at, _)| *at <= second).saturating_sub(1))
+        .map(|(_, value)| *value)
 }
 
 fn messages(condition: Condition, rng: &mut Rng) -> Vec<Message> {
@@ -148,7 +182,10 @@ fn messages(condition: Condition, rng: &mut Rng) -> Vec<Message> {
             _ => vec![response(504, 30_000.0)],
         },
         Condition::AnswersErrors => {
-            vec![shop(Severity::Error, "column \"discount\" does not exist"), response(500, 9.0 * variation)]
+            vec![
+                shop(Severity::Error, "column \"discount\" does not exist"),
+                response(500, 9.0 * variation),
+            ]
         }
         Condition::Serving(OVERLOAD..) => {
             vec![
@@ -157,7 +194,10 @@ fn messages(condition: Condition, rng: &mut Rng) -> Vec<Message> {
             ]
         }
         Condition::Serving(load @ BUSY_LOAD..) => {
-            vec![shop(Severity::Warning, "all 8 workers are busy"), response(200, 500.0 * load * variation)]
+            vec![
+                shop(Severity::Warning, "all 8 workers are busy"),
+                response(200, 500.0 * load * variation),
+            ]
         }
         Condition::Serving(_) if rng.u8(..6) == 0 => {
             vec![shop(Severity::Info, &format!("order {} paid", rng.u32(40_000..50_000)))]

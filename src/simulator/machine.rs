@@ -1,5 +1,6 @@
-//! The effect of requests on a droplet: load, CPU time, memory, traffic and response times. A request takes
-//! [`CPU_SECONDS`] of one vCPU. Work beyond the capacity waits in a queue, and fails if the queue is full.
+//! The effect of requests on a droplet: load, CPU time, memory, traffic and response times. A
+//! request takes [`CPU_SECONDS`] of one vCPU. Work beyond the capacity waits in a queue, and fails
+//! if the queue is full.
 
 /// The CPU time of a request.
 const CPU_SECONDS: f64 = 0.010;
@@ -43,7 +44,8 @@ pub struct Snapshot {
 }
 
 /// The modes of [`Snapshot::cpu_s`].
-pub const CPU_MODES: [&str; 8] = ["idle", "iowait", "irq", "nice", "softirq", "steal", "system", "user"];
+pub const CPU_MODES: [&str; 8] =
+    ["idle", "iowait", "irq", "nice", "softirq", "steal", "system", "user"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct Response {
@@ -78,7 +80,13 @@ impl Machine {
     }
 
     /// Returns a machine that has just booted.
-    pub fn new(vcpus: u32, memory_mib: u64, disk_gib: u64, seed: u64, load_smoothing_s: f64) -> Self {
+    pub fn new(
+        vcpus: u32,
+        memory_mib: u64,
+        disk_gib: u64,
+        seed: u64,
+        load_smoothing_s: f64,
+    ) -> Self {
         let memory_total = memory_mib as f64 * 1_048_576.0;
         let disk_size = disk_gib as f64 * 1_073_741_824.0;
         let mut machine = Self {
@@ -89,7 +97,12 @@ impl Machine {
             busy_vcpus: 0.0,
             own_vcpus: None,
             runaway_since_s: None,
-            metrics: Snapshot { memory_total, disk_size, disk_free: disk_size * 0.7, ..Snapshot::default() },
+            metrics: Snapshot {
+                memory_total,
+                disk_size,
+                disk_free: disk_size * 0.7,
+                ..Snapshot::default()
+            },
             response: Response::default(),
         };
         machine.update_memory(0.0);
@@ -101,7 +114,9 @@ impl Machine {
         if seconds <= 0.0 {
             return;
         }
-        let demand = (requests_per_second * CPU_SECONDS + self.own_vcpus.unwrap_or(0.0)) * self.variation + IDLE_VCPUS;
+        let demand = (requests_per_second * CPU_SECONDS + self.own_vcpus.unwrap_or(0.0))
+            * self.variation
+            + IDLE_VCPUS;
         let work = demand * seconds + self.queue;
         let done = work.min(self.vcpus * seconds);
         let max_queue = self.vcpus * MAX_QUEUE_S;
@@ -128,7 +143,8 @@ impl Machine {
     fn update_cpu(&mut self, seconds: f64) {
         let busy = self.busy_vcpus * seconds;
         let idle = (self.vcpus * seconds - busy).max(0.0);
-        let parts = [idle * 0.99, idle * 0.01, 0.0, 0.0, busy * 0.03, busy * 0.02, busy * 0.2, busy * 0.75];
+        let parts =
+            [idle * 0.99, idle * 0.01, 0.0, 0.0, busy * 0.03, busy * 0.02, busy * 0.2, busy * 0.75];
         for (mode, part) in self.metrics.cpu_s.iter_mut().zip(parts) {
             *mode += part;
         }
@@ -197,7 +213,8 @@ mod tests {
 
     #[test]
     fn response_times_rise_near_saturation_and_stay_finite() {
-        let p95: Vec<f64> = [10.0, 50.0, 80.0, 92.0, 140.0].map(|rate| after(rate).response().p95_s).into();
+        let p95: Vec<f64> =
+            [10.0, 50.0, 80.0, 92.0, 140.0].map(|rate| after(rate).response().p95_s).into();
         assert!(p95.is_sorted() && p95[3] - p95[2] > p95[1] - p95[0], "{p95:?}");
         assert!(after(100_000.0).response().p95_s < 20.0);
     }
@@ -237,6 +254,8 @@ mod tests {
         (0..500).for_each(|_| machine.advance(60.0, 30.0));
         let old = machine.snapshot();
         assert!(old.memory_free < 0.4 * young.memory_free);
-        assert!((old.memory_available - young.memory_available).abs() < 0.05 * young.memory_available);
+        assert!(
+            (old.memory_available - young.memory_available).abs() < 0.05 * young.memory_available
+        );
     }
 }

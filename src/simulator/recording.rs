@@ -8,7 +8,8 @@ use serde::Deserialize;
 use crate::io::trace::{self, TraceOptions};
 use crate::model::cluster::{Sample, elapsed};
 
-/// A recorded trace, in any format that `backtest --trace` reads. Without times, each row has the requests of a minute.
+/// A recorded trace, in any format that `backtest --trace` reads. Without times, each row has the
+/// requests of a minute.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Trace {
@@ -47,16 +48,23 @@ impl Recording {
     pub fn read(trace: &Trace, folder: Option<&Path>) -> Result<Self, String> {
         let path = folder.map_or_else(|| trace.file.clone(), |folder| folder.join(&trace.file));
         let shown = path.display();
-        let file = File::open(&path).map_err(|error| format!("cannot read the trace {shown}: {error}"))?;
+        let file =
+            File::open(&path).map_err(|error| format!("cannot read the trace {shown}: {error}"))?;
         let options = TraceOptions { rows_are_minutes: true, ..trace.format.clone() };
         let setting = |name: &str, value: &str| format!("format = {{ {name} = {value:?} }}");
-        let recorded =
-            trace::read(file, &options).map_err(|error| format!("the trace {shown}: {}", error.explain(setting)))?;
+        let recorded = trace::read(file, &options)
+            .map_err(|error| format!("the trace {shown}: {}", error.explain(setting)))?;
         let start = recorded.samples.first().map(|sample| sample.at).unwrap_or_default();
         let sample = |sample: &Sample| (elapsed(start, sample.at).as_secs_f64(), sample.value);
         let samples: Vec<(f64, f64)> = recorded.samples.iter().map(sample).collect();
         let length = samples.last().map_or(0.0, |(end, _)| end + recorded.step.as_secs_f64());
-        Ok(Self { samples, length, speed: trace.speed, scale: trace.scale, summary: format!("{shown}: {recorded}") })
+        Ok(Self {
+            samples,
+            length,
+            speed: trace.speed,
+            scale: trace.scale,
+            summary: format!("{shown}: {recorded}"),
+        })
     }
 
     /// Interpolates between the samples, and repeats the trace at its end.

@@ -1,5 +1,5 @@
-//! Scenarios describe a simulated account: its initial resources, its speed, its load and its faults. They are TOML files;
-//! `assets/scenarios/demo.toml` explains every field.
+//! Scenarios describe a simulated account: its initial resources, its speed, its load and its
+//! faults. They are TOML files; `assets/scenarios/demo.toml` explains every field.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -128,8 +128,8 @@ pub struct ClusterConfig {
     pub old_clones: u32,
     /// Whether the base droplet was rebuilt after the snapshot was taken.
     pub rebuilt: bool,
-    /// Before the start, the cluster had a droplet for each of these many requests per second. Without it, the number of
-    /// droplets never changed.
+    /// Before the start, the cluster had a droplet for each of these many requests per second.
+    /// Without it, the number of droplets never changed.
     pub requests_per_droplet: Option<f64>,
 }
 
@@ -164,7 +164,8 @@ pub struct SnapshotConfig {
     pub region: Option<String>,
     /// The smallest disk it fits on, in GiB.
     pub min_disk: Option<u64>,
-    /// How long it takes to take a new one. DigitalOcean needs 1 to 3 minutes per GB of used disk space.
+    /// How long it takes to take a new one. DigitalOcean needs 1 to 3 minutes per GB of used disk
+    /// space.
     #[serde(deserialize_with = "required::deserialize")]
     pub time: Duration,
 }

@@ -56,15 +56,22 @@ impl Scenario {
         EMBEDDED.iter().map(|(name, _)| *name).collect()
     }
 
-    /// Returns the name and the description of each built-in scenario. Every start builds the help, so this parses none of them.
+    /// Returns the name and the description of each built-in scenario. Every start builds the help,
+    /// so this parses none of them.
     pub(crate) fn descriptions() -> impl Iterator<Item = (&'static str, &'static str)> {
-        let find = |text: &'static str| text.lines().find_map(|line| line.strip_prefix("description = \""));
-        EMBEDDED.iter().map(move |(name, text)| (*name, find(text).unwrap_or_default().trim_end_matches('"')))
+        let find = |text: &'static str| {
+            text.lines().find_map(|line| line.strip_prefix("description = \""))
+        };
+        EMBEDDED
+            .iter()
+            .map(move |(name, text)| (*name, find(text).unwrap_or_default().trim_end_matches('"')))
     }
 
     pub fn named(name: &str) -> Result<Self, ScenarioError> {
-        let (_, text) =
-            EMBEDDED.iter().find(|(n, _)| *n == name).ok_or_else(|| ScenarioError::Unknown(name.to_owned()))?;
+        let (_, text) = EMBEDDED
+            .iter()
+            .find(|(n, _)| *n == name)
+            .ok_or_else(|| ScenarioError::Unknown(name.to_owned()))?;
         Self::parse(text, name)
     }
 
@@ -103,12 +110,20 @@ impl Scenario {
             ("consistency.late_share", self.consistency.late_share),
             ("consistency.lag_jitter", self.consistency.lag_jitter),
         ];
-        let others = self.droplets.iter().flat_map(|it| [("droplets.cpu", it.cpu), ("droplets.disk", it.disk)]);
-        if let Some((key, value)) = shares.into_iter().chain(others).find(|(_, value)| !is_share(*value)) {
+        let others = self
+            .droplets
+            .iter()
+            .flat_map(|it| [("droplets.cpu", it.cpu), ("droplets.disk", it.disk)]);
+        if let Some((key, value)) =
+            shares.into_iter().chain(others).find(|(_, value)| !is_share(*value))
+        {
             return Err(format!("{key} must be between 0 and 1, not {value}"));
         }
         if let Some(fault) = self.faults.iter().find(|fault| !is_share(fault.probability)) {
-            return Err(format!("the probability of a fault must be between 0 and 1, not {}", fault.probability));
+            return Err(format!(
+                "the probability of a fault must be between 0 and 1, not {}",
+                fault.probability
+            ));
         }
         if self.metrics.step < Duration::from_secs(1) {
             return Err("metrics.step must be at least 1s".to_owned());
@@ -116,7 +131,11 @@ impl Scenario {
         if self.latency.min > self.latency.max {
             return Err("latency.min must not be greater than latency.max".to_owned());
         }
-        let mut sizes = self.droplets.iter().map(|it| ("droplets", &it.size)).chain([("cluster", &self.cluster.size)]);
+        let mut sizes = self
+            .droplets
+            .iter()
+            .map(|it| ("droplets", &it.size))
+            .chain([("cluster", &self.cluster.size)]);
         if let Some((table, size)) = sizes.find(|(_, size)| size::by_slug(size).is_none()) {
             let sizes: Vec<&str> = size::SIZES.iter().map(|size| size.slug).collect();
             return Err(format!("unknown {table}.size {size:?}. Use one of {}", sizes.join(", ")));

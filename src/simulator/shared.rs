@@ -1,4 +1,5 @@
-//! A world that several users share: a server and the keys of the demo, or several controllers in a test.
+//! A world that several users share: a server and the keys of the demo, or several controllers in a
+//! test.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -22,19 +23,29 @@ impl std::fmt::Debug for SharedWorld {
 
 impl SharedWorld {
     /// Creates the world of a scenario, which starts now. The same seed gives the same world.
-    pub fn new(scenario: &Scenario, seed: u64, clock: Arc<dyn Clock>) -> Result<Self, ScenarioError> {
+    pub fn new(
+        scenario: &Scenario,
+        seed: u64,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Self, ScenarioError> {
         let world = World::new(scenario, seed, clock.now().as_millisecond())?;
         Ok(Self { world: Arc::new(Mutex::new(world)), clock })
     }
 
-    /// Creates the world of a scenario that starts later. Until then, it has the workload of its past.
+    /// Creates the world of a scenario that starts later. Until then, it has the workload of its
+    /// past.
     pub(crate) fn before_start(
         scenario: &Scenario,
         seed: u64,
         clock: Arc<dyn Clock>,
         start: Timestamp,
     ) -> Result<Self, ScenarioError> {
-        let world = World::before_start(scenario, seed, clock.now().as_millisecond(), start.as_millisecond())?;
+        let world = World::before_start(
+            scenario,
+            seed,
+            clock.now().as_millisecond(),
+            start.as_millisecond(),
+        )?;
         Ok(Self { world: Arc::new(Mutex::new(world)), clock })
     }
 

@@ -1,5 +1,6 @@
-//! Recorded metrics, as the monitoring endpoints return them: samples at multiples of a step, which is longer for long
-//! ranges, and no samples where nothing was measured. Old samples are thinned out.
+//! Recorded metrics, as the monitoring endpoints return them: samples at multiples of a step, which
+//! is longer for long ranges, and no samples where nothing was measured. Old samples are thinned
+//! out.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
@@ -83,7 +84,12 @@ impl Telemetry {
     /// Returns an empty record.
     pub fn new(step_s: i64, all_s: i64, thinned_s: i64) -> Self {
         let retention = Retention { all_s, thinned_s: thinned_s.max(all_s) };
-        Self { step_s: step_s.max(1), retention, droplets: HashMap::new(), balancers: HashMap::new() }
+        Self {
+            step_s: step_s.max(1),
+            retention,
+            droplets: HashMap::new(),
+            balancers: HashMap::new(),
+        }
     }
 
     pub fn record_droplet(&mut self, at: i64, id: u64, sample: DropletSample) {
@@ -91,7 +97,12 @@ impl Telemetry {
     }
 
     pub fn record_balancer(&mut self, at: i64, id: &str, sample: BalancerSample) {
-        self.balancers.entry(id.to_owned()).or_default().add(at, sample, self.step_s, self.retention);
+        self.balancers.entry(id.to_owned()).or_default().add(
+            at,
+            sample,
+            self.step_s,
+            self.retention,
+        );
     }
 
     /// Deletes the samples of a droplet.
@@ -99,8 +110,8 @@ impl Telemetry {
         self.droplets.remove(&droplet);
     }
 
-    /// Returns a metric of a droplet. `past` are the samples before the recorded ones. Without a working agent only
-    /// bandwidth is known, which the hypervisor measures.
+    /// Returns a metric of a droplet. `past` are the samples before the recorded ones. Without a
+    /// working agent only bandwidth is known, which the hypervisor measures.
     pub fn droplet(
         &self,
         id: u64,
@@ -110,22 +121,24 @@ impl Telemetry {
     ) -> Vec<LabelledSamples> {
         use DropletSeries as S;
 
-        let recorded = self.droplets.get(&id).into_iter().flat_map(|track| self.select(track, range));
+        let recorded =
+            self.droplets.get(&id).into_iter().flat_map(|track| self.select(track, range));
         let samples: Vec<&(i64, DropletSample)> = past.iter().chain(recorded).collect();
         let disk = [("device", "/dev/vda1"), ("fstype", "ext4"), ("mountpoint", "/")];
         let traffic = |interface, direction| [("interface", interface), ("direction", direction)];
         let values = |labels: &[(&str, &str)], value: &dyn Fn(&Snapshot) -> f64| {
             let needs_agent = !labels.iter().any(|(name, _)| *name == "interface");
             let known = samples.iter().filter(|(_, (_, reports))| *reports || !needs_agent);
-            let labels = labels.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+            let labels =
+                labels.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
             let labels = labels.chain([("host_id".to_owned(), id.to_string())]).collect();
             (labels, known.map(|(at, (snapshot, _))| (*at, value(snapshot))).collect())
         };
         let mut all = match series {
             S::Load1 => vec![values(&[], &|s| s.load)],
-            S::Cpu => {
-                (0..CPU_MODES.len()).map(|mode| values(&[("mode", CPU_MODES[mode])], &|s| s.cpu_s[mode])).collect()
-            }
+            S::Cpu => (0..CPU_MODES.len())
+                .map(|mode| values(&[("mode", CPU_MODES[mode])], &|s| s.cpu_s[mode]))
+                .collect(),
             S::MemoryFree => vec![values(&[], &|s| s.memory_free.round())],
             S::MemoryAvailable => vec![values(&[], &|s| s.memory_available.round())],
             S::MemoryCached => vec![values(&[], &|s| s.memory_cached.round())],
@@ -149,16 +162,20 @@ impl Telemetry {
         range: Range,
         past: &[(i64, BalancerSample)],
     ) -> Vec<LabelledSamples> {
-        let recorded = self.balancers.get(id).into_iter().flat_map(|track| self.select(track, range));
+        let recorded =
+            self.balancers.get(id).into_iter().flat_map(|track| self.select(track, range));
         let samples = past.iter().chain(recorded);
-        // Health has a series for each droplet, and responses have one for each class of status codes.
+        // Health has a series for each droplet, and responses have one for each class of status
+        // codes.
         let mut all: BTreeMap<Label, Vec<(i64, f64)>> = BTreeMap::new();
         for (at, (traffic, health)) in samples {
             match series {
                 LoadBalancerSeries::HealthChecks => {
                     for (droplet, healthy) in health {
                         let server = Some(("server", format!("node-{droplet}")));
-                        all.entry(server).or_default().push((*at, if *healthy { 100.0 } else { 0.0 }));
+                        all.entry(server)
+                            .or_default()
+                            .push((*at, if *healthy { 100.0 } else { 0.0 }));
                     }
                 }
                 // Without requests there is neither a rate nor a response time.
@@ -169,11 +186,15 @@ impl Telemetry {
                     all.entry(None).or_default().push((*at, traffic.p95_s));
                 }
                 LoadBalancerSeries::Responses if traffic.requests_per_second > 0.0 => {
-                    let failed =
-                        traffic.requests_per_second - traffic.responses_per_second - traffic.client_errors_per_second;
-                    let refused = Some(("4xx", traffic.client_errors_per_second)).filter(|(_, rate)| *rate > 0.0);
+                    let failed = traffic.requests_per_second
+                        - traffic.responses_per_second
+                        - traffic.client_errors_per_second;
+                    let refused = Some(("4xx", traffic.client_errors_per_second))
+                        .filter(|(_, rate)| *rate > 0.0);
                     for (code, rate) in
-                        [("2xx", traffic.responses_per_second), ("5xx", failed.max(0.0))].into_iter().chain(refused)
+                        [("2xx", traffic.responses_per_second), ("5xx", failed.max(0.0))]
+                            .into_iter()
+                            .chain(refused)
                     {
                         all.entry(Some(("code", code.to_owned()))).or_default().push((*at, rate));
                     }
@@ -198,27 +219,37 @@ impl Telemetry {
     }
 
     /// Selects the samples of a range at the step of the response.
-    fn select<'a, T>(&self, track: &'a Track<T>, range: Range) -> impl Iterator<Item = &'a (i64, T)> {
+    fn select<'a, T>(
+        &self,
+        track: &'a Track<T>,
+        range: Range,
+    ) -> impl Iterator<Item = &'a (i64, T)> {
         let step = self.step(range.start, range.end);
         // A droplet that is off gets no new samples that would push out the old ones.
         let start = range.start.max(range.arrived_until.saturating_sub(self.retention.thinned_s));
         let end = range.end.min(range.arrived_until);
-        // Thinned out samples are rarely at a multiple of the step, so the first one after it is used.
+        // Thinned out samples are rarely at a multiple of the step, so the first one after it is
+        // used.
         let mut last = None;
         let old = between(&track.old, start, end).filter(move |(at, _)| {
             let slot = at.div_euclid(step);
             last.replace(slot) != Some(slot)
         });
-        // DigitalOcean returns every sample of the last hours. With shorter steps, at least the newest one is never missing:
-        // otherwise a long range would contradict a short one.
+        // DigitalOcean returns every sample of the last hours. With shorter steps, at least the
+        // newest one is never missing: otherwise a long range would contradict a short one.
         let arrived = track.recent.partition_point(|(at, _)| *at <= range.arrived_until);
         let newest = arrived.checked_sub(1).map(|index| track.recent[index].0);
-        let is_returned = move |(at, _): &&(i64, T)| at.rem_euclid(step) == 0 || Some(*at) == newest;
+        let is_returned =
+            move |(at, _): &&(i64, T)| at.rem_euclid(step) == 0 || Some(*at) == newest;
         old.chain(between(&track.recent, start, end).filter(is_returned))
     }
 }
 
-fn between<T>(samples: &VecDeque<(i64, T)>, start: i64, end: i64) -> impl Iterator<Item = &(i64, T)> {
+fn between<T>(
+    samples: &VecDeque<(i64, T)>,
+    start: i64,
+    end: i64,
+) -> impl Iterator<Item = &(i64, T)> {
     let first = samples.partition_point(|(at, _)| *at < start);
     samples.range(first..).take_while(move |(at, _)| *at <= end)
 }
@@ -236,7 +267,11 @@ mod tests {
         telemetry
     }
 
-    fn times(telemetry: &Telemetry, series: DropletSeries, (start, end, arrived_until): (i64, i64, i64)) -> Vec<i64> {
+    fn times(
+        telemetry: &Telemetry,
+        series: DropletSeries,
+        (start, end, arrived_until): (i64, i64, i64),
+    ) -> Vec<i64> {
         let all = telemetry.droplet(1, series, Range { start, end, arrived_until }, &[]);
         all.iter().flat_map(|(_, samples)| samples.iter().map(|(at, _)| *at)).collect()
     }
@@ -260,8 +295,15 @@ mod tests {
     #[test]
     fn a_long_range_includes_the_newest_sample() {
         let telemetry = recorded(3, 6003, true);
-        let [.., before, last] = times(&telemetry, DropletSeries::Load1, (0, 6003, 6003))[..] else { unreachable!() };
-        assert_eq!((before, last), (5994, 6003), "an observer that reads a short range knows it, too");
+        let [.., before, last] = times(&telemetry, DropletSeries::Load1, (0, 6003, 6003))[..]
+        else {
+            unreachable!()
+        };
+        assert_eq!(
+            (before, last),
+            (5994, 6003),
+            "an observer that reads a short range knows it, too"
+        );
     }
 
     #[test]
@@ -271,8 +313,13 @@ mod tests {
             telemetry.record_droplet(at, 1, (Snapshot::default(), reports));
         }
         assert_eq!(times(&telemetry, DropletSeries::Load1, (0, 600, 600)), [0, 240, 480]);
-        assert_eq!(times(&telemetry, DropletSeries::PublicOutbound, (0, 600, 600)), [0, 120, 240, 480]);
-        assert!(times(&recorded(120, 1200, false), DropletSeries::Load1, (0, 600, 1200)).is_empty());
+        assert_eq!(
+            times(&telemetry, DropletSeries::PublicOutbound, (0, 600, 600)),
+            [0, 120, 240, 480]
+        );
+        assert!(
+            times(&recorded(120, 1200, false), DropletSeries::Load1, (0, 600, 1200)).is_empty()
+        );
     }
 
     #[test]
@@ -283,7 +330,11 @@ mod tests {
         }
         let all = times(&telemetry, DropletSeries::Load1, (500, 1000, 1000));
         assert_eq!((all[0], all[1], all.last()), (500, 520, Some(&1000)), "every tenth");
-        assert_eq!(all.windows(2).filter(|pair| pair[1] - pair[0] == 2).count(), 50, "then every one");
+        assert_eq!(
+            all.windows(2).filter(|pair| pair[1] - pair[0] == 2).count(),
+            50,
+            "then every one"
+        );
         assert_eq!(times(&telemetry, DropletSeries::Load1, (0, 1000, 1000))[0], 500);
         telemetry.forget(1);
         assert!(times(&telemetry, DropletSeries::Load1, (500, 1000, 1000)).is_empty());
@@ -293,11 +344,19 @@ mod tests {
     fn without_responses_there_is_no_response_time() {
         let mut telemetry = Telemetry::new(120, 1_000_000, 0);
         for (at, responses_per_second) in [(0, 8.0), (120, 0.0)] {
-            let traffic = Traffic { requests_per_second: 10.0, responses_per_second, p95_s: 0.2, ..Traffic::default() };
+            let traffic = Traffic {
+                requests_per_second: 10.0,
+                responses_per_second,
+                p95_s: 0.2,
+                ..Traffic::default()
+            };
             telemetry.record_balancer(at, "lb", (traffic, Vec::new()));
         }
         let range = Range { start: 0, end: 600, arrived_until: 600 };
-        assert_eq!(telemetry.balancer("lb", LoadBalancerSeries::ResponseTimeP95, range, &[])[0].1, [(0, 0.2)]);
+        assert_eq!(
+            telemetry.balancer("lb", LoadBalancerSeries::ResponseTimeP95, range, &[])[0].1,
+            [(0, 0.2)]
+        );
     }
 
     #[test]
@@ -306,6 +365,9 @@ mod tests {
         let range = Range { start: 0, end: 120, arrived_until: 1200 };
         assert_eq!(telemetry.droplet(1, DropletSeries::Cpu, range, &[]).len(), 8);
         let health = telemetry.balancer("lb", LoadBalancerSeries::HealthChecks, range, &[]);
-        assert_eq!((health[0].0["server"].as_str(), &health[0].1[..]), ("node-1", &[(0, 100.0), (120, 100.0)][..]));
+        assert_eq!(
+            (health[0].0["server"].as_str(), &health[0].1[..]),
+            ("node-1", &[(0, 100.0), (120, 100.0)][..])
+        );
     }
 }

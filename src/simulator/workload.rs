@@ -16,7 +16,8 @@ pub struct WorkloadConfig {
     /// A wave around the base.
     #[serde(default)]
     pub wave: Option<Wave>,
-    /// How much lower the traffic is at night, from 0 to 1. The scenario starts in the middle of the day.
+    /// How much lower the traffic is at night, from 0 to 1. The scenario starts in the middle of
+    /// the day.
     #[serde(default)]
     pub night: f64,
     /// Permanent changes.
@@ -90,8 +91,14 @@ impl Workload {
     /// Checks a configuration and loads its trace from `folder`.
     pub fn new(config: &WorkloadConfig, folder: Option<&Path>, seed: u64) -> Result<Self, String> {
         check(config)?;
-        let recording = config.trace.as_ref().map(|trace| Recording::read(trace, folder)).transpose()?;
-        let before = config.before.as_deref().map(|before| Self::new(before, folder, seed)).transpose()?.map(Box::new);
+        let recording =
+            config.trace.as_ref().map(|trace| Recording::read(trace, folder)).transpose()?;
+        let before = config
+            .before
+            .as_deref()
+            .map(|before| Self::new(before, folder, seed))
+            .transpose()?
+            .map(Box::new);
         Ok(Self { config: config.clone(), seed, recording, before })
     }
 
@@ -120,7 +127,11 @@ impl Workload {
             let turns = t / wave.period.as_secs_f64() + wave.phase;
             let height = (turns * std::f64::consts::TAU).sin();
             // Peaks start and end at the base, so each can have its own height.
-            let share = if height > 0.0 { 1.0 - wave.variation * self.random(turns.floor()).f64() } else { 1.0 };
+            let share = if height > 0.0 {
+                1.0 - wave.variation * self.random(turns.floor()).f64()
+            } else {
+                1.0
+            };
             1.0 + wave.amplitude * height * share
         })
     }
@@ -142,14 +153,20 @@ impl Workload {
     fn burst(&self, t: f64) -> f64 {
         self.config.bursts.as_ref().map_or(1.0, |bursts| {
             let every = bursts.every.as_secs_f64();
-            if t >= every && t.rem_euclid(every) < bursts.length.as_secs_f64() { bursts.factor } else { 1.0 }
+            if t >= every && t.rem_euclid(every) < bursts.length.as_secs_f64() {
+                bursts.factor
+            } else {
+                1.0
+            }
         })
     }
 
     /// Returns random numbers that depend on the seed and this number only.
     #[expect(clippy::cast_possible_truncation, reason = "times in seconds are far below 2^63")]
     fn random(&self, number: f64) -> fastrand::Rng {
-        fastrand::Rng::with_seed(self.seed ^ (number as i64).cast_unsigned().wrapping_mul(0x9e37_79b9_7f4a_7c15))
+        fastrand::Rng::with_seed(
+            self.seed ^ (number as i64).cast_unsigned().wrapping_mul(0x9e37_79b9_7f4a_7c15),
+        )
     }
 
     /// Depends on the second and the seed only.
@@ -178,7 +195,11 @@ fn check(config: &WorkloadConfig) -> Result<(), String> {
         return Err(format!("workload.night is {}, but must be from 0 to 1", config.night));
     }
     let finite = |name: &str, value: f64| {
-        if value.is_finite() { Ok(()) } else { Err(format!("workload.{name} is {value}, but must be a finite number")) }
+        if value.is_finite() {
+            Ok(())
+        } else {
+            Err(format!("workload.{name} is {value}, but must be a finite number"))
+        }
     };
     for ramp in &config.ramps {
         finite("ramps.add", ramp.add)?;
@@ -197,7 +218,9 @@ fn check(config: &WorkloadConfig) -> Result<(), String> {
     if let Some(bursts) = &config.bursts {
         positive("bursts.factor", bursts.factor)?;
         if bursts.every.is_zero() || bursts.length > bursts.every {
-            return Err("workload.bursts.every must be more than 0 and not less than its length".to_owned());
+            return Err(
+                "workload.bursts.every must be more than 0 and not less than its length".to_owned()
+            );
         }
     }
     if let Some(trace) = &config.trace {
@@ -222,13 +245,17 @@ mod tests {
     #[test]
     fn the_wave_swings_around_the_base() {
         let wave = workload("base = 100.0\nwave = { period = \"100s\", amplitude = 0.5 }", 1);
-        let rates: Vec<f64> = [0.0, 25.0, 50.0, 75.0].map(|t| wave.requests_per_second(t).round()).into();
+        let rates: Vec<f64> =
+            [0.0, 25.0, 50.0, 75.0].map(|t| wave.requests_per_second(t).round()).into();
         assert_eq!(rates, [100.0, 150.0, 100.0, 50.0]);
     }
 
     #[test]
     fn the_workload_before_the_start_can_differ() {
-        let both = workload("base = 100.0\nbefore = { base = 10.0, wave = { period = \"40s\", amplitude = 0.5 } }", 1);
+        let both = workload(
+            "base = 100.0\nbefore = { base = 10.0, wave = { period = \"40s\", amplitude = 0.5 } }",
+            1,
+        );
         assert_eq!(rates(&both, &[-10.0, -30.0, 0.0, 10.0]), [5.0, 15.0, 100.0, 100.0]);
         let wrong = toml::from_str("base = 1.0\nbefore = { base = -1.0 }").unwrap();
         assert!(Workload::new(&wrong, None, 1).unwrap_err().contains("base"));
@@ -236,9 +263,11 @@ mod tests {
 
     #[test]
     fn ramps_stay_and_bursts_pass() {
-        let ramp = workload("base = 10.0\nramps = [{ at = \"10s\", over = \"10s\", add = 20.0 }]", 1);
+        let ramp =
+            workload("base = 10.0\nramps = [{ at = \"10s\", over = \"10s\", add = 20.0 }]", 1);
         assert_eq!(rates(&ramp, &[0.0, 15.0, 60.0]), [10.0, 20.0, 30.0]);
-        let burst = workload("base = 10.0\nbursts = { every = \"60s\", length = \"5s\", factor = 3.0 }", 1);
+        let burst =
+            workload("base = 10.0\nbursts = { every = \"60s\", length = \"5s\", factor = 3.0 }", 1);
         assert_eq!(rates(&burst, &[0.0, 59.0, 61.0, 66.0, 121.0]), [10.0, 10.0, 30.0, 10.0, 30.0]);
     }
 
@@ -250,14 +279,17 @@ mod tests {
         backwards.reverse();
         assert_eq!(rates(&a, &[1.0, 2.0, 3.0]), backwards);
         assert_ne!(rates(&a, &[1.0, 2.0]), rates(&c, &[1.0, 2.0]));
-        assert!((0..1000).map(f64::from).all(|t| (60.0..140.0).contains(&a.requests_per_second(t))));
+        assert!(
+            (0..1000).map(f64::from).all(|t| (60.0..140.0).contains(&a.requests_per_second(t)))
+        );
     }
 
     #[test]
     fn a_trace_repeats() {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("t.csv"), "minute,requests\n0,60\n1,120\n").unwrap();
-        let config = toml::from_str("base = 0.0\ntrace = { file = \"t.csv\", scale = 2.0 }").unwrap();
+        let config =
+            toml::from_str("base = 0.0\ntrace = { file = \"t.csv\", scale = 2.0 }").unwrap();
         let trace = Workload::new(&config, Some(folder.path()), 1).unwrap();
         assert_eq!(rates(&trace, &[0.0, 30.0, 60.0, 120.0]), [2.0, 3.0, 4.0, 2.0]);
         std::fs::write(folder.path().join("t.csv"), "0,60\n1,many\n").unwrap();
@@ -268,7 +300,8 @@ mod tests {
     #[test]
     fn an_invalid_trace_is_reported_with_its_line() {
         let folder = tempfile::tempdir().unwrap();
-        let config: WorkloadConfig = toml::from_str("base = 0.0\ntrace = { file = \"t.csv\" }").unwrap();
+        let config: WorkloadConfig =
+            toml::from_str("base = 0.0\ntrace = { file = \"t.csv\" }").unwrap();
         let read = |text: &str| {
             std::fs::write(folder.path().join("t.csv"), text).unwrap();
             Workload::new(&config, Some(folder.path()), 1)
@@ -293,11 +326,15 @@ mod tests {
         }
         let ambiguous = read("time;rps\n0;7,200\n").unwrap_err();
         assert!(
-            ambiguous.ends_with("Use format = { decimal = \"point\" } or format = { decimal = \"comma\" }"),
+            ambiguous.ends_with(
+                "Use format = { decimal = \"point\" } or format = { decimal = \"comma\" }"
+            ),
             "{ambiguous}"
         );
         std::fs::remove_file(folder.path().join("t.csv")).unwrap();
-        assert!(Workload::new(&config, Some(folder.path()), 1).unwrap_err().contains("cannot read"));
+        assert!(
+            Workload::new(&config, Some(folder.path()), 1).unwrap_err().contains("cannot read")
+        );
     }
 
     #[test]
@@ -311,7 +348,10 @@ mod tests {
             ("base = 1.0\nwave = { period = \"60s\", amplitude = 0.5, phase = inf }", "wave.phase"),
             ("base = 1.0\nwave = { period = \"0s\", amplitude = 0.5 }", "wave.period"),
             ("base = 1.0\nramps = [{ at = \"0s\", over = \"1s\", add = nan }]", "ramps.add"),
-            ("base = 1.0\nbursts = { every = \"5s\", length = \"9s\", factor = 2.0 }", "bursts.every"),
+            (
+                "base = 1.0\nbursts = { every = \"5s\", length = \"9s\", factor = 2.0 }",
+                "bursts.every",
+            ),
         ] {
             let wrong = Workload::new(&toml::from_str(text).unwrap(), None, 1).unwrap_err();
             assert!(wrong.contains(named), "{text}: {wrong}");

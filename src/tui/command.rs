@@ -1,4 +1,5 @@
-//! The commands of the shell, as far as the interface can do them. The palette takes them, and advice names them by their keys.
+//! The commands of the shell, as far as the interface can do them. The palette takes them, and
+//! advice names them by their keys.
 
 use super::view::{Context, Effect, Task};
 use crate::config::When;
@@ -52,7 +53,10 @@ pub fn open_ssh(droplet: Option<&Droplet>, is_demo: bool) -> Effect {
 }
 
 /// Parses a minimum, a maximum and their end. An empty number leaves that limit open.
-pub fn parse_limits([min, max, until]: [&str; 3], context: &Context) -> Result<TemporaryLimits, String> {
+pub fn parse_limits(
+    [min, max, until]: [&str; 3],
+    context: &Context,
+) -> Result<TemporaryLimits, String> {
     let count = |text: &str| {
         let open = text.is_empty().then_some(TemporaryLimits::OPEN);
         let count = text.parse().ok().filter(|count| (1..=1000).contains(count)).or(open);
@@ -61,14 +65,19 @@ pub fn parse_limits([min, max, until]: [&str; 3], context: &Context) -> Result<T
     limits_until(count(min)?, count(max)?, &When::until(until)?, context)
 }
 
-pub fn limits_until(min: usize, max: usize, until: &When, context: &Context) -> Result<TemporaryLimits, String> {
+pub fn limits_until(
+    min: usize,
+    max: usize,
+    until: &When,
+    context: &Context,
+) -> Result<TemporaryLimits, String> {
     let (at, zone) = (context.now, &context.cluster.policy.schedule.time_zone);
     let until = until.resolve(at, zone).filter(|until| TemporaryLimits::allows(at, *until));
     Ok(TemporaryLimits { at, until: until.ok_or(TemporaryLimits::PERIOD)?, min, max })
 }
 
-/// Replaces the commands in a message by what does the same here: a key, or a line for the palette. The others get the flags that
-/// they need in a shell.
+/// Replaces the commands in a message by what does the same here: a key, or a line for the palette.
+/// The others get the flags that they need in a shell.
 pub fn adapt_advice(message: &str, context: &Context) -> String {
     let can_change = context.state.refusal().is_none() && context.cluster.group.is_none();
     let key = |action| Some(context.key(KeyContext::Page, action)).filter(|key| !key.is_empty());
@@ -78,7 +87,9 @@ pub fn adapt_advice(message: &str, context: &Context) -> String {
         let (verb, keys) = match (context.parse_command)(line, context) {
             Ok(Request::Press(action)) if key(action).is_some() => ("press ", key(action)),
             // Also if it would be refused now, so that a past event keeps its words.
-            Ok(_) | Err(CommandError::Refused(_)) => ("type ", key(KeyAction::Palette).map(|palette| palette + line)),
+            Ok(_) | Err(CommandError::Refused(_)) => {
+                ("type ", key(KeyAction::Palette).map(|palette| palette + line))
+            }
             Err(_) => continue,
         };
         let Some(keys) = keys else { continue };

@@ -35,11 +35,16 @@ pub struct Demo {
 
 impl App {
     /// Changes the simulated cloud.
-    pub(super) fn change_demo(&mut self, action: KeyAction, droplet: Option<DropletId>) -> Vec<Effect> {
+    pub(super) fn change_demo(
+        &mut self,
+        action: KeyAction,
+        droplet: Option<DropletId>,
+    ) -> Vec<Effect> {
         let (command, text) = match action {
             KeyAction::MoreLoad | KeyAction::LessLoad => {
                 let step = if action == KeyAction::MoreLoad { 1 } else { -1 };
-                self.demo.traffic_steps = (self.demo.traffic_steps + step).clamp(-MAX_STEPS, MAX_STEPS);
+                self.demo.traffic_steps =
+                    (self.demo.traffic_steps + step).clamp(-MAX_STEPS, MAX_STEPS);
                 let factor = STEP.powi(self.demo.traffic_steps);
                 (DemoCommand::Load(factor), format!("Traffic: {:.0}% of the usual", factor * 100.0))
             }
@@ -65,8 +70,8 @@ impl App {
                         ),
                     ),
                     Some(droplet) if action == KeyAction::Runaway => {
-                        let has_started =
-                            !self.demo.runaways.remove(&droplet.id) && self.demo.runaways.insert(droplet.id);
+                        let has_started = !self.demo.runaways.remove(&droplet.id)
+                            && self.demo.runaways.insert(droplet.id);
                         let text = format!(
                             "{} a runaway process on {}",
                             if has_started { "Started" } else { "Stopped" },
@@ -76,9 +81,17 @@ impl App {
                     }
                     Some(droplet) => {
                         self.demo.runaways.remove(&droplet.id);
-                        (DemoCommand::KillDroplet(droplet.id), format!("{} has crashed", droplet.name))
+                        (
+                            DemoCommand::KillDroplet(droplet.id),
+                            format!("{} has crashed", droplet.name),
+                        )
                     }
-                    None => return vec![Effect::Toast(Level::Info, "Select a running droplet first".to_owned())],
+                    None => {
+                        return vec![Effect::Toast(
+                            Level::Info,
+                            "Select a running droplet first".to_owned(),
+                        )];
+                    }
                 }
             }
             KeyAction::Release { works } => return release(&self.context(), works),
@@ -93,8 +106,10 @@ fn release(context: &Context, works: bool) -> Vec<Effect> {
     let explain = |text: &str| vec![Effect::Toast(Level::Info, text.to_owned())];
     let DemoVersions { working, broken } = &context.options.demo_versions;
     let cluster = context.cluster;
-    let Some((observation, in_use)) =
-        cluster.observation.as_deref().and_then(|seen| Some((seen, seen.version_in_use(&cluster.spec).ok()?)))
+    let Some((observation, in_use)) = cluster
+        .observation
+        .as_deref()
+        .and_then(|seen| Some((seen, seen.version_in_use(&cluster.spec).ok()?)))
     else {
         return explain("The cluster is still being read");
     };
@@ -105,6 +120,11 @@ fn release(context: &Context, works: bool) -> Vec<Effect> {
     let size = in_use.size.clone();
     // The cluster is often as large as it may be.
     let change = Change::Deploy(Deployment::start(image, &size, true, in_use, observation));
-    let command = Command::Run { cluster: context.settings.cluster, operation: Operation::requested(change) };
-    vec![command.into(), Effect::OpenTab(Tab::Release), Effect::Toast(Level::Info, format!("Releasing {}", image.name))]
+    let command =
+        Command::Run { cluster: context.settings.cluster, operation: Operation::requested(change) };
+    vec![
+        command.into(),
+        Effect::OpenTab(Tab::Release),
+        Effect::Toast(Level::Info, format!("Releasing {}", image.name)),
+    ]
 }

@@ -1,5 +1,6 @@
-//! The event loop. It owns the main thread and the terminal, draws when something has changed, and otherwise waits. The worker
-//! has its own thread, so a terminal that does not read stops nothing else.
+//! The event loop. It owns the main thread and the terminal, draws when something has changed, and
+//! otherwise waits. The worker has its own thread, so a terminal that does not read stops nothing
+//! else.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -45,8 +46,9 @@ impl TuiExit {
     }
 }
 
-/// Runs the interface until the user quits, a signal arrives, or the terminal is gone. Call it on the main thread and outside of
-/// any runtime. A signal ends the process within two seconds, even if this thread is stuck in a write.
+/// Runs the interface until the user quits, a signal arrives, or the terminal is gone. Call it on
+/// the main thread and outside of any runtime. A signal ends the process within two seconds, even
+/// if this thread is stuck in a write.
 pub(crate) fn show(
     state: watch::Receiver<Arc<AppState>>,
     reviews: watch::Receiver<Reviews>,
@@ -57,7 +59,10 @@ pub(crate) fn show(
 ) -> Result<TuiExit, TuiError> {
     let replay = recorder.and_then(|recorder| ReplayFeed::start(recorder, state.clone()).ok());
     let tty = Arc::new(Tty::open(options.borrow().mouse)?);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().map_err(TuiError::Terminal)?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .build()
+        .map_err(TuiError::Terminal)?;
     let (send_control, control) = mpsc::channel(16);
     let (send_input, input) = mpsc::channel(256);
     terminal::watch_signals(Arc::clone(&tty), send_control.clone()).map_err(TuiError::Terminal)?;
@@ -98,7 +103,11 @@ impl EventLoop {
         mut options: watch::Receiver<Options>,
         parse_command: CommandParser,
     ) -> Self {
-        let app = App::open(Arc::clone(&state.borrow_and_update()), options.borrow_and_update().clone(), parse_command);
+        let app = App::open(
+            Arc::clone(&state.borrow_and_update()),
+            options.borrow_and_update().clone(),
+            parse_command,
+        );
         Self {
             app,
             session,
@@ -125,13 +134,17 @@ impl EventLoop {
         let commands = self.commands.clone();
         loop {
             if self.is_suspended {
-                if let Some(exit) = control.recv().await.and_then(|control| self.handle_control(control)) {
+                if let Some(exit) =
+                    control.recv().await.and_then(|control| self.handle_control(control))
+                {
                     return Ok(exit);
                 }
                 continue;
             }
             // A terminal that is gone may only be noticed by this error.
-            if mem::take(&mut self.needs_redraw) && self.session.draw(|frame| self.app.draw(frame)).is_err() {
+            if mem::take(&mut self.needs_redraw)
+                && self.session.draw(|frame| self.app.draw(frame)).is_err()
+            {
                 return Ok(TuiExit::Hangup);
             }
             // Some depend on what was drawn.
@@ -200,7 +213,8 @@ impl EventLoop {
     }
 
     fn worker_stopped(&self) -> TuiError {
-        let panic = self.session.last_panic().map(|text| format!(" ({})", text.replace('\n', ": ")));
+        let panic =
+            self.session.last_panic().map(|text| format!(" ({})", text.replace('\n', ": ")));
         TuiError::WorkerStopped { why: panic.unwrap_or_default() }
     }
 
@@ -222,8 +236,8 @@ impl EventLoop {
         result.err().map(|_| TuiExit::Hangup)
     }
 
-    /// Restores the terminal and stops the process. This thread may continue for a moment after the signal, so the terminal
-    /// stays restored until the process is resumed.
+    /// Restores the terminal and stops the process. This thread may continue for a moment after the
+    /// signal, so the terminal stays restored until the process is resumed.
     fn suspend(&mut self, stop: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         self.session.suspend();
         self.is_suspended = true;
@@ -286,7 +300,8 @@ impl EventLoop {
         let options = self.options.borrow();
         let reader = options.demo_logs.clone().unwrap_or_else(|| Arc::new(options.ssh.clone()));
         let logs = log_feed::start(reader, request, self.state.clone());
-        logs.inspect_err(|error| self.app.toast(Level::Error, format!("Cannot read logs: {error}"))).ok()
+        logs.inspect_err(|error| self.app.toast(Level::Error, format!("Cannot read logs: {error}")))
+            .ok()
     }
 
     fn read_live(&mut self, request: Option<LiveRequest>) {
@@ -294,7 +309,9 @@ impl EventLoop {
         if let Some(request) = request.filter(|_| self.live.is_none()) {
             let feed = LiveFeed::start(request, &self.options.borrow(), self.state.clone());
             self.live = feed
-                .inspect_err(|error| self.app.toast(Level::Error, format!("Cannot read live metrics: {error}")))
+                .inspect_err(|error| {
+                    self.app.toast(Level::Error, format!("Cannot read live metrics: {error}"))
+                })
                 .ok();
         }
     }
@@ -304,7 +321,8 @@ impl EventLoop {
         let (folder, sender) = (self.folder.clone(), self.saved.0.clone());
         let write = move || drop(sender.blocking_send(export::save(&folder, &name, &text)));
         if let Err(error) = std::thread::Builder::new().name("save".to_owned()).spawn(write) {
-            self.app.toast(Level::Error, format!("Cannot start a thread to save the file: {error}"));
+            self.app
+                .toast(Level::Error, format!("Cannot start a thread to save the file: {error}"));
         }
     }
 }
@@ -315,6 +333,9 @@ mod tests {
 
     #[test]
     fn the_exit_code_contains_the_signal() {
-        assert_eq!([TuiExit::Quit, TuiExit::Signal(15), TuiExit::Hangup].map(TuiExit::code), [0, 143, 129]);
+        assert_eq!(
+            [TuiExit::Quit, TuiExit::Signal(15), TuiExit::Hangup].map(TuiExit::code),
+            [0, 143, 129]
+        );
     }
 }

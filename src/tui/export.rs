@@ -1,5 +1,5 @@
-//! Pages as files: CSV (RFC 4180) or JSON. Unknown values are empty or null, never zero. Existing files are never
-//! overwritten.
+//! Pages as files: CSV (RFC 4180) or JSON. Unknown values are empty or null, never zero. Existing
+//! files are never overwritten.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
@@ -22,8 +22,14 @@ pub struct Records {
 }
 
 impl Records {
-    pub fn new<'a>(names: impl IntoIterator<Item = &'a str>, rows: impl IntoIterator<Item = Vec<Value>>) -> Self {
-        Self { names: names.into_iter().map(str::to_owned).collect(), rows: rows.into_iter().collect() }
+    pub fn new<'a>(
+        names: impl IntoIterator<Item = &'a str>,
+        rows: impl IntoIterator<Item = Vec<Value>>,
+    ) -> Self {
+        Self {
+            names: names.into_iter().map(str::to_owned).collect(),
+            rows: rows.into_iter().collect(),
+        }
     }
 
     pub fn csv(&self) -> String {
@@ -35,7 +41,9 @@ impl Records {
 
     /// Returns them as a JSON array of objects.
     pub fn json(&self) -> String {
-        let object = |row: &Vec<Value>| self.names.iter().cloned().zip(row.iter().cloned()).collect::<Map<_, _>>();
+        let object = |row: &Vec<Value>| {
+            self.names.iter().cloned().zip(row.iter().cloned()).collect::<Map<_, _>>()
+        };
         format!("{:#}\n", self.rows.iter().map(object).collect::<Value>())
     }
 }
@@ -53,16 +61,20 @@ fn cell(value: &Value) -> String {
     }
 }
 
-/// Quotes a text if necessary. A leading apostrophe prevents spreadsheets from evaluating it as a formula.
+/// Quotes a text if necessary. A leading apostrophe prevents spreadsheets from evaluating it as a
+/// formula.
 fn quote(text: &str) -> String {
     let text = clean(text);
     // Some spreadsheets split at semicolons, and then ignore the quotes. Tabs have become spaces.
-    let is_formula = |part: &str| part.trim_start_matches([' ', '"']).starts_with(['=', '+', '-', '@']);
+    let is_formula =
+        |part: &str| part.trim_start_matches([' ', '"']).starts_with(['=', '+', '-', '@']);
     if !text.contains([',', '"']) && !text.split(';').any(is_formula) {
         return text.into_owned();
     }
-    let parts: Vec<String> =
-        text.split(';').map(|part| format!("{}{part}", if is_formula(part) { "'" } else { "" })).collect();
+    let parts: Vec<String> = text
+        .split(';')
+        .map(|part| format!("{}{part}", if is_formula(part) { "'" } else { "" }))
+        .collect();
     format!("\"{}\"", parts.join(";").replace('"', "\"\""))
 }
 
@@ -72,7 +84,8 @@ pub fn save(folder: &Path, name: &str, text: &str) -> Result<String, String> {
     let mut options = OpenOptions::new();
     options.write(true).create_new(true).mode(0o600);
     for number in 1..=MAX_NAMES {
-        let name = if number == 1 { name.to_owned() } else { format!("{stem}-{number}.{extension}") };
+        let name =
+            if number == 1 { name.to_owned() } else { format!("{stem}-{number}.{extension}") };
         let path = folder.join(&name);
         let written = options.open(&path).and_then(|mut file| {
             // An incomplete file could be mistaken for a complete one.
@@ -95,9 +108,17 @@ mod tests {
 
     #[test]
     fn csv_quotes_what_programs_would_misread() {
-        let row = vec![json!("a, \"b\""), json!("=1+1"), json!(6.0), json!(1e21), Value::Null, json!("two\nlines")];
+        let row = vec![
+            json!("a, \"b\""),
+            json!("=1+1"),
+            json!(6.0),
+            json!(1e21),
+            Value::Null,
+            json!("two\nlines"),
+        ];
         let csv = Records::new(["a", "b", "c", "d", "e", "f"], [row]).csv();
-        let expected = "a,b,c,d,e,f\r\n\"a, \"\"b\"\"\",\"'=1+1\",6,1000000000000000000000,,two lines\r\n";
+        let expected =
+            "a,b,c,d,e,f\r\n\"a, \"\"b\"\"\",\"'=1+1\",6,1000000000000000000000,,two lines\r\n";
         assert_eq!(csv, expected);
         assert_eq!(quote("\t=1;=2; b"), "\"' =1;'=2; b\"");
     }
@@ -109,8 +130,13 @@ mod tests {
         assert_eq!(save(folder.path(), "x.csv", "two").as_deref(), Ok("x-2.csv"));
         let first = folder.path().join("x.csv");
         assert_eq!(fs::read_to_string(&first).unwrap(), "one");
-        let mode = std::os::unix::fs::PermissionsExt::mode(&fs::metadata(&first).unwrap().permissions());
+        let mode =
+            std::os::unix::fs::PermissionsExt::mode(&fs::metadata(&first).unwrap().permissions());
         assert_eq!(mode & 0o777, 0o600);
-        assert!(save(&folder.path().join("missing"), "x.csv", "").unwrap_err().starts_with("Cannot write"));
+        assert!(
+            save(&folder.path().join("missing"), "x.csv", "")
+                .unwrap_err()
+                .starts_with("Cannot write")
+        );
     }
 }

@@ -15,19 +15,22 @@ pub fn clock(at: Timestamp, zone: &TimeZone) -> String {
     at.to_zoned_datetime(zone.clone()).strftime("%H:%M:%S").to_string()
 }
 
-/// Formats the time of an event in 8 columns: today and last night with seconds, earlier with the weekday.
+/// Formats the time of an event in 8 columns: today and last night with seconds, earlier with the
+/// weekday.
 pub fn clock_or_day(at: Timestamp, now: Timestamp, zone: &TimeZone) -> String {
     const RECENT_S: i64 = 12 * 3600;
     let is_recent = now.as_second() - at.as_second() < RECENT_S;
     let [at, now] = [at, now].map(|time| time.to_zoned_datetime(zone.clone()));
-    at.strftime(if is_recent || at.date() == now.date() { "%H:%M:%S" } else { "%a%H:%M" }).to_string()
+    at.strftime(if is_recent || at.date() == now.date() { "%H:%M:%S" } else { "%a%H:%M" })
+        .to_string()
 }
 
 pub fn date(at: Timestamp, zone: &TimeZone) -> String {
     at.to_zoned_datetime(zone.clone()).strftime("%Y-%m-%d %H:%M:%S %Z").to_string()
 }
 
-/// Formats an age in one unit, and below a minute in steps of five seconds, so that it rarely changes.
+/// Formats an age in one unit, and below a minute in steps of five seconds, so that it rarely
+/// changes.
 pub fn age(age: Duration) -> String {
     let seconds = age.as_secs();
     let rounded = match seconds {
@@ -61,12 +64,16 @@ mod tests {
     fn the_events_of_last_night_keep_their_seconds() {
         let at = "2026-12-26T23:22:05Z".parse().unwrap();
         let format = |now: &str| clock_or_day(at, now.parse().unwrap(), &TimeZone::UTC);
-        assert_eq!([format("2026-12-27T08:00:00Z"), format("2026-12-27T18:00:00Z")], ["23:22:05", "Sat23:22"]);
+        assert_eq!(
+            [format("2026-12-27T08:00:00Z"), format("2026-12-27T18:00:00Z")],
+            ["23:22:05", "Sat23:22"]
+        );
     }
 
     #[test]
     fn ages_rarely_change() {
-        let ages = [4, 9, 59, 60, 179, 3600, 47 * 3600, 48 * 3600].map(|seconds| age(Duration::from_secs(seconds)));
+        let ages = [4, 9, 59, 60, 179, 3600, 47 * 3600, 48 * 3600]
+            .map(|seconds| age(Duration::from_secs(seconds)));
         assert_eq!(ages, ["<5s", "5s", "55s", "1m", "2m", "1h", "47h", "2d"]);
     }
 

@@ -1,5 +1,5 @@
-//! The footer with the keys, and short messages. Also the last step of every frame, which removes characters that the terminal must not
-//! get.
+//! The footer with the keys, and short messages. Also the last step of every frame, which removes
+//! characters that the terminal must not get.
 
 use ratatui::Frame;
 use ratatui::buffer::Buffer;
@@ -28,23 +28,33 @@ pub struct Toast {
     pub until: std::time::Instant,
 }
 
-/// Draws the keys that are useful here. Those that do not fit are left out, except for help and quit.
-pub fn draw_footer(frame: &mut Frame, area: Rect, context: &Context, keys: KeyContext, hints: &[Hint]) {
+/// Draws the keys that are useful here. Those that do not fit are left out, except for help and
+/// quit.
+pub fn draw_footer(
+    frame: &mut Frame,
+    area: Rect,
+    context: &Context,
+    keys: KeyContext,
+    hints: &[Hint],
+) {
     let general: &[Hint] = match keys {
         KeyContext::Page => &[(KeyAction::Help, "help"), (KeyAction::Quit, "quit")],
         _ => &[],
     };
     let spans = |(action, label): &Hint| {
         let key = context.key(keys, *action);
-        (!key.is_empty()).then(|| (*action, Line::from(key_hint(context.theme(), &key, label).to_vec())))
+        (!key.is_empty())
+            .then(|| (*action, Line::from(key_hint(context.theme(), &key, label).to_vec())))
     };
     let general: Vec<(KeyAction, Line)> = general.iter().filter_map(spans).collect();
-    let mut room = usize::from(area.width).saturating_sub(general.iter().map(|(_, line)| line.width()).sum());
+    let mut room =
+        usize::from(area.width).saturating_sub(general.iter().map(|(_, line)| line.width()).sum());
     let fits = |(_, line): &(KeyAction, Line)| {
         let left = room.checked_sub(line.width());
         left.inspect(|left| room = *left).is_some()
     };
-    let mut useful: Vec<(KeyAction, Line)> = hints.iter().filter_map(spans).take_while(fits).collect();
+    let mut useful: Vec<(KeyAction, Line)> =
+        hints.iter().filter_map(spans).take_while(fits).collect();
     // The first of two keys with one label is useless alone.
     if hints.get(useful.len().wrapping_sub(1)).is_some_and(|(_, label)| label.is_empty()) {
         useful.pop();
@@ -67,7 +77,8 @@ pub fn draw_footer(frame: &mut Frame, area: Rect, context: &Context, keys: KeyCo
 /// Draws a message in the row of the keys, where it hides no data. Returns the room that is left.
 pub fn draw_toast(frame: &mut Frame, area: Rect, context: &Context, toast: &Toast) -> Rect {
     let (symbol, style) = context.theme().level(toast.level);
-    let text = format!(" {symbol} {} ", fit(&toast.text, usize::from(area.width).saturating_sub(8)));
+    let text =
+        format!(" {symbol} {} ", fit(&toast.text, usize::from(area.width).saturating_sub(8)));
     let line = Line::styled(text, style).bold();
     let width = u16::try_from(line.width()).unwrap_or(u16::MAX).min(area.width);
     let place = Rect { x: area.right() - width, width, ..area };
@@ -95,8 +106,8 @@ pub fn style_text(buffer: &mut Buffer, style: Style) {
     }
 }
 
-/// Removes control and invisible characters, which may be part of names from the API. With `ascii`, replaces all characters
-/// that are not ASCII.
+/// Removes control and invisible characters, which may be part of names from the API. With `ascii`,
+/// replaces all characters that are not ASCII.
 pub fn sanitize(buffer: &mut Buffer, ascii: bool) {
     for cell in &mut buffer.content {
         let symbol = cell.symbol();
@@ -121,7 +132,9 @@ mod tests {
         let mut buffer = Buffer::with_lines(["a● ▇日b"]);
         buffer.content[0].set_symbol("\u{1b}[2J");
         buffer.content[5].set_symbol("b\u{202e}");
-        let text = |buffer: &Buffer| buffer.content.iter().map(|cell| cell.symbol().to_owned()).collect::<Vec<_>>();
+        let text = |buffer: &Buffer| {
+            buffer.content.iter().map(|cell| cell.symbol().to_owned()).collect::<Vec<_>>()
+        };
         let mut ascii = buffer.clone();
         sanitize(&mut buffer, false);
         assert!(text(&buffer).concat().chars().all(crate::util::text::is_safe));

@@ -1,4 +1,5 @@
-//! The first row: the cluster and its health, the tabs, and whether it scales. What does not fit gets shorter, or is left out.
+//! The first row: the cluster and its health, the tabs, and whether it scales. What does not fit
+//! gets shorter, or is left out.
 
 use ratatui::Frame;
 use ratatui::layout::Rect;
@@ -38,16 +39,20 @@ enum TabForm {
     Hidden,
 }
 
-/// Draws the header. It always shows the latest state, even if the display is paused. Returns true if the tabs have their keys.
+/// Draws the header. It always shows the latest state, even if the display is paused. Returns true
+/// if the tabs have their keys.
 pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context, location: &Location) -> bool {
     let is_narrow = area.width < NARROW;
     // The name of the demo's cluster says less than that it is a demo.
     let is_named_demo = is_narrow && context.state.demo && context.cluster.group.is_none();
-    let (cluster, mut mode) = (describe_cluster(context, is_named_demo), describe_mode(context, is_narrow));
+    let (cluster, mut mode) =
+        (describe_cluster(context, is_named_demo), describe_mode(context, is_narrow));
     let room = usize::from(area.width).saturating_sub(cluster.width() + mode.width());
     let width = |tabs: &[(Tab, Line)]| tabs.iter().map(|(_, line)| line.width()).sum::<usize>();
     let mut forms = [TabForm::Spaced, TabForm::Tight, TabForm::WithoutKeys].into_iter();
-    let form = forms.find(|form| width(&tabs(context, location, *form)) <= room).unwrap_or(TabForm::Hidden);
+    let form = forms
+        .find(|form| width(&tabs(context, location, *form)) <= room)
+        .unwrap_or(TabForm::Hidden);
     let tabs = tabs(context, location, form);
     let mut room = room.saturating_sub(width(&tabs) + 1);
     for extra in extras(context, room).skip(is_named_demo.into()) {
@@ -57,8 +62,15 @@ pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context, location: &
     }
     let mut rest = Rect { width: area.width.saturating_sub(columns(&mode)), ..area };
     frame.render_widget(mode.right_aligned(), area);
-    let above = location.tabs.iter().all(|tab| Tab::OF_CLUSTER.contains(tab)).then(|| level_above(context)).flatten();
-    for (tab, line) in [(above, cluster)].into_iter().chain(tabs.into_iter().map(|(tab, line)| (Some(tab), line))) {
+    let above = location
+        .tabs
+        .iter()
+        .all(|tab| Tab::OF_CLUSTER.contains(tab))
+        .then(|| level_above(context))
+        .flatten();
+    for (tab, line) in
+        [(above, cluster)].into_iter().chain(tabs.into_iter().map(|(tab, line)| (Some(tab), line)))
+    {
         let used = Rect { width: columns(&line).min(rest.width), ..rest };
         frame.render_widget(line, used);
         context.target(used, tab.map_or(Target::Nothing, Target::Tab));
@@ -83,11 +95,17 @@ fn tabs(context: &Context, location: &Location, form: TabForm) -> Vec<(Tab, Line
         // The selected tab has a space of its own on each side.
         let follows_selected = index > 0 && location.tabs[index - 1] == location.tab;
         let gap = " ".repeat(
-            if form == TabForm::Spaced { 3 } else { 2 } - usize::from(*tab == location.tab || follows_selected),
+            if form == TabForm::Spaced { 3 } else { 2 }
+                - usize::from(*tab == location.tab || follows_selected),
         );
         let spans = if *tab == location.tab {
-            let detail = location.detail.as_ref().map(|detail| format!(" › {}", fit_name(detail, MAX_NAME)));
-            let title = Span::styled(format!(" {}{} ", tab.title(), detail.unwrap_or_default()), theme.selected).bold();
+            let detail =
+                location.detail.as_ref().map(|detail| format!(" › {}", fit_name(detail, MAX_NAME)));
+            let title = Span::styled(
+                format!(" {}{} ", tab.title(), detail.unwrap_or_default()),
+                theme.selected,
+            )
+            .bold();
             let key = |action| Span::styled(context.key(KeyContext::Page, action), theme.label);
             let [before, after] = [KeyAction::PreviousTab, KeyAction::NextTab]
                 .map(|it| if form == TabForm::Hidden { key(it) } else { Span::default() });
@@ -97,7 +115,8 @@ fn tabs(context: &Context, location: &Location, form: TabForm) -> Vec<(Tab, Line
         } else {
             let key = context.key(KeyContext::Page, tab.action());
             // The key that goes back leads to the overview, too.
-            let is_left_out = form == TabForm::WithoutKeys || (form == TabForm::Tight && *tab == Tab::Overview);
+            let is_left_out =
+                form == TabForm::WithoutKeys || (form == TabForm::Tight && *tab == Tab::Overview);
             let key = if key.is_empty() || is_left_out { String::new() } else { format!("{key} ") };
             let is_logged_in = *tab == Tab::Live && context.live.is_some();
             vec![
@@ -114,11 +133,17 @@ fn tabs(context: &Context, location: &Location, form: TabForm) -> Vec<(Tab, Line
 fn describe_cluster(context: &Context, is_named_demo: bool) -> Line<'static> {
     let (theme, cluster, usage) = (context.theme(), context.cluster, &context.state.usage);
     let name = match &cluster.group {
-        Some(group) if group.id != GroupId::Account => format!("account / {}", fit(&group.name, MAX_NAME)),
+        Some(group) if group.id != GroupId::Account => {
+            format!("account / {}", fit(&group.name, MAX_NAME))
+        }
         Some(group) => fit(&group.name, MAX_NAME),
         None => fit(&cluster.spec.name, MAX_NAME),
     };
-    let name = if is_named_demo { badge(" DEMO ", theme.capacity) } else { format!(" {name} ").bold().reversed() };
+    let name = if is_named_demo {
+        badge(" DEMO ", theme.capacity)
+    } else {
+        format!(" {name} ").bold().reversed()
+    };
     let mut spans = vec![name, " ".into(), Status::of_cluster(context).span(theme)];
     if let Some(stale) = stale_for(cluster, context.now) {
         spans.push(Span::styled(format!("  data from {} ago", age(stale)), theme.warning).bold());
@@ -138,7 +163,8 @@ fn describe_mode(context: &Context, is_narrow: bool) -> Line<'static> {
     let (theme, cluster) = (context.theme(), context.cluster);
     let mut spans = Vec::new();
     if context.is_paused {
-        let text = if context.live.is_some_and(Live::is_recorded) { " REPLAY " } else { " PAUSED " };
+        let text =
+            if context.live.is_some_and(Live::is_recorded) { " REPLAY " } else { " PAUSED " };
         spans.extend(live_status(context).into_iter().chain([badge(text, theme.warning)]));
     }
     spans.push(match (context.state.read_only, context.state.dry_run, cluster.auto) {
@@ -150,23 +176,29 @@ fn describe_mode(context: &Context, is_narrow: bool) -> Line<'static> {
         }
         (.., true) => badge(" AUTO ON ", theme.ok),
         (.., false) => match cluster.observation.as_ref().and_then(|seen| seen.scaled_by()) {
-            Some(scaler) => Span::styled(format!(" auto on ({})", fit(&scaler.host, MAX_NAME)), theme.ok),
+            Some(scaler) => {
+                Span::styled(format!(" auto on ({})", fit(&scaler.host, MAX_NAME)), theme.ok)
+            }
             None if is_narrow => " auto off".into(),
             None => " auto off here".into(),
         },
     });
     // The configured clusters go on scaling behind this page.
     let scaled = context.state.clusters.iter().find(|other| other.auto && cluster.group.is_some());
-    spans.extend(scaled.map(|it| Span::styled(format!(" {} autoscales ", fit(&it.spec.name, MAX_NAME)), theme.ok)));
+    spans.extend(scaled.map(|it| {
+        Span::styled(format!(" {} autoscales ", fit(&it.spec.name, MAX_NAME)), theme.ok)
+    }));
     spans.into()
 }
 
 /// Returns what is shown if there is room, the most important first.
 fn extras(context: &Context, room: usize) -> impl Iterator<Item = Span<'static>> {
     let theme = context.theme();
-    let demo = context.state.demo.then(|| badge(if room < 6 { "DEMO" } else { " DEMO " }, theme.capacity));
+    let demo =
+        context.state.demo.then(|| badge(if room < 6 { "DEMO" } else { " DEMO " }, theme.capacity));
     // The page of the account starts with its price.
-    let is_account = context.cluster.group.as_ref().is_some_and(|group| group.id == GroupId::Account);
+    let is_account =
+        context.cluster.group.as_ref().is_some_and(|group| group.id == GroupId::Account);
     let seen = context.cluster.observation.as_ref().filter(|_| !is_account);
     let cost = seen.map(|seen| format!(" droplets {}/mo ", monthly(&seen.cost())));
     let live = live_status(context).filter(|_| !context.is_paused);

@@ -35,7 +35,10 @@ impl Default for Live {
 impl Live {
     /// Shows a second of recorded samples.
     pub fn recorded(batches: &[LiveBatch], second: i64, cluster: &ClusterState) -> Option<Self> {
-        let mut live = Self { recorded: batches.iter().map(|batch| batch.second).collect(), ..Self::default() };
+        let mut live = Self {
+            recorded: batches.iter().map(|batch| batch.second).collect(),
+            ..Self::default()
+        };
         // With a later second, all of them are in the past.
         let end = LiveBatch { second: batches.last()?.second + 1, updates: Vec::new() };
         batches.iter().cloned().chain([end]).for_each(|batch| live.timeline.add(batch));
@@ -49,7 +52,8 @@ impl Live {
     }
 
     pub fn receive(&mut self, batch: LiveBatch) {
-        self.waiting.drain(..self.waiting.partition_point(|older| older.second < batch.second - KEPT_S));
+        self.waiting
+            .drain(..self.waiting.partition_point(|older| older.second < batch.second - KEPT_S));
         self.waiting.push_back(batch);
     }
 
@@ -69,14 +73,16 @@ impl Live {
         let second = self.recorded.get(place).or(self.recorded.last()).copied().unwrap_or(second);
         let due = self.waiting.partition_point(|batch| batch.second <= second);
         // After a long pause, the next second that was kept is much later.
-        let due = if second > self.timeline.newest() { due.max(1).min(self.waiting.len()) } else { due };
+        let due =
+            if second > self.timeline.newest() { due.max(1).min(self.waiting.len()) } else { due };
         let due: Vec<LiveBatch> = self.waiting.drain(..due).collect();
         let second = due.last().map_or(second, |batch| batch.second);
         for batch in due {
             self.timeline.add(batch);
         }
         self.timeline.show(second);
-        self.anomalies = find_anomalies(&self.timeline, cluster.spec.timing.boot, cluster.policy.warn_disk);
+        self.anomalies =
+            find_anomalies(&self.timeline, cluster.spec.timing.boot, cluster.policy.warn_disk);
     }
 
     /// Returns the time of the shown second, once there is one.

@@ -1,4 +1,5 @@
-//! Reads live samples for the interface. It has its own thread, so that a frozen terminal or an open shell leaves no gap.
+//! Reads live samples for the interface. It has its own thread, so that a frozen terminal or an
+//! open shell leaves no gap.
 
 use std::sync::Arc;
 use std::{io, thread};
@@ -29,7 +30,11 @@ pub struct LiveFeed {
 }
 
 impl LiveFeed {
-    pub fn start(request: LiveRequest, options: &Options, state: watch::Receiver<Arc<AppState>>) -> io::Result<Self> {
+    pub fn start(
+        request: LiveRequest,
+        options: &Options,
+        state: watch::Receiver<Arc<AppState>>,
+    ) -> io::Result<Self> {
         let source = options.demo_samples.clone().unwrap_or_else(|| Arc::new(options.ssh.clone()));
         let clock = Arc::clone(&options.clock);
         let (request, requests) = watch::channel(request);
@@ -78,7 +83,8 @@ async fn feed(
             }
         }
         // The worker cannot publish while the state is borrowed.
-        let (state, request) = (Arc::clone(&state.borrow_and_update()), request.borrow_and_update().clone());
+        let (state, request) =
+            (Arc::clone(&state.borrow_and_update()), request.borrow_and_update().clone());
         let cluster = state.cluster(request.cluster);
         if let Some(observation) = &cluster.observation {
             let outliers = Outliers::of(observation, cluster.policy.stale_after);

@@ -1,4 +1,5 @@
-//! Reads logs for the log page. It has its own thread, so that a flood of lines delays neither keys nor scaling.
+//! Reads logs for the log page. It has its own thread, so that a flood of lines delays neither keys
+//! nor scaling.
 
 use std::sync::Arc;
 use std::{io, thread};
@@ -67,6 +68,7 @@ fn choose_droplets<'a>(state: &'a AppState, request: &LogRequest) -> Option<Vec<
     let cluster = state.cluster(request.cluster);
     let observation = cluster.observation.as_deref()?;
     let outliers = Outliers::of(observation, cluster.policy.stale_after);
-    let droplets = outliers.sickest_first(&observation.members).into_iter().map(|member| &member.droplet);
+    let droplets =
+        outliers.sickest_first(&observation.members).into_iter().map(|member| &member.droplet);
     Some(droplets.filter(|droplet| request.droplet.is_none_or(|id| id == droplet.id)).collect())
 }

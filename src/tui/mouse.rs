@@ -1,5 +1,6 @@
-//! The mouse, if it is on. A click refers to what the last frame showed at its place. It counts if the button is pressed
-//! and released on the same thing, so that nothing is clicked that has just moved there.
+//! The mouse, if it is on. A click refers to what the last frame showed at its place. It counts if
+//! the button is pressed and released on the same thing, so that nothing is clicked that has just
+//! moved there.
 
 use std::time::{Duration, Instant};
 

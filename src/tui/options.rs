@@ -1,5 +1,5 @@
-//! The options of the interface, and what the environment says about the terminal. The terminal itself is never asked: it may
-//! not answer, and a slow connection delays it.
+//! The options of the interface, and what the environment says about the terminal. The terminal
+//! itself is never asked: it may not answer, and a slow connection delays it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,7 +58,8 @@ pub struct Options {
 }
 
 impl Options {
-    /// Returns the options for a terminal with this environment. `colors` overrides the detected number of colours.
+    /// Returns the options for a terminal with this environment. `colors` overrides the detected
+    /// number of colours.
     pub fn detect(
         theme: Theme,
         colors: Option<Colors>,
@@ -98,7 +99,9 @@ mod tests {
     #[test]
     fn ascii_is_used_if_the_locale_is_not_utf8() {
         let is_ascii = |variables: &[(&str, &str)]| {
-            let get = |name: &str| variables.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned());
+            let get = |name: &str| {
+                variables.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned())
+            };
             Options::detect(Theme::default(), None, false, get).ascii
         };
         assert!(!is_ascii(&[("LANG", "de_DE.UTF-8")]));

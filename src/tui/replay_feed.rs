@@ -1,4 +1,5 @@
-//! Reads the recording for the interface. It has its own thread, so that a slow disk delays nothing.
+//! Reads the recording for the interface. It has its own thread, so that a slow disk delays
+//! nothing.
 
 use std::io;
 use std::path::PathBuf;
@@ -11,7 +12,8 @@ use tokio::sync::watch;
 
 use crate::control::journal::{self, SERVICE_FOLDER};
 use crate::control::recording::{
-    Incident, LastWords, Playback, RecordedPeriod, Recorder, RecordingKey, find_incidents, read_live,
+    Incident, LastWords, Playback, RecordedPeriod, Recorder, RecordingKey, find_incidents,
+    read_live,
 };
 use crate::control::worker::{AppState, PastMetrics};
 use crate::io::live::LiveBatch;
@@ -68,8 +70,12 @@ pub struct ReplayFeed {
 }
 
 impl ReplayFeed {
-    pub fn start(recorder: Arc<Recorder>, state: watch::Receiver<Arc<AppState>>) -> io::Result<Self> {
-        let ((requests, received), (sender, results)) = (mpsc::channel(), watch::channel(RecordedPast::default()));
+    pub fn start(
+        recorder: Arc<Recorder>,
+        state: watch::Receiver<Arc<AppState>>,
+    ) -> io::Result<Self> {
+        let ((requests, received), (sender, results)) =
+            (mpsc::channel(), watch::channel(RecordedPast::default()));
         let mut folders = vec![recorder.state_folder().to_owned(), SERVICE_FOLDER.into()];
         folders.dedup();
         let reader = PastReader {
@@ -81,7 +87,9 @@ impl ReplayFeed {
             history: Arc::default(),
             moment: None,
         };
-        thread::Builder::new().name("replay".to_owned()).spawn(move || reader.serve(&received, &sender))?;
+        thread::Builder::new()
+            .name("replay".to_owned())
+            .spawn(move || reader.serve(&received, &sender))?;
         Ok(Self { requests, requested: None, results })
     }
 
@@ -109,7 +117,11 @@ struct PastReader {
 }
 
 impl PastReader {
-    fn serve(mut self, requests: &mpsc::Receiver<ReplayRequest>, results: &watch::Sender<RecordedPast>) {
+    fn serve(
+        mut self,
+        requests: &mpsc::Receiver<ReplayRequest>,
+        results: &watch::Sender<RecordedPast>,
+    ) {
         let Ok(mut request) = requests.recv() else { return };
         loop {
             let known = results.borrow().clone();
@@ -129,7 +141,10 @@ impl PastReader {
         let state = Arc::clone(&self.state.borrow());
         let cluster = state.clusters.get(request.cluster)?;
         let seen = cluster.observation.as_ref()?;
-        let (key, now) = (self.recorder.key(&cluster.spec.name, seen.account_id.as_deref()), seen.at.as_second());
+        let (key, now) = (
+            self.recorder.key(&cluster.spec.name, seen.account_id.as_deref()),
+            seen.at.as_second(),
+        );
         let range = request.range.max(MIN_RANGE);
         let is_other = self.loaded.replace((key, range, now / RESTART_S)) != self.loaded;
         if is_other {
@@ -141,7 +156,8 @@ impl PastReader {
             let records: Vec<_> = journals.flat_map(|journal| journal.records).collect();
             self.recording.identify_by_history(&records, seen.account_id.as_deref());
         }
-        let (has_news, problem) = self.read_files(key, [now - i64::try_from(range.as_secs()).ok()?, now + RESTART_S]);
+        let (has_news, problem) =
+            self.read_files(key, [now - i64::try_from(range.as_secs()).ok()?, now + RESTART_S]);
         let is_changed = is_other || has_news || !Arc::ptr_eq(&self.history, &cluster.history);
         let has_moved = std::mem::replace(&mut self.moment, request.moment) != request.moment;
         if !is_changed && !has_moved && problem == known.problem {
@@ -158,7 +174,9 @@ impl PastReader {
         let read = |moment: i64| {
             let mut batches = read_live(&self.folders, key, [moment - BEFORE_S, moment + AFTER_S]);
             for batch in &mut batches {
-                batch.updates.retain(|update| self.recording.droplets.contains_key(&update.member.droplet.id.0));
+                batch.updates.retain(|update| {
+                    self.recording.droplets.contains_key(&update.member.droplet.id.0)
+                });
             }
             batches
         };
@@ -172,22 +190,26 @@ impl PastReader {
     }
 
     fn read_files(&mut self, key: RecordingKey, period: [i64; 2]) -> (bool, Option<String>) {
-        let (mut has_news, mut problem) = (false, self.recorder.problem().map(|why| format!("not recording: {why}")));
+        let (mut has_news, mut problem) =
+            (false, self.recorder.problem().map(|why| format!("not recording: {why}")));
         for (index, folder) in self.folders.iter().enumerate() {
             match self.recording.read(folder, key, period) {
                 Ok(is_new) => has_news |= is_new,
                 Err(_) if index > 0 => {
                     problem.get_or_insert_with(|| "the service's recording needs sudo".to_owned());
                 }
-                Err(error) => _ = problem.get_or_insert_with(|| format!("cannot read the recording: {error}")),
+                Err(error) => {
+                    _ = problem.get_or_insert_with(|| format!("cannot read the recording: {error}"))
+                }
             }
         }
         if self.recording.count_hidden_final_logs() > 0 {
             problem.get_or_insert_with(|| "final logs of an unknown account are hidden".to_owned());
         }
-        let damaged =
-            (self.recording.damaged > 0).then(|| format!("{} skipped", plural(self.recording.damaged, "damaged line")));
-        let oversized = self.recording.oversized.first().map(|_| "a damaged file was skipped".to_owned());
+        let damaged = (self.recording.damaged > 0)
+            .then(|| format!("{} skipped", plural(self.recording.damaged, "damaged line")));
+        let oversized =
+            self.recording.oversized.first().map(|_| "a damaged file was skipped".to_owned());
         (has_news, problem.or(oversized).or(damaged))
     }
 }

@@ -53,7 +53,9 @@ impl Status {
         if let ConnectionState::Failing { kind, .. } = &cluster.connection {
             return Self::new(Level::Error, describe_failure(kind));
         }
-        let Some(observation) = &cluster.observation else { return Self::new(Level::Info, "connecting") };
+        let Some(observation) = &cluster.observation else {
+            return Self::new(Level::Info, "connecting");
+        };
         let count = observation.count();
         if observation.serving().next().is_none() && (count == 0 || cluster.group.is_none()) {
             return match count {
@@ -64,21 +66,31 @@ impl Status {
                 _ => Self::new(Level::Error, format!("down: 0 of {count} serving")),
             };
         }
-        let is_failing = |member: &&Member| member.health == Health::Unhealthy && member.is_in_rotation();
+        let is_failing =
+            |member: &&Member| member.health == Health::Unhealthy && member.is_in_rotation();
         let unhealthy = observation.members.iter().filter(is_failing).count();
         let mistake_level = mistake(cluster).map(|_| SetupMistake::LEVEL);
-        let levels = || cluster.findings.iter().map(Finding::level).chain(certificates.iter().map(|it| it.level));
+        let levels = || {
+            cluster
+                .findings
+                .iter()
+                .map(Finding::level)
+                .chain(certificates.iter().map(|it| it.level))
+        };
         let count = |level| levels().chain(mistake_level).filter(|other| *other == level).count();
         let (errors, warnings) = (count(Level::Error), count(Level::Warning));
         if errors > 0 {
             Self::new(Level::Error, plural(errors + warnings, "problem"))
         } else if unhealthy > 0 {
             Self::new(Level::Warning, format!("{unhealthy} unhealthy"))
-        } else if cluster.decision.as_deref().is_some_and(|decision| is_ignored(cluster, decision)) {
+        } else if cluster.decision.as_deref().is_some_and(|decision| is_ignored(cluster, decision))
+        {
             Self::new(Level::Warning, "too few droplets")
         } else if warnings > 0 {
             Self::new(Level::Warning, plural(warnings, "warning"))
-        } else if cluster.group.is_some() && observation.members.iter().any(|member| member.health != Health::Healthy) {
+        } else if cluster.group.is_some()
+            && observation.members.iter().any(|member| member.health != Health::Healthy)
+        {
             Self::new(Level::Done, "running")
         } else {
             Self::new(Level::Done, "healthy")
@@ -89,7 +101,8 @@ impl Status {
     pub fn of_droplet(member: &Member, cluster: &ClusterState) -> Self {
         let id = member.droplet.id;
         // The start of a release only writes tags to the base droplet.
-        if let Some(operation) = cluster.running().filter(|operation| operation.kind != OperationKind::DEPLOY)
+        if let Some(operation) =
+            cluster.running().filter(|operation| operation.kind != OperationKind::DEPLOY)
             && let Some(clone) = operation.clones.iter().find(|clone| clone.droplet == Some(id))
             && let Some(phase) = clone.current()
         {
@@ -110,9 +123,9 @@ impl Status {
             | Stage::Finishing
             | Stage::Leaving
             | Stage::Abandoned => stage(Level::Info),
-            Stage::Out(Absence::Rolling | Absence::TakenOut | Absence::Stray | Absence::UnknownStatus) => {
-                stage(Level::Warning)
-            }
+            Stage::Out(
+                Absence::Rolling | Absence::TakenOut | Absence::Stray | Absence::UnknownStatus,
+            ) => stage(Level::Warning),
             Stage::Off => stage(Level::Error),
         }
     }
@@ -158,7 +171,8 @@ pub fn stale_for(cluster: &ClusterState, now: Timestamp) -> Option<Duration> {
     let age = elapsed(cluster.observation.as_ref()?.at, now);
     let is_failing = matches!(cluster.connection, ConnectionState::Failing { .. });
     let intervals = if is_failing { 2 } else { 4 };
-    let limit = cluster.observation.as_ref()?.refresh_interval(cluster.spec.timing.poll) * intervals;
+    let limit =
+        cluster.observation.as_ref()?.refresh_interval(cluster.spec.timing.poll) * intervals;
     (age > limit.max(Duration::from_secs(5))).then_some(age)
 }
 
@@ -176,7 +190,8 @@ fn mistake(cluster: &ClusterState) -> Option<SetupMistake> {
 pub fn problems(context: &Context) -> Vec<(Level, String)> {
     let groups = group_findings(context.cluster.findings.iter());
     let certificates = context.certificate_problems().iter().map(|it| (it.level, it.text()));
-    let mut all: Vec<_> = groups.iter().map(|group| (group.level(), group.text())).chain(certificates).collect();
+    let mut all: Vec<_> =
+        groups.iter().map(|group| (group.level(), group.text())).chain(certificates).collect();
     all.extend(mistake(context.cluster).map(|mistake| (SetupMistake::LEVEL, mistake.text())));
     all.stable_sort_by_key(|(level, _)| std::cmp::Reverse(*level));
     all

@@ -1,4 +1,5 @@
-//! Styles in theme files: a number of the 256-colour palette, two for text and background, or words such as `bold red on white`.
+//! Styles in theme files: a number of the 256-colour palette, two for text and background, or words
+//! such as `bold red on white`.
 
 use std::str::FromStr;
 
@@ -20,16 +21,22 @@ pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Style, 
 }
 
 fn parse(value: &Value) -> Result<Style, String> {
-    let index = |value: &Value| value.as_integer().and_then(|index| u8::try_from(index).ok()).map(Color::Indexed);
+    let index = |value: &Value| {
+        value.as_integer().and_then(|index| u8::try_from(index).ok()).map(Color::Indexed)
+    };
     let style = match value {
         Value::String(words) => return parse_words(words),
         Value::Array(pair) => match pair.as_slice() {
-            [text, background] => index(text).zip(index(background)).map(|(fg, bg)| Style::new().fg(fg).bg(bg)),
+            [text, background] => {
+                index(text).zip(index(background)).map(|(fg, bg)| Style::new().fg(fg).bg(bg))
+            }
             _ => None,
         },
         value => index(value).map(|color| Style::new().fg(color)),
     };
-    style.ok_or_else(|| format!("{value} is not a number from 0 to 255, or a pair such as [255, 24]"))
+    style.ok_or_else(|| {
+        format!("{value} is not a number from 0 to 255, or a pair such as [255, 24]")
+    })
 }
 
 fn parse_words(text: &str) -> Result<Style, String> {
@@ -49,11 +56,14 @@ fn parse_color(word: &str) -> Result<Color, String> {
         _ if word == "default" => Ok(Color::Reset),
         // Not every terminal has more than the palette.
         Ok(Color::Rgb(red, green, blue)) => Ok(Color::Indexed(nearest_index([red, green, blue]))),
-        color => color.map_err(|_| format!("{word:?} is not a colour, such as red, 196 or #ff0000")),
+        color => {
+            color.map_err(|_| format!("{word:?} is not a colour, such as red, 196 or #ff0000"))
+        }
     }
 }
 
-/// Returns the nearest colour of the palette's cube, which has 6 steps for each of red, green and blue.
+/// Returns the nearest colour of the palette's cube, which has 6 steps for each of red, green and
+/// blue.
 fn nearest_index(color: [u8; 3]) -> u8 {
     let step = |part: u8| match part {
         0..48 => 0,
@@ -78,15 +88,19 @@ mod tests {
             (Value::from(vec![255, 24]), color(255).bg(Color::Indexed(24))),
             ("213".into(), color(213)),
             ("#ff8700".into(), color(208)),
-            ("bold bright-red".into(), Style::new().fg(Color::LightRed).add_modifier(Modifier::BOLD)),
+            (
+                "bold bright-red".into(),
+                Style::new().fg(Color::LightRed).add_modifier(Modifier::BOLD),
+            ),
             ("black on white".into(), Style::new().fg(Color::Black).bg(Color::White)),
             ("default".into(), Style::new().fg(Color::Reset)),
         ] {
             assert_eq!(parse(&value), Ok(expected), "{value}");
         }
-        for (value, mistake) in
-            [(Value::from(300), "300 is not a number"), ("bold rde".into(), "\"rde\" is not a colour")]
-        {
+        for (value, mistake) in [
+            (Value::from(300), "300 is not a number"),
+            ("bold rde".into(), "\"rde\" is not a colour"),
+        ] {
             assert!(parse(&value).unwrap_err().starts_with(mistake), "{value}");
         }
     }

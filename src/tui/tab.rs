@@ -17,7 +17,8 @@ pub enum Tab {
 }
 
 impl Tab {
-    pub const OF_CLUSTER: [Self; 6] = [Self::Overview, Self::Live, Self::Logs, Self::Events, Self::Release, Self::Why];
+    pub const OF_CLUSTER: [Self; 6] =
+        [Self::Overview, Self::Live, Self::Logs, Self::Events, Self::Release, Self::Why];
     pub const ABOVE_CLUSTERS: [Self; 2] = [Self::Clusters, Self::Account];
 
     pub fn title(self) -> &'static str {

@@ -1,5 +1,6 @@
-//! Colours by meaning. They are mid-tones from the fixed part of the 256-colour palette, which look the same in every
-//! terminal and are readable on dark and light backgrounds, without asking the terminal which one it has.
+//! Colours by meaning. They are mid-tones from the fixed part of the 256-colour palette, which look
+//! the same in every terminal and are readable on dark and light backgrounds, without asking the
+//! terminal which one it has.
 
 use std::path::Path;
 
@@ -43,21 +44,33 @@ impl Colors {
     /// Detects them from the environment, whatever `NO_COLOR` says.
     pub fn of_terminal(variable: impl Fn(&str) -> Option<String>) -> Self {
         const NONE: [&str; 6] = ["dumb", "vt52", "vt100", "vt102", "vt220", "wy60"];
-        const INDEXED: [&str; 9] =
-            ["256", "direct", "truecolor", "alacritty", "foot", "wezterm", "kitty", "ghostty", "contour"];
+        const INDEXED: [&str; 9] = [
+            "256",
+            "direct",
+            "truecolor",
+            "alacritty",
+            "foot",
+            "wezterm",
+            "kitty",
+            "ghostty",
+            "contour",
+        ];
         let term = variable("TERM").unwrap_or_default();
         if NONE.contains(&term.as_str()) || term.ends_with("-mono") || term.ends_with("-m") {
             return Self::None;
         }
         // `COLORTERM` may be left over from the terminal that a text console was started in.
-        let is_console = ["linux", "cons25", "vt", "ansi"].iter().any(|name| term.starts_with(name));
-        let has_true_color = matches!(variable("COLORTERM").as_deref(), Some("truecolor" | "24bit"));
+        let is_console =
+            ["linux", "cons25", "vt", "ansi"].iter().any(|name| term.starts_with(name));
+        let has_true_color =
+            matches!(variable("COLORTERM").as_deref(), Some("truecolor" | "24bit"));
         let is_indexed = has_true_color || INDEXED.iter().any(|name| term.contains(name));
         if is_indexed && !is_console { Self::Indexed } else { Self::Basic }
     }
 }
 
-/// The styles of the screen. Colour is never the only sign. A theme file has the same fields, also with the names of earlier versions.
+/// The styles of the screen. Colour is never the only sign. A theme file has the same fields, also
+/// with the names of earlier versions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Theme {
@@ -81,7 +94,8 @@ pub struct Theme {
     /// Values that need nothing to be done, and their charts.
     #[serde(deserialize_with = "style::deserialize", alias = "data")]
     pub calm: Style,
-    /// Values beyond the threshold, and their charts. They are no errors, because dropscale adds droplets then.
+    /// Values beyond the threshold, and their charts. They are no errors, because dropscale adds
+    /// droplets then.
     #[serde(deserialize_with = "style::deserialize", alias = "threshold")]
     pub busy: Style,
     /// The number of droplets, and scaling.
@@ -113,8 +127,14 @@ const DEFAULT: Theme = Theme {
 };
 
 /// Blue and orange, which remain distinguishable with every common kind of colour blindness.
-const COLOUR_BLIND: Theme =
-    Theme { ok: color(32), error: color(166), calm: color(32), busy: color(166), capacity: color(103), ..DEFAULT };
+const COLOUR_BLIND: Theme = Theme {
+    ok: color(32),
+    error: color(166),
+    calm: color(32),
+    busy: color(166),
+    capacity: color(103),
+    ..DEFAULT
+};
 
 const REVERSED: Style = PLAIN.fg(Color::Reset).bg(Color::Reset).add_modifier(Modifier::REVERSED);
 
@@ -249,8 +269,9 @@ impl MetricLimits {
     /// Returns those that the policy sets. Thresholds are ignored if there are targets.
     pub fn new(metric: Metric, policy: &Policy) -> Self {
         let target = policy.targets.get(&metric).copied();
-        let threshold =
-            |all: &crate::model::policy::Thresholds| all.get(&metric).copied().filter(|_| policy.targets.is_empty());
+        let threshold = |all: &crate::model::policy::Thresholds| {
+            all.get(&metric).copied().filter(|_| policy.targets.is_empty())
+        };
         let up = match metric {
             Metric::Errors => policy.warn_errors,
             Metric::Disk => policy.warn_disk,
@@ -269,8 +290,14 @@ impl MetricLimits {
         Some(match (self.target, self.up, self.down) {
             (Some(target), ..) => [target, target * Self::TOLERANCE],
             (None, Some(up), Some(down)) => [down + 0.7 * (up - down), up],
-            (None, Some(up), None) => [if self.metric.busy() == Busy::High { up * 0.85 } else { up * 1.15 }, up],
-            (None, None, _) if matches!(self.metric, Metric::Cpu | Metric::Memory | Metric::Disk) => Self::FULL,
+            (None, Some(up), None) => {
+                [if self.metric.busy() == Busy::High { up * 0.85 } else { up * 1.15 }, up]
+            }
+            (None, None, _)
+                if matches!(self.metric, Metric::Cpu | Metric::Memory | Metric::Disk) =>
+            {
+                Self::FULL
+            }
             (None, None, _) => return None,
         })
     }
@@ -309,7 +336,9 @@ mod tests {
     use super::*;
 
     fn detect(variables: &[(&str, &str)]) -> Colors {
-        Colors::detect(|name| variables.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned()))
+        Colors::detect(|name| {
+            variables.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned())
+        })
     }
 
     #[test]
@@ -337,11 +366,20 @@ mod tests {
     fn values_are_coloured_by_how_close_they_are_to_scaling_up() {
         let limits = |metric, target, up, down| MetricLimits { metric, target, up, down };
         let cpu = limits(Metric::Cpu, None, Some(75.0), Some(40.0));
-        assert_eq!([50.0, 70.0, 80.0].map(|value| cpu.zone(value)), [Zone::Calm, Zone::Near, Zone::Busy]);
+        assert_eq!(
+            [50.0, 70.0, 80.0].map(|value| cpu.zone(value)),
+            [Zone::Calm, Zone::Near, Zone::Busy]
+        );
         let memory = limits(Metric::FreeMemory, None, Some(200.0), Some(450.0));
-        assert_eq!([500.0, 250.0, 100.0].map(|value| memory.zone(value)), [Zone::Calm, Zone::Near, Zone::Busy]);
+        assert_eq!(
+            [500.0, 250.0, 100.0].map(|value| memory.zone(value)),
+            [Zone::Calm, Zone::Near, Zone::Busy]
+        );
         let target = limits(Metric::Cpu, Some(60.0), None, None);
-        assert_eq!([60.0, 65.0, 70.0].map(|value| target.zone(value)), [Zone::Calm, Zone::Near, Zone::Busy]);
+        assert_eq!(
+            [60.0, 65.0, 70.0].map(|value| target.zone(value)),
+            [Zone::Calm, Zone::Near, Zone::Busy]
+        );
         assert_eq!(
             [80.0, 100.0].map(|value| limits(Metric::Cpu, None, None, None).zone(value)),
             [Zone::Calm, Zone::Busy]

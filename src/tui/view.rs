@@ -1,5 +1,5 @@
-//! What pages and overlays have in common. Each one is a [`View`] that owns its state, its keys and its drawing, sees
-//! everything else through a [`Context`], and changes it through [`Effect`]s.
+//! What pages and overlays have in common. Each one is a [`View`] that owns its state, its keys and
+//! its drawing, sees everything else through a [`Context`], and changes it through [`Effect`]s.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -173,7 +173,8 @@ impl<'a> Context<'a> {
 
     /// Returns the log lines that were kept of a droplet, if nothing else is left of its logs.
     pub(crate) fn kept_lines(&self, id: DropletId) -> Option<&'a LastWords> {
-        let exists = self.cluster.observation.as_ref().is_some_and(|seen| seen.member(id).is_some());
+        let exists =
+            self.cluster.observation.as_ref().is_some_and(|seen| seen.member(id).is_some());
         self.recorded?.final_logs(id).filter(|_| !exists)
     }
 
@@ -196,7 +197,11 @@ impl<'a> Context<'a> {
                 || seen.load_balancer.as_ref().is_some_and(|balancer| balancer.name == first)
         });
         // A clone may be gone by now.
-        if is_named || first.ends_with(|it: char| it.is_ascii_digit()) { text.to_owned() } else { capitalize(text) }
+        if is_named || first.ends_with(|it: char| it.is_ascii_digit()) {
+            text.to_owned()
+        } else {
+            capitalize(text)
+        }
     }
 
     /// Returns the flags that a command in the shell needs to reach this cluster.
@@ -221,7 +226,8 @@ pub struct Settings {
     pub cursor: Option<Timestamp>,
     /// The columns of the droplet table after the name; `None` for the usual ones.
     pub columns: Option<Vec<Column>>,
-    /// The column by which the droplets are sorted. By default the base droplet comes first, then the oldest.
+    /// The column by which the droplets are sorted. By default the base droplet comes first, then
+    /// the oldest.
     pub sort: Option<Column>,
     pub is_reversed: bool,
 }
@@ -256,7 +262,8 @@ impl Settings {
         self.is_reversed = if self.sort == Some(column) {
             !self.is_reversed
         } else {
-            matches!(column, Column::Metric(metric) if metric != Metric::FreeMemory) || column == Column::Price
+            matches!(column, Column::Metric(metric) if metric != Metric::FreeMemory)
+                || column == Column::Price
         };
         self.sort = Some(column);
     }

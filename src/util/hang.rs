@@ -1,5 +1,5 @@
-//! A file on a network drive can hang for hours, and no such call can be interrupted. So whatever scaling waits for runs on a thread of
-//! its own, which is left behind after a limit.
+//! A file on a network drive can hang for hours, and no such call can be interrupted. So whatever
+//! scaling waits for runs on a thread of its own, which is left behind after a limit.
 
 use std::io::{self, ErrorKind};
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
@@ -29,7 +29,8 @@ fn hanging_calls() -> MutexGuard<'static, Vec<HangingCall>> {
     calls
 }
 
-/// Returns the result of a call that may hang, without holding up other tasks. `name` identifies the call, such as by its path.
+/// Returns the result of a call that may hang, without holding up other tasks. `name` identifies
+/// the call, such as by its path.
 pub async fn unless_hanging<T: Send + 'static>(
     name: String,
     limit: Duration,
@@ -54,7 +55,8 @@ pub fn block_unless_hanging<T: Send + 'static>(
         return Err(hangs());
     }
     let (sender, result) = sync_channel(1);
-    let thread = thread::Builder::new().name("file".to_owned()).spawn(move || drop(sender.send(call())))?;
+    let thread =
+        thread::Builder::new().name("file".to_owned()).spawn(move || drop(sender.send(call())))?;
     result.recv_timeout(limit).map_err(|error| match error {
         RecvTimeoutError::Timeout => {
             hanging_calls().push(HangingCall { name, since: Instant::now(), thread });
@@ -73,7 +75,8 @@ mod tests {
         let (_release, blocked) = sync_channel::<()>(0);
         let hung = block_unless_hanging("a".to_owned(), Duration::ZERO, move || blocked.recv());
         assert_eq!(hung.unwrap_err().kind(), ErrorKind::TimedOut);
-        let results = ["a", "b"].map(|name| block_unless_hanging(name.to_owned(), RETRY_AFTER, || 7).ok());
+        let results =
+            ["a", "b"].map(|name| block_unless_hanging(name.to_owned(), RETRY_AFTER, || 7).ok());
         assert_eq!(results, [None, Some(7)]);
     }
 }

@@ -1,4 +1,5 @@
-//! Decodes files to UTF-8 text while they are read: also UTF-16 and the code page of Windows. Limits protect against endless ones.
+//! Decodes files to UTF-8 text while they are read: also UTF-16 and the code page of Windows.
+//! Limits protect against endless ones.
 
 use std::fs::File;
 use std::io::{self, Cursor, Read};
@@ -21,7 +22,8 @@ pub fn decode(mut input: impl Read) -> io::Result<Text<impl Read>> {
     input.by_ref().take(HEAD_BYTES).read_to_end(&mut bytes)?;
     let encoding = detect_encoding(&bytes);
     let bytes = Cursor::new(bytes).chain(input);
-    let mut reader = DecodeReaderBytesBuilder::new().encoding(Some(encoding)).bom_override(true).build(bytes);
+    let mut reader =
+        DecodeReaderBytesBuilder::new().encoding(Some(encoding)).bom_override(true).build(bytes);
     let mut head = Vec::new();
     reader.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
     if head.contains(&0) {
@@ -30,8 +32,12 @@ pub fn decode(mut input: impl Read) -> io::Result<Text<impl Read>> {
         ));
     }
     let is_complete = (head.len() as u64) < HEAD_BYTES;
-    let end = head.iter().rposition(|byte| *byte == b'\n').filter(|_| !is_complete).unwrap_or(head.len());
-    Ok(Text { head: String::from_utf8_lossy(&head[..end]).into_owned(), reader: Cursor::new(head).chain(reader) })
+    let end =
+        head.iter().rposition(|byte| *byte == b'\n').filter(|_| !is_complete).unwrap_or(head.len());
+    Ok(Text {
+        head: String::from_utf8_lossy(&head[..end]).into_owned(),
+        reader: Cursor::new(head).chain(reader),
+    })
 }
 
 /// Returns the encoding of a file without a byte-order mark.
@@ -71,7 +77,9 @@ impl<R: Read> Read for LimitedReader<R> {
         let after_end = buffer[..count].iter().rev().position(|byte| b"\r\n".contains(byte));
         (self.bytes, self.line_bytes) =
             (self.bytes.saturating_add(count), after_end.unwrap_or(self.line_bytes + count));
-        for (what, bytes, mib) in [("it", self.bytes, self.max_mib), ("a line", self.line_bytes, self.max_line_mib)] {
+        for (what, bytes, mib) in
+            [("it", self.bytes, self.max_mib), ("a line", self.line_bytes, self.max_line_mib)]
+        {
             if bytes.div_ceil(1 << 20) > mib {
                 return Err(io::Error::other(format!("{what} is larger than {mib} MiB")));
             }

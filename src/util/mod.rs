@@ -1,4 +1,5 @@
-//! Small helpers that know nothing about clusters: texts, files as people save them, and time zones.
+//! Small helpers that know nothing about clusters: texts, files as people save them, and time
+//! zones.
 
 pub(crate) mod advice;
 pub mod glossary;

@@ -5,7 +5,8 @@ use std::str::FromStr;
 use jiff::ToSpan;
 use jiff::civil::Date;
 
-const NAMES: &str = "January February March April May June July August September October November December";
+const NAMES: &str =
+    "January February March April May June July August September October November December";
 
 /// Returns `Jan`, `Feb` and so on.
 pub fn short_names() -> impl Iterator<Item = &'static str> {
@@ -14,8 +15,9 @@ pub fn short_names() -> impl Iterator<Item = &'static str> {
 
 /// Returns the number of a month. Its name may be in any case, and cut to three letters or more.
 pub fn number(word: &str) -> Option<i8> {
-    let is_start =
-        |name: &str| word.len() >= 3 && name.get(..word.len()).is_some_and(|it| it.eq_ignore_ascii_case(word));
+    let is_start = |name: &str| {
+        word.len() >= 3 && name.get(..word.len()).is_some_and(|it| it.eq_ignore_ascii_case(word))
+    };
     (1..).zip(NAMES.split(' ')).find(|(_, name)| is_start(name)).map(|(number, _)| number)
 }
 
@@ -36,7 +38,9 @@ impl WantedMonth {
         match self {
             Self::Current => current,
             Self::Previous => current.saturating_sub(1.month()),
-            Self::Named(month) => current.saturating_sub((current.month() - month).rem_euclid(12).months()),
+            Self::Named(month) => {
+                current.saturating_sub((current.month() - month).rem_euclid(12).months())
+            }
             Self::Exact(first) => first,
         }
     }
@@ -47,10 +51,15 @@ impl FromStr for WantedMonth {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let text = text.to_lowercase();
-        let words: Vec<&str> = text.split([' ', '-', '/', '.', ',']).filter(|word| !word.is_empty()).collect();
-        let month = |word: &str| number(word).or_else(|| word.parse().ok().filter(|it| (1..=12).contains(it)));
+        let words: Vec<&str> =
+            text.split([' ', '-', '/', '.', ',']).filter(|word| !word.is_empty()).collect();
+        let month = |word: &str| {
+            number(word).or_else(|| word.parse().ok().filter(|it| (1..=12).contains(it)))
+        };
         let exact = |year: &str, name: &str| {
-            Date::new(year.parse().ok().filter(|year| *year >= 2000)?, month(name)?, 1).ok().map(Self::Exact)
+            Date::new(year.parse().ok().filter(|year| *year >= 2000)?, month(name)?, 1)
+                .ok()
+                .map(Self::Exact)
         };
         let wanted = match words[..] {
             _ if text.starts_with('-') => None,
@@ -78,7 +87,8 @@ mod tests {
 
     #[test]
     fn a_month_is_read_as_people_write_it() {
-        for text in "2026-12|2026/12|12/2026|12.2026|Dec 2026|december, 2026|December|dec|12|last|Last month|2026-12-01"
+        for text in "2026-12|2026/12|12/2026|12.2026|Dec 2026|december, \
+                     2026|December|dec|12|last|Last month|2026-12-01"
             .split('|')
         {
             assert_eq!(resolve(text).as_deref(), Some("2026-12-01"), "{text}");

@@ -4,10 +4,10 @@ use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
-const FILES: &str = "The service runs as the user dropscale, and cannot see home folders. Make the file readable for the group \
-                     dropscale, or pass it with LoadCredential";
-const COMPILER: &str =
-    "If it compiles code while it runs, as Node.js does, set MemoryDenyWriteExecute=no with `systemctl edit dropscale`";
+const FILES: &str = "The service runs as the user dropscale, and cannot see home folders. Make \
+                     the file readable for the group dropscale, or pass it with LoadCredential";
+const COMPILER: &str = "If it compiles code while it runs, as Node.js does, set \
+                        MemoryDenyWriteExecute=no with `systemctl edit dropscale`";
 
 /// systemd sets this variable for a unit with credentials, such as ours.
 fn is_service() -> bool {
@@ -26,9 +26,13 @@ pub fn explain_io(error: &io::Error) -> String {
     advise(error.to_string(), (error.kind() == io::ErrorKind::PermissionDenied).then_some(FILES))
 }
 
-/// Adds to the description of a program's failure. A shell reports the signal of its child as 128 plus its number.
+/// Adds to the description of a program's failure. A shell reports the signal of its child as 128
+/// plus its number.
 pub fn explain_exit(text: String, status: ExitStatus, stderr: &str) -> String {
     const SIGTRAP: i32 = 5;
     let is_trapped = status.signal() == Some(SIGTRAP) || status.code() == Some(128 + SIGTRAP);
-    advise(text, is_trapped.then_some(COMPILER).or(stderr.contains("Permission denied").then_some(FILES)))
+    advise(
+        text,
+        is_trapped.then_some(COMPILER).or(stderr.contains("Permission denied").then_some(FILES)),
+    )
 }

@@ -1,4 +1,5 @@
-//! A stable sort that is compiled once. The standard one is compiled again for each call, and was a twelfth of our machine code.
+//! A stable sort that is compiled once. The standard one is compiled again for each call, and was a
+//! twelfth of our machine code.
 
 use std::cmp::Ordering;
 

@@ -7,17 +7,24 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
     let similarity = |candidate: &str| {
         let candidate = &*plain(candidate);
         // Part of a name, such as `bandwidth` for `outbound_bandwidth`.
-        if word.len() >= 3 && word != candidate && (candidate.contains(&word) || word.contains(candidate)) {
+        if word.len() >= 3
+            && word != candidate
+            && (candidate.contains(&word) || word.contains(candidate))
+        {
             return 0.9;
         }
         let edits = strsim::normalized_damerau_levenshtein(&word, candidate);
         edits.max(strsim::jaro_winkler(&word, candidate) - 0.15)
     };
-    let best = candidates.into_iter().map(|name| (similarity(name), name)).max_by(|a, b| a.0.total_cmp(&b.0))?;
+    let best = candidates
+        .into_iter()
+        .map(|name| (similarity(name), name))
+        .max_by(|a, b| a.0.total_cmp(&b.0))?;
     (best.0 >= 0.6).then_some(best.1)
 }
 
-/// Returns the end of an error message, `: did you mean "scale_up"?`, or nothing if no candidate is similar.
+/// Returns the end of an error message, `: did you mean "scale_up"?`, or nothing if no candidate is
+/// similar.
 pub fn did_you_mean<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> String {
     nearest(word, candidates).map_or_else(String::new, |near| format!(": did you mean {near:?}?"))
 }
@@ -28,7 +35,16 @@ mod tests {
 
     #[test]
     fn typing_errors_are_recognised() {
-        let names = ["tag", "base_droplet", "snapshot", "clone_prefix", "load_balancer", "min", "max", "scale_up"];
+        let names = [
+            "tag",
+            "base_droplet",
+            "snapshot",
+            "clone_prefix",
+            "load_balancer",
+            "min",
+            "max",
+            "scale_up",
+        ];
         assert_eq!(nearest("sclae_up", names), Some("scale_up"));
         assert_eq!(nearest("scaleup", names), Some("scale_up"));
         assert_eq!(nearest("load-balancer", names), Some("load_balancer"));

@@ -1,11 +1,12 @@
-//! Makes names, tags and server messages safe to print. Control characters in them could drive the terminal, and directional
-//! characters could reorder the surrounding text.
+//! Makes names, tags and server messages safe to print. Control characters in them could drive the
+//! terminal, and directional characters could reorder the surrounding text.
 
 use std::borrow::Cow;
 
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
-/// Removes control and invisible characters. Tabs and line ends become spaces, so that words stay apart.
+/// Removes control and invisible characters. Tabs and line ends become spaces, so that words stay
+/// apart.
 pub fn clean(text: &str) -> Cow<'_, str> {
     if text.chars().all(is_safe) {
         return Cow::Borrowed(text);
@@ -33,7 +34,8 @@ pub fn escape(text: &str) -> Cow<'_, str> {
     Cow::Owned(escaped)
 }
 
-/// Returns true unless a character is a control character, a directional mark, or another invisible character.
+/// Returns true unless a character is a control character, a directional mark, or another invisible
+/// character.
 pub fn is_safe(c: char) -> bool {
     let is_invisible = matches!(c,
         '\u{ad}' | '\u{61c}' | '\u{180e}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}'
@@ -123,18 +125,22 @@ pub fn contains_ignoring_case(text: &str, lowercase: &str) -> bool {
 pub fn find_ignoring_ascii_case(text: &str, lowercase: &str) -> Option<usize> {
     let wanted = lowercase.as_bytes();
     let Some(first) = wanted.first() else { return Some(0) };
-    let is_match = |part: &[u8]| part[0].to_ascii_lowercase() == *first && part.eq_ignore_ascii_case(wanted);
+    let is_match =
+        |part: &[u8]| part[0].to_ascii_lowercase() == *first && part.eq_ignore_ascii_case(wanted);
     text.as_bytes().windows(wanted.len()).position(is_match)
 }
 
 /// Starts a sentence.
 pub fn capitalize(text: &str) -> String {
     let mut characters = text.chars();
-    characters.next().map_or_else(String::new, |first| first.to_uppercase().chain(characters).collect())
+    characters
+        .next()
+        .map_or_else(String::new, |first| first.to_uppercase().chain(characters).collect())
 }
 
-/// Adds flags to the `dropscale` commands in a message, so that they reach the same cluster. Commands are in backticks. Most
-/// modules write them without flags, since they do not know the command line.
+/// Adds flags to the `dropscale` commands in a message, so that they reach the same cluster.
+/// Commands are in backticks. Most modules write them without flags, since they do not know the
+/// command line.
 pub fn add_flags(message: &str, flags: &str) -> String {
     let complete = |(index, part): (usize, &str)| {
         // A name can contain a backtick, so counting them does not tell where a command starts.
@@ -145,7 +151,8 @@ pub fn add_flags(message: &str, flags: &str) -> String {
     message.split('`').enumerate().map(complete).collect::<Vec<_>>().join("`")
 }
 
-/// Returns true if the locale uses UTF-8. Without a locale, as in a container, most terminals use it anyway.
+/// Returns true if the locale uses UTF-8. Without a locale, as in a container, most terminals use
+/// it anyway.
 pub fn is_utf8(variable: impl Fn(&str) -> Option<String>) -> bool {
     let set = |name| variable(name).filter(|value| !value.is_empty());
     let locale = ["LC_ALL", "LC_CTYPE", "LANG"].into_iter().find_map(set);
@@ -158,10 +165,14 @@ mod tests {
 
     #[test]
     fn commands_in_messages_get_the_flags() {
-        let message = "dropscale did not create it; run `dropscale adopt`, or see `doctl compute droplet list`";
+        let message = "dropscale did not create it; run `dropscale adopt`, or see `doctl compute \
+                       droplet list`";
         let complete = message.replace("adopt", "adopt --config 'my files/web.toml'");
         assert_eq!(add_flags(message, " --config 'my files/web.toml'"), complete);
-        assert_eq!(add_flags("`dropscale run -- id`", " --cluster a"), "`dropscale run --cluster a -- id`");
+        assert_eq!(
+            add_flags("`dropscale run -- id`", " --cluster a"),
+            "`dropscale run --cluster a -- id`"
+        );
     }
 
     #[test]
@@ -184,7 +195,8 @@ mod tests {
 
     #[test]
     fn a_search_ignores_the_case() {
-        let found = ["", "web", "b-1", "web-12", "ä"].map(|wanted| contains_ignoring_case("WEB-1", wanted));
+        let found =
+            ["", "web", "b-1", "web-12", "ä"].map(|wanted| contains_ignoring_case("WEB-1", wanted));
         assert_eq!(found, [true, true, true, false, false]);
         assert!(contains_ignoring_case("ÄRGER", "är"));
     }

@@ -15,13 +15,19 @@ enum Message<T> {
 
 impl<T: Send + 'static> WriterThread<T> {
     /// Starts a thread that passes each item to `write`. At most `capacity` items wait for it.
-    pub fn start(name: &str, capacity: usize, mut write: impl FnMut(T) + Send + 'static) -> io::Result<Self> {
+    pub fn start(
+        name: &str,
+        capacity: usize,
+        mut write: impl FnMut(T) + Send + 'static,
+    ) -> io::Result<Self> {
         let (sender, messages) = sync_channel(capacity);
         let handle = move |message| match message {
             Message::Write(item) => write(item),
             Message::Flush(done) => drop(done),
         };
-        thread::Builder::new().name(name.to_owned()).spawn(move || messages.into_iter().for_each(handle))?;
+        thread::Builder::new()
+            .name(name.to_owned())
+            .spawn(move || messages.into_iter().for_each(handle))?;
         Ok(Self(sender))
     }
 

@@ -29,20 +29,26 @@ const ABBREVIATIONS: [(i32, &str); 23] = [
     (780, "NZDT"),
 ];
 
-/// Returns the zones that the start of a text can mean, and the rest: `Z`, `-03`, `+01:00`, `GMT+0100`, `UTC+1`, `CET` or `America/Chicago`.
+/// Returns the zones that the start of a text can mean, and the rest: `Z`, `-03`, `+01:00`,
+/// `GMT+0100`, `UTC+1`, `CET` or `America/Chicago`.
 pub fn split_zone(text: &str) -> (Vec<TimeZone>, &str) {
     let start = text.strip_prefix(' ').unwrap_or(text);
     let after_name = start.strip_prefix("GMT").or_else(|| start.strip_prefix("UTC"));
-    if let Some((offset, rest)) = split_offset(after_name.unwrap_or(start)).or_else(|| split_short_offset(after_name?))
+    if let Some((offset, rest)) =
+        split_offset(after_name.unwrap_or(start)).or_else(|| split_short_offset(after_name?))
     {
         return (vec![offset.to_time_zone()], rest);
     }
-    let (name, rest) =
-        start.split_at(start.bytes().take_while(|c| c.is_ascii_alphanumeric() || b"/_-+".contains(c)).count());
-    let known = ABBREVIATIONS.iter().filter(|(_, names)| names.split(' ').any(|known| known == name));
-    let fixed = known.filter_map(|(minutes, _)| Some(Offset::from_seconds(minutes * 60).ok()?.to_time_zone()));
+    let (name, rest) = start.split_at(
+        start.bytes().take_while(|c| c.is_ascii_alphanumeric() || b"/_-+".contains(c)).count(),
+    );
+    let known =
+        ABBREVIATIONS.iter().filter(|(_, names)| names.split(' ').any(|known| known == name));
+    let fixed = known
+        .filter_map(|(minutes, _)| Some(Offset::from_seconds(minutes * 60).ok()?.to_time_zone()));
     let is_place = name.contains('/') && name.starts_with(char::is_uppercase);
-    let zones: Vec<TimeZone> = if is_place { TimeZone::get(name).into_iter().collect() } else { fixed.collect() };
+    let zones: Vec<TimeZone> =
+        if is_place { TimeZone::get(name).into_iter().collect() } else { fixed.collect() };
     if zones.is_empty() { (zones, text) } else { (zones, rest) }
 }
 
@@ -60,13 +66,16 @@ fn split_short_offset(text: &str) -> Option<(Offset, &str)> {
 }
 
 fn split_minutes(is_west: bool, hours: i32, text: &str) -> Option<(Offset, &str)> {
-    let (minutes, rest) = split_two_digits(text.strip_prefix(':').unwrap_or(text)).unwrap_or((0, text));
+    let (minutes, rest) =
+        split_two_digits(text.strip_prefix(':').unwrap_or(text)).unwrap_or((0, text));
     let offset = Offset::from_seconds(hours * 3600 + minutes * 60).ok()?;
     let is_valid = hours <= 14 && minutes < 60 && !rest.starts_with(char::is_alphanumeric);
     is_valid.then_some((if is_west { -offset } else { offset }, rest))
 }
 
 fn split_two_digits(text: &str) -> Option<(i32, &str)> {
-    let (digits, rest) = text.split_at_checked(2).filter(|(digits, _)| digits.bytes().all(|c| c.is_ascii_digit()))?;
+    let (digits, rest) = text
+        .split_at_checked(2)
+        .filter(|(digits, _)| digits.bytes().all(|c| c.is_ascii_digit()))?;
     Some((digits.parse().ok()?, rest))
 }

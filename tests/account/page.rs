@@ -6,10 +6,14 @@ use std::time::Duration;
 use crossterm::event::KeyCode;
 use dropscale::cluster::{Metric, Nonce};
 use dropscale::control::scaling::{Change, Operation};
-use dropscale::control::worker::{self, AccountSetup, AppState, ClusterSetup, Command, Handle, Setup};
+use dropscale::control::worker::{
+    self, AccountSetup, AppState, ClusterSetup, Command, Handle, Setup,
+};
 use dropscale::hook::Processes;
 use dropscale::policy::Policy;
-use dropscale::simulator::{ApiError, ApiFault, Call, Scenario, SharedWorld, SimulatedCloud, TokioClock, World};
+use dropscale::simulator::{
+    ApiError, ApiFault, Call, Scenario, SharedWorld, SimulatedCloud, TokioClock, World,
+};
 use dropscale::tui::task::Task;
 use dropscale::tui::{Options, fixtures};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -39,7 +43,8 @@ fn account() -> Scenario {
 
 fn cluster_of(droplets: u32) -> Scenario {
     let text = format!(
-        "description = ''\nhistory = '10m'\ncluster.clones = {}\nload_balancer.tag = 'web'\nworkload.base = {}.0",
+        "description = ''\nhistory = '10m'\ncluster.clones = {}\nload_balancer.tag = \
+         'web'\nworkload.base = {}.0",
         droplets.max(1) - 1,
         droplets * 50
     );
@@ -59,7 +64,11 @@ impl Visit {
         Self::with(scenario, size, |_| Vec::new())
     }
 
-    fn with(mut scenario: Scenario, size: (u16, u16), prepare: impl FnOnce(&SharedWorld) -> Vec<ClusterSetup>) -> Self {
+    fn with(
+        mut scenario: Scenario,
+        size: (u16, u16),
+        prepare: impl FnOnce(&SharedWorld) -> Vec<ClusterSetup>,
+    ) -> Self {
         (scenario.latency.min, scenario.latency.max) = (ROUND_TRIP, ROUND_TRIP);
         let clock = TokioClock::starting_at(fixtures::now());
         let world = SharedWorld::new(&scenario, 1, Arc::new(clock)).unwrap();
@@ -98,7 +107,9 @@ impl Visit {
     async fn follow(&mut self, time: Duration, is_done: impl Fn(&str) -> bool) -> bool {
         let deadline = Instant::now() + time;
         while !is_done(&self.screen.text()) {
-            let Ok(changed) = timeout_at(deadline, self.worker.state.changed()).await else { return false };
+            let Ok(changed) = timeout_at(deadline, self.worker.state.changed()).await else {
+                return false;
+            };
             changed.unwrap();
             self.show_latest();
         }
@@ -122,7 +133,9 @@ impl Visit {
     }
 
     fn calls(&self) -> Vec<Call> {
-        self.world.with(|world| world.log().iter().filter(|call| call.caller == VISITOR).cloned().collect())
+        self.world.with(|world| {
+            world.log().iter().filter(|call| call.caller == VISITOR).cloned().collect()
+        })
     }
 
     fn has_only_read(&self) -> bool {
@@ -141,23 +154,28 @@ fn has_metrics(screen: &str) -> bool {
 
 fn most_within(calls: &[Call], time: Duration) -> usize {
     let length = i64::try_from(time.as_millis()).unwrap();
-    let count =
-        |(index, first): (usize, &Call)| calls[index..].partition_point(|call| call.at_ms < first.at_ms + length);
+    let count = |(index, first): (usize, &Call)| {
+        calls[index..].partition_point(|call| call.at_ms < first.at_ms + length)
+    };
     calls.iter().enumerate().map(count).max().unwrap_or(0)
 }
 
 #[tokio::test(start_paused = true)]
 async fn names_take_two_round_trips_and_visible_metrics_four() {
-    for (scenario, summary) in
-        [(cluster_of(1), "1 droplet in"), (account(), "14 droplets in"), (cluster_of(1000), "1000 droplets in")]
-    {
+    for (scenario, summary) in [
+        (cluster_of(1), "1 droplet in"),
+        (account(), "14 droplets in"),
+        (cluster_of(1000), "1000 droplets in"),
+    ] {
         let mut visit = Visit::start(scenario, (120, 36));
         let (names, metrics) = (visit.expect(summary).await, visit.until(has_metrics).await);
         println!(
             "{summary}: names after {names} round trips, metrics after {metrics}, {} requests",
             visit.calls().len()
         );
-        assert!(names <= 2.0 && metrics <= 4.0 && visit.calls().len() < 130 && visit.has_only_read());
+        assert!(
+            names <= 2.0 && metrics <= 4.0 && visit.calls().len() < 130 && visit.has_only_read()
+        );
     }
     let mut visit = Visit::with(cluster_of(0), (80, 24), |world| {
         world.with(|world| world.delete_by_hand(world.droplets().map(|it| it.id).max().unwrap()));
@@ -186,7 +204,8 @@ async fn the_first_screen_says_what_it_costs_what_is_sick_and_what_would_be_save
     for (width, height) in [(1, 1), (50, 12), (60, 20), (200, 60)] {
         visit.screen.resize(width, height);
     }
-    let sick = visit.world.with(|world| world.droplets().find(|it| it.name == "shop002").unwrap().id);
+    let sick =
+        visit.world.with(|world| world.droplets().find(|it| it.name == "shop002").unwrap().id);
     visit.world.with(|world| world.set_unhealthy(sick, true));
     visit.follow(MINUTE * 6, |screen| screen.contains("fails health checks")).await;
     visit.screen.expect("shop002 fails the load balancer's health check");
@@ -227,7 +246,11 @@ async fn a_group_has_the_usual_pages_and_no_way_to_change_anything() {
     }
     for cluster in 0..3 {
         let operation = Operation::requested(Change::Up(1));
-        visit.run([Command::Run { cluster, operation }, Command::Auto { cluster, on: true }].map(Task::Send).to_vec());
+        visit.run(
+            [Command::Run { cluster, operation }, Command::Auto { cluster, on: true }]
+                .map(Task::Send)
+                .to_vec(),
+        );
     }
     visit.press(KeyCode::Enter);
     visit.expect("GB left").await;
@@ -260,7 +283,8 @@ async fn a_pool_shows_its_limits_its_target_and_its_history() {
 
 #[tokio::test(start_paused = true)]
 async fn nodes_of_kubernetes_are_folded_and_cost_no_requests() {
-    let text = "description = ''\nworkload.base = 1.0\ncluster.plain = true\n[[droplets]]\nname = 'node'\ncount = 40\ntags = ['k8s', 'k8s:worker']";
+    let text = "description = ''\nworkload.base = 1.0\ncluster.plain = true\n[[droplets]]\nname = \
+                'node'\ncount = 40\ntags = ['k8s', 'k8s:worker']";
     let mut visit = Visit::start(Scenario::parse(text, "test").unwrap(), (80, 24));
     visit.expect("Kubernetes …  40 droplets").await;
     visit.follow(MINUTE / 2, |_| false).await;
@@ -280,7 +304,9 @@ async fn failures_are_named_and_end_by_themselves() {
     visit.world.with(|world| {
         world.set_outage(false);
         world.inject(|call| match call.path.as_str() {
-            path if path.contains("/load_balancers") => ApiFault::Error(ApiError::new(500, "broken")),
+            path if path.contains("/load_balancers") => {
+                ApiFault::Error(ApiError::new(500, "broken"))
+            }
             path if path.contains("/metrics/") => ApiFault::Error(ApiError::new(500, "broken")),
             _ => ApiFault::None,
         });
@@ -289,12 +315,17 @@ async fn failures_are_named_and_end_by_themselves() {
     visit.screen.expect("Load balancers cannot be read");
     visit.screen.expect_absent("agent");
     visit.world.with(World::clear_injection);
-    visit.until(|screen| has_metrics(screen) && screen.contains("shop-lb") && !screen.contains("cannot")).await;
+    visit
+        .until(|screen| {
+            has_metrics(screen) && screen.contains("shop-lb") && !screen.contains("cannot")
+        })
+        .await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn with_a_configuration_the_account_is_one_key_away_and_costs_nothing_until_then() {
-    let mut visit = Visit::with(Scenario::named("shop").unwrap(), (120, 36), |world| vec![autoscaler(world)]);
+    let mut visit =
+        Visit::with(Scenario::named("shop").unwrap(), (120, 36), |world| vec![autoscaler(world)]);
     visit.expect("web005").await;
     assert!(!visit.calls().iter().any(|call| call.path.contains("autoscale")));
     visit.keys("0");
@@ -317,7 +348,11 @@ async fn an_hour_of_scrolling_beside_an_autoscaler_takes_a_third_of_the_requests
         let mut visit = Visit::start(cluster_of(droplets), (120, 36));
         let cloud = Arc::new(SimulatedCloud::new(visit.world.clone(), Arc::new(visit.clock)));
         let setup = Setup::new(vec![autoscaler(&visit.world)], Arc::new(|| Nonce::new(2)));
-        let service = worker::start(cloud, Arc::new(Processes), Setup { focus: None, range: Duration::ZERO, ..setup });
+        let service = worker::start(
+            cloud,
+            Arc::new(Processes),
+            Setup { focus: None, range: Duration::ZERO, ..setup },
+        );
         for _ in 0..30 {
             // Drawing each state of a thousand droplets would take minutes.
             sleep(MINUTE * 2).await;
@@ -330,7 +365,8 @@ async fn an_hour_of_scrolling_beside_an_autoscaler_takes_a_third_of_the_requests
         let (own, all) = (visit.calls(), visit.world.with(|world| world.log().to_vec()));
         let (hour, minute) = (most_within(&all, MINUTE * 60), most_within(&all, MINUTE));
         println!(
-            "{droplets} droplets: {} own requests. With the autoscaler {hour} an hour, at most {minute} a minute",
+            "{droplets} droplets: {} own requests. With the autoscaler {hour} an hour, at most \
+             {minute} a minute",
             own.len()
         );
         assert!(own.len() <= 5000 / 3 && hour < 5000 && minute <= 250 && visit.has_only_read());

@@ -20,10 +20,25 @@ fn lines() -> impl Strategy<Value = String> {
     ];
     let words = [
         &words[..],
-        &["nan", "1e999", "0x", "true", "{}", "[1, 'a']", "1979-05-27", "=", "\n", "\r\n", "#", "\u{feff}", "ä"],
+        &[
+            "nan",
+            "1e999",
+            "0x",
+            "true",
+            "{}",
+            "[1, 'a']",
+            "1979-05-27",
+            "=",
+            "\n",
+            "\r\n",
+            "#",
+            "\u{feff}",
+            "ä",
+        ],
     ]
     .concat();
-    proptest::collection::vec(proptest::sample::select(words), 0..40).prop_map(|words| words.concat())
+    proptest::collection::vec(proptest::sample::select(words), 0..40)
+        .prop_map(|words| words.concat())
 }
 
 proptest! {

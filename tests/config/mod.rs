@@ -41,11 +41,12 @@ const REQUIRED: [(&str, &str); 5] = [
 
 fn load_variables<'a>(more: &[(&'a str, &'a str)]) -> Result<Config, String> {
     let variables = REQUIRED.iter().chain(more).copied();
-    load(&Flags::default(), &Environment::new(&empty_home(), variables)).map_err(|errors| errors.to_string())
+    load(&Flags::default(), &Environment::new(&empty_home(), variables))
+        .map_err(|errors| errors.to_string())
 }
 
-/// In the invalid files, `#! text` expects a problem with this text on the same line. On a line of its own, it expects a
-/// problem without a line. There must be no other problems.
+/// In the invalid files, `#! text` expects a problem with this text on the same line. On a line of
+/// its own, it expects a problem without a line. There must be no other problems.
 #[test]
 fn every_mistake_is_reported_with_its_line_and_nothing_else_is() {
     let mut files = 0;
@@ -61,13 +62,16 @@ fn every_mistake_is_reported_with_its_line_and_nothing_else_is() {
             let expected = expected.trim();
             let is_here = |origin: &Option<Origin>| match origin {
                 Some(Origin::File(place)) => {
-                    place.line == index + 1 && Path::new(&*place.file) == path && place.column <= line.chars().count()
+                    place.line == index + 1
+                        && Path::new(&*place.file) == path
+                        && place.column <= line.chars().count()
                 }
                 _ => before.is_empty(),
             };
             let found = left.iter().position(|p| is_here(&p.origin) && p.text.contains(expected));
-            let found =
-                found.unwrap_or_else(|| panic!("{} line {}: {expected:?} not in\n{errors}", path.display(), index + 1));
+            let found = found.unwrap_or_else(|| {
+                panic!("{} line {}: {expected:?} not in\n{errors}", path.display(), index + 1)
+            });
             left.remove(found);
         }
         assert!(left.is_empty(), "{}: unexpected {left:#?}", path.display());
@@ -86,8 +90,12 @@ fn mistakes_in_settings_of_the_interface_are_only_warnings() {
         for (number, line) in (1..).zip(fs::read_to_string(&path).unwrap().lines()) {
             let Some((_, expected)) = line.split_once("#! ") else { continue };
             let place = format!("{}:{number}:", path.display());
-            let found = warnings.iter().position(|text| text.starts_with(&place) && text.contains(expected));
-            warnings.remove(found.unwrap_or_else(|| panic!("{name} line {number}: {expected:?} not in {warnings:#?}")));
+            let found = warnings
+                .iter()
+                .position(|text| text.starts_with(&place) && text.contains(expected));
+            warnings.remove(found.unwrap_or_else(|| {
+                panic!("{name} line {number}: {expected:?} not in {warnings:#?}")
+            }));
         }
         assert_eq!(warnings, [""; 0], "{name}");
     }
@@ -96,7 +104,9 @@ fn mistakes_in_settings_of_the_interface_are_only_warnings() {
 #[test]
 fn a_setting_can_be_given_without_those_that_must_fit_it() {
     let text = fs::read_to_string(folder("valid/minimal.toml")).unwrap();
-    let timing = |more: &str| parse_str(&format!("{text}\n{more}\n"), "my.toml").unwrap().cluster().spec.timing.clone();
+    let timing = |more: &str| {
+        parse_str(&format!("{text}\n{more}\n"), "my.toml").unwrap().cluster().spec.timing.clone()
+    };
     assert_eq!(timing("timing.backoff = '5h'").backoff_max, Duration::from_secs(5 * 3600));
     assert_eq!(timing("timing.backoff_max = '30s'").backoff, Duration::from_secs(30));
     assert_eq!(timing("timing.metrics_step = '5m'").metrics_window, Duration::from_secs(600));
@@ -104,11 +114,18 @@ fn a_setting_can_be_given_without_those_that_must_fit_it() {
 
 #[test]
 fn the_table_of_clusters_may_be_in_the_singular() {
-    let text = fs::read_to_string(folder("valid/minimal.toml")).unwrap().replace("[clusters.", "[cluster.");
+    let text = fs::read_to_string(folder("valid/minimal.toml"))
+        .unwrap()
+        .replace("[clusters.", "[cluster.");
     let config = parse_str(&text, "my.toml").unwrap();
     assert_eq!((config.cluster().spec.name.as_str(), config.warnings.len()), ("web", 0));
     let both = format!("{text}\n[clusters.api]\ntag = 'api'\n");
-    assert!(parse_str(&both, "my.toml").unwrap_err().to_string().contains("unknown setting \"cluster\""));
+    assert!(
+        parse_str(&both, "my.toml")
+            .unwrap_err()
+            .to_string()
+            .contains("unknown setting \"cluster\"")
+    );
 }
 
 #[test]
@@ -119,21 +136,31 @@ fn a_share_is_read_as_a_percentage_with_a_warning() {
     };
     let config = read("target.cpu = 0.6");
     assert_eq!(config.cluster().policy.targets, [(Metric::Cpu, 60.0)].into());
-    assert!(config.warnings[0].contains("target.cpu = 0.6 is read as 60%"), "{:?}", config.warnings);
+    assert!(
+        config.warnings[0].contains("target.cpu = 0.6 is read as 60%"),
+        "{:?}",
+        config.warnings
+    );
     assert_eq!(setting(&config.cluster().settings, "target.cpu").value, "60");
     let config = read("scale_up.memory = 0.85\nscale_down.memory = 0.5\nscale_up.load = 0.7");
     let policy = &config.cluster().policy;
     assert_eq!(policy.scale_up, [(Metric::Memory, 85.0), (Metric::Load, 0.7)].into());
     assert_eq!(policy.scale_down, [(Metric::Memory, 50.0)].into());
-    for unchanged in ["scale_up.cpu = 1", "scale_up.cpu = 30\nscale_down.cpu = 0.5", "target.cpu = '60 %'"] {
+    for unchanged in
+        ["scale_up.cpu = 1", "scale_up.cpu = 30\nscale_down.cpu = 0.5", "target.cpu = '60 %'"]
+    {
         assert_eq!(read(unchanged).warnings, [""; 0], "{unchanged}");
     }
 }
 
 #[test]
 fn a_problem_is_reported_with_file_line_and_column() {
-    let errors = parse_str("# ä\n[clusters.web]\n  tga = \"x\"\n", "my.toml").unwrap_err().to_string();
-    assert!(errors.contains("my.toml:3:3: unknown setting \"tga\": did you mean \"tag\"?"), "{errors}");
+    let errors =
+        parse_str("# ä\n[clusters.web]\n  tga = \"x\"\n", "my.toml").unwrap_err().to_string();
+    assert!(
+        errors.contains("my.toml:3:3: unknown setting \"tga\": did you mean \"tag\"?"),
+        "{errors}"
+    );
     assert!(errors.contains("my.toml:2:11: snapshot is missing."), "{errors}");
     assert!(errors.contains("or set the environment variable SNAPSHOT"), "{errors}");
     assert!(errors.starts_with("the configuration has 6 mistakes:\n"), "{errors}");
@@ -149,7 +176,8 @@ fn settings_that_are_left_out_have_the_documented_defaults() {
     assert_eq!((cluster.policy.min, cluster.policy.max), (1, 5));
     assert_eq!(cluster.policy.scaling_interval, Duration::from_secs(120));
     let up = [(Metric::Load, 0.35), (Metric::FreeMemory, 800.0), (Metric::OutboundBandwidth, 2.5)];
-    let down = [(Metric::Load, 0.15), (Metric::FreeMemory, 900.0), (Metric::OutboundBandwidth, 1.5)];
+    let down =
+        [(Metric::Load, 0.15), (Metric::FreeMemory, 900.0), (Metric::OutboundBandwidth, 1.5)];
     assert_eq!(cluster.policy.scale_up, up.into());
     assert_eq!(cluster.policy.scale_down, down.into());
     assert!(!cluster.auto && !config.read_only && config.warnings.is_empty());
@@ -157,7 +185,9 @@ fn settings_that_are_left_out_have_the_documented_defaults() {
     assert_eq!(setting(&cluster.settings, "clone.size").value, "same as the base droplet");
     assert_eq!(setting(&cluster.settings, "scale_up.cpu").value, "off");
     assert_eq!(setting(&cluster.settings, "scaling_interval").value, "2m");
-    assert!(matches!(&setting(&cluster.settings, "tag").origin, Origin::File(place) if place.line == 2));
+    assert!(
+        matches!(&setting(&cluster.settings, "tag").origin, Origin::File(place) if place.line == 2)
+    );
 }
 
 #[test]
@@ -173,24 +203,38 @@ fn every_setting_in_the_file_is_applied() {
     assert_eq!(setting(&web.settings, "scaling_interval").value, "90s");
     assert_eq!(web.policy.stale_after, Duration::from_secs(900));
     assert_eq!(web.policy.scale_up, [(Metric::Cpu, 75.0), (Metric::ResponseTime, 400.0)].into());
-    assert_eq!(web.policy.scale_down, [(Metric::Cpu, 30.5)].into(), "metrics that are left out are off");
+    assert_eq!(
+        web.policy.scale_down,
+        [(Metric::Cpu, 30.5)].into(),
+        "metrics that are left out are off"
+    );
     assert_eq!(web.spec.protect, ["web-base", "4002"]);
     let clone = &web.spec.clone;
     assert_eq!(clone.size.as_deref(), Some("s-2vcpu-4gb"));
     assert_eq!(clone.ssh_keys, ["289794", "3b:16:e4:bf"]);
     assert_eq!(clone.user_data.as_deref(), Some("#cloud-config\npackages: [nginx]\n"));
-    assert_eq!((clone.monitoring, clone.extra_tags.as_slice()), (false, &["env:test".to_owned()][..]));
+    assert_eq!(
+        (clone.monitoring, clone.extra_tags.as_slice()),
+        (false, &["env:test".to_owned()][..])
+    );
     assert_eq!(web.spec.timing.drain, Duration::from_secs(90));
     assert_eq!(web.spec.timing.step_poll, Duration::from_millis(500));
     assert_eq!(web.spec.timing.boot, Timing::default().boot);
     let keys = config.keymap.markdown();
-    assert!(keys.contains("| `ctrl-u` `f2` | Add a droplet") && keys.contains("| `u` | Refresh the data"), "{keys}");
+    assert!(
+        keys.contains("| `ctrl-u` `f2` | Add a droplet")
+            && keys.contains("| `u` | Refresh the data"),
+        "{keys}"
+    );
     assert_eq!(setting(&config.settings, "keys.scale_up").value, "ctrl-u, F2");
 }
 
 #[test]
 fn the_configuration_of_the_terminal_cost_example_is_valid() {
-    let config = load_file(&Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/terminal_cost/minute.toml")).unwrap();
+    let config = load_file(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/terminal_cost/minute.toml"),
+    )
+    .unwrap();
     assert_eq!(config.cluster().spec.timing.metrics_step, Duration::from_secs(60));
 }
 
@@ -199,12 +243,18 @@ fn limits_for_certain_times_targets_and_spending_are_read() {
     let config = load_file(&folder("valid/targets.toml")).unwrap();
     let (policy, settings) = (&config.cluster().policy, &config.cluster().settings);
     assert_eq!(policy.targets, [(Metric::Cpu, 55.0), (Metric::ResponseTime, 400.0)].into());
-    assert!(policy.scale_up.is_empty() && policy.scale_down.is_empty(), "the default thresholds do not apply");
+    assert!(
+        policy.scale_up.is_empty() && policy.scale_down.is_empty(),
+        "the default thresholds do not apply"
+    );
     assert_eq!((policy.mode, policy.forecast), (ScalingMode::UpOnly, ForecastMode::Advise));
     assert_eq!((policy.max_step, policy.max_monthly_cost), (Some(3), Some(250)));
     let delays = (policy.stabilization_up, policy.stabilization_down);
     assert_eq!(delays, (Duration::from_secs(60), Duration::from_secs(900)));
-    assert_eq!(setting(settings, "schedule").value, "Mon-Fri 08:00 min 4 max 12, Sat,Sun 10:30 max 3, 22:00 min 1");
+    assert_eq!(
+        setting(settings, "schedule").value,
+        "Mon-Fri 08:00 min 4 max 12, Sat,Sun 10:30 max 3, 22:00 min 1"
+    );
     // In Berlin it is an hour later in winter. 2025-11-24 is a Monday.
     for (now, min, max) in [
         ("2025-11-24T06:59:59Z", 1, 9),
@@ -222,7 +272,10 @@ fn an_empty_threshold_table_turns_all_thresholds_off_with_a_warning() {
     let policy = &config.cluster().policy;
     assert!(policy.scale_up.is_empty() && policy.scale_down.is_empty());
     let warnings = config.warnings.join("\n");
-    assert!(warnings.contains("max_step has no effect") && warnings.contains("has no target"), "{warnings}");
+    assert!(
+        warnings.contains("max_step has no effect") && warnings.contains("has no target"),
+        "{warnings}"
+    );
 }
 
 #[test]
@@ -272,7 +325,10 @@ fn an_invalid_or_missing_variable_is_named() {
         let error = load_variables(&[(name, value)]).unwrap_err();
         assert!(error.starts_with(&format!("{name}: ")), "{value}: {error}");
     }
-    let some = Environment::new(&empty_home(), [("CLUSTER_TAG", "web"), ("CLONE_PREFIX", "web"), ("SNAPSHOT", " ")]);
+    let some = Environment::new(
+        &empty_home(),
+        [("CLUSTER_TAG", "web"), ("CLONE_PREFIX", "web"), ("SNAPSHOT", " ")],
+    );
     let error = load(&Flags::default(), &some).unwrap_err().to_string();
     for name in ["BASE_DROPLET", "SNAPSHOT", "LOAD_BALANCER"] {
         assert!(error.contains(&format!("set the environment variable {name}")), "{error}");
@@ -285,12 +341,17 @@ fn a_cluster_tag_that_is_too_long_for_the_ownership_tag_is_rejected() {
     // "dropscale:clone:" + tag + ":" + "web" has at most 255 characters.
     let config = |length: usize| {
         let tag = "t".repeat(length);
-        let names = "base_droplet = 'b'\nsnapshot = 's'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
-        parse_str(&format!("[clusters.web]\ntag = '{tag}'\n{names}"), "my.toml").map_err(|error| error.to_string())
+        let names =
+            "base_droplet = 'b'\nsnapshot = 's'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
+        parse_str(&format!("[clusters.web]\ntag = '{tag}'\n{names}"), "my.toml")
+            .map_err(|error| error.to_string())
     };
     assert_eq!(config(235).unwrap().cluster().spec.ownership_tag().len(), 255);
     let error = config(236).unwrap_err();
-    assert!(error.contains("my.toml:2:1: tag is too long") && error.contains("at most 235 characters"), "{error}");
+    assert!(
+        error.contains("my.toml:2:1: tag is too long") && error.contains("at most 235 characters"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -302,7 +363,10 @@ fn a_missing_configuration_is_one_problem_with_advice() {
         assert!(error.contains(words), "{error}");
     }
     let error = load_file(&folder("valid/absent.toml")).unwrap_err();
-    assert!(error.contains("absent.toml: No such file") && error.contains("dropscale init"), "{error}");
+    assert!(
+        error.contains("absent.toml: No such file") && error.contains("dropscale init"),
+        "{error}"
+    );
     assert!(load_file(&folder("valid")).unwrap_err().starts_with("cannot read "));
 }
 
@@ -320,10 +384,18 @@ fn flags_override_the_environment_and_the_environment_overrides_the_file() {
     let config = load(&flags(&path), &environment).unwrap();
     assert_eq!(config.cluster().spec.snapshot, "newer");
     assert_eq!(config.cluster().policy.scale_up, [(Metric::FreeMemory, 600.0)].into());
-    assert_eq!(config.clusters[0].spec.snapshot, "12345", "the environment only affects the selected cluster");
+    assert_eq!(
+        config.clusters[0].spec.snapshot, "12345",
+        "the environment only affects the selected cluster"
+    );
     assert!(config.api_url.to_string().starts_with("https://env.example.com"));
-    assert_eq!(setting(&config.cluster().settings, "snapshot").origin.to_string(), "environment variable SNAPSHOT");
-    assert!(setting(&config.cluster().settings, "tag").origin.to_string().ends_with("full.toml:25"));
+    assert_eq!(
+        setting(&config.cluster().settings, "snapshot").origin.to_string(),
+        "environment variable SNAPSHOT"
+    );
+    assert!(
+        setting(&config.cluster().settings, "tag").origin.to_string().ends_with("full.toml:25")
+    );
 
     let flags = Flags {
         cluster: Some("web".to_owned()),
@@ -337,7 +409,10 @@ fn flags_override_the_environment_and_the_environment_overrides_the_file() {
     assert_eq!(setting(&config.settings, "read_only").origin.to_string(), "flag --read-only");
     let unknown = Flags { cluster: Some("shpo".to_owned()), ..flags };
     let error = load(&unknown, &environment).unwrap_err().to_string();
-    assert_eq!(error, "--cluster: unknown cluster \"shpo\" (configured: web, shop): did you mean \"shop\"?");
+    assert_eq!(
+        error,
+        "--cluster: unknown cluster \"shpo\" (configured: web, shop): did you mean \"shop\"?"
+    );
 }
 
 #[test]
@@ -360,13 +435,14 @@ fn a_command_that_shows_all_clusters_needs_no_selected_one() {
     let path = folder.path().join("two.toml");
     let cluster = |name: &str| {
         format!(
-            "[clusters.{name}]\ntag = \"{name}\"\nbase_droplet = \"{name}\"\nsnapshot = \"s\"\n\
-             clone_prefix = \"{name}\"\nload_balancer = \"{name}-lb\"\n"
+            "[clusters.{name}]\ntag = \"{name}\"\nbase_droplet = \"{name}\"\nsnapshot = \
+             \"s\"\nclone_prefix = \"{name}\"\nload_balancer = \"{name}-lb\"\n"
         )
     };
     fs::write(&path, cluster("a") + &cluster("b")).unwrap();
-    let environment =
-        |variables: &[(&'static str, &'static str)]| Environment::new(&empty_home(), variables.iter().copied());
+    let environment = |variables: &[(&'static str, &'static str)]| {
+        Environment::new(&empty_home(), variables.iter().copied())
+    };
     let any = Flags { any_cluster: true, ..flags(&path) };
     let config = load(&any, &environment(&[])).unwrap();
     assert_eq!((config.clusters.len(), config.chosen, config.selected()), (2, None, 0));
@@ -376,12 +452,22 @@ fn a_command_that_shows_all_clusters_needs_no_selected_one() {
     // It is unclear to which cluster the variable applies.
     let error = load(&any, &environment(&[("SNAPSHOT", "newer")])).unwrap_err().to_string();
     assert!(error.contains("several clusters are configured"), "{error}");
-    assert!(load(&flags(&path), &environment(&[])).unwrap_err().to_string().contains("several clusters"));
+    assert!(
+        load(&flags(&path), &environment(&[]))
+            .unwrap_err()
+            .to_string()
+            .contains("several clusters")
+    );
 }
 
 #[test]
 fn plain_http_is_only_accepted_for_this_machine() {
-    for invalid in ["http://api.digitalocean.com", "ftp://localhost", "nonsense", "https://user:pass@example.com"] {
+    for invalid in [
+        "http://api.digitalocean.com",
+        "ftp://localhost",
+        "nonsense",
+        "https://user:pass@example.com",
+    ] {
         let error = load_variables(&[("DIGITALOCEAN_API_URL", invalid)]).unwrap_err();
         assert!(error.starts_with("DIGITALOCEAN_API_URL: "), "{invalid}: {error}");
     }
@@ -391,7 +477,11 @@ fn plain_http_is_only_accepted_for_this_machine() {
 #[test]
 fn a_base_droplet_named_like_a_clone_causes_a_warning() {
     let config = load_variables(&[("BASE_DROPLET", "auto001")]).unwrap();
-    assert!(config.warnings[0].contains("\"auto001\" is named like a clone"), "{:?}", config.warnings);
+    assert!(
+        config.warnings[0].contains("\"auto001\" is named like a clone"),
+        "{:?}",
+        config.warnings
+    );
     assert!(load_variables(&[("BASE_DROPLET", "autobase")]).unwrap().warnings.is_empty());
 }
 
@@ -402,9 +492,15 @@ fn xdg_config_home_is_preferred() {
     fs::create_dir_all(xdg.join("dropscale")).unwrap();
     fs::copy(folder("valid/minimal.toml"), xdg.join("dropscale/config.toml")).unwrap();
     let environment = Environment::new(home.path(), [("XDG_CONFIG_HOME", xdg.to_str().unwrap())]);
-    assert_eq!(load(&Flags::default(), &environment).unwrap().file, Some(xdg.join("dropscale/config.toml")));
+    assert_eq!(
+        load(&Flags::default(), &environment).unwrap().file,
+        Some(xdg.join("dropscale/config.toml"))
+    );
     let relative = Environment::new(home.path(), [("XDG_CONFIG_HOME", "elsewhere")]);
-    assert_eq!(relative.default_config_path(), Some(home.path().join(".config/dropscale/config.toml")));
+    assert_eq!(
+        relative.default_config_path(),
+        Some(home.path().join(".config/dropscale/config.toml"))
+    );
 }
 
 #[test]
@@ -427,18 +523,31 @@ fn user_data_is_read_from_its_file() {
 
 #[test]
 fn a_program_that_uses_the_library_can_load_the_configuration_of_a_service_that_records() {
-    parse_str(&crate::jobs::configuration("target.cpu = 60\nrecord = true\nclone.drain = 'true'"), "config.toml")
-        .unwrap();
+    parse_str(
+        &crate::jobs::configuration("target.cpu = 60\nrecord = true\nclone.drain = 'true'"),
+        "config.toml",
+    )
+    .unwrap();
 }
 
 #[test]
 fn a_program_that_uses_the_library_never_gets_a_configuration_without_its_hooks() {
-    let cluster = crate::jobs::configuration("target.cpu = 60\nclone.drain = { ssh = 'systemctl stop worker' }");
+    let cluster = crate::jobs::configuration(
+        "target.cpu = 60\nclone.drain = { ssh = 'systemctl stop worker' }",
+    );
     let errors = dropscale::config::parse_str(&cluster, "config.toml").unwrap_err().to_string();
     assert!(errors.contains("only the dropscale program can run"), "{errors}");
-    for mistake in ["{ ssh = '' }", "{ ssh = ['secret'] }", "{ ssh = 'secret', user = 'me' }", "{ shh = 'secret' }"] {
+    for mistake in [
+        "{ ssh = '' }",
+        "{ ssh = ['secret'] }",
+        "{ ssh = 'secret', user = 'me' }",
+        "{ shh = 'secret' }",
+    ] {
         let cluster = crate::jobs::configuration(&format!("clone.drain = {mistake}"));
         let errors = dropscale::config::parse_str(&cluster, "config.toml").unwrap_err().to_string();
-        assert!(errors.contains(r#"or { ssh = "COMMAND" }, not a table"#) && !errors.contains("secret"), "{errors}");
+        assert!(
+            errors.contains(r#"or { ssh = "COMMAND" }, not a table"#) && !errors.contains("secret"),
+            "{errors}"
+        );
     }
 }

@@ -19,12 +19,21 @@ fn anchor(heading: &str) -> String {
 fn each_link_leads_to_a_file_and_its_heading() {
     let mut broken = Vec::new();
     for (path, page) in manual() {
-        let links = ["](", "src=\"", "srcset=\""].into_iter().flat_map(|start| page.split(start).skip(1));
-        for link in links.filter_map(|rest| rest.split([')', '"']).next()).filter(|link| !link.starts_with("http")) {
+        let links =
+            ["](", "src=\"", "srcset=\""].into_iter().flat_map(|start| page.split(start).skip(1));
+        for link in links
+            .filter_map(|rest| rest.split([')', '"']).next())
+            .filter(|link| !link.starts_with("http"))
+        {
             let (file, heading) = link.split_once('#').unwrap_or((link, ""));
-            let target = if file.is_empty() { path.clone() } else { path.parent().unwrap().join(file) };
-            let has_heading = |text: String| text.lines().any(|line| line.starts_with('#') && anchor(line) == heading);
-            if !target.exists() || !(heading.is_empty() || fs::read_to_string(target).is_ok_and(has_heading)) {
+            let target =
+                if file.is_empty() { path.clone() } else { path.parent().unwrap().join(file) };
+            let has_heading = |text: String| {
+                text.lines().any(|line| line.starts_with('#') && anchor(line) == heading)
+            };
+            if !target.exists()
+                || !(heading.is_empty() || fs::read_to_string(target).is_ok_and(has_heading))
+            {
                 broken.push(format!("{}: {link}", path.display()));
             }
         }
@@ -36,19 +45,36 @@ fn each_link_leads_to_a_file_and_its_heading() {
 fn each_path_and_each_test_that_the_manual_names_exists() {
     let code = code();
     let is_item = |name: &str| {
-        ["fn", "struct", "enum", "trait", "const", "type"].iter().any(|kind| code.contains(&format!("{kind} {name}")))
+        ["fn", "struct", "enum", "trait", "const", "type"]
+            .iter()
+            .any(|kind| code.contains(&format!("{kind} {name}")))
     };
     let is_module = |path: &str| {
-        let roots = ["src", "src/util", "src/model", "src/io", "src/config", "src/control", "src/app", "tests"];
+        let roots = [
+            "src",
+            "src/util",
+            "src/model",
+            "src/io",
+            "src/config",
+            "src/control",
+            "src/app",
+            "tests",
+        ];
         let files = roots.map(|root| project(root).join(path.replace("::", "/")));
         files.iter().any(|file| file.is_dir() || file.with_extension("rs").exists())
     };
     let mut missing = Vec::new();
     for (path, page) in manual().into_iter().filter(|(path, _)| !path.ends_with("CHANGELOG.md")) {
-        for word in quoted(&page).filter(|word| word.chars().all(|c| c.is_alphanumeric() || "_:/.".contains(c))) {
+        for word in quoted(&page)
+            .filter(|word| word.chars().all(|c| c.is_alphanumeric() || "_:/.".contains(c)))
+        {
             let exists = match word.rsplit_once("::") {
-                Some((parent, name)) => is_module(word) || (is_module(parent) || is_item(parent)) && is_item(name),
-                None if word.starts_with("src/") || word.starts_with("tests/") => project(word).exists(),
+                Some((parent, name)) => {
+                    is_module(word) || (is_module(parent) || is_item(parent)) && is_item(name)
+                }
+                None if word.starts_with("src/") || word.starts_with("tests/") => {
+                    project(word).exists()
+                }
                 None => word.matches('_').count() < 4 || code.contains(word),
             };
             if !exists {
@@ -102,7 +128,9 @@ fn the_index_lists_each_page() {
 #[test]
 fn the_manual_has_at_most_34000_words() {
     let pages = manual().into_iter().filter(|(path, _)| !path.ends_with("CHANGELOG.md"));
-    let count = |page: &str| page.split_whitespace().filter(|word| word.contains(char::is_alphanumeric)).count();
+    let count = |page: &str| {
+        page.split_whitespace().filter(|word| word.contains(char::is_alphanumeric)).count()
+    };
     let words: usize = pages.map(|(_, page)| count(&page)).sum();
     assert!(words <= 34_000, "{words} words. Cut repetition, and not sentences");
 }

@@ -1,4 +1,5 @@
-//! The moving picture of the README: the first minute of the demo's scenario and configuration, run by the real worker in virtual time.
+//! The moving picture of the README: the first minute of the demo's scenario and configuration, run
+//! by the real worker in virtual time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,8 +27,13 @@ async fn record() -> Vec<(Buffer, (f64, usize))> {
     let clock = Arc::new(TokioClock::starting_at(fixtures::now()));
     let world = SharedWorld::new(&scenario, 1, clock.clone()).unwrap();
     let config = parse_str(include_str!("../../assets/demo.toml"), "demo.toml").unwrap();
-    let spec = ClusterSpec { timing: config.cluster().spec.timing.clone(), ..scenario.cluster_spec() };
-    let cluster = ClusterSetup { spec: Arc::new(spec), policy: Arc::clone(&config.cluster().policy), auto: true };
+    let spec =
+        ClusterSpec { timing: config.cluster().spec.timing.clone(), ..scenario.cluster_spec() };
+    let cluster = ClusterSetup {
+        spec: Arc::new(spec),
+        policy: Arc::clone(&config.cluster().policy),
+        auto: true,
+    };
     let setup = Setup::new(vec![cluster], Arc::new(|| Nonce::new(fastrand::u64(..))));
     let cloud = Arc::new(SimulatedCloud::new(world, clock.clone()));
     let worker = start(cloud, Setup { is_demo: true, range: RANGE, ..setup });
@@ -38,7 +44,8 @@ async fn record() -> Vec<(Buffer, (f64, usize))> {
         tokio::time::sleep(TIME_BETWEEN_FRAMES).await;
         let state = Arc::clone(&worker.state.borrow());
         let count = state.clusters[0].observation.as_ref().unwrap().serving().count();
-        let requests = state.clusters[0].history.cluster[&Metric::Requests].last().unwrap().value * count as f64;
+        let requests = state.clusters[0].history.cluster[&Metric::Requests].last().unwrap().value
+            * count as f64;
         let Ok(_) = terminal.draw(|frame| App::new(state, options.clone()).draw(frame));
         frames.push((terminal.backend().buffer().clone(), (requests, count)));
     }
@@ -50,7 +57,8 @@ async fn record() -> Vec<(Buffer, (f64, usize))> {
 async fn in_its_first_minute_the_cluster_of_the_demo_follows_the_traffic_up_and_down() {
     let (frames, values): (Vec<Buffer>, Vec<(f64, usize)>) = record().await.into_iter().unzip();
     let (first, last) = (values[0], values[FRAMES - 1]);
-    let (requests, count) = values.iter().fold(first, |most, it| (most.0.max(it.0), most.1.max(it.1)));
+    let (requests, count) =
+        values.iter().fold(first, |most, it| (most.0.max(it.0), most.1.max(it.1)));
     assert!(requests > first.0 * 1.3 && requests > last.0 * 1.5, "{values:?}");
     assert!(count >= first.1 + 2 && count >= last.1 + 2, "{values:?}");
     if std::env::var_os("DROPSCALE_RECORD_DEMO").is_some() {

@@ -1,5 +1,5 @@
-//! Keeps the documentation up to date. `DROPSCALE_WRITE_DOCS=1 cargo test docs::` writes the generated parts and the
-//! screenshots.
+//! Keeps the documentation up to date. `DROPSCALE_WRITE_DOCS=1 cargo test docs::` writes the
+//! generated parts and the screenshots.
 
 mod claims;
 mod demo;
@@ -33,7 +33,10 @@ fn assert_up_to_date(path: &str, expected: &str) {
         fs::write(project(path), expected).unwrap();
     }
     let found = fs::read_to_string(project(path)).unwrap_or_default();
-    assert!(found == expected, "{path} is out of date. Run DROPSCALE_WRITE_DOCS=1 cargo test docs::");
+    assert!(
+        found == expected,
+        "{path} is out of date. Run DROPSCALE_WRITE_DOCS=1 cargo test docs::"
+    );
 }
 
 /// Checks the text between `<!-- generated: NAME -->` and `<!-- end -->`.
@@ -41,7 +44,8 @@ fn assert_generated(path: &str, parts: &[(&str, &str)]) {
     let mut page = fs::read_to_string(project(path)).unwrap();
     for (name, text) in parts {
         let marker = format!("<!-- generated: {name} -->\n");
-        let (before, rest) = page.split_once(&marker).unwrap_or_else(|| panic!("{path} has no {marker}"));
+        let (before, rest) =
+            page.split_once(&marker).unwrap_or_else(|| panic!("{path} has no {marker}"));
         let (_, after) = rest.split_once("<!-- end -->").unwrap();
         page = format!("{before}{marker}\n{}\n\n<!-- end -->{after}", text.trim());
     }
@@ -77,7 +81,9 @@ fn row(field: &FieldInfo) -> String {
     let FieldInfo { name, expects, fallback, variable, doc, .. } = field;
     let default = match fallback {
         Fallback::Required => "required".to_owned(),
-        Fallback::Default(value) if value.as_array().is_some_and(Vec::is_empty) => "none".to_owned(),
+        Fallback::Default(value) if value.as_array().is_some_and(Vec::is_empty) => {
+            "none".to_owned()
+        }
         Fallback::Default(value) => format!("`{value}`"),
         Fallback::Unset(meaning) => (*meaning).to_owned(),
     };
@@ -96,7 +102,10 @@ fn the_interface_page_contains_every_key_and_term() {
     for (term, meaning) in glossary::TERMS {
         let _ = writeln!(terms, "| {term} | {meaning} |");
     }
-    assert_generated("docs/interface.md", &[("keys", &Keymap::default().markdown()), ("terms", &terms)]);
+    assert_generated(
+        "docs/interface.md",
+        &[("keys", &Keymap::default().markdown()), ("terms", &terms)],
+    );
 }
 
 #[test]
@@ -116,8 +125,8 @@ fn the_commands_page_contains_the_help() {
 #[test]
 fn the_example_configuration_has_the_default_values_a_target_and_the_forecast() {
     let example = parse_str(&example_file(), "config.toml").unwrap();
-    let minimal = "[clusters.web]\ntag='web'\nbase_droplet='web-base'\nsnapshot='web-snapshot'\nclone_prefix='web'\n\
-                   load_balancer='web-lb'\n";
+    let minimal = "[clusters.web]\ntag='web'\nbase_droplet='web-base'\nsnapshot='web-snapshot'\n\
+                   clone_prefix='web'\nload_balancer='web-lb'\n";
     let minimal = parse_str(minimal, "config.toml").unwrap();
     assert_eq!(example.cluster().spec, minimal.cluster().spec);
     let policy = Policy {
@@ -140,7 +149,8 @@ fn every_line_that_is_commented_out_in_the_example_is_valid() {
         line.strip_prefix("# ").is_some_and(|rest| rest.split(' ').nth(1) == Some("="))
             && !line.starts_with("# drain = [")
     };
-    let uncomment = |line: &str| if is_setting(line) { line[2..].to_owned() } else { line.to_owned() };
+    let uncomment =
+        |line: &str| if is_setting(line) { line[2..].to_owned() } else { line.to_owned() };
     let text = example_file();
     let mut lines: Vec<String> = text.lines().map(uncomment).collect();
     assert!(lines.iter().filter(|line| line.contains(" = ")).count() > 100);
@@ -148,7 +158,8 @@ fn every_line_that_is_commented_out_in_the_example_is_valid() {
     let errors = parse_str(&lines.join("\n"), name.to_str().unwrap()).unwrap_err().to_string();
     assert!(errors.ends_with("which only the dropscale program can run"), "{errors}");
     lines.retain(|line| !line.starts_with("prepare = "));
-    let config = parse_str(&lines.join("\n"), name.to_str().unwrap()).unwrap_or_else(|errors| panic!("{errors}"));
+    let config = parse_str(&lines.join("\n"), name.to_str().unwrap())
+        .unwrap_or_else(|errors| panic!("{errors}"));
     assert!(config.warnings.is_empty(), "{:?}", config.warnings);
     assert_eq!(config.cluster().policy.targets.len(), 6);
 }
@@ -156,5 +167,8 @@ fn every_line_that_is_commented_out_in_the_example_is_valid() {
 #[test]
 fn the_changelog_starts_with_this_version() {
     let changelog = fs::read_to_string(project("CHANGELOG.md")).unwrap();
-    assert_eq!(changelog.lines().find_map(|line| line.strip_prefix("## ")), Some(env!("CARGO_PKG_VERSION")));
+    assert_eq!(
+        changelog.lines().find_map(|line| line.strip_prefix("## ")),
+        Some(env!("CARGO_PKG_VERSION"))
+    );
 }

@@ -1,4 +1,5 @@
-//! The screenshots of the documentation: sample states of a cluster, drawn by the interface itself, for dark and light pages.
+//! The screenshots of the documentation: sample states of a cluster, drawn by the interface itself,
+//! for dark and light pages.
 
 use std::sync::Arc;
 
@@ -35,7 +36,11 @@ fn pictures() -> Vec<(String, String)> {
     let mut pictures = Vec::new();
     for (name, fixture, key, size) in scenes {
         let buffer = draw(fixture, key, size);
-        pictures.extend(BACKGROUNDS.iter().map(|page| (format!("{name}-{}.svg", page.name), still(&buffer, page))));
+        pictures.extend(
+            BACKGROUNDS
+                .iter()
+                .map(|page| (format!("{name}-{}.svg", page.name), still(&buffer, page))),
+        );
     }
     pictures
 }

@@ -28,7 +28,8 @@ pub fn still(buffer: &Buffer, page: &Background) -> String {
     document(buffer, page, &rows(buffer, page).concat())
 }
 
-/// Shows the screens one after another, without end. A row that several of them have is stored once.
+/// Shows the screens one after another, without end. A row that several of them have is stored
+/// once.
 pub fn moving(frames: &[Buffer], frame_time: Duration, page: &Background) -> String {
     let mut visible: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for (index, frame) in frames.iter().enumerate() {
@@ -41,7 +42,8 @@ pub fn moving(frames: &[Buffer], frame_time: Duration, page: &Background) -> Str
     for (row, values) in visible.iter().filter(|(row, _)| !row.is_empty()) {
         let _ = write!(
             body,
-            "<g display=\"{}\"><animate attributeName=\"display\" dur=\"{seconds}s\" repeatCount=\"indefinite\" values=\"{}\"/>\n{row}</g>\n",
+            "<g display=\"{}\"><animate attributeName=\"display\" dur=\"{seconds}s\" \
+             repeatCount=\"indefinite\" values=\"{}\"/>\n{row}</g>\n",
             values[0],
             values.join(";")
         );
@@ -53,10 +55,10 @@ fn document(buffer: &Buffer, page: &Background, body: &str) -> String {
     let (columns, rows) = (f64::from(buffer.area.width), f64::from(buffer.area.height));
     let (width, height) = (columns * CELL.0 + 2.0 * MARGIN, rows * CELL.1 + 2.0 * MARGIN);
     format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width:.0} {height:.0}\" width=\"{width:.0}\" \
-         font-family=\"ui-monospace,'SF Mono',Menlo,Consolas,'DejaVu Sans Mono',monospace\" font-size=\"14\" \
-         shape-rendering=\"crispEdges\">\n\
-         <rect width=\"100%\" height=\"100%\" rx=\"8\" fill=\"{}\"/>\n{body}</svg>\n",
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width:.0} {height:.0}\" \
+         width=\"{width:.0}\" font-family=\"ui-monospace,'SF Mono',Menlo,Consolas,'DejaVu Sans \
+         Mono',monospace\" font-size=\"14\" shape-rendering=\"crispEdges\">\n<rect width=\"100%\" \
+         height=\"100%\" rx=\"8\" fill=\"{}\"/>\n{body}</svg>\n",
         page.paper
     )
 }
@@ -65,7 +67,8 @@ fn rows(buffer: &Buffer, page: &Background) -> Vec<String> {
     let mut rows = Vec::new();
     for y in 0..buffer.area.height {
         let mut out = String::new();
-        let row = &buffer.content[usize::from(y) * usize::from(buffer.area.width)..][..buffer.area.width.into()];
+        let row = &buffer.content[usize::from(y) * usize::from(buffer.area.width)..]
+            [..buffer.area.width.into()];
         let mut x = 0;
         while x < row.len() {
             let same = row[x..].iter().take_while(|cell| kind(cell) == kind(&row[x])).count();
@@ -104,7 +107,8 @@ fn run(out: &mut String, cells: &[Cell], x: usize, y: u16, page: &Background) {
     if paper != page.paper {
         let _ = writeln!(
             out,
-            "<rect x=\"{left:.1}\" y=\"{top:.0}\" width=\"{width:.1}\" height=\"{:.0}\" fill=\"{paper}\"/>",
+            "<rect x=\"{left:.1}\" y=\"{top:.0}\" width=\"{width:.1}\" height=\"{:.0}\" \
+             fill=\"{paper}\"/>",
             CELL.1
         );
     }
@@ -121,7 +125,8 @@ fn run(out: &mut String, cells: &[Cell], x: usize, y: u16, page: &Background) {
     let baseline = top + CELL.1 * 0.75;
     let _ = writeln!(
         out,
-        "<text x=\"{left:.1}\" y=\"{baseline:.1}\" textLength=\"{width:.1}\" fill=\"{ink}\"{weight}{dim}>{text}</text>"
+        "<text x=\"{left:.1}\" y=\"{baseline:.1}\" textLength=\"{width:.1}\" \
+         fill=\"{ink}\"{weight}{dim}>{text}</text>"
     );
 }
 

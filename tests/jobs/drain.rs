@@ -15,7 +15,9 @@ use crate::sample::sample;
 use crate::scaling::bench::{Bench, pending as operation};
 
 fn tag_first_clone(bench: &Bench, tag: &str) {
-    bench.by_hand("web001", |world, id| world.create_tag(tag).and_then(|()| world.tag_droplet(tag, id)).unwrap());
+    bench.by_hand("web001", |world, id| {
+        world.create_tag(tag).and_then(|()| world.tag_droplet(tag, id)).unwrap()
+    });
 }
 
 fn delete_finishing_tags(bench: &Bench) {
@@ -48,7 +50,11 @@ async fn a_clone_drains_for_hours_without_the_lock_while_scaling_up_goes_on() {
         bench.reports("web002 is finishing its jobs").await;
         bench.set_backlog("800");
         let seen = bench.autoscale(&mut controller, MINUTE * 10).await;
-        assert_eq!((seen.decision.serving, seen.decision.count), (5, 6), "it counts for the maximum");
+        assert_eq!(
+            (seen.decision.serving, seen.decision.count),
+            (5, 6),
+            "it counts for the maximum"
+        );
         bench.set_backlog("40");
         bench.autoscale(&mut controller, MINUTE * 120).await;
         assert_eq!(bench.finishing(), ["web002"]);
@@ -85,7 +91,12 @@ async fn a_failing_command_stops_removals_on_every_machine_until_it_works() {
         "{}",
         seen.decision
     );
-    bench.reports("Warning: web003 did not drain and is still billed ($6/mo), because `clone.drain` fails").await;
+    bench
+        .reports(
+            "Warning: web003 did not drain and is still billed ($6/mo), because `clone.drain` \
+             fails",
+        )
+        .await;
     bench.queue().broken.clear();
     bench.autoscale(&mut controller, MINUTE * 15).await;
     assert_eq!(bench.count(), 1);
@@ -145,7 +156,8 @@ async fn a_report_does_not_count_after_a_restart() {
 #[tokio::test(start_paused = true)]
 async fn a_clone_keeps_its_new_jobs_whenever_it_is_restarted() {
     for delay in sample(3, (0..).step_by(2).map(Duration::from_secs)) {
-        let bench = workers_in("latency = { min = '6s', max = '6s' }\nboot.shutdown = '15s'", 1, BACKLOG);
+        let bench =
+            workers_in("latency = { min = '6s', max = '6s' }\nboot.shutdown = '15s'", 1, BACKLOG);
         bench.queue().job_time = Duration::ZERO;
         bench.set_backlog("0");
         bench.down().await;
@@ -180,7 +192,10 @@ async fn a_protected_clone_can_be_kept_although_it_was_reported_idle() {
     tag_first_clone(&bench, PROTECT_TAG);
     delete_finishing_tags(&bench);
     bench.autoscale(&mut bench.controller(), MINUTE * 20).await;
-    assert_eq!((bench.names(), bench.traces()), (vec!["web001".to_owned()], vec![PROTECT_TAG.to_owned()]));
+    assert_eq!(
+        (bench.names(), bench.traces()),
+        (vec!["web001".to_owned()], vec![PROTECT_TAG.to_owned()])
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -205,7 +220,11 @@ async fn without_the_command_only_a_person_removes_clones() {
     assert!(seen.decision.to_string().contains("without `clone.drain`"), "{}", seen.decision);
     bench.queue().broken = vec!["check"];
     assert!(matches!(bench.up().await.outcome, Some(Outcome::Failed(_) | Outcome::Done(_))));
-    assert_eq!((bench.names().len(), bench.queue().killed.len()), (2, 0), "not even one that fails its first check");
+    assert_eq!(
+        (bench.names().len(), bench.queue().killed.len()),
+        (2, 0),
+        "not even one that fails its first check"
+    );
     bench.queue().broken.clear();
     bench.refuses("a", "without `clone.drain`").await;
     assert!(bench.down().await.outcome.unwrap().is_done());
@@ -235,7 +254,11 @@ async fn a_clone_that_may_boot_at_any_moment_is_not_deleted() {
                 error = Some(ApiError::unprocessable("not now"));
             }
             let is_of_droplet = call.path.starts_with("/v2/droplets/");
-            assert!(!(is_of_droplet && call.method == "DELETE"), "it tries to delete {}", call.path);
+            assert!(
+                !(is_of_droplet && call.method == "DELETE"),
+                "it tries to delete {}",
+                call.path
+            );
             error.take_if(|_| is_of_droplet).map_or(ApiFault::None, ApiFault::Error)
         });
     });
@@ -260,13 +283,17 @@ async fn an_overdue_clone_that_boots_between_two_attempts_to_delete_it_keeps_its
                 if call.method == "POST" && call.path == "/v2/droplets" {
                     error = Some(ApiError::unprocessable("not now"));
                 }
-                error.take_if(|_| call.path.starts_with("/v2/droplets/")).map_or(ApiFault::None, ApiFault::Error)
+                error
+                    .take_if(|_| call.path.starts_with("/v2/droplets/"))
+                    .map_or(ApiFault::None, ApiFault::Error)
             });
         });
         let failure = bench.up().await.outcome.unwrap();
         assert_eq!(bench.queue().killed, [""; 0]);
         assert!(failure.text().contains("web002 may have jobs by now"), "{failure:?}");
-        assert!(bench.mutations().iter().any(|request| request.starts_with("DELETE /v2/droplets/")));
+        assert!(
+            bench.mutations().iter().any(|request| request.starts_with("DELETE /v2/droplets/"))
+        );
         assert_eq!(bench.names(), ["web001", "web002"]);
     }
 }
@@ -306,7 +333,9 @@ async fn a_clone_that_is_protected_meanwhile_stays() {
     tag_first_clone(&bench, PROTECT_TAG);
     bench.autoscale(&mut controller, MINUTE * 200).await;
     assert_eq!(bench.names(), ["web001"]);
-    bench.reports("start the workers again, and end the removal with `doctl compute droplet untag").await;
+    bench
+        .reports("start the workers again, and end the removal with `doctl compute droplet untag")
+        .await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -356,9 +385,10 @@ async fn the_total_of_a_plan_leaves_a_finishing_clone_out_of_both_count_and_pric
     bench.down().await;
     let seen = bench.look().await;
     let despite_cooldown = PlanOptions { force: true, ..PlanOptions::default() };
-    for (change, total) in
-        [(Change::Down(Selection::Count(1)), "1 droplet for $6.00/mo"), (Change::Up(1), "3 droplets for $18.00/mo")]
-    {
+    for (change, total) in [
+        (Change::Down(Selection::Count(1)), "1 droplet for $6.00/mo"),
+        (Change::Up(1), "3 droplets for $18.00/mo"),
+    ] {
         let plan = change.plan(&seen, &bench.spec, &bench.policy, despite_cooldown).unwrap();
         assert!(plan.text.contains(total), "{}", plan.text);
     }

@@ -57,7 +57,10 @@ async fn a_second_clone_that_does_not_drain_stops_removals() {
         }
     }
     let decision = controller.evaluate().await.unwrap().decision.to_string();
-    assert!(decision.contains("removals have stopped, because web004, web005 did not drain"), "{decision}");
+    assert!(
+        decision.contains("removals have stopped, because web004, web005 did not drain"),
+        "{decision}"
+    );
     assert_eq!(bench.finishing(), ["web004", "web005"]);
 }
 
@@ -72,5 +75,8 @@ async fn a_release_replaces_the_others_and_then_names_the_frozen_worker() {
         "{story:?}"
     );
     let old = bench.versions().into_iter().filter(|version| version != "a").count();
-    assert_eq!((old, bench.finishing(), bench.queue().killed.len()), (1, vec!["web002".to_owned()], 0));
+    assert_eq!(
+        (old, bench.finishing(), bench.queue().killed.len()),
+        (1, vec!["web002".to_owned()], 0)
+    );
 }

@@ -28,7 +28,10 @@ async fn nothing_is_replaced_while_most_droplets_fail() {
     let bench = replacing();
     bench.queue().broken = vec!["check"];
     bench.autoscale(&mut bench.controller(), MINUTE * 60).await;
-    assert_eq!((&bench.names()[..2], bench.finishing().len()), (&["web001".to_owned(), "web002".to_owned()][..], 0));
+    assert_eq!(
+        (&bench.names()[..2], bench.finishing().len()),
+        (&["web001".to_owned(), "web002".to_owned()][..], 0)
+    );
     bench.reports("the check itself may be wrong: correct `clone.check`").await;
 }
 

@@ -28,11 +28,19 @@ async fn anything_but_one_number_removes_nothing() {
         bench.autoscale(&mut controller, MINUTE * 8).await;
         bench.set_backlog(answer);
         let seen = bench.autoscale(&mut controller, MINUTE * 30).await;
-        assert_eq!(seen.decision.to_string(), "no change: no data for backlog/droplet", "{answer:?}");
+        assert_eq!(
+            seen.decision.to_string(),
+            "no change: no data for backlog/droplet",
+            "{answer:?}"
+        );
         bench.reports("cannot rely on the metric backlog").await;
         bench.set_backlog("0");
         let seen = bench.autoscale(&mut controller, MINUTE * 8).await;
-        assert!(seen.decision.to_string().contains("waiting up to"), "the gap says nothing: {}", seen.decision);
+        assert!(
+            seen.decision.to_string().contains("waiting up to"),
+            "the gap says nothing: {}",
+            seen.decision
+        );
         assert_eq!(bench.finishing(), [""; 0]);
         bench.autoscale(&mut controller, MINUTE * 4).await;
         assert_eq!(bench.finishing().len(), 2);
@@ -66,10 +74,15 @@ async fn an_average_scales_like_the_cpu_and_a_latency_one_droplet_at_a_time() {
 
 #[test]
 fn mistakes_in_the_configuration_are_named() {
-    let prometheus = |url: &str| format!("metrics.a = {{ prometheus = '{url}', query = 'up', per_droplet = 1 }}");
+    let prometheus = |url: &str| {
+        format!("metrics.a = {{ prometheus = '{url}', query = 'up', per_droplet = 1 }}")
+    };
     for (settings, expected) in [
         ("metrics.a = { command = 'c' }".to_owned(), "metrics.a needs exactly one target"),
-        ("metrics.a = { command = 'c', average = 1, latency = 1 }".to_owned(), "exactly one target"),
+        (
+            "metrics.a = { command = 'c', average = 1, latency = 1 }".to_owned(),
+            "exactly one target",
+        ),
         ("metrics.a = { command = 'c', per_droplet = 0 }".to_owned(), "a number from 0.01"),
         ("metrics.a = { command = 'c', per_droplet = nan }".to_owned(), "a number from 0.01"),
         ("metrics.a = { comand = 'c', per_droplet = 1 }".to_owned(), "did you mean \"command\"?"),
@@ -99,8 +112,9 @@ fn mistakes_in_the_configuration_are_named() {
         ("load_balancer = ''", "a name or ID, or false"),
         ("load_balancer = 'lb'\nclone.drain = 'drain'", "needs `load_balancer = false`"),
     ] {
-        let error =
-            parse_str(&configuration("").replace("load_balancer = false", line), "jobs").unwrap_err().to_string();
+        let error = parse_str(&configuration("").replace("load_balancer = false", line), "jobs")
+            .unwrap_err()
+            .to_string();
         assert!(error.contains(expected), "{line}: {error}");
     }
 }
@@ -112,7 +126,12 @@ fn a_private_address_needs_no_https_and_any_prefix_is_a_server() {
         "http://[fd12::1]/select/0/prometheus",
         "https://example.com/api/v1/namespaces/a/proxy",
     ] {
-        let metric = format!("metrics.a = {{ prometheus = '{url}', query = 'up', per_droplet = 1, tenant = 7 }}");
-        assert!(dropscale::config::parse_str(&super::configuration(&metric), "jobs").is_ok(), "{url}");
+        let metric = format!(
+            "metrics.a = {{ prometheus = '{url}', query = 'up', per_droplet = 1, tenant = 7 }}"
+        );
+        assert!(
+            dropscale::config::parse_str(&super::configuration(&metric), "jobs").is_ok(),
+            "{url}"
+        );
     }
 }

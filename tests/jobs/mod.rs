@@ -32,16 +32,22 @@ pub fn workers(clones: u32, settings: &str) -> Bench {
 /// Like [`workers`], with these settings of the simulator.
 fn workers_in(scenario: &str, clones: u32, settings: &str) -> Bench {
     let mut bench = cluster(clones, scenario);
-    let config =
-        parse_str(&configuration(&format!("max = 6\ntiming.metrics_step = '2m'\n{settings}")), "jobs").unwrap();
+    let config = parse_str(
+        &configuration(&format!("max = 6\ntiming.metrics_step = '2m'\n{settings}")),
+        "jobs",
+    )
+    .unwrap();
     bench.policy = Arc::clone(&config.cluster().policy);
     let spec = Arc::make_mut(&mut bench.spec);
     use_workers(spec);
     spec.timing.metrics_step = bench.policy.metrics_step;
     let backlog = (8 * (clones + 1)).to_string();
-    let workers = Workers::new(&bench.world, Queue { job_time: MINUTE * 180, backlog, ..Queue::default() });
+    let workers =
+        Workers::new(&bench.world, Queue { job_time: MINUTE * 180, backlog, ..Queue::default() });
     let queue = Arc::clone(&workers.queue);
-    bench.world.with(|world| world.before_each_call(move |call, world| queue.lock().unwrap().before_call(call, world)));
+    bench.world.with(|world| {
+        world.before_each_call(move |call, world| queue.lock().unwrap().before_call(call, world))
+    });
     bench.workers = Some(workers);
     bench
 }
@@ -55,8 +61,13 @@ impl Bench {
         text.clone_into(&mut self.queue().backlog);
     }
 
-    /// Runs autoscaling for a while, and checks that it interrupts no job. Returns the last evaluation.
-    pub async fn autoscale(&self, controller: &mut Controller<SimulatedCloud>, time: Duration) -> Evaluation {
+    /// Runs autoscaling for a while, and checks that it interrupts no job. Returns the last
+    /// evaluation.
+    pub async fn autoscale(
+        &self,
+        controller: &mut Controller<SimulatedCloud>,
+        time: Duration,
+    ) -> Evaluation {
         let end = Instant::now() + time;
         loop {
             let evaluation = controller.evaluate().await.unwrap();

@@ -11,8 +11,14 @@ use crate::scaling::reboot::{assert_failed, check_recovery, text};
 async fn a_worker_has_to_pass_its_check_after_the_reboot() {
     let mut bench = workers(1, BACKLOG);
     let before = bench.droplets();
-    assert_eq!(text(&bench.reboot("web001", Graceful).await), "web001 was rebooted and is back in service");
-    assert!(bench.queue().idle_at.is_empty(), "a worker that is drained would stay so after a kill");
+    assert_eq!(
+        text(&bench.reboot("web001", Graceful).await),
+        "web001 was rebooted and is back in service"
+    );
+    assert!(
+        bench.queue().idle_at.is_empty(),
+        "a worker that is drained would stay so after a kill"
+    );
     bench.queue().broken.push("check");
     assert_failed(&bench.reboot("web001", Graceful).await, "web001 did not pass check");
     Arc::make_mut(&mut bench.spec).clone.check.clear();
@@ -35,7 +41,9 @@ async fn a_worker_that_the_minimum_needs_or_that_finishes_its_jobs_is_refused() 
 async fn after_a_kill_at_any_request_the_worker_is_on() {
     let undisturbed = workers(1, BACKLOG);
     undisturbed.reboot("web001", PowerCycle).await;
-    for (number, is_done) in (1..=undisturbed.calls() as u64).flat_map(|it| [(it, false), (it, true)]) {
+    for (number, is_done) in
+        (1..=undisturbed.calls() as u64).flat_map(|it| [(it, false), (it, true)])
+    {
         let (bench, context) = (workers(1, BACKLOG), format!("killed at {number}, {is_done}"));
         let run = Box::pin(bench.kill_at(number, is_done, bench.reboot("web001", PowerCycle)));
         check_recovery(&bench, "web001", &["dropscale-rebooting"], &context, run).await;

@@ -17,7 +17,12 @@ async fn a_release_waits_for_the_jobs_of_each_old_clone() {
         bench.configure().max = max;
         Arc::make_mut(&mut bench.spec).clone.check.truncate(usize::from(has_check));
         bench.deploy("a").await.succeeds().says("Waiting for the jobs on");
-        let end = dropscale::release::ReleaseProgress::new(&bench.look().await, &bench.spec, &bench.policy).text;
+        let end = dropscale::release::ReleaseProgress::new(
+            &bench.look().await,
+            &bench.spec,
+            &bench.policy,
+        )
+        .text;
         assert!(end.contains("the cluster has no load balancer"), "{end}");
         assert_eq!((bench.versions(), bench.queue().killed.len()), (vec!["a".to_owned(); 2], 0));
     }
@@ -43,7 +48,10 @@ async fn a_failing_drain_blocks_a_release_until_it_works_again() {
     let bench = workers(3, BACKLOG);
     (bench.queue().broken, bench.queue().job_time) = (vec!["drain"], MINUTE);
     let story = bench.deploy("a").await;
-    assert!(matches!(&story.result, Err(ReleaseError::Blocked(why)) if why.contains("did not drain")), "{story:?}");
+    assert!(
+        matches!(&story.result, Err(ReleaseError::Blocked(why)) if why.contains("did not drain")),
+        "{story:?}"
+    );
     assert_eq!(bench.finishing().len(), 1);
     bench.queue().broken.clear();
     bench.deploy("a").await.succeeds();
@@ -62,7 +70,8 @@ async fn undo_at_the_maximum_makes_room_for_one_worker_at_a_time() {
     bench.deploy("a").await.succeeds();
     bench.configure().max = 5;
     let undo = Change::Deploy(bench.request("--undo").await);
-    let plan = undo.plan(&bench.look().await, &bench.spec, &bench.policy, PlanOptions::default()).unwrap();
+    let plan =
+        undo.plan(&bench.look().await, &bench.spec, &bench.policy, PlanOptions::default()).unwrap();
     let watch = async {
         while bench.finishing().len() <= 1 && bench.count() <= 5 {
             sleep(MINUTE / 6).await;
@@ -99,7 +108,8 @@ async fn a_release_names_the_way_out_when_a_new_worker_loses_the_tag_of_the_clus
     bench.queue().job_time = MINUTE * small_or_full(5, 180);
     bench.start("a").await;
     bench.serve_until(|seen| seen.serving().count() == 3).await;
-    let id = bench.by_hand("web002", |world, id| world.untag_droplet("web", id).map(|()| id)).unwrap();
+    let id =
+        bench.by_hand("web002", |world, id| world.untag_droplet("web", id).map(|()| id)).unwrap();
     sleep(MINUTE).await;
     bench.reports(&format!("to add it, run `doctl compute droplet tag {id} --tag-name web`")).await;
     bench.world.with(|world| world.tag_droplet("web", id)).unwrap();

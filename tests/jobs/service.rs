@@ -27,8 +27,10 @@ struct SlowCheck {
 
 impl Hooks for SlowCheck {
     fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
-        let is_slow = call.words[0] == "check" && call.variables.iter().any(|(_, value)| value == self.droplet);
-        let (time, answer) = (if is_slow { self.time } else { Duration::ZERO }, self.workers.run(call));
+        let is_slow = call.words[0] == "check"
+            && call.variables.iter().any(|(_, value)| value == self.droplet);
+        let (time, answer) =
+            (if is_slow { self.time } else { Duration::ZERO }, self.workers.run(call));
         Box::pin(async move {
             sleep(time).await;
             answer.await
@@ -39,11 +41,17 @@ impl Hooks for SlowCheck {
 /// Returns the cloud of a bench on which the check of `web001` takes this long.
 fn cloud(bench: &Bench, time: Duration) -> Arc<SimulatedCloud> {
     let hooks = SlowCheck { workers: bench.workers.clone().unwrap(), droplet: "web001", time };
-    Arc::new(SimulatedCloud::new(bench.world.clone(), Arc::new(bench.clock)).with_hooks(Arc::new(hooks)))
+    Arc::new(
+        SimulatedCloud::new(bench.world.clone(), Arc::new(bench.clock)).with_hooks(Arc::new(hooks)),
+    )
 }
 
 fn serve(bench: &Bench, check_time: Duration) -> Handle {
-    let cluster = ClusterSetup { spec: Arc::clone(&bench.spec), policy: Arc::clone(&bench.policy), auto: true };
+    let cluster = ClusterSetup {
+        spec: Arc::clone(&bench.spec),
+        policy: Arc::clone(&bench.policy),
+        auto: true,
+    };
     let count = AtomicU64::new(1000);
     let nonces = Arc::new(move || Nonce::new(count.fetch_add(1, Ordering::Relaxed)));
     start(cloud(bench, check_time), Setup::new(vec![cluster], nonces))
@@ -51,7 +59,8 @@ fn serve(bench: &Bench, check_time: Duration) -> Handle {
 
 async fn until(service: &mut Handle, is_reached: impl Fn(&ClusterState) -> bool) -> ClusterState {
     let waiting = service.state.wait_for(|state| is_reached(&state.clusters[0]));
-    let reached = timeout(MINUTE * 60, waiting).await.map(|state| state.unwrap().clusters[0].clone());
+    let reached =
+        timeout(MINUTE * 60, waiting).await.map(|state| state.unwrap().clusters[0].clone());
     reached.unwrap_or_else(|_| panic!("{:#?}", log(&service.state.borrow().clusters[0])))
 }
 
@@ -93,7 +102,10 @@ async fn a_removal_does_not_rely_on_an_earlier_result_of_a_slow_check() {
     let bench = workers(2, &format!("{BACKLOG}\nmin = 2"));
     let mut service = serve(&bench, MINUTE);
     let is_healthy = |cluster: &ClusterState| {
-        cluster.observation.as_ref().is_some_and(|seen| seen.members.iter().all(|it| it.health == Health::Healthy))
+        cluster
+            .observation
+            .as_ref()
+            .is_some_and(|seen| seen.members.iter().all(|it| it.health == Health::Healthy))
     };
     until(&mut service, is_healthy).await;
     bench.by_hand("web001", |world: &mut World, id| world.set_unhealthy(id, true));
@@ -111,8 +123,10 @@ async fn the_removal_of_a_worker_is_one_operation() {
     let bench = workers(1, BACKLOG);
     bench.set_backlog("0");
     bench.queue().job_time = MINUTE * 5;
-    let cluster = until(&mut serve(&bench, Duration::ZERO), has_logged("Scale-down finished")).await;
-    let story: Vec<String> = log(&cluster).into_iter().filter(|line| line.starts_with("Scale-down")).collect();
+    let cluster =
+        until(&mut serve(&bench, Duration::ZERO), has_logged("Scale-down finished")).await;
+    let story: Vec<String> =
+        log(&cluster).into_iter().filter(|line| line.starts_with("Scale-down")).collect();
     assert!(story[0].starts_with("Scale-down started: "), "{story:?}");
     let rest = [
         "Scale-down is waiting: web001 will be removed after its last job",
@@ -130,5 +144,9 @@ async fn the_log_names_the_workers_that_fill_the_maximum() {
     Arc::make_mut(&mut bench.policy).max = 3;
     bench.down().await;
     bench.set_backlog("40");
-    until(&mut serve(&bench, Duration::ZERO), has_logged("web002 takes up room until it has finished its jobs")).await;
+    until(
+        &mut serve(&bench, Duration::ZERO),
+        has_logged("web002 takes up room until it has finished its jobs"),
+    )
+    .await;
 }

@@ -16,14 +16,20 @@ const DAY: i64 = 86_400 / STEP;
 /// The requests per second that keep a droplet fully busy.
 const CAPACITY: f64 = 100.0;
 
-/// A cluster that has had so many requests per second this many steps ago. The last 45 steps also have CPU usage.
+/// A cluster that has had so many requests per second this many steps ago. The last 45 steps also
+/// have CPU usage.
 fn cluster(serving: usize, days: i64, rate: impl Fn(i64) -> f64) -> Observation {
     let time = |step: i64| at(-60 - step * STEP);
     let requests = (0..days * DAY).rev().map(|step| Sample { at: time(step), value: rate(step) });
     let serving = serving as f64;
-    let cpu: Vec<(f64, f64)> =
-        (0..45).rev().map(|step| (serving, (rate(step) / CAPACITY / serving * 100.0).min(100.0))).collect();
-    Observation { requests: Arc::new(Series::new(requests)), ..with_history(history(Metric::Cpu, &cpu)) }
+    let cpu: Vec<(f64, f64)> = (0..45)
+        .rev()
+        .map(|step| (serving, (rate(step) / CAPACITY / serving * 100.0).min(100.0)))
+        .collect();
+    Observation {
+        requests: Arc::new(Series::new(requests)),
+        ..with_history(history(Metric::Cpu, &cpu))
+    }
 }
 
 fn decide_with(observation: &Observation, forecast: ForecastMode) -> Decision {
@@ -43,7 +49,9 @@ fn it_starts_droplets_before_they_are_needed() {
         let decision = decide_with(&observation, mode);
         assert_eq!((decision.action, decision.desired), (ScalingAction::Up, 8), "{decision}");
         assert!(
-            decision.to_string().starts_with("4 → 8: the load usually rises by up to 100% within 6m"),
+            decision
+                .to_string()
+                .starts_with("4 → 8: the load usually rises by up to 100% within 6m"),
             "{decision}"
         );
     }
@@ -81,7 +89,11 @@ fn only_what_is_usually_not_needed_is_removed() {
     young.members[3].droplet.created_at = at(-600);
     assert_eq!(decide_with(&young, ForecastMode::Full).desired, 9, "it was added a moment ago");
     let outage = |step: i64| if step < 20 { 60.0 } else { 600.0 };
-    assert_eq!(decide_with(&cluster(9, 14, outage), ForecastMode::Full).desired, 9, "everyone may return at once");
+    assert_eq!(
+        decide_with(&cluster(9, 14, outage), ForecastMode::Full).desired,
+        9,
+        "everyone may return at once"
+    );
     let job = cluster(9, 14, |_| 300.0);
     let mut history = job.history.clone();
     let busy = history[30].values.get_mut(&Metric::Cpu).unwrap();
@@ -92,14 +104,17 @@ fn only_what_is_usually_not_needed_is_removed() {
 
 #[test]
 fn it_leaves_room_below_the_cpu_usage_at_which_responses_get_slow() {
-    let desired = |serving: usize, rate: f64| decide_with(&cluster(serving, 14, |_| rate), ForecastMode::Full).desired;
+    let desired = |serving: usize, rate: f64| {
+        decide_with(&cluster(serving, 14, |_| rate), ForecastMode::Full).desired
+    };
     assert_eq!(desired(9, 345.0), 5, "4 droplets would be at 86%");
     assert_eq!(desired(9, 315.0), 4, "4 droplets are at 79%");
 }
 
 #[test]
 fn an_ordinary_fall_is_no_outage() {
-    // An event has ended: the traffic fell to a third within 16 minutes, and has stayed there for 20.
+    // An event has ended: the traffic fell to a third within 16 minutes, and has stayed there for
+    // 20.
     let after_event = |step: i64| (200.0 + 50.0 * (step - 10) as f64).clamp(200.0, 600.0);
     let decision = decide_with(&cluster(9, 14, after_event), ForecastMode::Full);
     assert_eq!(decision.desired, 3, "{decision}");
@@ -114,7 +129,11 @@ fn a_surprise_that_saturates_the_cluster_gets_one_reserve() {
 
 #[test]
 fn a_need_must_last_for_scale_up_after() {
-    let policy = Policy { forecast: ForecastMode::Full, stabilization_up: Duration::from_secs(240), ..policy() };
+    let policy = Policy {
+        forecast: ForecastMode::Full,
+        stabilization_up: Duration::from_secs(240),
+        ..policy()
+    };
     let desired = |samples: i64| {
         let jump = |step: i64| if step < samples { 700.0 } else { 300.0 };
         decide(&cluster(10, 14, jump), &spec(), &policy).desired
@@ -130,14 +149,25 @@ fn shorter_steps_give_the_same_decisions() {
     for (serving, rate) in cases {
         let usual = cluster(serving, 14, rate);
         let split = |end: Timestamp| {
-            (0..STEP / SHORT_STEP).rev().map(move |step| end - SignedDuration::from_secs(step * SHORT_STEP))
+            (0..STEP / SHORT_STEP)
+                .rev()
+                .map(move |step| end - SignedDuration::from_secs(step * SHORT_STEP))
         };
-        let requests = usual.requests.samples().iter().flat_map(|s| split(s.at).map(|at| Sample { at, ..*s }));
-        let history = usual.history.iter().flat_map(|s| split(s.at).map(|at| LoadSample { at, ..s.clone() }));
-        let short =
-            Observation { requests: Arc::new(Series::new(requests)), history: history.collect(), ..usual.clone() };
+        let requests =
+            usual.requests.samples().iter().flat_map(|s| split(s.at).map(|at| Sample { at, ..*s }));
+        let history =
+            usual.history.iter().flat_map(|s| split(s.at).map(|at| LoadSample { at, ..s.clone() }));
+        let short = Observation {
+            requests: Arc::new(Series::new(requests)),
+            history: history.collect(),
+            ..usual.clone()
+        };
         let metrics_step = Duration::from_secs(SHORT_STEP.unsigned_abs());
-        let decision = decide(&short, &spec(), &Policy { forecast: ForecastMode::Full, metrics_step, ..policy() });
+        let decision = decide(
+            &short,
+            &spec(),
+            &Policy { forecast: ForecastMode::Full, metrics_step, ..policy() },
+        );
         assert_eq!(decision.to_string(), decide_with(&usual, ForecastMode::Full).to_string());
     }
 }

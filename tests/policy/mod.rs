@@ -12,8 +12,8 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use dropscale::cluster::{
-    ClusterSpec, Droplet, DropletId, DropletStatus, FailureClass, Health, Image, LoadBalancer, Marker, Member,
-    Membership, Metric, Nonce, Observation, OperationTag, Reading, Role, Size,
+    ClusterSpec, Droplet, DropletId, DropletStatus, FailureClass, Health, Image, LoadBalancer,
+    Marker, Member, Membership, Metric, Nonce, Observation, OperationTag, Reading, Role, Size,
 };
 use dropscale::policy::{Policy, Reason, ScalingAction, decide};
 use dropscale::scaling::{Change, PlanOptions, Refusal, Selection};
@@ -27,7 +27,8 @@ fn at(second: i64) -> Timestamp {
 }
 
 pub fn spec() -> ClusterSpec {
-    static DEMO: LazyLock<ClusterSpec> = LazyLock::new(|| Scenario::named("demo").unwrap().cluster_spec());
+    static DEMO: LazyLock<ClusterSpec> =
+        LazyLock::new(|| Scenario::named("demo").unwrap().cluster_spec());
     DEMO.clone()
 }
 
@@ -50,7 +51,13 @@ pub fn droplet(number: u64) -> Droplet {
         status: DropletStatus::Active,
         locked: false,
         created_at: at(-100_000 + i64::try_from(number).unwrap()),
-        size: Size { slug: "s-1vcpu-1gb".to_owned(), vcpus: 1, memory_mib: 1024, disk_gib: 25, price: None },
+        size: Size {
+            slug: "s-1vcpu-1gb".to_owned(),
+            vcpus: 1,
+            memory_mib: 1024,
+            disk_gib: 25,
+            price: None,
+        },
         region: "nyc3".to_owned(),
         image: None,
         vpc: None,
@@ -118,7 +125,8 @@ fn without_the_load_balancer_nothing_is_decided() {
         (decision.wanted, decision.to_string().as_str()),
         (
             ScalingAction::NoChange,
-            "no change: there is no load balancer \"web-lb\": create it, or correct `load_balancer` in the configuration"
+            "no change: there is no load balancer \"web-lb\": create it, or correct \
+             `load_balancer` in the configuration"
         )
     );
 }
@@ -130,15 +138,33 @@ fn a_clone_that_stays_unhealthy_is_replaced_only_if_configured() {
     let decide = |seen: &Observation, policy: &Policy| decide(seen, &spec(), policy);
     let failing = &mut seen.members[1];
     (failing.health, failing.failing_since) = (Health::Unhealthy, Some(at(-599)));
-    assert_eq!(decide(&seen, &replacing).action, ScalingAction::NoChange, "it has failed for less than ten minutes");
+    assert_eq!(
+        decide(&seen, &replacing).action,
+        ScalingAction::NoChange,
+        "it has failed for less than ten minutes"
+    );
     seen.members[1].failing_since = Some(at(-600));
     let decision = decide(&seen, &replacing);
-    assert_eq!((decision.action, decision.target()), (ScalingAction::Down, Some(DropletId(1))), "{decision}");
-    assert!(Change::Down(only(decision.target())).plan(&seen, &spec(), &replacing, PlanOptions::default()).is_ok());
+    assert_eq!(
+        (decision.action, decision.target()),
+        (ScalingAction::Down, Some(DropletId(1))),
+        "{decision}"
+    );
+    assert!(
+        Change::Down(only(decision.target()))
+            .plan(&seen, &spec(), &replacing, PlanOptions::default())
+            .is_ok()
+    );
     assert_eq!(decide(&seen, &policy()).action, ScalingAction::NoChange, "this is off by default");
     let up_only = Policy { mode: dropscale::policy::ScalingMode::UpOnly, ..replacing.clone() };
-    for policy in [up_only, Policy { min: 4, max: 9, max_monthly_cost: Some(1), ..replacing.clone() }] {
-        assert_eq!(decide(&seen, &policy).action, ScalingAction::Down, "replacing is not scaling down");
+    for policy in
+        [up_only, Policy { min: 4, max: 9, max_monthly_cost: Some(1), ..replacing.clone() }]
+    {
+        assert_eq!(
+            decide(&seen, &policy).action,
+            ScalingAction::Down,
+            "replacing is not scaling down"
+        );
     }
     let mut recovered = seen.clone();
     (recovered.members[1].health, recovered.members[1].failing_since) = (Health::Healthy, None);
@@ -149,7 +175,11 @@ fn a_clone_that_stays_unhealthy_is_replaced_only_if_configured() {
     for member in &mut seen.members[2..] {
         (member.health, member.failing_since) = (Health::Unhealthy, Some(at(-600)));
     }
-    assert_eq!(decide(&seen, &replacing).action, ScalingAction::NoChange, "the health check itself may be wrong");
+    assert_eq!(
+        decide(&seen, &replacing).action,
+        ScalingAction::NoChange,
+        "the health check itself may be wrong"
+    );
 }
 
 #[test]
@@ -157,12 +187,17 @@ fn a_clone_that_is_being_created_counts_before_it_serves() {
     let decide_at = |load| {
         let mut seen = loads(&[load, load, load]);
         let clone = &mut seen.members[2];
-        (clone.droplet.status, clone.droplet.created_at, clone.attached) = (DropletStatus::New, at(-900), false);
+        (clone.droplet.status, clone.droplet.created_at, clone.attached) =
+            (DropletStatus::New, at(-900), false);
         clone.droplet.tags.push(OperationTag { at: at(-900), nonce: Nonce::new(1) }.adding());
         decide(&seen, &spec(), &policy())
     };
     let enough = decide_at(0.9);
-    assert_eq!((enough.wanted, enough.action), (ScalingAction::Up, ScalingAction::NoChange), "{enough}");
+    assert_eq!(
+        (enough.wanted, enough.action),
+        (ScalingAction::Up, ScalingAction::NoChange),
+        "{enough}"
+    );
     assert!(enough.to_string().contains("clones are still being created (web002)"), "{enough}");
     assert_eq!(decide_at(1.2).action, ScalingAction::Up, "0.8 would still be too busy");
 }
@@ -177,7 +212,10 @@ fn a_removal_that_would_be_undone_is_not_made() {
     };
     let decision = decide(&seen, &spec(), &tight);
     assert_eq!(decision.action, ScalingAction::NoChange, "{decision}");
-    assert!(decision.blocked_by.iter().any(|r| matches!(r, Refusal::WouldOverload { .. })), "{decision}");
+    assert!(
+        decision.blocked_by.iter().any(|r| matches!(r, Refusal::WouldOverload { .. })),
+        "{decision}"
+    );
     seen.members.push(loads(&[0.0, 0.0, 0.28]).members.remove(2));
     assert_eq!(decide(&seen, &spec(), &tight).action, ScalingAction::Down, "three may become two");
 }
@@ -187,14 +225,20 @@ fn a_free_memory_threshold_that_the_size_can_never_satisfy_is_ignored() {
     let mut seen = loads(&[0.1]);
     seen.members[0].readings.insert(Metric::FreeMemory, Reading { value: 600.0, at: at(-60) });
     let memory = Policy { scale_up: BTreeMap::from([(Metric::FreeMemory, 800.0)]), ..policy() };
-    assert_ne!(decide(&seen, &spec(), &memory).wanted, ScalingAction::Up, "a droplet of 1 GB never has 800 MB free");
+    assert_ne!(
+        decide(&seen, &spec(), &memory).wanted,
+        ScalingAction::Up,
+        "a droplet of 1 GB never has 800 MB free"
+    );
 }
 
 #[test]
 fn a_droplet_of_unknown_health_does_not_count_towards_the_minimum() {
     let mut seen = cluster(&[Some((0.1, 10.0)); 4]);
     let min = Policy { min: 3, ..policy() };
-    let plan = |seen: &Observation| Change::Down(Selection::Count(1)).plan(seen, &spec(), &min, PlanOptions::default());
+    let plan = |seen: &Observation| {
+        Change::Down(Selection::Count(1)).plan(seen, &spec(), &min, PlanOptions::default())
+    };
     assert!(plan(&seen).is_ok());
     seen.members[1].health = Health::Unknown;
     assert_eq!(plan(&seen).unwrap_err(), Refusal::AtMinimum { min: 3 }, "it may still be starting");
@@ -211,7 +255,9 @@ fn a_clone_that_is_off_can_be_removed_at_the_minimum() {
     assert!(Change::Down(only(Some(clone))).plan(&seen, &spec(), &tight, by_hand).is_ok());
     assert!(Change::Down(Selection::Count(1)).plan(&seen, &spec(), &tight, by_hand).is_ok());
     assert!(
-        Change::Down(Selection::Count(1)).plan(&seen, &spec(), &tight, PlanOptions::default()).is_err(),
+        Change::Down(Selection::Count(1))
+            .plan(&seen, &spec(), &tight, PlanOptions::default())
+            .is_err(),
         "nobody asks"
     );
     seen.members[1].droplet.status = DropletStatus::Active;
@@ -224,7 +270,10 @@ fn scaling_down_does_not_choose_a_clone_that_is_rebooting() {
     seen.members[2].droplet.tags.push("dropscale-rebooting".to_owned());
     seen.members[2].health = Health::Unhealthy;
     for is_requested in [false, true] {
-        assert_eq!(seen.next_to_remove(&spec(), is_requested).map(|clone| clone.droplet.id), Some(DropletId(1)));
+        assert_eq!(
+            seen.next_to_remove(&spec(), is_requested).map(|clone| clone.droplet.id),
+            Some(DropletId(1))
+        );
     }
 }
 
@@ -232,7 +281,8 @@ fn scaling_down_does_not_choose_a_clone_that_is_rebooting() {
 fn a_reached_droplet_limit_refuses_the_plan() {
     let mut seen = loads(&[0.5, 0.5]);
     seen.droplet_limit = Some(2);
-    let refused = Change::Up(1).plan(&seen, &spec(), &policy(), PlanOptions::default()).unwrap_err();
+    let refused =
+        Change::Up(1).plan(&seen, &spec(), &policy(), PlanOptions::default()).unwrap_err();
     assert_eq!(refused, Refusal::DropletLimit { limit: 2 });
     seen.droplet_limit = Some(3);
     assert!(Change::Up(1).plan(&seen, &spec(), &policy(), PlanOptions::default()).is_ok());
@@ -259,7 +309,8 @@ fn just_scaled(droplets: usize) -> Observation {
 
 #[test]
 fn after_scaling_it_waits_for_new_samples() {
-    let explain = |seen: &Observation| decide(seen, &spec(), &Policy { max: 2000, ..policy() }).to_string();
+    let explain =
+        |seen: &Observation| decide(seen, &spec(), &Policy { max: 2000, ..policy() }).to_string();
     let window = spec().timing.metrics_window;
     let left = dropscale::cluster::format_duration(window.saturating_sub(Duration::from_secs(30)));
     let waiting = format!("no change: waiting up to {left} for new samples of Load per vCPU, CPU");

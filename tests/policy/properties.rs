@@ -1,6 +1,8 @@
 //! What is true for decisions and plans of any cluster.
 
-use dropscale::cluster::{DropletStatus, Health, Lock, Marker, Nonce, Observation, OperationTag, PROTECT_TAG, Role};
+use dropscale::cluster::{
+    DropletStatus, Health, Lock, Marker, Nonce, Observation, OperationTag, PROTECT_TAG, Role,
+};
 use dropscale::policy::{Policy, Reason, ScalingAction, decide};
 use dropscale::scaling::{Change, PlanOptions, Selection};
 use proptest::prelude::*;
@@ -13,33 +15,40 @@ fn reading() -> impl Strategy<Value = Option<(f64, f64)>> {
 
 fn any_cluster() -> impl Strategy<Value = Observation> {
     let flags = prop::collection::vec((reading(), 0..12_u8), 1..9);
-    (flags, prop::option::of(-300..300_i64), prop::option::of(-2000..10_i64)).prop_map(|(members, marker, claim)| {
-        let mut seen = cluster(&members.iter().map(|(reading, _)| *reading).collect::<Vec<_>>());
-        let operation = OperationTag { at: at(-30), nonce: Nonce::new(3) };
-        for (member, (_, flag)) in seen.members.iter_mut().zip(&members).skip(1) {
-            match flag {
-                0 => member.attached = false,
-                1 => member.droplet.status = DropletStatus::Off,
-                6 => member.droplet.status = DropletStatus::Unknown,
-                9 | 10 => (member.health, member.failing_since) = (Health::Unhealthy, Some(at(-60))),
-                2 => member.droplet.tags.push(operation.pending()),
-                3 => member.droplet.tags.push(operation.draining()),
-                4 => member.droplet.tags.push(PROTECT_TAG.to_owned()),
-                5 | 7 | 8 => {
-                    if *flag > 5 {
-                        let tag = if *flag == 7 { operation.pending() } else { operation.draining() };
-                        member.droplet.tags.push(tag);
+    (flags, prop::option::of(-300..300_i64), prop::option::of(-2000..10_i64)).prop_map(
+        |(members, marker, claim)| {
+            let mut seen =
+                cluster(&members.iter().map(|(reading, _)| *reading).collect::<Vec<_>>());
+            let operation = OperationTag { at: at(-30), nonce: Nonce::new(3) };
+            for (member, (_, flag)) in seen.members.iter_mut().zip(&members).skip(1) {
+                match flag {
+                    0 => member.attached = false,
+                    1 => member.droplet.status = DropletStatus::Off,
+                    6 => member.droplet.status = DropletStatus::Unknown,
+                    9 | 10 => {
+                        (member.health, member.failing_since) = (Health::Unhealthy, Some(at(-60)))
                     }
-                    member.role = Role::Guest;
-                    "guest".clone_into(&mut member.droplet.name);
+                    2 => member.droplet.tags.push(operation.pending()),
+                    3 => member.droplet.tags.push(operation.draining()),
+                    4 => member.droplet.tags.push(PROTECT_TAG.to_owned()),
+                    5 | 7 | 8 => {
+                        if *flag > 5 {
+                            let tag =
+                                if *flag == 7 { operation.pending() } else { operation.draining() };
+                            member.droplet.tags.push(tag);
+                        }
+                        member.role = Role::Guest;
+                        "guest".clone_into(&mut member.droplet.name);
+                    }
+                    _ => {}
                 }
-                _ => {}
             }
-        }
-        seen.markers = marker.map(|second| Marker { at: at(second) }).into_iter().collect();
-        seen.locks = claim.map(|second| Lock::new(at(second), Nonce::new(9))).into_iter().collect();
-        seen
-    })
+            seen.markers = marker.map(|second| Marker { at: at(second) }).into_iter().collect();
+            seen.locks =
+                claim.map(|second| Lock::new(at(second), Nonce::new(9))).into_iter().collect();
+            seen
+        },
+    )
 }
 
 proptest! {

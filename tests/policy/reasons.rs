@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
-use dropscale::cluster::{DropletStatus, Estimate, Health, Member, Metric, Observation, Sample, Series};
+use dropscale::cluster::{
+    DropletStatus, Estimate, Health, Member, Metric, Observation, Sample, Series,
+};
 use dropscale::policy::{ForecastMode, Policy, ScalingAction, decide};
 use proptest::prelude::*;
 use regex::Regex;
@@ -13,15 +15,28 @@ use super::{loads, spec};
 
 /// A cluster after these steps, each with its droplets, the mean of a metric, and all requests.
 fn after(metric: Metric, steps: &[(f64, f64, f64)]) -> Observation {
-    let history = history(metric, &steps.iter().map(|(serving, value, _)| (*serving, *value)).collect::<Vec<_>>());
-    let requests = history.iter().zip(steps).map(|(sample, (.., rate))| Sample { at: sample.at, value: *rate });
+    let history = history(
+        metric,
+        &steps.iter().map(|(serving, value, _)| (*serving, *value)).collect::<Vec<_>>(),
+    );
+    let requests = history
+        .iter()
+        .zip(steps)
+        .map(|(sample, (.., rate))| Sample { at: sample.at, value: *rate });
     Observation { requests: Arc::new(Series::new(requests)), ..with_history(history) }
 }
 
-/// Half an hour in which CPU and requests have moved evenly between two values, and then stayed for 12 minutes.
+/// Half an hour in which CPU and requests have moved evenly between two values, and then stayed for
+/// 12 minutes.
 fn moving(serving: f64, cpu: [f64; 2], requests: [f64; 2]) -> Observation {
-    let between = |[from, to]: [f64; 2], step: i32| from + (to - from) * f64::from(step.min(9)) / 9.0;
-    after(Metric::Cpu, &(0..16).map(|step| (serving, between(cpu, step), between(requests, step))).collect::<Vec<_>>())
+    let between =
+        |[from, to]: [f64; 2], step: i32| from + (to - from) * f64::from(step.min(9)) / 9.0;
+    after(
+        Metric::Cpu,
+        &(0..16)
+            .map(|step| (serving, between(cpu, step), between(requests, step)))
+            .collect::<Vec<_>>(),
+    )
 }
 
 fn sentence(seen: &Observation) -> String {
@@ -48,7 +63,10 @@ fn a_short_response_time_is_not_the_cause_of_a_removal() {
     for sample in &mut seen.history {
         sample.values.insert(Metric::ResponseTime, Estimate::exact(97.0));
     }
-    let policy = Policy { targets: BTreeMap::from([(Metric::Cpu, 60.0), (Metric::ResponseTime, 250.0)]), ..policy() };
+    let policy = Policy {
+        targets: BTreeMap::from([(Metric::Cpu, 60.0), (Metric::ResponseTime, 250.0)]),
+        ..policy()
+    };
     let decision = decide(&seen, &spec(), &policy);
     assert_eq!(decision.describe(&seen), "8 → 7: requests fell to 144/s, CPU 25%");
     assert_eq!(decision.logged_reason().to_string(), "CPU 25%, target 60%");
@@ -61,10 +79,19 @@ fn lost_droplets_are_the_cause_and_not_the_load() {
         change(&mut seen.members);
         sentence(&seen)
     };
-    assert_eq!(with(|all| all[2].droplet.status = DropletStatus::Off), "4 → 5: web002 is off, CPU 77% expected");
-    assert_eq!(with(|all| all[2].health = Health::Unhealthy), "4 → 5: web002 failed, CPU 77% expected");
+    assert_eq!(
+        with(|all| all[2].droplet.status = DropletStatus::Off),
+        "4 → 5: web002 is off, CPU 77% expected"
+    );
+    assert_eq!(
+        with(|all| all[2].health = Health::Unhealthy),
+        "4 → 5: web002 failed, CPU 77% expected"
+    );
     assert_eq!(with(|all| all[2].attached = false), "4 → 5: web002 is detached, CPU 77% expected");
-    assert_eq!(with(|all| all.truncate(3)), "3 → 4: the load of 4 droplets is now on 3, CPU 77% expected");
+    assert_eq!(
+        with(|all| all.truncate(3)),
+        "3 → 4: the load of 4 droplets is now on 3, CPU 77% expected"
+    );
 }
 
 fn any_cluster() -> impl Strategy<Value = (Observation, Policy)> {
@@ -78,11 +105,18 @@ fn any_cluster() -> impl Strategy<Value = (Observation, Policy)> {
     ];
     let modes = [ForecastMode::Off, ForecastMode::On, ForecastMode::Full];
     let steps = prop::collection::vec((2..60_u8, 1.0..100.0_f64, 1.0..50_000.0_f64), 1..14);
-    let parts =
-        (prop::sample::select(targets.to_vec()), prop::sample::select(modes.to_vec()), steps, 0..6_usize, 1..60_usize);
+    let parts = (
+        prop::sample::select(targets.to_vec()),
+        prop::sample::select(modes.to_vec()),
+        steps,
+        0..6_usize,
+        1..60_usize,
+    );
     parts.prop_map(|((metric, target), forecast, steps, trouble, name_length)| {
-        let steps: Vec<_> =
-            steps.into_iter().map(|(halves, value, rate)| (f64::from(halves) / 2.0, value, rate)).collect();
+        let steps: Vec<_> = steps
+            .into_iter()
+            .map(|(halves, value, rate)| (f64::from(halves) / 2.0, value, rate))
+            .collect();
         let mut seen = after(metric, &steps);
         let last = seen.members.last_mut().unwrap();
         last.droplet.name = "w".repeat(name_length);
@@ -92,14 +126,24 @@ fn any_cluster() -> impl Strategy<Value = (Observation, Policy)> {
             2 => seen.history.last_mut().unwrap().missing = 1,
             _ => {}
         }
-        (seen, Policy { targets: BTreeMap::from([(metric, target)]), forecast, min: 2, max: 40, ..policy() })
+        (
+            seen,
+            Policy {
+                targets: BTreeMap::from([(metric, target)]),
+                forecast,
+                min: 2,
+                max: 40,
+                ..policy()
+            },
+        )
     })
 }
 
 static STATISTICS: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"\.[0-9]+ droplet|certain|±|sampled|last sample").unwrap());
 static COUNTED: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new("^no change: CPU ([0-9]+)%(?: expected)?, target 60%, needs ([0-9]+) droplets?$").unwrap()
+    Regex::new("^no change: CPU ([0-9]+)%(?: expected)?, target 60%, needs ([0-9]+) droplets?$")
+        .unwrap()
 });
 
 proptest! {

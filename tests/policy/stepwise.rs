@@ -19,7 +19,11 @@ fn they_add_one_droplet_at_a_time_and_another_only_if_it_helped() {
         let mut steps = vec![(3.0, 95.0); 10];
         assert_eq!(desired(metric, 50.0, &steps), 4);
         steps.push((3.6, 95.0));
-        assert_eq!(desired(metric, 50.0, &[&steps[..], &[(4.0, 94.0)]].concat()), 4, "its effect is not known yet");
+        assert_eq!(
+            desired(metric, 50.0, &[&steps[..], &[(4.0, 94.0)]].concat()),
+            4,
+            "its effect is not known yet"
+        );
         assert_eq!(desired(metric, 50.0, &[&steps[..], &[(4.0, 80.0); 3]].concat()), 5);
         assert_eq!(desired(metric, 50.0, &[&steps[..], &[(4.0, 94.0); 3]].concat()), 4);
     }
@@ -27,7 +31,10 @@ fn they_add_one_droplet_at_a_time_and_another_only_if_it_helped() {
 
 #[test]
 fn one_slow_sample_is_ignored() {
-    assert_eq!(desired(Metric::ResponseTime, 200.0, &[(3.0, 150.0), (3.0, 150.0), (3.0, 900.0)]), 3);
+    assert_eq!(
+        desired(Metric::ResponseTime, 200.0, &[(3.0, 150.0), (3.0, 150.0), (3.0, 900.0)]),
+        3
+    );
 }
 
 #[test]
@@ -38,7 +45,10 @@ fn fast_responses_allow_removing_one_droplet() {
 
 #[test]
 fn memory_never_prevents_scaling_down() {
-    let policy = Policy { targets: BTreeMap::from([(Metric::Cpu, 60.0), (Metric::Memory, 70.0)]), ..policy() };
+    let policy = Policy {
+        targets: BTreeMap::from([(Metric::Cpu, 60.0), (Metric::Memory, 70.0)]),
+        ..policy()
+    };
     let mut observation = with_history(history(Metric::Cpu, &[(6.0, 20.0); 10]));
     assert_eq!(decide(&observation, &spec(), &policy).desired, 2, "not even without data");
     for sample in &mut observation.history {

@@ -16,7 +16,8 @@ pub fn policy() -> Policy {
     Policy { max: 20, targets: BTreeMap::from([(Metric::Cpu, 60.0)]), ..Policy::default() }
 }
 
-/// One sample per step until a minute ago, each with the number of serving droplets and the mean of a metric.
+/// One sample per step until a minute ago, each with the number of serving droplets and the mean of
+/// a metric.
 pub fn history(metric: Metric, steps: &[(f64, f64)]) -> Vec<LoadSample> {
     let first = -60 - STEP * (i64::try_from(steps.len()).unwrap() - 1);
     let sample = |(i, (serving, value)): (i64, &(f64, f64))| LoadSample {
@@ -34,7 +35,11 @@ fn cluster(steps: &[(f64, f64)]) -> Observation {
     with_history(history(Metric::Cpu, steps))
 }
 
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a handful of droplets")]
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "a handful of droplets"
+)]
 pub fn with_history(history: Vec<LoadSample>) -> Observation {
     let count = history.last().unwrap().serving as usize;
     // A load balancer lists only ten droplets by ID.
@@ -64,7 +69,11 @@ fn it_adds_as_many_droplets_as_are_needed_at_once() {
 fn the_explanation_fits_the_number_of_droplets() {
     let mut steps = vec![(4.0, 90.0); 9];
     steps.push((4.0, 70.0));
-    assert_eq!(outcome(&steps).1, "4 → 5: CPU 70%, target 60%", "an earlier need is no reason to add");
+    assert_eq!(
+        outcome(&steps).1,
+        "4 → 5: CPU 70%, target 60%",
+        "an earlier need is no reason to add"
+    );
     assert_eq!(outcome(&[(3.0, 60.3); 10]).1, "3 → 4: CPU is just above its target of 60%");
     let scaled = Observation { history: cluster(&[(2.0, 31.0); 10]).history, ..loads(&[0.5; 3]) };
     let text = decide_with(&scaled, &policy()).to_string();
@@ -114,7 +123,10 @@ fn several_targets_need_the_most_demanding_one() {
     for sample in &mut observation.history {
         sample.values.insert(Metric::Requests, Estimate::exact(150.0));
     }
-    let policy = Policy { targets: BTreeMap::from([(Metric::Cpu, 60.0), (Metric::Requests, 100.0)]), ..policy() };
+    let policy = Policy {
+        targets: BTreeMap::from([(Metric::Cpu, 60.0), (Metric::Requests, 100.0)]),
+        ..policy()
+    };
     let decision = decide_with(&observation, &policy);
     assert_eq!(decision.to_string(), "4 → 6: Reqs/droplet 150/s, target 100/s");
 }
@@ -170,7 +182,11 @@ fn limits_and_modes_are_respected() {
     assert_eq!(desired(&calm, |p| p.mode = ScalingMode::UpOnly).1, 0);
     assert_eq!(desired(&busy, |p| p.mode = ScalingMode::UpOnly).1, 4);
     assert_eq!(desired(&busy, |p| p.mode = ScalingMode::Advise).1, 0);
-    assert_eq!(desired(&cluster(&[(3.0, 10.0); 10]), |p| p.min = 6), (6, 3), "the minimum is reached at once");
+    assert_eq!(
+        desired(&cluster(&[(3.0, 10.0); 10]), |p| p.min = 6),
+        (6, 3),
+        "the minimum is reached at once"
+    );
 }
 
 #[test]
@@ -185,7 +201,10 @@ fn stabilization_delays_scaling_up() {
 }
 
 fn any_steps() -> impl Strategy<Value = Vec<(f64, f64)>> {
-    prop::collection::vec((1..20_u8, 0.0..100.0_f64).prop_map(|(serving, cpu)| (f64::from(serving), cpu)), 1..100)
+    prop::collection::vec(
+        (1..20_u8, 0.0..100.0_f64).prop_map(|(serving, cpu)| (f64::from(serving), cpu)),
+        1..100,
+    )
 }
 
 proptest! {
@@ -218,7 +237,10 @@ proptest! {
 fn a_droplet_that_was_added_in_a_calm_moment_does_not_disable_a_target() {
     let steps = [[(2.0, 100.0); 4], [(3.0, 100.0); 4], [(3.0, 4535.0); 4]].concat();
     let policy = Policy { targets: [(Metric::ResponseTime, 250.0)].into(), ..policy() };
-    assert_eq!(decide_with(&with_history(history(Metric::ResponseTime, &steps)), &policy).desired, 4);
+    assert_eq!(
+        decide_with(&with_history(history(Metric::ResponseTime, &steps)), &policy).desired,
+        4
+    );
 }
 
 #[test]
@@ -226,7 +248,9 @@ fn the_memory_of_a_minority_adds_nothing() {
     let policy = Policy { targets: [(Metric::Memory, 70.0)].into(), ..policy() };
     for (reporting, desired) in [(2, 8), (6, 9)] {
         let samples = history(Metric::Memory, &[(8.0, 95.0); 5]).into_iter();
-        let samples = samples.map(|sample| LoadSample { reporting, missing: 8 - reporting, ..sample }).collect();
+        let samples = samples
+            .map(|sample| LoadSample { reporting, missing: 8 - reporting, ..sample })
+            .collect();
         assert_eq!(decide_with(&with_history(samples), &policy).desired, desired);
     }
 }

@@ -1,8 +1,8 @@
 //! Decisions by thresholds: one droplet at a time.
 
 use dropscale::cluster::{
-    Backoff, DropletStatus, FailureClass, Health, Lock, Marker, Metric, Nonce, Observation, OperationTag, PROTECT_TAG,
-    Reading, Role,
+    Backoff, DropletStatus, FailureClass, Health, Lock, Marker, Metric, Nonce, Observation,
+    OperationTag, PROTECT_TAG, Reading, Role,
 };
 use dropscale::policy::{ScalingAction, decide};
 
@@ -11,7 +11,8 @@ use super::{at, loads, policy, spec};
 type Change = fn(&mut Observation);
 type Case = (&'static str, &'static [f64], Change, ScalingAction, ScalingAction, &'static str);
 
-/// What is expected, the loads, other conditions, the wanted action, the actual one, and a part of the explanation.
+/// What is expected, the loads, other conditions, the wanted action, the actual one, and a part of
+/// the explanation.
 const CASES: &[Case] = &[
     (
         "one busy metric is enough to scale up",
@@ -129,7 +130,12 @@ const CASES: &[Case] = &[
     (
         "an unfinished operation is finished first",
         &[0.9, 0.9],
-        |s| s.members[1].droplet.tags.push(OperationTag { at: at(-900), nonce: Nonce::new(1) }.pending()),
+        |s| {
+            s.members[1]
+                .droplet
+                .tags
+                .push(OperationTag { at: at(-900), nonce: Nonce::new(1) }.pending())
+        },
         ScalingAction::Up,
         ScalingAction::NoChange,
         "an earlier operation is unfinished (web001)",
@@ -217,7 +223,8 @@ const CASES: &[Case] = &[
         "a backoff that ends too late is ignored",
         &[0.9],
         |s| {
-            s.backoffs = vec![Backoff { until: at(300_000_000), failures: 2, class: FailureClass::Boot }];
+            s.backoffs =
+                vec![Backoff { until: at(300_000_000), failures: 2, class: FailureClass::Boot }];
         },
         ScalingAction::Up,
         ScalingAction::Up,
@@ -228,7 +235,10 @@ const CASES: &[Case] = &[
         &[0.9, 0.9],
         |s| {
             s.members[1].role = Role::Guest;
-            s.members[1].droplet.tags.push(OperationTag { at: at(-900), nonce: Nonce::new(1) }.pending());
+            s.members[1]
+                .droplet
+                .tags
+                .push(OperationTag { at: at(-900), nonce: Nonce::new(1) }.pending());
         },
         ScalingAction::Up,
         ScalingAction::Up,
@@ -239,7 +249,10 @@ const CASES: &[Case] = &[
         &[0.5, 0.5],
         |s| {
             s.members[1].role = Role::Guest;
-            s.members[1].droplet.tags.push(OperationTag { at: at(-900), nonce: Nonce::new(1) }.draining());
+            s.members[1]
+                .droplet
+                .tags
+                .push(OperationTag { at: at(-900), nonce: Nonce::new(1) }.draining());
         },
         ScalingAction::NoChange,
         ScalingAction::NoChange,

@@ -13,8 +13,22 @@ fn program(home: &Path, api: Option<&str>, arguments: &[&str]) -> (i32, String, 
     let mut command = launcher::dropscale(home);
     command.arg("backtest").args(arguments);
     if let Some(api) = api {
-        let names = ["API_TOKEN", "BASE_DROPLET", "SNAPSHOT", "CLUSTER_TAG", "CLONE_PREFIX", "LOAD_BALANCER"];
-        command.envs(names.into_iter().zip(["dop_v1_0123456789abcdef", "base", "snap", "web", "web", "lb"]));
+        let names = [
+            "API_TOKEN",
+            "BASE_DROPLET",
+            "SNAPSHOT",
+            "CLUSTER_TAG",
+            "CLONE_PREFIX",
+            "LOAD_BALANCER",
+        ];
+        command.envs(names.into_iter().zip([
+            "dop_v1_0123456789abcdef",
+            "base",
+            "snap",
+            "web",
+            "web",
+            "lb",
+        ]));
         command.env("DIGITALOCEAN_API_URL", api);
     }
     let output = command.output().unwrap();
@@ -47,7 +61,10 @@ fn the_clusters_own_history_is_replayed_with_few_requests_and_no_change() {
     let capacity = number(&document["capacity"]["requests_per_second"]);
     assert!((80.0..120.0).contains(&capacity), "{capacity}");
     let results = document["results"].as_array().unwrap();
-    assert!(number(&results[0]["outcome"]["droplet_hours"]) > number(&results[1]["outcome"]["droplet_hours"]));
+    assert!(
+        number(&results[0]["outcome"]["droplet_hours"])
+            > number(&results[1]["outcome"]["droplet_hours"])
+    );
     assert!(
         (number(&document["actual"]["droplet_hours"]) - 3.0 * f64::from(hours)).abs() < 5.0,
         "{}",
@@ -74,14 +91,18 @@ fn a_new_cluster_has_too_little_history() {
 fn a_file_needs_neither_configuration_nor_token() {
     let home = tempfile::tempdir().unwrap();
     let file = home.path().join("requests.csv");
-    let lines: Vec<String> = (0..2000).map(|minute| format!("{},{}\n", minute * 60, 600 + minute % 700)).collect();
+    let lines: Vec<String> =
+        (0..2000).map(|minute| format!("{},{}\n", minute * 60, 600 + minute % 700)).collect();
     std::fs::write(&file, lines.concat()).unwrap();
     let file = file.to_str().unwrap();
     let (code, out, err) = program(home.path(), None, &["--trace", file, "--capacity", "5"]);
     assert_eq!(code, 0, "{err}");
     let document: Value = serde_json::from_str(&out).unwrap();
     assert_eq!(document["price"], Value::Null);
-    assert!(document["results"].as_array().unwrap().iter().any(|row| row["is_configured"] == true), "{document}");
+    assert!(
+        document["results"].as_array().unwrap().iter().any(|row| row["is_configured"] == true),
+        "{document}"
+    );
 
     std::fs::write(file, "time,requests\n0,1\n60,x\n").unwrap();
     let (code, _, err) = program(home.path(), None, &["--trace", file]);
@@ -93,16 +114,28 @@ fn a_file_needs_neither_configuration_nor_token() {
 fn an_ambiguous_file_is_refused_with_the_option_that_settles_it() {
     let home = tempfile::tempdir().unwrap();
     let file = home.path().join("requests.csv");
-    let rows: Vec<String> = (0..60).map(|minute| format!("2026-03-02 10:{minute:02},{}.5\n", 90 - minute)).collect();
+    let rows: Vec<String> =
+        (0..60).map(|minute| format!("2026-03-02 10:{minute:02},{}.5\n", 90 - minute)).collect();
     std::fs::write(&file, format!("time,requests_total\n{}", rows.concat())).unwrap();
     let file = file.to_str().unwrap();
     let (code, _, err) = program(home.path(), None, &["--trace", file]);
     assert_eq!(code, 2, "{err}");
-    assert!(err.contains("Use --unit second or --unit minute or --unit hour or --unit row"), "{err}");
-    let (code, _, err) =
-        program(home.path(), None, &["--trace", file, "--unit", "second", "--time-zone", "Europe/Berlin"]);
+    assert!(
+        err.contains("Use --unit second or --unit minute or --unit hour or --unit row"),
+        "{err}"
+    );
+    let (code, _, err) = program(
+        home.path(),
+        None,
+        &["--trace", file, "--unit", "second", "--time-zone", "Europe/Berlin"],
+    );
     assert_eq!(code, 0, "{err}");
-    assert!(err.contains("requests.csv: 60 rows, one a minute, requests per second, 2 March 2026, UTC\n"), "{err}");
+    assert!(
+        err.contains(
+            "requests.csv: 60 rows, one a minute, requests per second, 2 March 2026, UTC\n"
+        ),
+        "{err}"
+    );
 }
 
 #[test]
@@ -110,21 +143,29 @@ fn the_text_says_when_a_higher_target_would_change_nothing() {
     let home = tempfile::tempdir().unwrap();
     let path = |name: &str| home.path().join(name).to_str().unwrap().to_owned();
     let rows: Vec<String> = (0..120).map(|minute| format!("{minute},6000\n")).collect();
-    std::fs::write(path("steady.csv"), format!("minute,requests per minute\n{}", rows.concat())).unwrap();
-    let names =
-        "[clusters.web]\ntag='web'\nbase_droplet='base'\nsnapshot='snap'\nclone_prefix='web'\nload_balancer='lb'\n";
+    std::fs::write(path("steady.csv"), format!("minute,requests per minute\n{}", rows.concat()))
+        .unwrap();
+    let names = "[clusters.web]\ntag='web'\nbase_droplet='base'\nsnapshot='snap'\nclone_prefix='\
+                 web'\nload_balancer='lb'\n";
     let text = |settings: &str, capacity: &str| {
         std::fs::write(path("config.toml"), format!("{names}{settings}")).unwrap();
         let (config, trace) = (path("config.toml"), path("steady.csv"));
-        let arguments = ["--config", &config, "--trace", &trace, "--capacity", capacity, "--output", "text"];
+        let arguments =
+            ["--config", &config, "--trace", &trace, "--capacity", capacity, "--output", "text"];
         let (code, out, err) = program(home.path(), None, &arguments);
         assert_eq!(code, 0, "{err}");
         out
     };
-    assert!(text("target.cpu = 60\nforecast = 'full'", "50").contains("all targets from 54% to 80% plan for 80% CPU"));
+    assert!(
+        text("target.cpu = 60\nforecast = 'full'", "50")
+            .contains("all targets from 54% to 80% plan for 80% CPU")
+    );
     assert!(text("target.cpu = 60", "1000").contains("the targets above 60% change nothing"));
     for settings in ["target.cpu = 60", "target.cpu = 50\nforecast = 'full'"] {
         let out = text(settings, "50");
-        assert!(!out.contains("change nothing") && !out.contains("changes almost nothing"), "{out}");
+        assert!(
+            !out.contains("change nothing") && !out.contains("changes almost nothing"),
+            "{out}"
+        );
     }
 }

@@ -16,7 +16,8 @@ pub fn certificate(kind: &str, state: &str, days: i64) -> Value {
     json!({ "certificate": { "id": format!("{kind}-{state}-{days}"), "name": "shop", "type": kind, "state": state, "not_after": not_after } })
 }
 
-/// Gives the load balancer a certificate, and points the program at that. A number stands for the status of its response.
+/// Gives the load balancer a certificate, and points the program at that. A number stands for the
+/// status of its response.
 pub fn serve(api: &mut Api, response: &Arc<Mutex<Value>>) -> Server {
     let response = Arc::clone(response);
     let proxy = extended(api, move |path, body| {
@@ -40,18 +41,31 @@ fn status_and_doctor_warn_if_a_person_has_to_act() {
     let _proxy = serve(&mut site.api, &response);
     for (served, expected) in [
         (certificate("custom", "verified", 40), None),
-        (certificate("custom", "verified", 25), Some("warning: the certificate shop expires in 25 days")),
+        (
+            certificate("custom", "verified", 25),
+            Some("warning: the certificate shop expires in 25 days"),
+        ),
         (certificate("custom", "verified", -2), Some("error: the certificate shop expired on")),
         (certificate("lets_encrypt", "verified", 25), None),
-        (certificate("lets_encrypt", "verified", 12), Some("shop was not renewed and expires in 12 days")),
+        (
+            certificate("lets_encrypt", "verified", 12),
+            Some("shop was not renewed and expires in 12 days"),
+        ),
         (certificate("lets_encrypt", "error", 28), Some("shop could not be renewed")),
     ] {
         *response.lock().unwrap() = served;
-        for ended in [site.run("status -o text", 0), site.run("doctor -o text", expected.is_some().into())] {
-            assert_eq!(ended.says(expected.unwrap_or("")).text.contains("the certificate"), expected.is_some());
+        for ended in
+            [site.run("status -o text", 0), site.run("doctor -o text", expected.is_some().into())]
+        {
+            assert_eq!(
+                ended.says(expected.unwrap_or("")).text.contains("the certificate"),
+                expected.is_some()
+            );
         }
     }
-    assert!(site.run("status", 0).document["findings"].to_string().contains("could not be renewed"));
+    assert!(
+        site.run("status", 0).document["findings"].to_string().contains("could not be renewed")
+    );
 }
 
 #[test]
@@ -92,7 +106,8 @@ fn without_the_scope_only_the_doctor_mentions_it() {
 
 #[test]
 fn the_interface_warns_until_it_is_replaced_and_reads_each_certificate_once() {
-    let (mut site, response) = (Site::new(1, ""), Arc::new(Mutex::new(certificate("custom", "verified", 3))));
+    let (mut site, response) =
+        (Site::new(1, ""), Arc::new(Mutex::new(certificate("custom", "verified", 3))));
     let proxy = serve(&mut site.api, &response);
     let mut pty = Pty::run(&mut site.command("--cluster web"), (120, 36));
     pty.expect("1 problem");

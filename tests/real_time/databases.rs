@@ -10,7 +10,8 @@ use crate::simulated_api::{Api, scenario};
 const OWNERSHIP: &str = "dropscale:clone:web:web";
 
 fn with_database(api: &Api, rules: &[(&str, &str)]) -> Server {
-    let rules: Vec<Value> = rules.iter().map(|(kind, value)| json!({ "type": kind, "value": value })).collect();
+    let rules: Vec<Value> =
+        rules.iter().map(|(kind, value)| json!({ "type": kind, "value": value })).collect();
     let url = api.url.clone();
     Server::start(move |asked, _| {
         let body = match asked.line.split_once("/v2/").unwrap().1 {
@@ -29,8 +30,11 @@ fn with_database(api: &Api, rules: &[(&str, &str)]) -> Server {
 
 fn run(url: &str, settings: &str, arguments: &[&str]) -> String {
     let home = tempfile::tempdir().unwrap();
-    std::fs::write(home.path().join("config.toml"), format!("[clusters.web]\ntiming.lock_settle = '10ms'\n{settings}"))
-        .unwrap();
+    std::fs::write(
+        home.path().join("config.toml"),
+        format!("[clusters.web]\ntiming.lock_settle = '10ms'\n{settings}"),
+    )
+    .unwrap();
     let mut command = program(home.path(), url, &["--config", "config.toml", "-o", "text"]);
     let output = command.args(arguments).current_dir(&home).output().unwrap();
     String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
@@ -44,7 +48,8 @@ fn the_doctor_finds_a_database_that_trusts_the_base_droplet_but_not_new_clones()
     api.tag("base", "db-access");
     let id = api.id("base");
     let private = api.world.with(|world| world.droplet(id).unwrap().addresses()[0].0.clone());
-    let (id, refused, late) = (id.to_string(), Some("trusts base, but not its clones"), Some("only by the tag web"));
+    let (id, refused, late) =
+        (id.to_string(), Some("trusts base, but not its clones"), Some("only by the tag web"));
     for (rules, settings, expected) in [
         (&[("droplet", &*id)][..], "", refused),
         (&[("ip_addr", &private), ("app", "x")], "", refused),
@@ -81,7 +86,8 @@ fn a_tag_that_a_database_trusts_is_kept_and_a_missing_scope_is_a_warning() {
     assert!(run(&forbidden.address, "", &["doctor"]).contains("also has database:read"));
     let output = run(&forbidden.address, "", &undo);
     assert!(
-        output.contains("lacks the scope database:read") && output.contains(&format!("Remove {OWNERSHIP}")),
+        output.contains("lacks the scope database:read")
+            && output.contains(&format!("Remove {OWNERSHIP}")),
         "{output}"
     );
 }

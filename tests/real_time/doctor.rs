@@ -1,4 +1,5 @@
-//! `dropscale doctor` names exactly the fault of a broken cluster and its solution, and finds nothing in a sound one.
+//! `dropscale doctor` names exactly the fault of a broken cluster and its solution, and finds
+//! nothing in a sound one.
 
 use std::process::Output;
 use std::time::Duration;
@@ -39,9 +40,11 @@ fn scenario(settings: &str) -> Scenario {
 fn run(api: &Api, cluster: &str, arguments: &[&str]) -> Output {
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join("config.toml");
-    let names = "tag = 'web'\nbase_droplet = 'web-base'\nsnapshot = 'web-snapshot'\nclone_prefix = 'web'\n\
-                 load_balancer = 'web-lb'\nclone.ssh_keys = ['289794']\ntiming = { lock_settle = '10ms', step_poll = '100ms', drain = '0s' }\n";
-    let changed: Vec<&str> = cluster.lines().filter_map(|line| line.split_once(" = ")).map(|(key, _)| key).collect();
+    let names = "tag = 'web'\nbase_droplet = 'web-base'\nsnapshot = 'web-snapshot'\nclone_prefix \
+                 = 'web'\nload_balancer = 'web-lb'\nclone.ssh_keys = ['289794']\ntiming = { \
+                 lock_settle = '10ms', step_poll = '100ms', drain = '0s' }\n";
+    let changed: Vec<&str> =
+        cluster.lines().filter_map(|line| line.split_once(" = ")).map(|(key, _)| key).collect();
     let is_kept = |line: &&str| !changed.iter().any(|key| line.starts_with(&format!("{key} ")));
     let names: Vec<&str> = names.lines().filter(is_kept).collect();
     std::fs::write(&path, format!("[clusters.web]\n{}\n{cluster}\n", names.join("\n"))).unwrap();
@@ -77,7 +80,9 @@ fn nothing_is_reported_in_a_sound_cluster_before_during_and_after_scaling() {
     std::thread::scope(|scope| {
         for settings in sample(2, [by_tag, ""]) {
             scope.spawn(move || {
-                scale_while_checking(&format!("boot = {{ time = '2s' }}\nmetrics = {{ step = '1s' }}\n{settings}"));
+                scale_while_checking(&format!(
+                    "boot = {{ time = '2s' }}\nmetrics = {{ step = '1s' }}\n{settings}"
+                ));
             });
         }
     });
@@ -86,8 +91,10 @@ fn nothing_is_reported_in_a_sound_cluster_before_during_and_after_scaling() {
 fn scale_while_checking(settings: &str) {
     let api = &Api::of(&scenario(settings));
     // Clones drain for longer than lists are late, as they do by default.
-    let cluster = &format!("{SOUND}\ntiming = {{ lock_settle = '10ms', step_poll = '100ms', drain = '3s' }}");
-    let assert_sound = |when: &str| assert_eq!(doctor(api, cluster), (0, Vec::new()), "{when}: {settings}");
+    let cluster =
+        &format!("{SOUND}\ntiming = {{ lock_settle = '10ms', step_poll = '100ms', drain = '3s' }}");
+    let assert_sound =
+        |when: &str| assert_eq!(doctor(api, cluster), (0, Vec::new()), "{when}: {settings}");
     assert_sound("before");
     for command in ["up", "down"] {
         std::thread::scope(|scope| {
@@ -122,19 +129,54 @@ fn each_broken_setting_of_the_account_is_named_with_its_solution() {
     let vpc = "c33931f2-a26a-4e61-b85c-4e95a2ec431b";
     for (settings, code, problem, solution) in [
         ("snapshot = { region = 'ams3' }", 1, "not available in nyc3", "image-action transfer"),
-        ("snapshot = { min_disk = 80 }", 1, "needs a disk of 80 GB, but s-1vcpu-2gb has 50 GB", "\"s-2vcpu-4gb\""),
-        ("snapshot = { age = '720h' }", 1, "was created after the snapshot", "droplet-action snapshot"),
-        ("cluster = { rebuilt = true }", 1, "changed (rebuild) after the snapshot", "droplet-action snapshot"),
-        ("cluster = { old_clones = 1 }", 1, "web001 was not created from", "`dropscale down web001"),
+        (
+            "snapshot = { min_disk = 80 }",
+            1,
+            "needs a disk of 80 GB, but s-1vcpu-2gb has 50 GB",
+            "\"s-2vcpu-4gb\"",
+        ),
+        (
+            "snapshot = { age = '720h' }",
+            1,
+            "was created after the snapshot",
+            "droplet-action snapshot",
+        ),
+        (
+            "cluster = { rebuilt = true }",
+            1,
+            "changed (rebuild) after the snapshot",
+            "droplet-action snapshot",
+        ),
+        (
+            "cluster = { old_clones = 1 }",
+            1,
+            "web001 was not created from",
+            "`dropscale down web001",
+        ),
         (
             "load_balancer = { health_port = 8080 }",
             1,
             "droplets fail the health check",
             "curl -i --http1.0 -H Host: http://198.19.",
         ),
-        ("load_balancer = { tag = 'lb' }", 1, "selects droplets by the tag \"lb\"", "select the tag \"web\""),
-        (&format!("load_balancer = {{ vpc = '{vpc}' }}"), 1, "not in the same region and VPC", "load-balancer create"),
-        ("account = { droplet_limit = 5 }\nothers = { droplets = 2 }", 1, "may have 5 droplets", "resource_limits"),
+        (
+            "load_balancer = { tag = 'lb' }",
+            1,
+            "selects droplets by the tag \"lb\"",
+            "select the tag \"web\"",
+        ),
+        (
+            &format!("load_balancer = {{ vpc = '{vpc}' }}"),
+            1,
+            "not in the same region and VPC",
+            "load-balancer create",
+        ),
+        (
+            "account = { droplet_limit = 5 }\nothers = { droplets = 2 }",
+            1,
+            "may have 5 droplets",
+            "resource_limits",
+        ),
         ("limits = { hour = 100 }", 1, "100 API requests per hour are too few", "target.requests"),
     ] {
         assert_only(&Api::of(&scenario(settings)), SOUND, code, problem, solution);
@@ -145,12 +187,36 @@ fn each_broken_setting_of_the_account_is_named_with_its_solution() {
 fn each_wrong_value_of_the_configuration_is_named_with_its_solution() {
     let api = Api::of(&scenario("others = { load_balancers = 1 }"));
     for (cluster, problem, solution) in [
-        ("base_droplet = 'web-bsae'", "no base droplet \"web-bsae\"", "base_droplet = \"web-base\""),
-        ("clone.size = 's-1vcpu-2g'", "does not sell droplets of the size \"s-1vcpu-2g\"", "such as \"s-1vcpu-2gb\""),
-        ("clone.ssh_keys = ['my laptop']", "no SSH key \"my laptop\"", "doctl compute ssh-key list"),
-        ("snapshot = 'web-snapshto'", "no snapshot \"web-snapshto\"", "snapshot = \"web-snapshot\""),
-        ("load_balancer = 'production'", "no load balancer \"production\"", "load_balancer = \"web-lb\""),
-        ("load_balancer = 'other-lb-001'", "are behind the load balancer \"web-lb\"", "load_balancer = \"web-lb\""),
+        (
+            "base_droplet = 'web-bsae'",
+            "no base droplet \"web-bsae\"",
+            "base_droplet = \"web-base\"",
+        ),
+        (
+            "clone.size = 's-1vcpu-2g'",
+            "does not sell droplets of the size \"s-1vcpu-2g\"",
+            "such as \"s-1vcpu-2gb\"",
+        ),
+        (
+            "clone.ssh_keys = ['my laptop']",
+            "no SSH key \"my laptop\"",
+            "doctl compute ssh-key list",
+        ),
+        (
+            "snapshot = 'web-snapshto'",
+            "no snapshot \"web-snapshto\"",
+            "snapshot = \"web-snapshot\"",
+        ),
+        (
+            "load_balancer = 'production'",
+            "no load balancer \"production\"",
+            "load_balancer = \"web-lb\"",
+        ),
+        (
+            "load_balancer = 'other-lb-001'",
+            "are behind the load balancer \"web-lb\"",
+            "load_balancer = \"web-lb\"",
+        ),
         ("tag = 'production'", "no droplet has the tag \"production\"", "Set `tag = \"web\"`"),
         ("load_balancer = 'wbe-lb'", "no load balancer \"wbe-lb\"", "load_balancer = \"web-lb\""),
         ("max = 12", "can list only 10", "select the tag \"web\""),
@@ -158,10 +224,15 @@ fn each_wrong_value_of_the_configuration_is_named_with_its_solution() {
         ("target.memory = 100", "no droplet can exceed", "below 90%"),
         ("scale_up.free_memory = 1900", "even an idle droplet has about 1503 MB", "below 1503 MB"),
         ("scale_up.load = 0.7\nscale_down.cpu = 1", "scale_down.cpu is 1%", "above 3%"),
-        ("clone.vpc = 'c33931f2-a26a-4e61-b85c-4e95a2ec431b'", "not in the same region and VPC", "Set `vpc = \"760e"),
+        (
+            "clone.vpc = 'c33931f2-a26a-4e61-b85c-4e95a2ec431b'",
+            "not in the same region and VPC",
+            "Set `vpc = \"760e",
+        ),
     ] {
         let has_rule = cluster.contains("target") || cluster.contains("scale_");
-        let cluster = if has_rule { cluster.to_owned() } else { format!("{cluster}\ntarget.cpu = 60") };
+        let cluster =
+            if has_rule { cluster.to_owned() } else { format!("{cluster}\ntarget.cpu = 60") };
         assert_only(&api, &cluster, 1, problem, solution);
     }
 }
@@ -170,7 +241,8 @@ fn each_wrong_value_of_the_configuration_is_named_with_its_solution() {
 #[test]
 fn a_load_balancer_that_does_not_measure_requests_is_named() {
     let api = Api::of(&scenario("load_balancer = { network = true }"));
-    for (cluster, metric) in [("target.requests = 100", "requests"), ("scale_up.response_time = 500", "response_time")]
+    for (cluster, metric) in
+        [("target.requests = 100", "requests"), ("scale_up.response_time = 500", "response_time")]
     {
         let problem = format!("only forwards TCP or UDP, so scaling by {metric} cannot work");
         assert_only(&api, cluster, 1, &problem, "such as `cpu`");
@@ -189,9 +261,16 @@ fn each_missing_scope_is_named() {
     let further = ["image:create", "firewall:read", "database:read", "block_storage:read"];
     for missing in all.iter().filter(|scope| !optional.contains(scope)) {
         let mut scenario = scenario("");
-        scenario.account.scopes =
-            Some(all.iter().chain(&further).filter(|s| *s != missing).map(|s| (*s).to_owned()).collect());
-        assert_only(&Api::of(&scenario), SOUND, 4, &format!("the token lacks the scope {missing}"), "tokens/new");
+        scenario.account.scopes = Some(
+            all.iter().chain(&further).filter(|s| *s != missing).map(|s| (*s).to_owned()).collect(),
+        );
+        assert_only(
+            &Api::of(&scenario),
+            SOUND,
+            4,
+            &format!("the token lacks the scope {missing}"),
+            "tokens/new",
+        );
     }
 }
 
@@ -209,7 +288,11 @@ fn leftovers_are_named_with_their_cost_and_solution() {
             "web001 lacks the cluster's tag \"web\"",
             "`dropscale attach web001",
         ),
-        (World::detach_by_hand, "web001 is not behind the load balancer", "`dropscale attach web001"),
+        (
+            World::detach_by_hand,
+            "web001 is not behind the load balancer",
+            "`dropscale attach web001",
+        ),
         (
             |world, id| {
                 let tag = "dropscale:draining:1000000000:00000000deadbeef";
@@ -224,7 +307,11 @@ fn leftovers_are_named_with_their_cost_and_solution() {
             "web001 fails the load balancer's health check",
             "for HTTP with a 2xx status",
         ),
-        (|world, id| world.rename(id, "web002"), "2 droplets are named web002", "droplet-action rename"),
+        (
+            |world, id| world.rename(id, "web002"),
+            "2 droplets are named web002",
+            "droplet-action rename",
+        ),
     ];
     for (break_it, problem, solution) in broken {
         let clock = ManualClock::starting_at(Timestamp::now().as_second());
@@ -265,7 +352,13 @@ fn a_silent_metrics_agent_is_named_with_the_command_that_installs_it() {
 #[test]
 fn new_droplets_without_ssh_keys_are_a_note() {
     let api = Api::of(&scenario(""));
-    assert_only(&api, &format!("{SOUND}\nclone.ssh_keys = []"), 0, "without SSH keys", "doctl compute ssh-key list");
+    assert_only(
+        &api,
+        &format!("{SOUND}\nclone.ssh_keys = []"),
+        0,
+        "without SSH keys",
+        "doctl compute ssh-key list",
+    );
 }
 
 #[test]
@@ -288,10 +381,14 @@ fn a_base_droplet_without_its_tag_is_named_with_the_command_that_tags_it() {
 #[test]
 fn a_cluster_is_set_up_by_following_the_solutions() {
     let (_, found) = doctor(&Api::of(&scenario("cluster = { plain = true, clones = 0 }")), SOUND);
-    let solutions: Vec<&str> = found.iter().map(|problem| problem["solution"].as_str().unwrap()).collect();
+    let solutions: Vec<&str> =
+        found.iter().map(|problem| problem["solution"].as_str().unwrap()).collect();
     let commands = ["doctl compute tag create web; ", "--vpc-uuid", "--snapshot-name web-snapshot"];
     assert_eq!(solutions.len(), commands.len(), "{found:#?}");
-    assert!(solutions.iter().zip(commands).all(|(solution, command)| solution.contains(command)), "{found:#?}");
+    assert!(
+        solutions.iter().zip(commands).all(|(solution, command)| solution.contains(command)),
+        "{found:#?}"
+    );
 }
 
 #[test]

@@ -11,7 +11,9 @@ use crate::release::site::Site;
 
 #[test]
 fn a_pause_whose_write_is_not_authorized_exits_with_4() {
-    for (line, status, code) in [("pause 1h", 401, 4), ("resume", 401, 4), ("pause 1h", 403, 4), ("pause 1h", 400, 1)] {
+    for (line, status, code) in
+        [("pause 1h", 401, 4), ("resume", 401, 4), ("pause 1h", 403, 4), ("pause 1h", 400, 1)]
+    {
         let site = Site::new(0, "");
         site.run("pause 2h", 0);
         site.api.world.with(|world| {
@@ -35,7 +37,8 @@ fn add_final_logs(site: &Site, account: Option<&str>) {
     cluster.write(format!("{} web", site.api.url).as_bytes());
     let name = format!("recording/v1/499562-{:016x}-0000000000000000-run.jsonl", cluster.finish());
     let logs = include_str!(
-        "../released/1e8ab29/state/recording/v1/499562-e8ae1c289de888c1-0000000000000000-e709c3c1e52c1658.jsonl"
+        "../released/1e8ab29/state/recording/v1/\
+         499562-e8ae1c289de888c1-0000000000000000-e709c3c1e52c1658.jsonl"
     );
     fs::write(state.join(name), logs).unwrap();
 
@@ -53,7 +56,10 @@ fn without_the_account_old_final_logs_are_shown_or_said_to_be_left_out() {
         site.api.world.with(|world| {
             world.inject(|call| {
                 if call.path == "/v2/account" {
-                    return ApiFault::Error(ApiError::new(403, "You are not authorized to perform this operation"));
+                    return ApiFault::Error(ApiError::new(
+                        403,
+                        "You are not authorized to perform this operation",
+                    ));
                 }
                 ApiFault::None
             });
@@ -61,6 +67,10 @@ fn without_the_account_old_final_logs_are_shown_or_said_to_be_left_out() {
 
         let text = site.run("history --details", 0).text;
         assert_eq!(text.contains("ERROR no database"), account.is_none(), "{text}");
-        assert_eq!(text.contains("leaving out the final logs of 1 droplet"), account.is_some(), "{text}");
+        assert_eq!(
+            text.contains("leaving out the final logs of 1 droplet"),
+            account.is_some(),
+            "{text}"
+        );
     }
 }

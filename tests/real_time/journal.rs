@@ -21,9 +21,10 @@ struct Desk {
 impl Desk {
     fn new(api: Api) -> Self {
         let home = tempfile::tempdir().unwrap();
-        let timing = "lock_settle = '10ms'\nstep_poll = '100ms'\nboot = '2s'\ndrain = 0\nhealth = '5s'\n";
-        let cluster =
-            "tag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
+        let timing =
+            "lock_settle = '10ms'\nstep_poll = '100ms'\nboot = '2s'\ndrain = 0\nhealth = '5s'\n";
+        let cluster = "tag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = \
+                       'web'\nload_balancer = 'lb'\n";
         let text = format!("[clusters.web]\n{cluster}[clusters.web.timing]\n{timing}");
         fs::write(home.path().join("config.toml"), text).unwrap();
         Self { home, api }
@@ -45,7 +46,8 @@ impl Desk {
         command.env("USER", "ann").env("API_TOKEN", TOKEN).env("DIGITALOCEAN_API_URL", api);
         command.arg("--config").arg(config).args(arguments);
         let output = command.output().unwrap();
-        let (out, err) = (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap());
+        let (out, err) =
+            (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap());
         assert!(!format!("{out}{err}").contains(TOKEN), "{out}{err}");
         (output.status.code().unwrap(), out, err)
     }
@@ -102,12 +104,20 @@ fn history_merges_journal_and_cloud_and_works_without_the_cloud() {
     let (code, out, err) = desk.ask(&["history"]);
     assert!(code == 0 && lines(&out).iter().all(|l| l["source"] == "cloud"), "{out}{err}");
     assert_eq!(desk.ask(&["up", "--yes"]).0, 0);
-    fs::write(desk.journal(), fs::read_to_string(desk.journal()).unwrap() + "{\"journal\":1,\"at\"").unwrap();
+    fs::write(
+        desk.journal(),
+        fs::read_to_string(desk.journal()).unwrap() + "{\"journal\":1,\"at\"",
+    )
+    .unwrap();
     let (code, out, err) = desk.ask(&["history"]);
     assert!(code == 0 && err.contains("skipping 1 damaged line of the history file"), "{err}");
     let all = lines(&out);
-    assert!(all.iter().any(|l| l["source"] == "journal") && all.iter().any(|l| l["action"]["kind"] == "create"));
-    let times: Vec<jiff::Timestamp> = all.iter().map(|l| l["at"].as_str().unwrap().parse().unwrap()).collect();
+    assert!(
+        all.iter().any(|l| l["source"] == "journal")
+            && all.iter().any(|l| l["action"]["kind"] == "create")
+    );
+    let times: Vec<jiff::Timestamp> =
+        all.iter().map(|l| l["at"].as_str().unwrap().parse().unwrap()).collect();
     assert!(times.is_sorted());
     let (_, out, _) = desk.ask(&["history", "--since", "24h", "--limit", "2"]);
     assert_eq!(lines(&out).len(), 2);
@@ -130,9 +140,13 @@ fn history_includes_actions_on_deleted_droplets() {
     assert_eq!(desk.ask(&["down", "--yes"]).0, 0);
     let (code, out, err) = desk.ask(&["history"]);
     assert_eq!((code, err.as_str()), (0, ""));
-    let destroyed: Vec<Value> = lines(&out).into_iter().filter(|line| line["action"]["kind"] == "destroy").collect();
+    let destroyed: Vec<Value> =
+        lines(&out).into_iter().filter(|line| line["action"]["kind"] == "destroy").collect();
     assert_eq!(destroyed.len(), 1, "{destroyed:#?}");
-    assert_eq!((&destroyed[0]["droplet"], &destroyed[0]["droplet_name"]), (&created.into(), &"web002".into()));
+    assert_eq!(
+        (&destroyed[0]["droplet"], &destroyed[0]["droplet_name"]),
+        (&created.into(), &"web002".into())
+    );
 }
 
 #[test]
@@ -148,7 +162,9 @@ fn history_leaves_out_clusters_of_other_accounts_with_the_same_name() {
     let desk = Desk::new(Api::new(1, 0.25));
     assert_eq!(desk.ask(&["up", "--yes"]).0, 0);
     let journal = fs::read_to_string(desk.journal()).unwrap();
-    let from_journal = || lines(&desk.ask(&["history"]).1).iter().filter(|line| line["source"] == "journal").count();
+    let from_journal = || {
+        lines(&desk.ask(&["history"]).1).iter().filter(|line| line["source"] == "journal").count()
+    };
     assert_eq!(from_journal(), journal.lines().count());
     let account = lines(&journal)[0]["account"].as_str().unwrap().to_owned();
     fs::write(desk.journal(), journal.replace(&account, "another")).unwrap();
@@ -160,7 +176,11 @@ fn a_journal_that_cannot_be_written_is_only_a_warning() {
     let desk = Desk::new(Api::new(1, 0.25));
     fs::write(desk.state(), "").unwrap();
     let (code, _, err) = desk.ask(&["up", "--yes"]);
-    assert_eq!((code, err.matches("warning: cannot write the history file").count()), (0, 1), "{err}");
+    assert_eq!(
+        (code, err.matches("warning: cannot write the history file").count()),
+        (0, 1),
+        "{err}"
+    );
 }
 
 #[test]
@@ -191,10 +211,14 @@ fn the_doctor_finishes_an_unfinished_operation_and_shows_its_cost() {
     assert_eq!(code, 1, "{out}");
     let left = "web002 is only partly removed";
     let line = out.lines().find(|line| line.contains(left)).unwrap();
-    assert!(line.ends_with("($12/mo)") && out.contains("`dropscale doctor --fix --config"), "{out}");
+    assert!(
+        line.ends_with("($12/mo)") && out.contains("`dropscale doctor --fix --config"),
+        "{out}"
+    );
     assert!(out.contains("Droplets without traffic cost $12.00/mo."), "{out}");
     assert_eq!(cloud.droplets(), ["base", "web001", "web002"], "nothing changes without --fix");
-    let lock = format!("dropscale:claim:web:{}:00000000deadbeef", jiff::Timestamp::now().as_second());
+    let lock =
+        format!("dropscale:claim:web:{}:00000000deadbeef", jiff::Timestamp::now().as_second());
     cloud.tag("base", &lock);
     let (code, out, _) = desk.ask(&["doctor", "--fix", "--yes"]);
     assert!(code == 3 && out.contains("if it was interrupted, its lock expires in"), "{out}");
@@ -212,7 +236,8 @@ fn history_does_not_list_a_scale_that_stopped_short_as_done() {
     let desk = Desk::new(Api::new(2, 0.25));
     desk.api.tag("web001", "dropscale:protect");
     assert_eq!(desk.ask(&["scale", "1", "--yes"]).0, 3);
-    let ends: Vec<Value> = lines(&desk.ask(&["history"]).1).into_iter().filter(|it| it["event"] == "ended").collect();
+    let ends: Vec<Value> =
+        lines(&desk.ask(&["history"]).1).into_iter().filter(|it| it["event"] == "ended").collect();
     assert!(matches!(&ends[..], [end] if end["outcome"] == "refused"), "{ends:?}");
 }
 
@@ -245,7 +270,8 @@ fn only_its_own_team_gets_the_log_lines_that_1e8ab29_has_kept() {
         }
         let (code, out, err) = desk.run(api, &["history", "--details"]);
         assert_eq!((code, err.as_str()), (0, ""));
-        let shown = ["ERROR no database", "no such tag", "web001 left the cluster"].map(|text| out.contains(text));
+        let shown = ["ERROR no database", "no such tag", "web001 left the cluster"]
+            .map(|text| out.contains(text));
         assert_eq!(shown, [is_own; 3], "{out}");
         let from_journal = lines(&out).iter().filter(|line| line["source"] == "journal").count();
         assert_eq!(from_journal, if is_own { 31 } else { 0 });

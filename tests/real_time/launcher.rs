@@ -13,13 +13,17 @@ pub fn dropscale(home: &Path) -> Command {
 pub fn last_release(home: &Path) -> Command {
     let path = std::env::var_os("DROPSCALE_TEST_EARLIER");
     launch(
-        &path.expect("DROPSCALE_TEST_EARLIER must name a binary of the last release. `.ci/nightly long` builds it"),
+        &path.expect(
+            "DROPSCALE_TEST_EARLIER must name a binary of the last release. `.ci/nightly long` \
+             builds it",
+        ),
         home,
     )
 }
 
 fn launch(binary: &OsStr, home: &Path) -> Command {
-    let path = format!("{}/tests/offline:{}", env!("CARGO_MANIFEST_DIR"), std::env::var("PATH").unwrap());
+    let path =
+        format!("{}/tests/offline:{}", env!("CARGO_MANIFEST_DIR"), std::env::var("PATH").unwrap());
     let mut command = Command::new(binary);
     command.env_clear().env("HOME", home).env("PATH", path);
     command
@@ -29,7 +33,10 @@ fn launch(binary: &OsStr, home: &Path) -> Command {
 pub fn after_shell(line: &str, command: &Command) -> Command {
     let mut shell = Command::new("/bin/sh");
     shell.env_clear().envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
-    shell.args(["-c", &format!("{line}; exec \"$@\""), "sh"]).arg(command.get_program()).args(command.get_args());
+    shell
+        .args(["-c", &format!("{line}; exec \"$@\""), "sh"])
+        .arg(command.get_program())
+        .args(command.get_args());
     shell
 }
 
@@ -40,5 +47,10 @@ pub fn config_folder(home: &Path) -> PathBuf {
 
 /// Returns the folder of the journal and the recording.
 pub fn state_folder(home: &Path) -> PathBuf {
-    home.join(if cfg!(target_os = "macos") { "Library/Application Support" } else { ".local/state" }).join("dropscale")
+    home.join(if cfg!(target_os = "macos") {
+        "Library/Application Support"
+    } else {
+        ".local/state"
+    })
+    .join("dropscale")
 }

@@ -1,6 +1,12 @@
-//! The tests on the real clock: the binary, sockets, terminals and servers. They mostly wait, so many run side by side.
+//! The tests on the real clock: the binary, sockets, terminals and servers. They mostly wait, so
+//! many run side by side.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    reason = "a test fails by panicking"
+)]
 
 mod account;
 mod backtest;

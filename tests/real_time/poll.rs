@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-/// Lets a loop wait before it checks its condition again. A loop that spins would take the processor from what it waits for.
+/// Lets a loop wait before it checks its condition again. A loop that spins would take the
+/// processor from what it waits for.
 pub fn pause() {
     std::thread::sleep(Duration::from_millis(5));
 }

@@ -12,7 +12,8 @@ use crate::launcher;
 use crate::simulated_api::scenario;
 use crate::ssh::fleet::{Fleet, LATER};
 
-/// Takes the place of `awk` in the probe. All droplets are this machine, so their real programs would be the same.
+/// Takes the place of `awk` in the probe. All droplets are this machine, so their real programs
+/// would be the same.
 fn probe(percent: u32, program: &str) -> String {
     format!(
         r#"[ "$1" = -W ] && exit; n=9000; scanned=$n
@@ -34,7 +35,9 @@ fn configure(fleet: &Fleet, old: &str, new: &str) {
 fn with_a_runaway() -> Fleet {
     let fleet = Fleet::start(2);
     configure(&fleet, "max = 30", "max = 3\nmin = 2\nmode = 'advise'\nrecord = true");
-    for (name, percent, program) in [("base", 20, "puma"), ("web001", 20, "puma"), ("web002", 95, "convert")] {
+    for (name, percent, program) in
+        [("base", 20, "puma"), ("web001", 20, "puma"), ("web002", 95, "convert")]
+    {
         fleet.write_program(&format!("{name}/awk"), &probe(percent, program));
     }
     fleet
@@ -62,7 +65,10 @@ fn remove_as_failed(fleet: &Fleet, name: &str) -> String {
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn after_the_service_is_killed_the_interface_names_the_program_and_shows_the_last_lines() {
     let fleet = with_a_runaway();
-    fleet.write("web002/app.log", "resizing upload 8841\n\x1b[31mERROR\x1b[0m out of memory \x1b]0;title\x07\n");
+    fleet.write(
+        "web002/app.log",
+        "resizing upload 8841\n\x1b[31mERROR\x1b[0m out of memory \x1b]0;title\x07\n",
+    );
     let mut service = fleet.spawn(&["auto", "--watch", "--every", "1s"]);
     service.expect("web002: convert 95% CPU");
     assert!(!remove_as_failed(&fleet, "web002").contains("out of memory"));
@@ -71,7 +77,12 @@ fn after_the_service_is_killed_the_interface_names_the_program_and_shows_the_las
     let mut pty = fleet.in_terminal(&["--read-only"]);
     pty.expect("web001");
     pty.keys("e");
-    for text in ["convert ran away with the CPU on web002", "ERROR out of memory", "780 MB", "CPU of each droplet"] {
+    for text in [
+        "convert ran away with the CPU on web002",
+        "ERROR out of memory",
+        "780 MB",
+        "CPU of each droplet",
+    ] {
         pty.expect(text);
     }
     let (_, history, _) = fleet.run(&["history", "--details"]);
@@ -80,7 +91,10 @@ fn after_the_service_is_killed_the_interface_names_the_program_and_shows_the_las
         assert!(end.join(" ").contains(text), "{text} is not at the end of {history}");
     }
     let table = history.lines().take_while(|line| !line.is_empty());
-    assert!(table.map(|line| line.chars().count()).max() <= Some(140) && !history.contains('\x1b'), "{history}");
+    assert!(
+        table.map(|line| line.chars().count()).max() <= Some(140) && !history.contains('\x1b'),
+        "{history}"
+    );
 }
 
 #[test]
@@ -89,8 +103,14 @@ fn an_alert_names_the_program() {
     let fleet = with_a_runaway();
     let alerts = fleet.pipe("alerts");
     fleet.write_program("notify", &format!(r#"echo "$DROPSCALE_MESSAGE" > {}"#, alerts.display()));
-    let receiver = format!("[[notify]]\ncommand = '{}'\nevents = ['droplet_failing']", fleet.path("notify").display());
-    fleet.write("config.toml", &format!("{}\n{receiver}", fs::read_to_string(fleet.path("config.toml")).unwrap()));
+    let receiver = format!(
+        "[[notify]]\ncommand = '{}'\nevents = ['droplet_failing']",
+        fleet.path("notify").display()
+    );
+    fleet.write(
+        "config.toml",
+        &format!("{}\n{receiver}", fs::read_to_string(fleet.path("config.toml")).unwrap()),
+    );
     let mut service = fleet.spawn(&["auto", "--watch", "--every", "1s"]);
     service.expect("web002: convert 95% CPU");
     let id = fleet.api.id("web002");
@@ -98,7 +118,10 @@ fn an_alert_names_the_program() {
     let (sender, alert) = mpsc::channel();
     thread::spawn(move || sender.send(fs::read_to_string(alerts).unwrap()));
     let alert = alert.recv_timeout(Duration::from_secs(60)).unwrap();
-    assert!(alert.contains("web002 fails") && alert.contains("Anomalies: web002: convert 95% CPU"), "{alert}");
+    assert!(
+        alert.contains("web002 fails") && alert.contains("Anomalies: web002: convert 95% CPU"),
+        "{alert}"
+    );
 }
 
 #[test]
@@ -111,7 +134,10 @@ fn the_settings_limit_the_days_and_the_size() {
     let folder = launcher::state_folder(&fleet.path("")).join("recording/v1");
     fs::create_dir_all(&folder).unwrap();
     let add = |age_hours: i64, bytes| {
-        let path = folder.join(format!("{}-1-1-other.jsonl", jiff::Timestamp::now().as_second() / 3600 - age_hours));
+        let path = folder.join(format!(
+            "{}-1-1-other.jsonl",
+            jiff::Timestamp::now().as_second() / 3600 - age_hours
+        ));
         fs::File::create(&path).unwrap().set_len(bytes).unwrap();
         path
     };
@@ -133,7 +159,10 @@ fn a_rejected_release_prints_its_errors_only_if_asked() {
     fleet.api.world.with(|world| world.add_snapshot("dead", Flaw::Dead));
     fleet.write(&format!("{LATER}/app.log"), "starting with a secret\nKeyError: 'DATABASE_URL'\n");
     let (code, out, err) = fleet.run(&["deploy", "dead", "--yes"]);
-    assert!(code == 1 && !format!("{out}{err}").contains("KeyError") && final_logs(&fleet).len() == 1, "{out}{err}");
+    assert!(
+        code == 1 && !format!("{out}{err}").contains("KeyError") && final_logs(&fleet).len() == 1,
+        "{out}{err}"
+    );
     let mut pty = fleet.in_terminal(&["--read-only"]);
     pty.expect("web001");
     pty.keys("R");
@@ -141,7 +170,10 @@ fn a_rejected_release_prints_its_errors_only_if_asked() {
     let config = fs::read_to_string(fleet.path("config.toml")).unwrap();
     fleet.write("config.toml", &config.replace("record = true", ""));
     let (code, out, err) = fleet.run(&["deploy", "dead", "--yes", "--keep-logs"]);
-    assert!(code == 1 && err.contains("KeyError: 'DATABASE_URL'") && !err.contains("secret"), "{out}{err}");
+    assert!(
+        code == 1 && err.contains("KeyError: 'DATABASE_URL'") && !err.contains("secret"),
+        "{out}{err}"
+    );
 }
 
 #[test]
@@ -165,7 +197,10 @@ fn the_restricted_key_gives_last_words_only_with_its_entry() {
     let fleet = Fleet::start(3);
     configure(&fleet, "max = 30", "record = true");
     for (name, entry) in [("web001", ""), ("web002", " --last-words")] {
-        fleet.restrict_key(name, &format!(r#"restrict,command="/bin/sh /usr/local/bin/dropscale-dispatch{entry}" "#));
+        fleet.restrict_key(
+            name,
+            &format!(r#"restrict,command="/bin/sh /usr/local/bin/dropscale-dispatch{entry}" "#),
+        );
         fleet.write_program(&format!("{name}/journalctl"), "echo from the journal");
         remove_as_failed(&fleet, name);
     }
@@ -181,10 +216,12 @@ fn a_real_program_runs_away_on_a_clone_that_the_service_then_replaces() {
     configure(
         &fleet,
         "max = 30",
-        "max = 4\nmin = 3\ntarget.cpu = 90\nscaling_interval = '10s'\nreplace_unhealthy_after = '60s'\nrecord = true",
+        "max = 4\nmin = 3\ntarget.cpu = 90\nscaling_interval = '10s'\nreplace_unhealthy_after = \
+         '60s'\nrecord = true",
     );
     for name in ["base", "web001", LATER] {
-        fleet.write_program(&format!("{name}/grep"), r#"/bin/grep "$@" | /bin/grep -v '(convert)'"#);
+        fleet
+            .write_program(&format!("{name}/grep"), r#"/bin/grep "$@" | /bin/grep -v '(convert)'"#);
     }
     fleet.write("web002/app.log", "ERROR out of memory\n");
     let mut service = fleet.spawn(&["auto", "--watch", "--every", "1s"]);
@@ -217,7 +254,12 @@ fn keep_logs_says_why_nothing_was_kept() {
     fleet.api.world.with(|world| world.add_snapshot("next", Flaw::None));
     fleet.write(&format!("{LATER}/app.log"), "ERROR no database\n");
     let (_, _, err) = fleet.run(&["deploy", "next", "--yes", "--keep-logs"]);
-    assert!(err.contains("cannot be kept: `journal = false` turns the recording off\n  ERROR no database"), "{err}");
+    assert!(
+        err.contains(
+            "cannot be kept: `journal = false` turns the recording off\n  ERROR no database"
+        ),
+        "{err}"
+    );
 
     // While the command is frozen, the service rejects the version.
     assert_eq!(fleet.run(&["pause", "10m"]).0, 0);

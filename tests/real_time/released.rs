@@ -23,7 +23,8 @@ const NAMES: [&str; 5] = [
     "clusters.web.load_balancer = 'web-lb'",
 ];
 
-/// What understands all of a release. The library's types are frozen, so they lack the newer flags and hooks.
+/// What understands all of a release. The library's types are frozen, so they lack the newer flags
+/// and hooks.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Reader {
     Library,
@@ -40,17 +41,20 @@ fn everything_for_a_released_version_still_works() {
     let mut faults = Vec::new();
     for folder in folders {
         // `{id}` is the ID of a droplet.
-        let read = |name: &str| fs::read_to_string(folder.join(name)).unwrap().replace("{id}", "3164002");
+        let read =
+            |name: &str| fs::read_to_string(folder.join(name)).unwrap().replace("{id}", "3164002");
         let needs_program = folder.ends_with("1e8ab29") || folder.ends_with("3a12ce0");
         let reader = if needs_program { Reader::Program } else { Reader::Library };
         let mut found = check_settings(&read("config.example.toml"), &read("values.txt"), reader);
         found.extend(Theme::load(&folder.join("theme.toml")).err().map(|error| error.to_string()));
         let commands = read("commands.txt");
-        let commands = || commands.lines().map(|line| line.split_once(" -> ").unwrap_or((line, "")));
+        let commands =
+            || commands.lines().map(|line| line.split_once(" -> ").unwrap_or((line, "")));
         found.extend(commands().filter_map(|(command, _)| check_syntax(command, reader)));
         for (command, fields) in sample(5, commands().filter(|(_, fields)| !fields.is_empty())) {
             found.extend(
-                check_fields(command, fields, &read("journal.jsonl")).map(|fault| format!("{command}: {fault}")),
+                check_fields(command, fields, &read("journal.jsonl"))
+                    .map(|fault| format!("{command}: {fault}")),
             );
         }
         faults.extend(found.into_iter().map(|fault| format!("{}: {fault}", folder.display())));
@@ -64,14 +68,19 @@ fn check_settings(example: &str, values: &str, reader: Reader) -> Vec<String> {
     let mut settings: Vec<String> = values.lines().map(str::to_owned).collect();
     let mut complete = String::new();
     for line in example.lines() {
-        let line = line.strip_prefix("# ").filter(|line| line.split(' ').nth(1) == Some("=")).unwrap_or(line);
+        let line = line
+            .strip_prefix("# ")
+            .filter(|line| line.split(' ').nth(1) == Some("="))
+            .unwrap_or(line);
         // It excludes the load balancer of the example.
         if !line.starts_with("drain = [") {
             complete.extend([line, "\n"]);
         }
         if let Some(name) = line.strip_prefix('[') {
             table = name.trim_end_matches(']');
-        } else if let Some((name, value)) = line.split_once(" = ").filter(|_| !line.starts_with('#')) {
+        } else if let Some((name, value)) =
+            line.split_once(" = ").filter(|_| !line.starts_with('#'))
+        {
             let path = if table.is_empty() { name.to_owned() } else { format!("{table}.{name}") };
             settings.extend((table == "keys").then(|| format!("{path} = 'f1'")));
             settings.push(format!("{path} = {value}"));
@@ -83,10 +92,15 @@ fn check_settings(example: &str, values: &str, reader: Reader) -> Vec<String> {
         let text = others.chain([setting.as_str()]).collect::<Vec<_>>().join("\n");
         if name.ends_with("clone.drain ") { text.replace("'web-lb'", "false") } else { text }
     });
-    [complete].into_iter().chain(alone).filter_map(|text| check_configuration(&text, reader)).collect()
+    [complete]
+        .into_iter()
+        .chain(alone)
+        .filter_map(|text| check_configuration(&text, reader))
+        .collect()
 }
 
-/// Returns the mistakes in a configuration. Names and values of the interface must not even cause a warning.
+/// Returns the mistakes in a configuration. Names and values of the interface must not even cause a
+/// warning.
 fn check_configuration(text: &str, reader: Reader) -> Option<String> {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("cloud-init.yaml"), "#cloud-config\n").unwrap();
@@ -94,18 +108,24 @@ fn check_configuration(text: &str, reader: Reader) -> Option<String> {
     let path = folder.path().join("config.toml");
     match parse_str(text, path.to_str().unwrap()) {
         Err(errors)
-            if reader == Reader::Program && errors.to_string().ends_with("only the dropscale program can run") =>
+            if reader == Reader::Program
+                && errors.to_string().ends_with("only the dropscale program can run") =>
         {
             fs::write(&path, text).unwrap();
-            let output =
-                launcher::dropscale(folder.path()).args(["info", "--check", "--config"]).arg(path).output().unwrap();
+            let output = launcher::dropscale(folder.path())
+                .args(["info", "--check", "--config"])
+                .arg(path)
+                .output()
+                .unwrap();
             (!output.status.success()).then(|| format!("{last}: {output:?}"))
         }
         Err(errors) => Some(format!("{last}: {errors}")),
         Ok(config) if !last.starts_with("clusters.") && !config.warnings.is_empty() => {
             Some(format!("{last}: {:?}", config.warnings))
         }
-        Ok(config) => Theme::named(current_value("theme", &config.theme)).err().map(|error| error.to_string()),
+        Ok(config) => {
+            Theme::named(current_value("theme", &config.theme)).err().map(|error| error.to_string())
+        }
     }
 }
 
@@ -114,10 +134,12 @@ fn check_syntax(command: &str, reader: Reader) -> Option<String> {
         Reader::Library => Cli::try_parse_from(command.split(' ')).err()?,
         Reader::Program => command_line().try_get_matches_from(command.split(' ')).err()?,
     };
-    (!matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion)).then(|| format!("{command}: {error}"))
+    (!matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion))
+        .then(|| format!("{command}: {error}"))
 }
 
-/// Runs the command of a line such as `dropscale up --dry-run -> success plan/name`, and looks for those fields.
+/// Runs the command of a line such as `dropscale up --dry-run -> success plan/name`, and looks for
+/// those fields.
 fn check_fields(command: &str, fields: &str, journal: &str) -> Option<String> {
     let home = tempfile::tempdir().unwrap();
     let state = launcher::state_folder(home.path());
@@ -131,8 +153,10 @@ fn check_fields(command: &str, fields: &str, journal: &str) -> Option<String> {
     let Some(Ok(document)) = documents.next() else {
         return Some(String::from_utf8_lossy(&output.stderr).into_owned());
     };
-    let missing: Vec<&str> =
-        fields.split(' ').filter(|field| document.pointer(&format!("/{field}")).is_none()).collect();
+    let missing: Vec<&str> = fields
+        .split(' ')
+        .filter(|field| document.pointer(&format!("/{field}")).is_none())
+        .collect();
     (!missing.is_empty()).then(|| format!("{} missing in {document}", missing.join(", ")))
 }
 
@@ -144,15 +168,22 @@ fn the_journal_of_3a12ce0_is_read_whole() {
     fs::create_dir_all(&state).unwrap();
     fs::write(state.join("journal.jsonl"), journal).unwrap();
 
-    let output = program(home.path(), &Api::new(2, 0.25).url, &["history", "--details"]).output().unwrap();
-    let documents = serde_json::Deserializer::from_slice(&output.stdout).into_iter::<Value>().map(Result::unwrap);
+    let output =
+        program(home.path(), &Api::new(2, 0.25).url, &["history", "--details"]).output().unwrap();
+    let documents = serde_json::Deserializer::from_slice(&output.stdout)
+        .into_iter::<Value>()
+        .map(Result::unwrap);
     let from_journal = documents.filter(|document| document["source"] == "journal").count();
     assert_eq!(from_journal, journal.lines().count(), "{output:?}");
 }
 
-/// Droplets keep the scripts that were installed on them. Once a script changes, `ssh` has to test the released one, too.
+/// Droplets keep the scripts that were installed on them. Once a script changes, `ssh` has to test
+/// the released one, too.
 #[test]
 fn the_scripts_of_3a12ce0_are_those_that_the_ssh_tests_run() {
-    assert_eq!(include_str!("../released/3a12ce0/dispatch.sh"), include_str!("../../assets/dispatch.sh"));
+    assert_eq!(
+        include_str!("../released/3a12ce0/dispatch.sh"),
+        include_str!("../../assets/dispatch.sh")
+    );
     assert_eq!(include_str!("../released/3a12ce0/probe.sh"), include_str!("../../assets/probe.sh"));
 }

@@ -89,9 +89,12 @@ impl Api {
         let served = world.clone();
         // On a thread of its own, so that no request waits for those of another test.
         std::thread::spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+            let runtime =
+                tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
             let shutdown = async move { drop(is_shut_down.await) };
-            runtime.block_on(async { http::serve(served, TcpListener::from_std(listener).unwrap(), shutdown).await })
+            runtime.block_on(async {
+                http::serve(served, TcpListener::from_std(listener).unwrap(), shutdown).await
+            })
         });
         Self { url, world, _shutdown: shutdown }
     }
@@ -133,7 +136,9 @@ impl Api {
 
     /// Returns all requests so far, such as `GET /v2/droplets`.
     pub fn requests(&self) -> Vec<String> {
-        self.world.with(|world| world.log().iter().map(|call| format!("{} {}", call.method, call.path)).collect())
+        self.world.with(|world| {
+            world.log().iter().map(|call| format!("{} {}", call.method, call.path)).collect()
+        })
     }
 
     /// Returns true if no request tried to change anything.
@@ -142,11 +147,16 @@ impl Api {
     }
 }
 
-/// The servers of many tests run at once, and macOS only allows 256 files unless a program asks for more.
+/// The servers of many tests run at once, and macOS only allows 256 files unless a program asks for
+/// more.
 fn raise_limit_of_open_files() {
     let limit = getrlimit(Resource::Nofile);
     let wanted = limit.maximum.map_or(8192, |hard| hard.min(8192));
-    setrlimit(Resource::Nofile, Rlimit { current: limit.current.map(|soft| soft.max(wanted)), ..limit }).unwrap();
+    setrlimit(
+        Resource::Nofile,
+        Rlimit { current: limit.current.map(|soft| soft.max(wanted)), ..limit },
+    )
+    .unwrap();
 }
 
 /// Only changes are recorded, without their numbers: the rest depends on the clock.
@@ -154,8 +164,11 @@ impl Drop for Api {
     fn drop(&mut self) {
         thread_local!(static ACCOUNTS: Cell<u32> = const { Cell::new(0) });
         if request_log::folder().is_some() {
-            let name =
-                format!("{}-{}", std::thread::current().name().unwrap_or(""), ACCOUNTS.replace(ACCOUNTS.get() + 1));
+            let name = format!(
+                "{}-{}",
+                std::thread::current().name().unwrap_or(""),
+                ACCOUNTS.replace(ACCOUNTS.get() + 1)
+            );
             let numbers = Regex::new("[0-9a-f-]*[0-9][0-9a-f]*").unwrap();
             request_log::record(
                 &name,

@@ -29,8 +29,8 @@ fn write(path: &Path, text: &str) {
     }
 }
 
-const DOCTL: &str =
-    "access-token: dop_v1_default\nauth-contexts:\n  work: dop_v1_work\n  empty: \"\"\ncontext: default\n";
+const DOCTL: &str = "access-token: dop_v1_default\nauth-contexts:\n  work: dop_v1_work\n  empty: \
+                     \"\"\ncontext: default\n";
 
 #[test]
 fn token_sources_have_a_precedence() {
@@ -48,12 +48,18 @@ fn token_sources_have_a_precedence() {
         (token.secret.expose_secret().to_owned(), token.origin)
     };
     let environment = Environment::new(home.path(), variables.clone());
-    assert_eq!(secret(&with_file(&path), &environment), (FILE.to_owned(), format!("file {}", path.display())));
+    assert_eq!(
+        secret(&with_file(&path), &environment),
+        (FILE.to_owned(), format!("file {}", path.display()))
+    );
     assert_eq!(secret(&in_context("Work"), &environment).0, "dop_v1_work");
     while !variables.is_empty() {
         let environment = Environment::new(home.path(), variables.clone());
         let (secret, origin) = secret(&Flags::default(), &environment);
-        assert_eq!((secret.as_str(), origin), (variables[0].1, format!("environment variable {}", variables[0].0)));
+        assert_eq!(
+            (secret.as_str(), origin),
+            (variables[0].1, format!("environment variable {}", variables[0].0))
+        );
         variables.remove(0);
     }
     let (value, origin) = secret(&Flags::default(), &Environment::new(home.path(), []));
@@ -61,7 +67,10 @@ fn token_sources_have_a_precedence() {
     assert!(origin.starts_with("doctl context \"default\" in "), "{origin}");
     let environment = Environment::new(home.path(), [("DIGITALOCEAN_CONTEXT", "work")]);
     assert_eq!(secret(&Flags::default(), &environment).0, "dop_v1_work");
-    write(&home.path().join(".config/doctl/config.yaml"), &DOCTL.replace("context: default", "context: work"));
+    write(
+        &home.path().join(".config/doctl/config.yaml"),
+        &DOCTL.replace("context: default", "context: work"),
+    );
     assert_eq!(secret(&Flags::default(), &Environment::new(home.path(), [])).0, "dop_v1_work");
 }
 
@@ -70,7 +79,9 @@ fn a_rejected_token_is_only_replaced_by_one_of_the_same_context() {
     let home = tempfile::tempdir().unwrap();
     let path = crate::launcher::config_folder(home.path()).join("doctl/config.yaml");
     write(&path, DOCTL);
-    let changed = DOCTL.replace("dop_v1_default", "dop_v1_renewed").replace("context: default", "context: work");
+    let changed = DOCTL
+        .replace("dop_v1_default", "dop_v1_renewed")
+        .replace("context: default", "context: work");
     // A second write would empty the file while the program reads it.
     let renewal = std::sync::Once::new();
     let server = Server::start(move |_, _| {
@@ -81,23 +92,35 @@ fn a_rejected_token_is_only_replaced_by_one_of_the_same_context() {
     assert_eq!(command.env_remove("API_TOKEN").output().unwrap().status.code(), Some(4));
     let asked = server.asked();
     let requests_with = |token| asked.iter().filter(|asked| asked.headers.contains(token)).count();
-    assert!(requests_with("dop_v1_default") > 0 && requests_with("dop_v1_renewed") > 0, "{asked:#?}");
+    assert!(
+        requests_with("dop_v1_default") > 0 && requests_with("dop_v1_renewed") > 0,
+        "{asked:#?}"
+    );
     assert_eq!(requests_with("dop_v1_work"), 0, "that is another account");
 }
 
 #[test]
 fn a_missing_token_is_reported_with_all_ways_to_provide_one() {
     let home = tempfile::tempdir().unwrap();
-    let error = token(&Flags::default(), &Environment::new(home.path(), [])).unwrap_err().to_string();
-    for way in ["--token-file", "DIGITALOCEAN_ACCESS_TOKEN", "DIGITALOCEAN_TOKEN", "API_TOKEN", "doctl auth init"] {
+    let error =
+        token(&Flags::default(), &Environment::new(home.path(), [])).unwrap_err().to_string();
+    for way in [
+        "--token-file",
+        "DIGITALOCEAN_ACCESS_TOKEN",
+        "DIGITALOCEAN_TOKEN",
+        "API_TOKEN",
+        "doctl auth init",
+    ] {
         assert!(error.contains(way), "{error}");
     }
-    let error = token(&in_context("work"), &Environment::new(home.path(), [])).unwrap_err().to_string();
+    let error =
+        token(&in_context("work"), &Environment::new(home.path(), [])).unwrap_err().to_string();
     assert!(error.contains("doctl has no configuration"), "{error}");
     // doctl is installed, but has never logged in.
     for text in ["", "context: default\n", "access-token: \"\"\n", "auth-contexts:\n"] {
         write(&home.path().join(".config/doctl/config.yaml"), text);
-        let error = token(&Flags::default(), &Environment::new(home.path(), [])).unwrap_err().to_string();
+        let error =
+            token(&Flags::default(), &Environment::new(home.path(), [])).unwrap_err().to_string();
         assert!(error.starts_with("no API token found."), "{text:?}: {error}");
     }
 }
@@ -151,9 +174,11 @@ fn text_that_cannot_be_a_token_is_rejected_and_never_shown() {
             .to_string()
             .contains("larger than 4 KiB")
     );
-    let error = token(&with_file(&home.path().join("absent")), &Environment::new(home.path(), [])).unwrap_err();
+    let error = token(&with_file(&home.path().join("absent")), &Environment::new(home.path(), []))
+        .unwrap_err();
     assert!(
-        error.to_string().contains("cannot read the token file") && error.to_string().contains("absent"),
+        error.to_string().contains("cannot read the token file")
+            && error.to_string().contains("absent"),
         "{error}"
     );
 
@@ -166,17 +191,28 @@ fn text_that_cannot_be_a_token_is_rejected_and_never_shown() {
 fn an_invalid_doctl_configuration_is_reported_without_quoting_it() {
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join(".config/doctl/config.yaml");
-    for broken in
-        ["access-token: [dop_v1_hush\n", "access-token: {a: dop_v1_hush}\n", "- dop_v1_hush\n", "\tdop_v1_hush: :"]
-    {
+    for broken in [
+        "access-token: [dop_v1_hush\n",
+        "access-token: {a: dop_v1_hush}\n",
+        "- dop_v1_hush\n",
+        "\tdop_v1_hush: :",
+    ] {
         write(&path, broken);
         let error = token(&Flags::default(), &Environment::new(home.path(), [])).unwrap_err();
-        assert!(error.to_string().contains("cannot parse doctl's configuration"), "{broken:?}: {error}");
+        assert!(
+            error.to_string().contains("cannot parse doctl's configuration"),
+            "{broken:?}: {error}"
+        );
         assert!(!format!("{error} {error:?}").contains("hush"), "{error}");
     }
     write(&path, DOCTL);
-    let error = token(&in_context("wrok"), &Environment::new(home.path(), [])).unwrap_err().to_string();
-    assert!(error.contains("no token for the context \"wrok\"") && error.contains("did you mean \"work\"?"), "{error}");
+    let error =
+        token(&in_context("wrok"), &Environment::new(home.path(), [])).unwrap_err().to_string();
+    assert!(
+        error.contains("no token for the context \"wrok\"")
+            && error.contains("did you mean \"work\"?"),
+        "{error}"
+    );
     assert!(token(&in_context("empty"), &Environment::new(home.path(), [])).is_err());
     assert!(!error.contains("dop_v1"), "{error}");
 }
@@ -203,7 +239,9 @@ fn a_token_that_may_be_of_another_team_than_intended_gets_a_warning() {
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join(".config/doctl/config.yaml");
     let warnings = |variables: &[(&str, &str)]| {
-        let warnings = token(&Flags::default(), &Environment::new(home.path(), variables.to_vec())).unwrap().warnings;
+        let warnings = token(&Flags::default(), &Environment::new(home.path(), variables.to_vec()))
+            .unwrap()
+            .warnings;
         assert!(!warnings.concat().contains("dop_v1"), "{warnings:?}");
         warnings.concat()
     };
@@ -212,7 +250,10 @@ fn a_token_that_may_be_of_another_team_than_intended_gets_a_warning() {
     for (variables, expected) in [
         (&[own, ("DIGITALOCEAN_CONTEXT", "work")][..], "not that of the doctl context \"work\""),
         (&[own, ("DIGITALOCEAN_CONTEXT", "dop_v1_misplaced")], "and ignoring DIGITALOCEAN_CONTEXT"),
-        (&[own, ("DIGITALOCEAN_ACCESS_TOKEN", "dop_v1_first")], "not the different one in DIGITALOCEAN_TOKEN"),
+        (
+            &[own, ("DIGITALOCEAN_ACCESS_TOKEN", "dop_v1_first")],
+            "not the different one in DIGITALOCEAN_TOKEN",
+        ),
         (&[("DIGITALOCEAN_TOKEN", " ")], "DIGITALOCEAN_TOKEN is set but empty"),
     ] {
         assert!(warnings(variables).contains(expected), "{variables:?}: {}", warnings(variables));
@@ -233,10 +274,16 @@ fn an_empty_api_address_gets_a_warning_if_the_real_api_takes_its_place() {
     };
     for empty in ["", " ", "\"\""] {
         let warnings = load(None, empty).unwrap().concat();
-        assert!(warnings.contains("DIGITALOCEAN_API_URL is set but empty") && warnings.contains("the real API"));
+        assert!(
+            warnings.contains("DIGITALOCEAN_API_URL is set but empty")
+                && warnings.contains("the real API")
+        );
         assert!(load(Some("http://localhost:1"), empty).unwrap().is_empty());
     }
-    assert!(load(Some(""), "").is_err() && dropscale::config::parse_str("api_url = ''", "config.toml").is_err());
+    assert!(
+        load(Some(""), "").is_err()
+            && dropscale::config::parse_str("api_url = ''", "config.toml").is_err()
+    );
     // Without a token, no request can be sent.
     for arguments in [&["init", "--yes"][..], &["history"]] {
         let output = program(home.path(), "", arguments).env_remove("API_TOKEN").output().unwrap();

@@ -1,4 +1,5 @@
-//! A cluster whose time passes at will, and which is recorded as by the service. The benchmark uses it, too.
+//! A cluster whose time passes at will, and which is recorded as by the service. The benchmark uses
+//! it, too.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,10 +16,13 @@ use jiff::Timestamp;
 
 pub const API: &str = "http://api";
 pub const HOUR_S: i64 = 3600;
-pub const RETENTION: RecordingLimits = RecordingLimits { hours: 7 * 24, bytes: 200_000_000, reserve_bytes: 0 };
+pub const RETENTION: RecordingLimits =
+    RecordingLimits { hours: 7 * 24, bytes: 200_000_000, reserve_bytes: 0 };
 
-const METRICS: [Metric; 5] = [Metric::Load, Metric::Cpu, Metric::FreeMemory, Metric::Memory, Metric::OutboundBandwidth];
-const PROGRAMS: [&str; 8] = ["puma", "nginx", "sidekiq", "systemd-journal", "do-agent", "sshd", "systemd", "[kernel]"];
+const METRICS: [Metric; 5] =
+    [Metric::Load, Metric::Cpu, Metric::FreeMemory, Metric::Memory, Metric::OutboundBandwidth];
+const PROGRAMS: [&str; 8] =
+    ["puma", "nginx", "sidekiq", "systemd-journal", "do-agent", "sshd", "systemd", "[kernel]"];
 
 pub struct RecordedCluster {
     pub recorder: Recorder,
@@ -42,7 +46,13 @@ pub fn time(second: i64) -> Timestamp {
 }
 
 impl RecordedCluster {
-    pub fn new(droplets: usize, second: i64, folder: &Path, run: &str, retention: RecordingLimits) -> Self {
+    pub fn new(
+        droplets: usize,
+        second: i64,
+        folder: &Path,
+        run: &str,
+        retention: RecordingLimits,
+    ) -> Self {
         let mut state = Fixture::new(droplets).build().clusters.remove(0);
         state.events = Arc::default();
         let mut members = state.observation.as_ref().unwrap().members.clone();
@@ -101,7 +111,8 @@ impl RecordedCluster {
         self.state.next_refresh = Some(time(self.second + 30));
         if self.second % 120 == 0 {
             let metrics = |member: &Member| {
-                let sample = Sample { at: time(self.second), value: self.cpu_percent(member.droplet.id) };
+                let sample =
+                    Sample { at: time(self.second), value: self.cpu_percent(member.droplet.id) };
                 (member.droplet.id, METRICS.map(|metric| (metric, Series::new([sample]))).into())
             };
             self.state.history = Arc::new(PastMetrics {
@@ -117,15 +128,26 @@ impl RecordedCluster {
         for member in &self.sampled {
             let sample = self.sample(member.droplet.id);
             self.last_samples.insert(member.droplet.id, sample.clone());
-            updates.push(LiveUpdate { member: Arc::clone(member), samples: vec![sample], error: None });
+            updates.push(LiveUpdate {
+                member: Arc::clone(member),
+                samples: vec![sample],
+                error: None,
+            });
         }
-        self.live.as_mut().unwrap().record(LiveBatch { second: self.second, updates }, &self.state, &self.recorder);
+        self.live.as_mut().unwrap().record(
+            LiveBatch { second: self.second, updates },
+            &self.state,
+            &self.recorder,
+        );
     }
 
     fn sample(&self, id: DropletId) -> LiveSample {
         let (second, last, cpu) = (self.second, self.last_samples.get(&id), self.cpu_percent(id));
         let last_scan = last.and_then(|last| last.scan.as_ref());
-        let scan = last_scan.filter(|_| second % 4 > 0).cloned().unwrap_or_else(|| self.scan(id, last_scan));
+        let scan = last_scan
+            .filter(|_| second % 4 > 0)
+            .cloned()
+            .unwrap_or_else(|| self.scan(id, last_scan));
         let disk = || Disk {
             path: "/".to_owned(),
             used_bytes: 9e9,
@@ -133,13 +155,31 @@ impl RecordedCluster {
             inodes_percent: Some(6.0),
             is_read_only: false,
         };
-        let disks = last.filter(|_| second % 20 > 0).map_or_else(|| Arc::new(vec![disk()]), |last| last.disks.clone());
+        let disks = last
+            .filter(|_| second % 20 > 0)
+            .map_or_else(|| Arc::new(vec![disk()]), |last| last.disks.clone());
         let sample = LiveSample::new(second, 864_000.0, Some(scan), disks);
-        let small =
-            [Gauge::Steal, Gauge::IoWait, Gauge::CpuPressure, Gauge::MemoryPressure, Gauge::IoPressure, Gauge::Load];
-        let large = [Gauge::Cpu, Gauge::Memory, Gauge::FreeMemory, Gauge::Inbound, Gauge::Outbound, Gauge::Connections];
-        let values = small.map(|it| (it, cpu / 50.0)).into_iter().chain(large.map(|it| (it, cpu.min(80.0))));
-        values.fold(sample.with(Gauge::OomKills, 0.0), |sample, (gauge, value)| sample.with(gauge, value))
+        let small = [
+            Gauge::Steal,
+            Gauge::IoWait,
+            Gauge::CpuPressure,
+            Gauge::MemoryPressure,
+            Gauge::IoPressure,
+            Gauge::Load,
+        ];
+        let large = [
+            Gauge::Cpu,
+            Gauge::Memory,
+            Gauge::FreeMemory,
+            Gauge::Inbound,
+            Gauge::Outbound,
+            Gauge::Connections,
+        ];
+        let values =
+            small.map(|it| (it, cpu / 50.0)).into_iter().chain(large.map(|it| (it, cpu.min(80.0))));
+        values.fold(sample.with(Gauge::OomKills, 0.0), |sample, (gauge, value)| {
+            sample.with(gauge, value)
+        })
     }
 
     /// The three busiest programs differ from the previous scan.
@@ -154,8 +194,9 @@ impl RecordedCluster {
             pid: 4711,
         };
         let memory_kib = |rank: u32| 160_000 / rank + u32::from(rank <= 3 && self.second % 8 == 0);
-        let usual =
-            (1..).zip(PROGRAMS).map(|(rank, name)| program(name, 24.0 / f64::from(rank * rank), memory_kib(rank)));
+        let usual = (1..)
+            .zip(PROGRAMS)
+            .map(|(rank, name)| program(name, 24.0 / f64::from(rank * rank), memory_kib(rank)));
         let runaway = (self.runaway == Some(id)).then(|| program("convert", 71.0, 798_000));
         Arc::new(Scan::new(
             (self.second - 4, self.second),
@@ -166,7 +207,8 @@ impl RecordedCluster {
         ))
     }
 
-    /// A program runs away on the last clone, which then fails and is deleted. This takes ten minutes.
+    /// A program runs away on the last clone, which then fails and is deleted. This takes ten
+    /// minutes.
     pub fn lose_a_clone(&mut self) -> DropletId {
         let id = self.members.last().unwrap().droplet.id;
         self.runaway = Some(id);

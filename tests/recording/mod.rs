@@ -51,7 +51,8 @@ fn a_deleted_droplet_keeps_its_life_and_its_share_of_the_mean_although_its_name_
     let at = time(START + 720);
     let known = Series::new([Sample { at, value: 30.0 }]);
     let droplets = [(cluster.members[0].droplet.id, [(Metric::Cpu, known.clone())].into())].into();
-    let history = PastMetrics { cluster: [(Metric::Cpu, known)].into(), droplets, ..PastMetrics::default() };
+    let history =
+        PastMetrics { cluster: [(Metric::Cpu, known)].into(), droplets, ..PastMetrics::default() };
     let replay = Playback::new(&read(folder.path()), &history, "");
     assert_eq!((replay.lanes.len(), replay.means[&Metric::Cpu].at(at)), (3, Some(65.0)));
     let spans = [
@@ -60,7 +61,8 @@ fn a_deleted_droplet_keeps_its_life_and_its_share_of_the_mean_although_its_name_
     ];
     let lane = replay.lane(lost).unwrap();
     assert_eq!((&lane.spans[..], lane.gone_by), (&spans[..], Some(time(START + 1080))));
-    let is_private = |path: &PathBuf| fs::metadata(path).unwrap().permissions().mode().trailing_zeros() >= 6;
+    let is_private =
+        |path: &PathBuf| fs::metadata(path).unwrap().permissions().mode().trailing_zeros() >= 6;
     assert!(files(folder.path()).iter().chain([&folder.path().join("recording")]).all(is_private));
 }
 
@@ -68,9 +70,13 @@ fn a_deleted_droplet_keeps_its_life_and_its_share_of_the_mean_although_its_name_
 fn a_check_from_the_boot_of_a_new_droplet_is_no_failure() {
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = RecordedCluster::new(2, START, folder.path(), "a", RETENTION);
-    (cluster.members[1].droplet.created_at, cluster.members[1].health) = (time(START), Health::Unhealthy);
+    (cluster.members[1].droplet.created_at, cluster.members[1].health) =
+        (time(START), Health::Unhealthy);
     cluster.pass(60);
-    assert!(replay(folder.path()).lanes[1].condition(time(START), time(START + 60)) < Some(LaneState::Failing));
+    assert!(
+        replay(folder.path()).lanes[1].condition(time(START), time(START + 60))
+            < Some(LaneState::Failing)
+    );
 }
 
 #[test]
@@ -82,9 +88,14 @@ fn two_writers_count_once_and_what_neither_saw_is_a_gap() {
         cluster.pass(600);
     }
     let replay = replay(folder.path());
-    assert_eq!([300, HOUR_S, 2 * HOUR_S].map(|second| replay.covers(time(START + second))), [true, false, true]);
+    assert_eq!(
+        [300, HOUR_S, 2 * HOUR_S].map(|second| replay.covers(time(START + second))),
+        [true, false, true]
+    );
     assert_eq!((replay.events.len(), replay.lanes.len(), replay.lanes[1].gone_by), (2, 2, None));
-    for other in [RecordingKey::new(API, "api", None), RecordingKey::new("http://other", "web", None)] {
+    for other in
+        [RecordingKey::new(API, "api", None), RecordingKey::new("http://other", "web", None)]
+    {
         assert!(!RecordedPeriod::default().read(folder.path(), other, ALWAYS).unwrap());
     }
 }
@@ -97,20 +108,33 @@ fn every_second_is_kept_around_an_anomaly_and_few_in_between() {
     cluster.pass(1200);
     let lost = cluster.lose_a_clone();
     let event = replay(folder.path()).events.remove(0);
-    assert!(event.text.starts_with("web002: convert 71% CPU") && event.droplet == Some(lost.0), "{event:?}");
+    assert!(
+        event.text.starts_with("web002: convert 71% CPU") && event.droplet == Some(lost.0),
+        "{event:?}"
+    );
     let batches = |period| read_live(&[folder.path().to_owned()], key(), period);
-    assert_eq!([[START, START + 1100], [event.at - 29, event.at + 30]].map(|period| batches(period).len()), [10, 60]);
-    let is_whole =
-        |update: &dropscale::live::LiveUpdate| update.samples[0].scan.is_some() && update.samples[0].disks.len() == 1;
+    assert_eq!(
+        [[START, START + 1100], [event.at - 29, event.at + 30]].map(|period| batches(period).len()),
+        [10, 60]
+    );
+    let is_whole = |update: &dropscale::live::LiveUpdate| {
+        update.samples[0].scan.is_some() && update.samples[0].disks.len() == 1
+    };
     assert!(batches([START, START + HOUR_S]).iter().flat_map(|batch| &batch.updates).all(is_whole));
 }
 
 #[test]
 fn the_oldest_hours_make_room_and_a_full_or_missing_disk_is_reported() {
     let folder = tempfile::tempdir().unwrap();
-    let size = || files(folder.path()).iter().map(|path| path.metadata().unwrap().len()).sum::<u64>();
-    let mut cluster =
-        RecordedCluster::new(3, START, folder.path(), "a", RecordingLimits { bytes: 50_000, ..RETENTION });
+    let size =
+        || files(folder.path()).iter().map(|path| path.metadata().unwrap().len()).sum::<u64>();
+    let mut cluster = RecordedCluster::new(
+        3,
+        START,
+        folder.path(),
+        "a",
+        RecordingLimits { bytes: 50_000, ..RETENTION },
+    );
     for _ in 0..48 {
         cluster.pass(600);
         assert!(size() <= 50_000);
@@ -144,7 +168,10 @@ fn a_line_that_is_being_written_is_read_once_it_is_whole() {
         fs::write(&file, &bytes[..length]).unwrap();
         recording.read(folder.path(), key(), ALWAYS).unwrap();
     }
-    assert_eq!((recording.damaged, Playback::new(&recording, &PastMetrics::default(), "")), (0, whole));
+    assert_eq!(
+        (recording.damaged, Playback::new(&recording, &PastMetrics::default(), "")),
+        (0, whole)
+    );
 }
 
 /// `DROPSCALE_FUZZ_ROUNDS` runs it for longer.
@@ -156,14 +183,20 @@ fn damage_costs_only_its_own_lines() {
     cluster.lose_a_clone();
     let file = files(folder.path()).remove(0);
     let count = || {
-        let live =
-            read_live(&[folder.path().to_owned()], key(), ALWAYS).iter().map(|it| it.updates.len()).sum::<usize>();
-        (live, replay(folder.path()).lanes.iter().map(|lane| lane.cpu.samples().len()).sum::<usize>())
+        let live = read_live(&[folder.path().to_owned()], key(), ALWAYS)
+            .iter()
+            .map(|it| it.updates.len())
+            .sum::<usize>();
+        (
+            live,
+            replay(folder.path()).lanes.iter().map(|lane| lane.cpu.samples().len()).sum::<usize>(),
+        )
     };
     let (bytes, all, mut rng) = (fs::read(&file).unwrap(), count(), fastrand::Rng::with_seed(1));
     // Without its description, nothing is shown of a droplet in that hour.
     let described = bytes.windows(7).position(|it| it == br#"{"seen""#).unwrap();
-    for _ in 0..std::env::var("DROPSCALE_FUZZ_ROUNDS").map_or(100, |rounds| rounds.parse().unwrap()) {
+    for _ in 0..std::env::var("DROPSCALE_FUZZ_ROUNDS").map_or(100, |rounds| rounds.parse().unwrap())
+    {
         let (mut damaged, place) = (bytes.clone(), rng.usize(described..bytes.len() - 1));
         let junk: [&[u8]; 7] = [b"", b"\0\0", b"\n", b"999999999", b"-", b"\\u001b", &[rng.u8(..)]];
         damaged.splice(place..=place, junk[rng.usize(..junk.len())].iter().copied());
@@ -177,19 +210,30 @@ fn damage_costs_only_its_own_lines() {
 fn the_first_version_of_the_format_is_read() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
     let (recording, replay) = (read(&root), replay(&root));
-    assert_eq!((recording.damaged, replay.lanes[1].droplet.version.as_deref()), (0, Some("web-v2")));
-    assert_eq!((replay.lanes[1].gone_by, replay.lanes[1].cpu.samples().len()), (Some(time(START + 240)), 1));
-    assert_eq!((replay.events[0].level, &*replay.last_words[0].log[0]), (Level::Warning, "ERROR no database"));
+    assert_eq!(
+        (recording.damaged, replay.lanes[1].droplet.version.as_deref()),
+        (0, Some("web-v2"))
+    );
+    assert_eq!(
+        (replay.lanes[1].gone_by, replay.lanes[1].cpu.samples().len()),
+        (Some(time(START + 240)), 1)
+    );
+    assert_eq!(
+        (replay.events[0].level, &*replay.last_words[0].log[0]),
+        (Level::Warning, "ERROR no database")
+    );
     assert_eq!(replay.events[1].operation.as_ref().unwrap().0, "down");
     let live = read_live(&[root], key(), ALWAYS);
     assert!(
-        format!("{:?}", live[1].updates[0].samples[0].scan).contains("\"convert\", processes: 1, cpu_percent: 71.0")
+        format!("{:?}", live[1].updates[0].samples[0].scan)
+            .contains("\"convert\", processes: 1, cpu_percent: 71.0")
     );
 }
 
 #[test]
 fn a_clock_that_is_a_month_ahead_deletes_nothing_and_stops_nothing() {
-    let (folder, now) = (tempfile::tempdir().unwrap(), jiff::Timestamp::now().as_second() / HOUR_S * HOUR_S);
+    let (folder, now) =
+        (tempfile::tempdir().unwrap(), jiff::Timestamp::now().as_second() / HOUR_S * HOUR_S);
     let mut cluster = RecordedCluster::new(2, now - 3 * HOUR_S, folder.path(), "a", RETENTION);
     for jump_s in [30 * 24 * HOUR_S, -30 * 24 * HOUR_S, 0] {
         cluster.pass(600);
@@ -202,8 +246,10 @@ fn a_clock_that_is_a_month_ahead_deletes_nothing_and_stops_nothing() {
 #[test]
 fn droplets_are_described_again_after_a_failed_write() {
     let folder = tempfile::tempdir().unwrap();
-    let (obstacle, mut cluster) =
-        (folder.path().join("recording"), RecordedCluster::new(2, START, folder.path(), "a", RETENTION));
+    let (obstacle, mut cluster) = (
+        folder.path().join("recording"),
+        RecordedCluster::new(2, START, folder.path(), "a", RETENTION),
+    );
     fs::write(&obstacle, "").unwrap();
     cluster.pass(30);
     fs::remove_file(obstacle).unwrap();
@@ -228,12 +274,17 @@ fn what_1e8ab29_has_recorded_is_read_by_those_who_know_its_droplets() {
     let read = |droplets: &[u64]| {
         let mut recording = RecordedPeriod::default();
         recording.identify(droplets.iter().copied());
-        recording.read(&root, RecordingKey::new("http://127.0.0.1:47811", "web", None), ALWAYS).unwrap();
+        recording
+            .read(&root, RecordingKey::new("http://127.0.0.1:47811", "web", None), ALWAYS)
+            .unwrap();
         assert_eq!(recording.damaged, 0);
         let replay = Playback::new(&recording, &PastMetrics::default(), "");
         (replay.lanes.iter().filter(|lane| lane.gone_by.is_some()).count(), replay.last_words.len())
     };
-    assert_eq!([&[3_164_001, 3_164_007][..], &[3_164_001], &[7]].map(read), [(2, 1), (1, 0), (0, 0)]);
+    assert_eq!(
+        [&[3_164_001, 3_164_007][..], &[3_164_001], &[7]].map(read),
+        [(2, 1), (1, 0), (0, 0)]
+    );
 }
 
 #[test]
@@ -241,7 +292,9 @@ fn what_3a12ce0_has_recorded_is_read_whole() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/3a12ce0/state");
     let mut recording = RecordedPeriod::default();
     recording.identify([3_164_001]);
-    recording.read(&root, RecordingKey::new("http://127.0.0.1:47812", "web", None), ALWAYS).unwrap();
+    recording
+        .read(&root, RecordingKey::new("http://127.0.0.1:47812", "web", None), ALWAYS)
+        .unwrap();
     assert_eq!(recording.damaged, 0);
 
     let replay = Playback::new(&recording, &PastMetrics::default(), "");

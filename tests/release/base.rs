@@ -26,7 +26,11 @@ async fn no_second_clone_stays_for_the_version_if_one_is_protected() {
     bench.deploy("built").await.succeeds();
     bench.up().await;
     let tag = dropscale::cluster::PROTECT_TAG;
-    bench.by_hand("web002", |world, id| world.create_tag(tag).and_then(|()| world.tag_droplet(tag, id))).unwrap();
+    bench
+        .by_hand("web002", |world, id| {
+            world.create_tag(tag).and_then(|()| world.tag_droplet(tag, id))
+        })
+        .unwrap();
     bench.configure().scale_down = [(Metric::Load, 40.0)].into();
     bench.serve_for(MINUTE * 20).await;
     assert_eq!(bench.names(), ["web002"]);
@@ -37,7 +41,12 @@ async fn a_version_that_nothing_serves_is_reported_and_repaired() {
     let mut bench = cluster(0, "");
     bench.deploy("built").await.succeeds();
     bench.down().await;
-    bench.reports("no droplet serves built, the version in use: add a clone with `dropscale deploy built`").await;
+    bench
+        .reports(
+            "no droplet serves built, the version in use: add a clone with `dropscale deploy \
+             built`",
+        )
+        .await;
     bench.configure().max = 1;
     bench.refuses("built --extra", "raise `max`").await;
     bench.configure().max = 2;
@@ -73,5 +82,7 @@ async fn a_retired_base_droplet_returns_only_with_a_fresh_snapshot_or_by_hand() 
 
 #[tokio::test(start_paused = true)]
 async fn the_base_droplet_never_loses_the_tag_of_the_cluster() {
-    cluster(1, "load_balancer.tag = 'web'").refuses("built --retire-base", "To switch without downtime").await;
+    cluster(1, "load_balancer.tag = 'web'")
+        .refuses("built --retire-base", "To switch without downtime")
+        .await;
 }

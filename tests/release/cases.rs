@@ -1,4 +1,5 @@
-//! Releases with requests and errors drawn at random, through the real driver with the default timing.
+//! Releases with requests and errors drawn at random, through the real driver with the default
+//! timing.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,7 +8,9 @@ use std::time::Duration;
 use dropscale::cluster::{Nonce, Verdict};
 use dropscale::policy::Policy;
 use dropscale::scaling::Deployment;
-use dropscale::simulator::{Flaw, Scenario, SharedWorld, SimulatedCloud, TokioClock, Traffic, World};
+use dropscale::simulator::{
+    Flaw, Scenario, SharedWorld, SimulatedCloud, TokioClock, Traffic, World,
+};
 use dropscale::worker::Controller;
 use fastrand::Rng;
 use jiff::Timestamp;
@@ -27,7 +30,8 @@ pub enum Case {
     /// The errors of all droplets wander between 0 and 8%, by at most this much in a sample.
     Wandering(f64),
     Outage,
-    /// All droplets have had 2% errors for three to ten minutes when the release starts. The new ones have this share more.
+    /// All droplets have had 2% errors for three to ten minutes when the release starts. The new
+    /// ones have this share more.
     Incident(f64),
     Scanner,
     Doubling,
@@ -78,9 +82,13 @@ impl Model {
     /// The share of the last sample's requests that went to the new version.
     fn share(&self, world: &World) -> f64 {
         let (mut new, mut all) = (0.0, 0.0);
-        for (id, member) in world.balancers().last().unwrap().members.iter().filter(|(_, member)| member.healthy) {
-            let part =
-                (world.now_ms().saturating_sub(member.passing_since_ms.unwrap_or(0)) as f64 / 1000.0 / STEP_S).min(1.0);
+        for (id, member) in
+            world.balancers().last().unwrap().members.iter().filter(|(_, member)| member.healthy)
+        {
+            let part = (world.now_ms().saturating_sub(member.passing_since_ms.unwrap_or(0)) as f64
+                / 1000.0
+                / STEP_S)
+                .min(1.0);
             all += part;
             new += if world.droplet(*id).unwrap().image == self.image { part } else { 0.0 };
         }
@@ -88,7 +96,8 @@ impl Model {
     }
 
     fn sample(&mut self, world: &World) -> Traffic {
-        let (share, after_s) = (self.share(world), (world.now_ms() / 1000 - EPOCH) as f64 - self.event_s);
+        let (share, after_s) =
+            (self.share(world), (world.now_ms() / 1000 - EPOCH) as f64 - self.event_s);
         let started = (after_s / STEP_S).clamp(0.0, 1.0);
         let (mut load, mut refused, mut scanned, mut slow) = (1.0, 0.01, 0.0, 0.0);
         let mut failing = self.background;
@@ -98,7 +107,8 @@ impl Model {
             Case::NotFound => refused += share * 0.98,
             Case::Good => {}
             Case::Wandering(step) => {
-                self.background = 0.08 - (0.08 - (failing + step * (self.rng.f64() * 2.0 - 1.0)).abs()).abs();
+                self.background =
+                    0.08 - (0.08 - (failing + step * (self.rng.f64() * 2.0 - 1.0)).abs()).abs();
             }
             Case::Outage => failing += started - ((after_s - 60.0) / STEP_S).clamp(0.0, 1.0),
             Case::Incident(errors) => failing += started * 0.02 + share * errors,
@@ -106,10 +116,12 @@ impl Model {
             Case::Doubling => load += started,
         }
         let requests = self.requests_per_second * STEP_S * load;
-        let [good, client, server] =
-            [1.0 - failing - refused, refused + scanned, failing].map(|part| self.poisson(requests * part) / STEP_S);
-        // Response times are exponentially distributed, with a mean of 30 ms that grows with the load.
-        let is_above = |means: &f64| (1.0 - slow) * (-means).exp() + slow * (-means / 10.0).exp() <= 0.05;
+        let [good, client, server] = [1.0 - failing - refused, refused + scanned, failing]
+            .map(|part| self.poisson(requests * part) / STEP_S);
+        // Response times are exponentially distributed, with a mean of 30 ms that grows with the
+        // load.
+        let is_above =
+            |means: &f64| (1.0 - slow) * (-means).exp() + slow * (-means / 10.0).exp() <= 0.05;
         let p95_s = (12..200).map(|quarters| f64::from(quarters) / 4.0).find(is_above).unwrap()
             * 0.03
             * load
@@ -123,13 +135,21 @@ impl Model {
     }
 }
 
-/// Returns true if the release ends as it should: a good version is accepted, one with errors is rejected before an old droplet has left,
-/// and other bad ones before half of them have.
+/// Returns true if the release ends as it should: a good version is accepted, one with errors is
+/// rejected before an old droplet has left, and other bad ones before half of them have.
 pub fn is_right(case: Case, droplets: u32, seed: u64) -> bool {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()
+        .unwrap();
     match (case, runtime.block_on(release(case, droplets, seed))) {
-        (Case::Errors(_), (verdict, replaced)) => matches!(verdict, Verdict::Fails(_)) && replaced == 0,
-        (Case::Incident(0.0), (verdict, _)) => matches!(verdict, Verdict::Works { before: Some(0.01..), .. }),
+        (Case::Errors(_), (verdict, replaced)) => {
+            matches!(verdict, Verdict::Fails(_)) && replaced == 0
+        }
+        (Case::Incident(0.0), (verdict, _)) => {
+            matches!(verdict, Verdict::Works { before: Some(0.01..), .. })
+        }
         (Case::TenTimesSlower | Case::NotFound | Case::Incident(_), (verdict, replaced)) => {
             matches!(verdict, Verdict::Fails(_)) && replaced * 2 < droplets as usize
         }
@@ -140,8 +160,9 @@ pub fn is_right(case: Case, droplets: u32, seed: u64) -> bool {
 /// Returns the verdict, and how many old droplets were removed.
 async fn release(case: Case, droplets: u32, seed: u64) -> (Verdict, usize) {
     let text = format!(
-        "description = 'verdict'\nlimits = {{ hour = 0, minute = 0 }}\ncluster.clones = {}\nload_balancer.tag = 'web'\n\
-         account.droplet_limit = 50\nboot.time = '75s'\nworkload.base = 10.0",
+        "description = 'verdict'\nlimits = {{ hour = 0, minute = 0 }}\ncluster.clones = \
+         {}\nload_balancer.tag = 'web'\naccount.droplet_limit = 50\nboot.time = \
+         '75s'\nworkload.base = 10.0",
         droplets - 1
     );
     let (scenario, mut rng) = (Scenario::parse(&text, "verdict").unwrap(), Rng::with_seed(seed));
@@ -151,13 +172,24 @@ async fn release(case: Case, droplets: u32, seed: u64) -> (Verdict, usize) {
     let background = if matches!(case, Case::Wandering(_)) { rng.f64() * 0.08 } else { 0.001 };
     let (event_s, scanner) = (f64::from(BEFORE_S + rng.u32(60..600)), rng.f64());
     let (forked, start_s) = (rng.fork(), BEFORE_S + rng.u32(0..120));
-    let event_s = if let Case::Incident(_) = case { f64::from(start_s - rng.u32(180..600)) } else { event_s };
-    let mut model =
-        Model { case, rng: forked, image, requests_per_second: f64::from(droplets * 5), background, event_s, scanner };
+    let event_s =
+        if let Case::Incident(_) = case { f64::from(start_s - rng.u32(180..600)) } else { event_s };
+    let mut model = Model {
+        case,
+        rng: forked,
+        image,
+        requests_per_second: f64::from(droplets * 5),
+        background,
+        event_s,
+        scanner,
+    };
     world.with(|world| world.measure_traffic(move |world| model.sample(world)));
     tokio::time::sleep(Duration::from_secs(start_s.into())).await;
-    let (spec, policy, count) =
-        (Arc::new(scenario.cluster_spec()), Policy { max: 50, ..Policy::default() }, AtomicU64::new(1));
+    let (spec, policy, count) = (
+        Arc::new(scenario.cluster_spec()),
+        Policy { max: 50, ..Policy::default() },
+        AtomicU64::new(1),
+    );
     let nonces = Arc::new(move || Nonce::new(count.fetch_add(1, Ordering::Relaxed)));
     let mut controller = Controller::new(
         Arc::new(SimulatedCloud::new(world, clock)),
@@ -168,9 +200,14 @@ async fn release(case: Case, droplets: u32, seed: u64) -> (Verdict, usize) {
         nonces,
     );
     let before = controller.read_for_release().await.unwrap();
-    let deployment = Deployment::of(before.snapshots.last().unwrap(), None, &before, &spec).unwrap();
-    let after =
-        controller.release(&deployment, &|_| {}, Arc::new(|_| {}), std::future::pending()).await.observation.unwrap();
-    let replaced = before.members.iter().filter(|old| after.member(old.droplet.id).is_none()).count();
+    let deployment =
+        Deployment::of(before.snapshots.last().unwrap(), None, &before, &spec).unwrap();
+    let after = controller
+        .release(&deployment, &|_| {}, Arc::new(|_| {}), std::future::pending())
+        .await
+        .observation
+        .unwrap();
+    let replaced =
+        before.members.iter().filter(|old| after.member(old.droplet.id).is_none()).count();
     (after.release_records[0].verdict.clone().unwrap(), replaced)
 }

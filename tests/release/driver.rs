@@ -17,10 +17,12 @@ use crate::scaling::bench::Bench;
 pub const MINUTE: Duration = Duration::from_secs(60);
 pub const OLD: &str = "web-snapshot";
 
-/// A cluster whose load causes no scaling. `a`, `b` and `bad` are snapshots of the base droplet, and `built` is from elsewhere.
+/// A cluster whose load causes no scaling. `a`, `b` and `bad` are snapshots of the base droplet,
+/// and `built` is from elsewhere.
 pub fn cluster(clones: u32, settings: &str) -> Bench {
     let mut bench = Bench::new(&format!(
-        "history = '3m'\nmetrics = {{ step = '10s', lag = '1s' }}\nload_balancer.healthy_after = '3s'\ncluster.clones = {clones}\n{settings}"
+        "history = '3m'\nmetrics = {{ step = '10s', lag = '1s' }}\nload_balancer.healthy_after = \
+         '3s'\ncluster.clones = {clones}\n{settings}"
     ));
     bench.world.with(|world| {
         for (name, flaw) in [("a", Flaw::None), ("b", Flaw::None), ("bad", Flaw::Errors)] {
@@ -65,7 +67,8 @@ impl Bench {
         Arc::make_mut(&mut self.policy)
     }
 
-    /// Returns the request for arguments such as `a --extra`. `--fresh` says that the snapshot was taken for it.
+    /// Returns the request for arguments such as `a --extra`. `--fresh` says that the snapshot was
+    /// taken for it.
     pub async fn request(&self, line: &str) -> Deployment {
         let (seen, words) = (self.look().await, line.split(' ').collect::<Vec<_>>());
         let size = words.iter().find_map(|word| word.strip_prefix("--size="));
@@ -73,9 +76,14 @@ impl Bench {
             Some(image) => Deployment::of(image, size, &seen, &self.spec).unwrap(),
             None => Deployment::undo(&seen).filter(|_| words[0] == "--undo").unwrap(),
         };
-        let deployment = if words.contains(&"--renew") { deployment.renewing() } else { deployment };
-        Deployment { is_fresh: words.contains(&"--fresh"), is_strict: words.contains(&"--strict"), ..deployment }
-            .with_options(words.contains(&"--extra"), words.contains(&"--retire-base").then_some(true))
+        let deployment =
+            if words.contains(&"--renew") { deployment.renewing() } else { deployment };
+        Deployment {
+            is_fresh: words.contains(&"--fresh"),
+            is_strict: words.contains(&"--strict"),
+            ..deployment
+        }
+        .with_options(words.contains(&"--extra"), words.contains(&"--retire-base").then_some(true))
     }
 
     pub async fn deploy(&self, line: &str) -> Story {
@@ -86,7 +94,11 @@ impl Bench {
         let (said, deployment, mut controller) =
             (Mutex::new(String::new()), self.request(line).await, self.controller());
         let say = |text: &str| said.lock().unwrap().extend([text, "\n"]);
-        let end = timeout(MINUTE * 600, Box::pin(controller.release(&deployment, &say, Arc::new(|_| {}), stop))).await;
+        let end = timeout(
+            MINUTE * 600,
+            Box::pin(controller.release(&deployment, &say, Arc::new(|_| {}), stop)),
+        )
+        .await;
         let said = said.into_inner().unwrap();
         Story { result: end.expect(&said).result, said }
     }
@@ -132,8 +144,10 @@ impl Bench {
     /// The findings with their levels, one per line.
     pub async fn findings(&self) -> String {
         let findings = self.controller().evaluate().await.unwrap().findings;
-        let lines: Vec<String> =
-            group_findings(findings.iter()).iter().map(|g| format!("{:?}: {}", g.level(), g.text())).collect();
+        let lines: Vec<String> = group_findings(findings.iter())
+            .iter()
+            .map(|g| format!("{:?}: {}", g.level(), g.text()))
+            .collect();
         lines.join("\n")
     }
 
@@ -145,7 +159,9 @@ impl Bench {
     /// The snapshot of each clone, oldest first.
     pub fn versions(&self) -> Vec<String> {
         self.world.with(|world| {
-            let clones = world.droplets().filter(|droplet| droplet.tags.contains(crate::scaling::bench::OWNERSHIP));
+            let clones = world
+                .droplets()
+                .filter(|droplet| droplet.tags.contains(crate::scaling::bench::OWNERSHIP));
             clones.map(|clone| world.droplet_image(clone).name).collect()
         })
     }

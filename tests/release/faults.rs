@@ -19,7 +19,9 @@ const SIZE: &str = "s-1vcpu-1gb";
 
 /// How many droplets answer requests.
 fn serving(world: &World) -> usize {
-    let is_on = |id: u64| world.droplets().any(|droplet| droplet.id == id && droplet.is_ready(world.now_ms()));
+    let is_on = |id: u64| {
+        world.droplets().any(|droplet| droplet.id == id && droplet.is_ready(world.now_ms()))
+    };
     let balancer = world.balancers().last().unwrap();
     balancer.members.iter().filter(|(id, member)| member.healthy && is_on(**id)).count()
 }
@@ -39,7 +41,9 @@ async fn look(bench: &Bench) -> Option<Observation> {
 }
 
 fn images(bench: &Bench) -> Vec<u64> {
-    bench.world.with(|world| world.droplets().filter(|d| d.name.starts_with("web0")).map(|d| d.image).collect())
+    bench.world.with(|world| {
+        world.droplets().filter(|d| d.name.starts_with("web0")).map(|d| d.image).collect()
+    })
 }
 
 #[track_caller]
@@ -48,14 +52,17 @@ fn check(bench: &Bench, seen: &Observation, state: ReleaseState, image: u64, con
     assert_eq!((release.state, release.in_use.image), (state, image), "{context}");
     assert_eq!(images(bench), [image; 2], "{context}");
     let left = bench.world.with(|world| {
-        let is_temporary = |tag: &str| tag.starts_with("dropscale:deploying") || tag.starts_with("dropscale-replaces");
+        let is_temporary = |tag: &str| {
+            tag.starts_with("dropscale:deploying") || tag.starts_with("dropscale-replaces")
+        };
         let used = world.droplets().flat_map(|droplet| droplet.tags.clone());
         used.filter(|tag| is_temporary(tag)).collect::<Vec<String>>()
     });
     assert_eq!(left, [""; 0], "{context}");
 }
 
-/// Remembers the smallest number of serving and the largest number of existing droplets from now on.
+/// Remembers the smallest number of serving and the largest number of existing droplets from now
+/// on.
 pub fn watch(bench: &Bench) -> Arc<(AtomicUsize, AtomicUsize)> {
     let extremes = Arc::new((AtomicUsize::new(usize::MAX), AtomicUsize::new(0)));
     let seen = Arc::clone(&extremes);
@@ -95,7 +102,13 @@ async fn a_version_that_does_not_work_is_removed_again() {
         let extremes = watch(&bench);
         bench.run(deploy).await;
         let steps = bench.serve().await;
-        check(&bench, &look(&bench).await.unwrap(), ReleaseState::Rejected, old, &format!("{flaw:?}: {steps:#?}"));
+        check(
+            &bench,
+            &look(&bench).await.unwrap(),
+            ReleaseState::Rejected,
+            old,
+            &format!("{flaw:?}: {steps:#?}"),
+        );
         assert_eq!(extremes.0.load(Ordering::Relaxed), 3, "{flaw:?}");
         assert_eq!(bench.creates(), 1, "{flaw:?}: one droplet was enough to find out");
     }
@@ -129,13 +142,22 @@ async fn the_version_before_is_used_if_the_snapshot_of_the_last_one_was_deleted(
     bench.world.with(|world| world.delete_snapshot(new));
     let seen = look(&bench).await.unwrap();
     let problem = Problem::SnapshotDeleted { id: new, earlier: "web-snapshot".to_owned() };
-    assert_eq!((seen.snapshot.as_ref().map(|image| image.id), &seen.problems[..]), (Some(old), &[problem][..]));
+    assert_eq!(
+        (seen.snapshot.as_ref().map(|image| image.id), &seen.problems[..]),
+        (Some(old), &[problem][..])
+    );
     bench.up().await;
     assert_eq!(images(&bench), [new, new, old]);
 }
 
-/// Runs the work and kills it at its change with this number: before it takes effect, or after that. Returns false if it ended earlier.
-pub async fn kill_at(bench: &Bench, number: usize, done_before: bool, work: impl Future<Output = ()>) -> bool {
+/// Runs the work and kills it at its change with this number: before it takes effect, or after
+/// that. Returns false if it ended earlier.
+pub async fn kill_at(
+    bench: &Bench,
+    number: usize,
+    done_before: bool,
+    work: impl Future<Output = ()>,
+) -> bool {
     let (kill, mut killed) = tokio::sync::watch::channel(false);
     let mut changes = 0;
     bench.world.with(|world| {
@@ -157,7 +179,9 @@ pub async fn kill_at(bench: &Bench, number: usize, done_before: bool, work: impl
 
 /// Kills a release at every `step`-th change, and the machine that continues it, too.
 async fn two_machines_are_killed(step: usize) {
-    for (flaw, state) in [(Flaw::None, ReleaseState::Accepted), (Flaw::Errors, ReleaseState::Rejected)] {
+    for (flaw, state) in
+        [(Flaw::None, ReleaseState::Accepted), (Flaw::Errors, ReleaseState::Rejected)]
+    {
         for first in (1..).step_by(small_or_full(4 * step, step)) {
             let mut was_first_killed = true;
             for second in (1 + first % step..).step_by(small_or_full(3 * step, step)) {
@@ -173,7 +197,10 @@ async fn two_machines_are_killed(step: usize) {
                 let continued = async { drop(bench.serve().await) };
                 let was_second_killed = kill_at(&bench, second, first % 2 == 0, continued).await;
                 bench.serve().await;
-                let (seen, context) = (look(&bench).await.unwrap(), format!("{flaw:?}, changes {first} and {second}"));
+                let (seen, context) = (
+                    look(&bench).await.unwrap(),
+                    format!("{flaw:?}, changes {first} and {second}"),
+                );
                 if seen.release.is_some() {
                     let image = if state == ReleaseState::Accepted { new } else { old };
                     check(&bench, &seen, state, image, &context);
@@ -204,10 +231,13 @@ async fn any_two_machines_of_a_release_can_be_killed() {
     two_machines_are_killed(1).await;
 }
 
-/// Kills the release at each change, before or after it has taken effect. Another machine continues.
+/// Kills the release at each change, before or after it has taken effect. Another machine
+/// continues.
 #[tokio::test(start_paused = true)]
 async fn a_release_that_is_killed_at_any_change_is_continued() {
-    for (flaw, state) in [(Flaw::None, ReleaseState::Accepted), (Flaw::Errors, ReleaseState::Rejected)] {
+    for (flaw, state) in
+        [(Flaw::None, ReleaseState::Accepted), (Flaw::Errors, ReleaseState::Rejected)]
+    {
         for (number, done_before) in sample(23, pairs(1.., [false, true])) {
             let bench = cluster(2, "");
             let (deploy, new) = release(&bench, flaw).await;
@@ -240,7 +270,9 @@ async fn a_release_that_is_killed_at_any_change_is_continued() {
 
 /// Lets each of these changes of a release fail in every way.
 async fn every_change_fails(step: usize) {
-    for (flaw, state) in [(Flaw::None, ReleaseState::Accepted), (Flaw::Errors, ReleaseState::Rejected)] {
+    for (flaw, state) in
+        [(Flaw::None, ReleaseState::Accepted), (Flaw::Errors, ReleaseState::Rejected)]
+    {
         for (number, fault) in sample(13, pairs((1..).step_by(step), faults())) {
             let bench = cluster(2, "");
             let (deploy, new) = release(&bench, flaw).await;

@@ -1,4 +1,5 @@
-//! Going back: how long a bad version gets requests, with the default timing and droplets that serve after 90 seconds.
+//! Going back: how long a bad version gets requests, with the default timing and droplets that
+//! serve after 90 seconds.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
@@ -15,7 +16,8 @@ use crate::scaling::bench::Bench;
 
 fn real_cluster(clones: u32, min: usize) -> Bench {
     let mut bench = Bench::new(&format!(
-        "history = '30m'\ncluster.clones = {clones}\nload_balancer.tag = 'web'\naccount.droplet_limit = 50\nboot = {{ time = '75s', jitter = 0.0 }}"
+        "history = '30m'\ncluster.clones = {clones}\nload_balancer.tag = \
+         'web'\naccount.droplet_limit = 50\nboot = {{ time = '75s', jitter = 0.0 }}"
     ));
     Arc::make_mut(&mut bench.spec).timing = Timing::default();
     (bench.configure().min, bench.configure().max) = (min, 50);
@@ -23,14 +25,19 @@ fn real_cluster(clones: u32, min: usize) -> Bench {
     bench
 }
 
-/// Returns for how many seconds the new version is behind the load balancer after it was rolled back.
+/// Returns for how many seconds the new version is behind the load balancer after it was rolled
+/// back.
 fn exposure(bench: &Bench) -> impl Fn() -> i64 + use<> {
     let (times, image) = (Arc::new(Mutex::new(Vec::new())), bench.image("new"));
     let seen = Arc::clone(&times);
     bench.world.with(|world| {
         world.before_each_call(move |call, world| {
-            let is_rejected = world.droplets().next().unwrap().tags.iter().any(|tag| tag.contains(":rejected:"));
-            let serves = world.balancers()[0].members.keys().any(|id| world.droplet(*id).unwrap().image == image);
+            let is_rejected =
+                world.droplets().next().unwrap().tags.iter().any(|tag| tag.contains(":rejected:"));
+            let serves = world.balancers()[0]
+                .members
+                .keys()
+                .any(|id| world.droplet(*id).unwrap().image == image);
             seen.lock().unwrap().extend((is_rejected && serves).then_some(call.at_ms / 1000));
         });
     });
@@ -63,11 +70,17 @@ async fn undo_takes_five_minutes_at_most_and_seconds_if_the_others_can_carry_the
 async fn a_version_that_starts_to_fail_is_taken_back_and_no_good_droplet_is_blamed() {
     let bench = real_cluster(4, 5);
     let fails_at = bench.world.with(|world| world.now_ms()) + 17 * 60_000;
-    answer(&bench, 40.0, move |image, world| f64::from(image == "new" && world.now_ms() > fails_at));
+    answer(&bench, 40.0, move |image, world| {
+        f64::from(image == "new" && world.now_ms() > fails_at)
+    });
     let exposed = exposure(&bench);
     let said = bench.deploy("new").await.fails().said;
     let going_back = said.split_once("is rejected").unwrap().1;
-    assert!(going_back.contains("Starting 2 droplets") && !going_back.contains("web-snapshot was removed"), "{said}");
+    assert!(
+        going_back.contains("Starting 2 droplets")
+            && !going_back.contains("web-snapshot was removed"),
+        "{said}"
+    );
     assert!(exposed() <= 300, "{}s", exposed());
     assert_eq!(bench.versions(), [OLD; 4]);
 }
@@ -110,7 +123,9 @@ async fn autoscaling_removes_no_clone_that_the_minimum_needs_after_the_release()
 #[tokio::test(start_paused = true)]
 async fn a_clone_drains_as_long_as_the_load_balancer_allows_unless_that_is_set() {
     for (setting, is_long) in [("", true), ("timing.drain = 5", false)] {
-        let config = dropscale::config::parse_str(&format!("{}{setting}", crate::common::NAMES), "test").unwrap();
+        let config =
+            dropscale::config::parse_str(&format!("{}{setting}", crate::common::NAMES), "test")
+                .unwrap();
         let (mut bench, started) = (cluster(1, ""), Instant::now());
         bench.policy = Arc::clone(&config.cluster().policy);
         Arc::make_mut(&mut bench.spec).timing.drain = MINUTE / 12;
@@ -141,7 +156,9 @@ async fn an_accepted_version_whose_clones_fail_names_the_way_out() {
     };
     tokio::join!(bench.deploy("dead"), repair_trial_droplet).0.succeeds();
     bench.configure().min = 3;
-    bench.serve_until(|seen| seen.backoffs.last().is_some_and(|backoff| backoff.failures == 3)).await;
+    bench
+        .serve_until(|seen| seen.backoffs.last().is_some_and(|backoff| backoff.failures == 3))
+        .await;
     bench.reports("Error: new clones of dead keep failing the health check").await;
     bench.reports("replace it with `dropscale deploy --undo`").await;
     bench.deploy("--undo").await.succeeds();

@@ -20,12 +20,16 @@ use crate::scaling::bench::Bench;
 use crate::tui::screen::Screen;
 
 pub fn worker(bench: &Bench, auto: bool) -> Handle {
-    let cluster = ClusterSetup { spec: Arc::clone(&bench.spec), policy: Arc::clone(&bench.policy), auto };
+    let cluster =
+        ClusterSetup { spec: Arc::clone(&bench.spec), policy: Arc::clone(&bench.policy), auto };
     let count = AtomicU64::new(1 << 32);
     start(
         bench.cloud(4),
         bench.cloud(4).hooks(),
-        Setup::new(vec![cluster], Arc::new(move || Nonce::new(count.fetch_add(1, Ordering::Relaxed)))),
+        Setup::new(
+            vec![cluster],
+            Arc::new(move || Nonce::new(count.fetch_add(1, Ordering::Relaxed))),
+        ),
     )
 }
 
@@ -38,8 +42,11 @@ async fn a_release_from_the_interface_has_one_start_and_one_end() {
         handle.commands.send(Command::Run { cluster: 0, operation }).await.unwrap();
         sleep(MINUTE * 20).await;
     }
-    let story: Vec<String> =
-        handle.state.borrow().clusters[0].events.iter().map(dropscale::worker::Event::text).collect();
+    let story: Vec<String> = handle.state.borrow().clusters[0]
+        .events
+        .iter()
+        .map(dropscale::worker::Event::text)
+        .collect();
     insta::assert_snapshot!(story.join("\n"));
 }
 
@@ -54,10 +61,16 @@ async fn a_machine_that_watches_a_release_has_no_warnings() {
     }
     let events = Arc::clone(&handle.state.borrow().clusters[0].events);
     assert!(events.iter().all(|event| event.level() < Level::Warning), "{events:#?}");
-    let by_hand = bench.world.with(|world| world.droplets().map(|droplet| droplet.id).max().unwrap());
+    let by_hand =
+        bench.world.with(|world| world.droplets().map(|droplet| droplet.id).max().unwrap());
     bench.world.with(|world| world.delete_by_hand(by_hand));
     sleep(MINUTE * 2).await;
-    assert!(handle.state.borrow().clusters[0].events.iter().any(|event| event.text().ends_with("left the cluster")));
+    assert!(
+        handle.state.borrow().clusters[0]
+            .events
+            .iter()
+            .any(|event| event.text().ends_with("left the cluster"))
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -67,18 +80,25 @@ async fn a_step_that_the_service_makes_first_is_not_reported_as_refused() {
     let _service = worker(&bench, true);
     let said = bench.deploy("a").await.succeeds().said;
     let mut lines = said.lines();
-    assert!(!lines.any(|line| line.starts_with("another operation") || line.starts_with("no release")), "{said}");
+    assert!(
+        !lines.any(|line| line.starts_with("another operation") || line.starts_with("no release")),
+        "{said}"
+    );
 }
 
-/// Releases a version with the command, while the service reacts to a quarter more traffic. Returns a row for a table.
+/// Releases a version with the command, while the service reacts to a quarter more traffic. Returns
+/// a row for a table.
 async fn release_beside_the_service(clones: u32, lag_s: u32) -> String {
     let text = format!(
-        "description = 'large'\nhistory = '30m'\ncluster.clones = {clones}\nload_balancer.tag = 'web'\naccount.droplet_limit = 200\n\
-         latency = {{ min = '100ms', max = '300ms' }}\nconsistency.lag = '{lag_s}s'\nworkload.base = {}.0",
+        "description = 'large'\nhistory = '30m'\ncluster.clones = {clones}\nload_balancer.tag = \
+         'web'\naccount.droplet_limit = 200\nlatency = {{ min = '100ms', max = '300ms' \
+         }}\nconsistency.lag = '{lag_s}s'\nworkload.base = {}.0",
         (clones + 1) * 55
     );
     let mut bench = Bench::new("");
-    bench.world = SharedWorld::new(&Scenario::parse(&text, "large").unwrap(), 1, Arc::new(bench.clock)).unwrap();
+    bench.world =
+        SharedWorld::new(&Scenario::parse(&text, "large").unwrap(), 1, Arc::new(bench.clock))
+            .unwrap();
     bench.world.with(World::keep_log);
     bench.world.with(|world| world.add_snapshot("a", Flaw::None));
     Arc::make_mut(&mut bench.spec).timing = Timing::default();
@@ -93,10 +113,17 @@ async fn release_beside_the_service(clones: u32, lag_s: u32) -> String {
     };
     tokio::join!(bench.deploy("a"), grow).0.succeeds();
     let versions = bench.versions();
-    assert!(versions.len() > clones as usize && versions.iter().all(|version| version == "a"), "{versions:?}");
-    let times: Vec<i64> = bench.world.with(|world| world.log().iter().map(|call| call.at_ms).collect());
+    assert!(
+        versions.len() > clones as usize && versions.iter().all(|version| version == "a"),
+        "{versions:?}"
+    );
+    let times: Vec<i64> =
+        bench.world.with(|world| world.log().iter().map(|call| call.at_ms).collect());
     let most = |ms: i64| {
-        (before..times.len()).map(|i| i + 1 - times.partition_point(|at| *at <= times[i] - ms)).max().unwrap()
+        (before..times.len())
+            .map(|i| i + 1 - times.partition_point(|at| *at <= times[i] - ms))
+            .max()
+            .unwrap()
     };
     let (minute, hour) = (most(60_000), most(3_600_000));
     let row = format!(
@@ -104,7 +131,10 @@ async fn release_beside_the_service(clones: u32, lag_s: u32) -> String {
         started.elapsed().as_secs() / 60,
         times.len() - before
     );
-    assert!(minute <= 250 && hour <= 5000 && started.elapsed() <= MINUTE * (135 + 2 * lag_s), "{row}");
+    assert!(
+        minute <= 250 && hour <= 5000 && started.elapsed() <= MINUTE * (135 + 2 * lag_s),
+        "{row}"
+    );
     row
 }
 
@@ -124,17 +154,23 @@ async fn a_release_fits_the_request_limits_of_an_api_that_answers_late() {
     println!("{}", release_beside_the_service(100, 60).await);
 }
 
-/// Confirms the release of a new snapshot in the interface, and adds a clone while that is being taken.
+/// Confirms the release of a new snapshot in the interface, and adds a clone while that is being
+/// taken.
 async fn release_new_snapshot(bench: &Bench) -> (Handle, Screen) {
     let handle = worker(bench, false);
     sleep(MINUTE).await;
-    let mut screen = Screen::with(AppState::clone(&handle.state.borrow()), fixtures::options(), (120, 36));
+    let mut screen =
+        Screen::with(AppState::clone(&handle.state.borrow()), fixtures::options(), (120, 36));
     screen.keys("Nnew snapshot");
     screen.press(KeyCode::Enter);
     screen.expect("Take snapshot web-");
     let [Task::Send(release)] = &screen.keys("y")[..] else { panic!("{}", screen.text()) };
     handle.commands.send(release.clone()).await.unwrap();
-    handle.commands.send(Command::Run { cluster: 0, operation: Operation::requested(Change::Up(1)) }).await.unwrap();
+    handle
+        .commands
+        .send(Command::Run { cluster: 0, operation: Operation::requested(Change::Up(1)) })
+        .await
+        .unwrap();
     sleep(MINUTE * 5).await;
     screen.update(|state| state.clusters.clone_from(&handle.state.borrow().clusters));
     screen.expect("Taking snapshot web-");
@@ -149,23 +185,38 @@ async fn the_interface_takes_a_snapshot_while_it_goes_on_scaling_and_then_releas
     let (handle, _) = release_new_snapshot(&bench).await;
     sleep(MINUTE * 40).await;
     let versions = bench.versions();
-    assert!(versions.len() == 2 && versions.iter().all(|version| version.starts_with("web-20")), "{versions:?}");
+    assert!(
+        versions.len() == 2 && versions.iter().all(|version| version.starts_with("web-20")),
+        "{versions:?}"
+    );
     assert_eq!(handle.state.borrow().clusters[0].queued, None);
 }
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
-async fn a_release_that_waits_for_its_snapshot_ends_with_a_word_if_it_is_taken_back_or_the_configuration_changes() {
+async fn a_release_that_waits_for_its_snapshot_ends_with_a_word_if_it_is_taken_back_or_the_configuration_changes()
+ {
     for is_taken_back in [true, false] {
         let bench = cluster(1, "snapshot.time = '10m'");
         let (handle, mut screen) = release_new_snapshot(&bench).await;
-        let setup = ClusterSetup { spec: Arc::clone(&bench.spec), policy: Arc::clone(&bench.policy), auto: false };
+        let setup = ClusterSetup {
+            spec: Arc::clone(&bench.spec),
+            policy: Arc::clone(&bench.policy),
+            auto: false,
+        };
         let [Task::Send(take_back)] = &screen.keys("t")[..] else { panic!("{}", screen.text()) };
-        let command = if is_taken_back { take_back.clone() } else { Command::Configure { cluster: 0, setup } };
+        let command = if is_taken_back {
+            take_back.clone()
+        } else {
+            Command::Configure { cluster: 0, setup }
+        };
         handle.commands.send(command).await.unwrap();
         sleep(MINUTE * 40).await;
         assert_eq!(bench.versions(), [OLD; 2]);
         let state = handle.state.borrow().clusters[0].clone();
-        assert!(state.queued.is_none() && state.events.iter().any(|it| it.text().ends_with("no longer released")));
+        assert!(
+            state.queued.is_none()
+                && state.events.iter().any(|it| it.text().ends_with("no longer released"))
+        );
     }
 }

@@ -10,7 +10,12 @@ use crate::scaling::bench::Bench;
 
 impl Bench {
     async fn warnings(&self, change: Change) -> String {
-        let plan = change.plan(&self.look().await, &self.spec, &self.policy, PlanOptions { force: true, own: None });
+        let plan = change.plan(
+            &self.look().await,
+            &self.spec,
+            &self.policy,
+            PlanOptions { force: true, own: None },
+        );
         plan.unwrap().warnings.join("\n")
     }
 
@@ -24,8 +29,8 @@ async fn a_base_droplet_with_a_rolled_back_version_is_a_problem_until_it_is_reti
     let bench = cluster(1, "");
     bench.deploy("a --fresh").await.succeeds();
     bench.deploy("--undo").await.succeeds();
-    let problem =
-        "Error: web-base still serves a, which was rolled back: let a clone take its place with `dropscale deploy";
+    let problem = "Error: web-base still serves a, which was rolled back: let a clone take its \
+                   place with `dropscale deploy";
     bench.reports(&format!("{problem} web-snapshot --retire-base`")).await;
     // Other releases do not hide it.
     bench.start("built").await;
@@ -34,11 +39,22 @@ async fn a_base_droplet_with_a_rolled_back_version_is_a_problem_until_it_is_reti
     bench.reports(problem).await;
     bench.deploy("built --retire-base").await.succeeds();
     let findings = bench.findings().await;
-    assert!(findings.contains("web-base was taken out") && findings.contains("leave it out of service"), "{findings}");
+    assert!(
+        findings.contains("web-base was taken out") && findings.contains("leave it out of service"),
+        "{findings}"
+    );
     assert!(!findings.contains("attach") && !findings.contains("Error"), "{findings}");
     let warning = bench.warnings(Change::Attach(bench.look().await.base.unwrap())).await;
-    assert!(warning.starts_with("web-base runs a, which was rolled back ") && warning.contains("m ago"), "{warning}");
-    assert!(bench.warnings_of("b --fresh").await.contains("unless you have corrected it, web-base runs a"));
+    assert!(
+        warning.starts_with("web-base runs a, which was rolled back ") && warning.contains("m ago"),
+        "{warning}"
+    );
+    assert!(
+        bench
+            .warnings_of("b --fresh")
+            .await
+            .contains("unless you have corrected it, web-base runs a")
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -56,7 +72,9 @@ async fn no_advice_puts_a_clone_of_a_rolled_back_version_into_service() {
     assert!(!findings.contains("attach") && !findings.contains("power-on"), "{findings}");
     let seen = bench.look().await;
     let off = seen.members.iter().find(|member| member.is_off()).unwrap().droplet.id;
-    assert!(bench.warnings(Change::PowerOn(off)).await.contains("runs built, which was rolled back"));
+    assert!(
+        bench.warnings(Change::PowerOn(off)).await.contains("runs built, which was rolled back")
+    );
     assert!(!bench.run(Change::AttachAll).await.outcome.unwrap().is_done());
 }
 
@@ -67,7 +85,10 @@ async fn a_rejection_outlasts_other_releases_and_ends_when_the_version_is_releas
     bench.deploy("a").await.fails();
     bench.deploy("b").await.succeeds();
     let warning = bench.warnings_of("a").await;
-    assert!(warning.starts_with("a was rejected ") && warning.contains("are server errors"), "{warning}");
+    assert!(
+        warning.starts_with("a was rejected ") && warning.contains("are server errors"),
+        "{warning}"
+    );
     answer(&bench, 200.0, |_, _| 0.0);
     for version in ["a", "b"] {
         bench.deploy(version).await.succeeds();
@@ -93,7 +114,10 @@ async fn a_rejection_is_not_lifted_because_earlier_releases_cannot_be_read() {
     assert_eq!(service.evaluate().await.unwrap().observation.release_records.len(), known);
     assert_eq!(bench.look().await.release_records.len(), 1);
     let findings = bench.findings().await;
-    assert!(findings.contains("web-base was taken out") && !findings.contains("attach"), "{findings}");
+    assert!(
+        findings.contains("web-base was taken out") && !findings.contains("attach"),
+        "{findings}"
+    );
 }
 
 #[tokio::test(start_paused = true)]

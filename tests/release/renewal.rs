@@ -13,16 +13,23 @@ use crate::scaling::bench::{Bench, EPOCH, OWNERSHIP};
 const RENEW: &str = "web-snapshot --renew";
 
 fn ids(bench: &Bench) -> BTreeSet<u64> {
-    bench.world.with(|world| world.droplets().filter(|it| it.tags.contains(OWNERSHIP)).map(|it| it.id).collect())
+    bench.world.with(|world| {
+        world.droplets().filter(|it| it.tags.contains(OWNERSHIP)).map(|it| it.id).collect()
+    })
 }
 
 fn is_running(bench: &Bench) -> bool {
-    bench.traces().iter().any(|tag| ["renewing", "deploying", "releasing"].iter().any(|word| tag.contains(word)))
+    bench
+        .traces()
+        .iter()
+        .any(|tag| ["renewing", "deploying", "releasing"].iter().any(|word| tag.contains(word)))
 }
 
 #[tokio::test(start_paused = true)]
 async fn each_clone_is_replaced_once_and_the_previous_version_is_remembered() {
-    for bench in [cluster(2, ""), cluster(2, "consistency = { lag = '60s' }"), workers(2, "target.cpu = 60")] {
+    for bench in
+        [cluster(2, ""), cluster(2, "consistency = { lag = '60s' }"), workers(2, "target.cpu = 60")]
+    {
         bench.workers.iter().for_each(|workers| workers.queue.lock().unwrap().job_time = MINUTE);
         bench.deploy("a").await.succeeds();
         for _ in 0..2 {
@@ -55,7 +62,11 @@ async fn it_ends_after_a_kill_and_after_an_undo_at_any_time() {
             bench.serve().await;
             assert!(ids(&bench).is_disjoint(&before) && bench.creates() == 2, "{seconds}s");
         }
-        assert_eq!((bench.versions(), is_running(&bench)), (vec![OLD.to_owned(); 2], false), "{seconds}s, {is_undone}");
+        assert_eq!(
+            (bench.versions(), is_running(&bench)),
+            (vec![OLD.to_owned(); 2], false),
+            "{seconds}s, {is_undone}"
+        );
     }
 }
 
@@ -66,7 +77,11 @@ async fn the_old_clones_stay_if_a_new_one_does_not_work() {
     bench.start(RENEW).await;
     bench.run(Change::Replace).await;
     bench.by_hand("web003", |world, id| world.set_unhealthy(id, true));
-    bench.deploy(RENEW).await.fails().says("the renewal has stopped, and web-snapshot stays in use");
+    bench
+        .deploy(RENEW)
+        .await
+        .fails()
+        .says("the renewal has stopped, and web-snapshot stays in use");
     assert_eq!((ids(&bench), is_running(&bench)), (before, false));
 }
 
@@ -76,7 +91,9 @@ async fn one_that_7f3c787_began_replaces_the_clones_and_leaves_no_extra_one() {
         let bench = cluster(2, "");
         let (before, image) = (ids(&bench), bench.image(OLD));
         bench.tag_base(&format!("dropscale:releasing:web:1:{EPOCH}"));
-        bench.tag_base(&format!("dropscale-release:web:2:{state}:{image}:s-1vcpu-1gb:{image}:s-1vcpu-1gb"));
+        bench.tag_base(&format!(
+            "dropscale-release:web:2:{state}:{image}:s-1vcpu-1gb:{image}:s-1vcpu-1gb"
+        ));
         bench.serve().await;
         assert!(ids(&bench).is_disjoint(&before) && !is_running(&bench), "{state}");
         assert_eq!((bench.names().len(), bench.creates()), (2, 2), "{state}");

@@ -28,7 +28,8 @@ async fn what_would_block_a_release_is_refused_with_the_way_out() {
     let full = cluster(2, "account.droplet_limit = 5\nothers.droplets = 2");
     full.refuses(
         "a",
-        "limit of 5 droplets is reached: ask DigitalOcean to raise it. Or make room with `dropscale down web001`",
+        "limit of 5 droplets is reached: ask DigitalOcean to raise it. Or make room with \
+         `dropscale down web001`",
     )
     .await;
 }
@@ -41,7 +42,11 @@ async fn undo_needs_a_place_and_the_snapshot() {
     bench.refuses("--undo", "with --extra").await;
     bench.deploy("--undo --extra").await.succeeds();
     assert_eq!(bench.versions(), [OLD; 2]);
-    assert_eq!(Deployment::undo(&bench.look().await), None, "a repeated job does not go further back");
+    assert_eq!(
+        Deployment::undo(&bench.look().await),
+        None,
+        "a repeated job does not go further back"
+    );
     bench.deploy("b --extra").await.succeeds();
     bench.delete_snapshot(OLD);
     bench.refuses("--undo", "no longer exists. Release another one").await;
@@ -55,7 +60,11 @@ async fn undo_after_a_rejection_leads_to_the_version_before_the_one_in_use() {
     bench.start("bad").await;
     bench.serve_until(|seen| seen.release.as_ref().unwrap().state == ReleaseState::Rejected).await;
     bench.deploy("--undo").await.succeeds();
-    assert_eq!(bench.versions(), ["b"; 2], "while the rejected one leaves, it is what people take back");
+    assert_eq!(
+        bench.versions(),
+        ["b"; 2],
+        "while the rejected one leaves, it is what people take back"
+    );
     bench.deploy("--undo").await.succeeds();
     assert_eq!(bench.versions(), ["a"; 2]);
 }
@@ -71,7 +80,11 @@ async fn a_blocked_release_is_shown_and_given_up_and_scaling_goes_on() {
         });
     });
     let started = Instant::now();
-    let story = bench.deploy("a").await.says("DigitalOcean rejected POST /v2/droplets").says("The release is blocked");
+    let story = bench
+        .deploy("a")
+        .await
+        .says("DigitalOcean rejected POST /v2/droplets")
+        .says("The release is blocked");
     assert!(matches!(story.result, Err(ReleaseError::Blocked(_))), "{story:?}");
     assert_eq!(started.elapsed().as_secs() / 60, 10);
     bench.world.with(World::clear_injection);
@@ -94,7 +107,8 @@ async fn going_back_stops_creating_droplets_that_keep_failing() {
         loop {
             sleep(Duration::from_secs(5)).await;
             bench.world.with(|world| {
-                let new = world.droplets().find(|droplet| droplet.image == old).map(|droplet| droplet.id);
+                let new =
+                    world.droplets().find(|droplet| droplet.image == old).map(|droplet| droplet.id);
                 new.inspect(|id| world.set_unhealthy(*id, true));
             });
         }
@@ -108,9 +122,10 @@ async fn going_back_stops_creating_droplets_that_keep_failing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_revoked_token_and_a_signal_end_the_command_at_once() {
-    for (fault, is_revoked) in
-        [(ApiFault::Error(ApiError::new(401, "Unable to authenticate you")), true), (ApiFault::Hangs, false)]
-    {
+    for (fault, is_revoked) in [
+        (ApiFault::Error(ApiError::new(401, "Unable to authenticate you")), true),
+        (ApiFault::Hangs, false),
+    ] {
         let (bench, started) = (cluster(1, ""), Instant::now());
         let stop = async {
             sleep(Duration::from_secs(20)).await;
@@ -119,7 +134,10 @@ async fn a_revoked_token_and_a_signal_end_the_command_at_once() {
         };
         let error = bench.deploy_until("a", stop).await.result.unwrap_err();
         assert!(
-            matches!((&error, is_revoked), (ReleaseError::Unauthorized(_), true) | (ReleaseError::Stopped, false)),
+            matches!(
+                (&error, is_revoked),
+                (ReleaseError::Unauthorized(_), true) | (ReleaseError::Stopped, false)
+            ),
             "{error:?}"
         );
         assert!(started.elapsed() < Duration::from_secs(25));
@@ -145,8 +163,11 @@ async fn in_a_pause_it_waits_and_says_so() {
 #[tokio::test(start_paused = true)]
 async fn clones_are_resized_although_their_size_is_a_fallback() {
     let mut bench = cluster(2, "");
-    Arc::make_mut(&mut bench.spec).clone.fallback_sizes = vec!["s-1vcpu-1gb".to_owned(), "s-1vcpu-2gb".to_owned()];
-    let sizes = || bench.world.with(|world| world.droplets().skip(1).map(|d| d.size.slug).collect::<Vec<_>>());
+    Arc::make_mut(&mut bench.spec).clone.fallback_sizes =
+        vec!["s-1vcpu-1gb".to_owned(), "s-1vcpu-2gb".to_owned()];
+    let sizes = || {
+        bench.world.with(|world| world.droplets().skip(1).map(|d| d.size.slug).collect::<Vec<_>>())
+    };
     bench.deploy("web-snapshot --size=s-1vcpu-2gb").await.succeeds();
     assert_eq!(sizes(), ["s-1vcpu-2gb"; 2]);
     bench.deploy("--undo").await.succeeds();
@@ -164,7 +185,11 @@ async fn a_job_that_is_killed_at_any_change_and_repeated_continues() {
         bench.deploy("built --retire-base").await.succeeds();
         let seen = bench.look().await;
         assert_eq!(bench.versions(), ["built"; 2], "change {number}");
-        assert_eq!((seen.members[0].attached, seen.release_records.len()), (false, 1), "change {number}");
+        assert_eq!(
+            (seen.members[0].attached, seen.release_records.len()),
+            (false, 1),
+            "change {number}"
+        );
     }
 }
 
@@ -213,8 +238,11 @@ async fn of_two_new_droplets_with_one_name_the_advice_names_the_detached_one() {
     let seen = bench.look().await;
     let replaces = dropscale::cluster::replaces_tag(seen.members[1].droplet.id, seen.at);
     (0..2).for_each(|_| bench.make_clone("web002", &[&replaces]));
-    let ids: Vec<u64> = bench.world.with(|world| world.droplets().map(|droplet| droplet.id).collect());
-    bench.world.with(|world| world.add_members(&world.balancers()[0].id.clone(), &ids[2..3]).unwrap());
+    let ids: Vec<u64> =
+        bench.world.with(|world| world.droplets().map(|droplet| droplet.id).collect());
+    bench
+        .world
+        .with(|world| world.add_members(&world.balancers()[0].id.clone(), &ids[2..3]).unwrap());
     tokio::time::sleep(super::driver::MINUTE).await;
     bench.reports(&format!("dropscale attach {}", ids[3])).await;
 }
@@ -227,7 +255,8 @@ async fn two_short_outages_do_not_end_a_long_wait_for_another_machine() {
     let hold_lock = async {
         for minute in 0..15 {
             bench.by_hand("web-base", |world, id| {
-                let lock = format!("dropscale:claim:web:{}:00000000000000ff", world.now_ms() / 1000);
+                let lock =
+                    format!("dropscale:claim:web:{}:00000000000000ff", world.now_ms() / 1000);
                 world.create_tag(&lock).and_then(|()| world.tag_droplet(&lock, id)).unwrap();
                 World::clear_injection(world);
                 if [1, 13].contains(&minute) {

@@ -13,7 +13,10 @@ use crate::sample::{pairs, sample};
 use crate::scaling::bench::Bench;
 
 /// A task for the last two droplets, which checks that they get no requests.
-async fn task(bench: &Bench, run: impl Fn(&mut World, u64) -> bool + Send + Sync + 'static) -> Change {
+async fn task(
+    bench: &Bench,
+    run: impl Fn(&mut World, u64) -> bool + Send + Sync + 'static,
+) -> Change {
     let (world, members) = (bench.world.clone(), bench.look().await.members);
     let run = move |droplet: dropscale::cluster::Droplet| {
         assert!(world.with(|world| !world.balancers()[0].members.contains_key(&droplet.id.0)));
@@ -31,8 +34,11 @@ async fn after_a_kill_droplets_are_put_back_and_the_command_is_not_repeated() {
         for (number, is_carried_out) in sample(11, pairs(1.., [false, true])) {
             let (bench, runs) = (cluster(2, settings), Arc::new(AtomicUsize::new(0)));
             let counter = Arc::clone(&runs);
-            let change = task(&bench, move |_, _| counter.fetch_add(1, Ordering::Relaxed) < 2).await;
-            let was_killed = kill_at(&bench, number, is_carried_out, async { drop(bench.run(change).await) }).await;
+            let change =
+                task(&bench, move |_, _| counter.fetch_add(1, Ordering::Relaxed) < 2).await;
+            let was_killed =
+                kill_at(&bench, number, is_carried_out, async { drop(bench.run(change).await) })
+                    .await;
             let before = runs.load(Ordering::Relaxed);
             bench.serve_for(MINUTE * 7).await;
             assert_eq!(runs.load(Ordering::Relaxed), before);

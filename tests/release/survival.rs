@@ -39,7 +39,10 @@ async fn a_release_that_clones_confirm_is_restored() {
         sleep(MINUTE).await;
         bench.reports("has lost the tags of the release").await;
         bench.up().await;
-        assert_eq!((bench.versions(), base_tags(&bench, "dropscale-")), (vec!["b".to_owned(); 2], before));
+        assert_eq!(
+            (bench.versions(), base_tags(&bench, "dropscale-")),
+            (vec!["b".to_owned(); 2], before)
+        );
         assert_eq!(bench.request("--undo").await.snapshot, "a");
     }
 }
@@ -70,7 +73,11 @@ async fn what_cannot_be_restored_is_reported_with_the_command_that_settles_it() 
         bench.tag_base(&format!("dropscale:limits:web:{EPOCH}:{}:1:9", EPOCH + 7200));
         erase_tags(&bench);
         bench.serve_for(MINUTE * 70).await;
-        for text in ["Error: the base droplet has lost the release of a", "lost a pause", "lost temporary limits"] {
+        for text in [
+            "Error: the base droplet has lost the release of a",
+            "lost a pause",
+            "lost temporary limits",
+        ] {
             bench.reports(text).await;
         }
         bench.reports(&format!("`dropscale deploy {version}")).await;
@@ -106,7 +113,9 @@ async fn a_release_that_7f3c787_began_is_continued() {
         let bench = cluster(2, "");
         let (in_use, other) = (bench.image(in_use), bench.image(other));
         bench.tag_base(&format!("dropscale:releasing:web:1:{EPOCH}"));
-        bench.tag_base(&format!("dropscale-release:web:2:{state}:{in_use}:s-1vcpu-1gb:{other}:s-1vcpu-1gb:extra"));
+        bench.tag_base(&format!(
+            "dropscale-release:web:2:{state}:{in_use}:s-1vcpu-1gb:{other}:s-1vcpu-1gb:extra"
+        ));
         bench.serve().await;
         assert_eq!(bench.versions(), [expected; 2], "{state}");
         assert!(bench.creates() <= 2 && base_tags(&bench, "dropscale:").is_empty(), "{state}");
@@ -117,10 +126,18 @@ async fn a_release_that_7f3c787_began_is_continued() {
 async fn earlier_versions_stop_during_a_release_and_read_its_result() {
     let bench = cluster(1, "");
     bench.start("a").await;
-    assert!(matches!(&base_tags(&bench, "dropscale:")[..], [only] if only.starts_with("dropscale:deploying:")));
+    assert!(
+        matches!(&base_tags(&bench, "dropscale:")[..], [only] if only.starts_with("dropscale:deploying:"))
+    );
     bench.serve().await;
-    let tag =
-        format!("dropscale-release:web:2:accepted:{}:s-1vcpu-1gb:{}:s-1vcpu-1gb", bench.image("a"), bench.image(OLD));
+    let tag = format!(
+        "dropscale-release:web:2:accepted:{}:s-1vcpu-1gb:{}:s-1vcpu-1gb",
+        bench.image("a"),
+        bench.image(OLD)
+    );
     assert_eq!(Release::parse("web", &tag).unwrap().state, ReleaseState::Accepted);
-    assert_eq!((base_tags(&bench, "dropscale-release"), base_tags(&bench, "dropscale:")), (vec![tag], vec![]));
+    assert_eq!(
+        (base_tags(&bench, "dropscale-release"), base_tags(&bench, "dropscale:")),
+        (vec![tag], vec![])
+    );
 }

@@ -24,8 +24,13 @@ fn refuse(bench: &Bench, series: &'static str, status: u16, time: Duration) {
     let mut first = None;
     bench.world.with(|world| {
         world.inject(move |call| {
-            let fails = call.path.contains(series) && first.get_or_insert_with(Instant::now).elapsed() < time;
-            if fails { ApiFault::Error(ApiError::new(status, "no such metric")) } else { ApiFault::None }
+            let fails = call.path.contains(series)
+                && first.get_or_insert_with(Instant::now).elapsed() < time;
+            if fails {
+                ApiFault::Error(ApiError::new(status, "no such metric"))
+            } else {
+                ApiFault::None
+            }
         });
     });
 }
@@ -67,13 +72,17 @@ async fn a_rolling_command_waits_for_an_outage_of_the_health_checks() {
         world.with(|world| {
             world.inject(move |call| {
                 is_joining |= call.method == "POST" && call.path.contains("/load_balancers/");
-                let fails = is_joining && call.path.contains(HEALTH) && start.elapsed() < MINUTE * 3;
+                let fails =
+                    is_joining && call.path.contains(HEALTH) && start.elapsed() < MINUTE * 3;
                 if fails { ApiFault::Error(ApiError::new(503, "down")) } else { ApiFault::None }
             });
         });
         std::future::ready(true).boxed()
     };
-    let outcome = bench.run(Change::Roll(RollingTask { droplets: vec![id], run: Arc::new(run) })).await.outcome;
+    let outcome = bench
+        .run(Change::Roll(RollingTask { droplets: vec![id], run: Arc::new(run) }))
+        .await
+        .outcome;
     assert!(outcome.as_ref().unwrap().is_done(), "{outcome:?}");
 }
 
@@ -94,9 +103,19 @@ async fn response_times_that_cannot_be_read_are_not_checked() {
         let bench = cluster(2, "");
         refuse(&bench, TIMES, status, FOR_EVER);
         let error = format!("(HTTP {status})");
-        bench.deploy("a --strict").await.fails().says("--strict requires. Response times are not checked").says(&error);
+        bench
+            .deploy("a --strict")
+            .await
+            .fails()
+            .says("--strict requires. Response times are not checked")
+            .says(&error);
         bench.deploy("bad").await.fails().says("are server errors");
-        bench.deploy("a").await.succeeds().says("%). Response times are not checked: ").says(&error);
+        bench
+            .deploy("a")
+            .await
+            .succeeds()
+            .says("%). Response times are not checked: ")
+            .says(&error);
         assert_eq!(bench.versions(), ["a", "a"]);
     }
 }
@@ -111,18 +130,26 @@ async fn strict_needs_no_response_times_if_slowdown_is_off() {
 
 #[tokio::test(start_paused = true)]
 async fn health_or_error_counts_that_cannot_be_read_block_the_release_until_it_is_undone() {
-    let lasting = [HEALTH, COUNTS].into_iter().flat_map(|series| [400, 403, 404].map(|status| (series, status)));
+    let lasting = [HEALTH, COUNTS]
+        .into_iter()
+        .flat_map(|series| [400, 403, 404].map(|status| (series, status)));
     for (series, status) in sample(4, lasting.chain([(COUNTS, 500)])) {
         let bench = cluster(2, "");
         refuse(&bench, series, status, FOR_EVER);
         let story = bench.deploy("a").await;
-        let Err(ReleaseError::Blocked(why)) = &story.result else { panic!("{series} {status}: {story:?}") };
+        let Err(ReleaseError::Blocked(why)) = &story.result else {
+            panic!("{series} {status}: {story:?}")
+        };
         assert!(why.contains(&format!("(HTTP {status})")), "{why}");
         // Without its scope, the token is the only finding.
         if status != 403 {
             bench.serve_for(MINUTE * 70).await;
-            bench.reports("Error: the release is blocked (cannot read metrics of the load balancer").await;
-            bench.reports("are billed meanwhile. To roll back, run `dropscale deploy --undo`").await;
+            bench
+                .reports("Error: the release is blocked (cannot read metrics of the load balancer")
+                .await;
+            bench
+                .reports("are billed meanwhile. To roll back, run `dropscale deploy --undo`")
+                .await;
         }
         assert_eq!(bench.versions(), [OLD, OLD, "a"]);
         bench.deploy("--undo").await.succeeds();
@@ -149,7 +176,11 @@ async fn a_blocked_release_goes_on_when_the_metrics_can_be_read_again() {
 async fn no_further_batch_starts_while_error_counts_cannot_be_read() {
     let bench = cluster(2, "");
     bench.start("a").await;
-    bench.serve_until(|seen| seen.count() == 3 && seen.members.iter().all(|m| m.droplet.name != "web001")).await;
+    bench
+        .serve_until(|seen| {
+            seen.count() == 3 && seen.members.iter().all(|m| m.droplet.name != "web001")
+        })
+        .await;
     refuse(&bench, COUNTS, 400, FOR_EVER);
     bench.deploy("a").await.says("The release is blocked");
     assert_eq!(bench.versions(), [OLD, "a"]);
@@ -176,7 +207,11 @@ async fn a_load_balancer_that_reports_no_health_at_all_blocks_the_release() {
     let mut bench = cluster(1, "");
     // Each result is too old when it arrives.
     Arc::make_mut(&mut bench.spec).timing.metrics_step = Duration::from_millis(200);
-    bench.deploy("a").await.says("The release is blocked").says("it reports the health of no droplet");
+    bench
+        .deploy("a")
+        .await
+        .says("The release is blocked")
+        .says("it reports the health of no droplet");
     sleep(MINUTE * 70).await;
     bench.deploy("a").await.says("The release is blocked");
     bench.deploy("--undo").await.succeeds();
@@ -191,8 +226,9 @@ async fn a_droplet_that_joins_after_an_hour_gets_time_for_its_checks() {
     bench.world.with(|world| {
         let start = Instant::now();
         world.inject(move |call| {
-            let fails =
-                call.method == "POST" && call.path.contains("/load_balancers/") && start.elapsed() < MINUTE * 60;
+            let fails = call.method == "POST"
+                && call.path.contains("/load_balancers/")
+                && start.elapsed() < MINUTE * 60;
             if fails { ApiFault::Error(ApiError::new(503, "down")) } else { ApiFault::None }
         });
     });

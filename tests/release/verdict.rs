@@ -10,12 +10,18 @@ use crate::sample::{pairs, sample};
 use crate::scaling::bench::Bench;
 
 /// From now on, `errors` says which share of a droplet's responses fail, by the name of its image.
-pub fn answer(bench: &Bench, requests_per_second: f64, errors: impl Fn(&str, &World) -> f64 + Send + 'static) {
+pub fn answer(
+    bench: &Bench,
+    requests_per_second: f64,
+    errors: impl Fn(&str, &World) -> f64 + Send + 'static,
+) {
     let meter = move |world: &World| {
         let serving = world.balancers()[0].members.iter().filter(|(_, member)| member.healthy);
-        let shares: Vec<f64> =
-            serving.map(|(id, _)| errors(&world.droplet_image(world.droplet(*id).unwrap()).name, world)).collect();
-        let responses_per_second = requests_per_second * (1.0 - shares.iter().sum::<f64>() / shares.len() as f64);
+        let shares: Vec<f64> = serving
+            .map(|(id, _)| errors(&world.droplet_image(world.droplet(*id).unwrap()).name, world))
+            .collect();
+        let responses_per_second =
+            requests_per_second * (1.0 - shares.iter().sum::<f64>() / shares.len() as f64);
         Traffic { requests_per_second, responses_per_second, p95_s: 0.05, ..Traffic::default() }
     };
     bench.world.with(|world| world.measure_traffic(meter));
@@ -24,16 +30,22 @@ pub fn answer(bench: &Bench, requests_per_second: f64, errors: impl Fn(&str, &Wo
 #[test]
 fn bad_versions_are_rejected_and_good_ones_accepted() {
     // The sample has each case with two droplets.
-    for (case, (droplets, seed)) in sample(5, pairs(CASES, [(2, 1), (2, 2), (4, 3), (4, 4), (20, 5)])) {
+    for (case, (droplets, seed)) in
+        sample(5, pairs(CASES, [(2, 1), (2, 2), (4, 3), (4, 4), (20, 5)]))
+    {
         assert!(is_right(case, droplets, seed), "{case:?}, {droplets} droplets, seed {seed}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn many_errors_fail_even_if_it_was_as_bad_before_unless_they_are_halved() {
-    for (clones, before, new, works) in
-        [(0, 1.0, 1.0, false), (2, 0.4, 0.3, false), (2, 0.7, 0.3, true), (2, 0.1, 0.1, true), (0, 1.0, 0.0, true)]
-    {
+    for (clones, before, new, works) in [
+        (0, 1.0, 1.0, false),
+        (2, 0.4, 0.3, false),
+        (2, 0.7, 0.3, true),
+        (2, 0.1, 0.1, true),
+        (0, 1.0, 0.0, true),
+    ] {
         let bench = cluster(clones, "");
         answer(&bench, 200.0, move |image, _| if image == "a" { new } else { before });
         sleep(MINUTE).await;
@@ -61,9 +73,10 @@ async fn neither_a_wild_past_nor_more_traffic_excuses_a_version_that_always_fail
 
 #[tokio::test(start_paused = true)]
 async fn errors_that_start_while_the_new_droplet_boots_are_not_its_fault() {
-    for (new, words) in
-        [(0.0, "no more errors than before (2.3%)"), (0.15, "of all responses are server errors, 2.3% before")]
-    {
+    for (new, words) in [
+        (0.0, "no more errors than before (2.3%)"),
+        (0.15, "of all responses are server errors, 2.3% before"),
+    ] {
         let bench = cluster(2, "boot.time = '75s'");
         answer(&bench, 400.0, |_, _| 0.0);
         sleep(MINUTE * 10).await;
@@ -97,7 +110,8 @@ async fn a_short_outage_before_the_trial_excuses_no_bad_version() {
 
 #[tokio::test(start_paused = true)]
 async fn droplets_that_the_simulated_past_has_removed_leave_no_errors() {
-    let bench = Bench::new("cluster.requests_per_droplet = 5.0\nhistory = '0s'\nmetrics.past = '1h'");
+    let bench =
+        Bench::new("cluster.requests_per_droplet = 5.0\nhistory = '0s'\nmetrics.past = '1h'");
     let responses = bench.controller().read_for_release().await.unwrap().responses.unwrap();
     assert!(responses[0].server_errors < responses[0].all / 100.0, "{responses:?}");
 }
@@ -114,7 +128,11 @@ async fn a_bad_version_right_after_another_is_not_compared_with_that() {
     for version in ["a", "a", "b"] {
         bench.deploy(version).await.fails();
     }
-    bench.deploy("built").await.succeeds().says("works: about 1,500 requests, no more errors than before (0.1%)");
+    bench
+        .deploy("built")
+        .await
+        .succeeds()
+        .says("works: about 1,500 requests, no more errors than before (0.1%)");
 }
 
 #[tokio::test(start_paused = true)]
@@ -122,7 +140,11 @@ async fn suspicion_that_remains_keeps_the_old_version_unless_that_is_off() {
     for minutes in [Some(5.0), None] {
         let mut bench = cluster(1, "");
         bench.configure().release.doubt_minutes = minutes;
-        answer(&bench, 40.0, |image, world| if image == "a" && world.now_ms() % 20_000 == 0 { 0.3 } else { 0.0 });
+        answer(
+            &bench,
+            40.0,
+            |image, world| if image == "a" && world.now_ms() % 20_000 == 0 { 0.3 } else { 0.0 },
+        );
         let story = bench.deploy("a").await;
         assert_eq!(
             (story.result.is_err(), story.said.contains("Watching a longer")),
@@ -140,8 +162,16 @@ async fn what_cannot_be_checked_is_called_so_and_refused_if_strict() {
         sleep(MINUTE).await;
         bench.refuses("a --strict", "could not be checked").await;
         bench.deploy("a").await.succeeds().says("a passes the health check, and is in use now");
-        let end = dropscale::release::ReleaseProgress::new(&bench.look().await, &bench.spec, &bench.policy).text;
-        assert!(end.contains("not checked: only the health check") && end.contains("`clone.check`"), "{end}");
+        let end = dropscale::release::ReleaseProgress::new(
+            &bench.look().await,
+            &bench.spec,
+            &bench.policy,
+        )
+        .text;
+        assert!(
+            end.contains("not checked: only the health check") && end.contains("`clone.check`"),
+            "{end}"
+        );
     }
     let bench = cluster(1, "");
     bench.start("a --strict").await;
@@ -155,14 +185,21 @@ async fn lasting_errors_and_full_disks_are_problems_until_they_end() {
     let bench = cluster(1, "");
     bench.deploy("a").await.succeeds();
     let worker = super::large::worker(&bench, true);
-    let problems = || worker.state.borrow().clusters[0].findings.iter().map(|f| f.text() + "\n").collect::<String>();
+    let problems = || {
+        worker.state.borrow().clusters[0]
+            .findings
+            .iter()
+            .map(|f| f.text() + "\n")
+            .collect::<String>()
+    };
     answer(&bench, 40.0, |_, _| 0.5);
     bench.by_hand("web-base", |world, id| world.fill_disk(id, 0.95));
     sleep(MINUTE * 5).await;
     assert_eq!(
         problems(),
-        "50.0% of all responses are server errors after the release of a: to roll back, run `dropscale deploy --undo`\n\
-         the disk of web-base is 95% full: free some space with `dropscale ssh web-base`\n"
+        "50.0% of all responses are server errors after the release of a: to roll back, run \
+         `dropscale deploy --undo`\nthe disk of web-base is 95% full: free some space with \
+         `dropscale ssh web-base`\n"
     );
     sleep(MINUTE * 60).await;
     assert!(problems().contains("server errors: find the cause"), "{}", problems());

@@ -38,7 +38,9 @@ struct State {
 
 /// Replaces `{900}` by the time 900 seconds ago.
 fn dated(tag: &str) -> String {
-    let Some((start, (seconds, end))) = tag.split_once('{').and_then(|(a, b)| Some((a, b.split_once('}')?))) else {
+    let Some((start, (seconds, end))) =
+        tag.split_once('{').and_then(|(a, b)| Some((a, b.split_once('}')?)))
+    else {
         return tag.to_owned();
     };
     format!("{start}{}{end}", EPOCH - seconds.parse::<i64>().unwrap())
@@ -50,7 +52,10 @@ async fn unfinished_operations_of_every_release_are_finished_or_undone() {
         let states: BTreeMap<String, Vec<State>> = toml::from_str(text).unwrap();
         for state in &states["state"] {
             let context = format!("{release}: {}", state.left_by);
-            let tag = state.load_balancer.get("tag").map(|tag| format!("load_balancer = {{ tag = {tag:?} }}"));
+            let tag = state
+                .load_balancer
+                .get("tag")
+                .map(|tag| format!("load_balancer = {{ tag = {tag:?} }}"));
             let bench = Bench::new(&tag.unwrap_or_default());
             let tags: Vec<String> = state.tags.iter().map(|tag| dated(tag)).collect();
             bench.make("web007", &tags.iter().map(String::as_str).collect::<Vec<_>>());
@@ -58,10 +63,17 @@ async fn unfinished_operations_of_every_release_are_finished_or_undone() {
                 bench.tag_base(&dated(tag));
             }
             let report = |state: &OperationState| {
-                assert_ne!(state.current().and_then(|now| now.note.as_deref()), Some(LATE), "the API is on time");
+                assert_ne!(
+                    state.current().and_then(|now| now.note.as_deref()),
+                    Some(LATE),
+                    "the API is on time"
+                );
             };
             tokio::time::sleep(Duration::from_secs(60)).await;
-            bench.controller().run(by_hand(Change::Recover), Arc::new(report), std::future::pending()).await;
+            bench
+                .controller()
+                .run(by_hand(Change::Recover), Arc::new(report), std::future::pending())
+                .await;
             bench.settle().await;
             bench.check_settled(&context);
             if !state.tags.iter().any(|tag| tag.contains("pending")) {
@@ -80,7 +92,9 @@ async fn workers_that_a_release_has_begun_to_remove_finish_their_jobs_and_are_re
             bench.set_backlog("8");
             bench.queue().job_time = MINUTE * 10;
             for tag in state.tags.iter().map(|tag| dated(tag)) {
-                bench.by_hand("web001", |world, id| world.create_tag(&tag).and(world.tag_droplet(&tag, id)).unwrap());
+                bench.by_hand("web001", |world, id| {
+                    world.create_tag(&tag).and(world.tag_droplet(&tag, id)).unwrap()
+                });
             }
             for tag in &state.base_tags {
                 bench.tag_base(&dated(tag));
@@ -131,7 +145,8 @@ async fn clones_that_the_journal_of_2f7c62e_names_are_adopted_once() {
     controller(false).evaluate().await.unwrap();
     assert_eq!(bench.mutations(), [""; 0], "reading changes nothing");
     let seen = controller(true).evaluate().await.unwrap().observation;
-    let guests: Vec<&str> = seen.members.iter().filter(|m| m.role == Role::Guest).map(|m| &*m.droplet.name).collect();
+    let guests: Vec<&str> =
+        seen.members.iter().filter(|m| m.role == Role::Guest).map(|m| &*m.droplet.name).collect();
     assert_eq!(guests, ["web003"]);
     bench.by_hand("web002", |world, id| world.untag_droplet(OWNERSHIP, id).unwrap());
     let before = bench.mutations().len();
@@ -157,9 +172,14 @@ async fn a_clone_that_a_reboot_of_1e8ab29_has_left_outside_is_put_back() {
 async fn a_worker_stays_while_a_preparation_of_3a12ce0_may_run_on_it() {
     let bench = workers(1, BACKLOG);
     bench.set_backlog("8");
-    for tag in ["dropscale:finishing:{900}:476ba9be24b2df3e00", "dropscale-preparing:{1800}:476ba9be24b2df3e00"] {
+    for tag in [
+        "dropscale:finishing:{900}:476ba9be24b2df3e00",
+        "dropscale-preparing:{1800}:476ba9be24b2df3e00",
+    ] {
         let tag = dated(tag);
-        bench.by_hand("web001", |world, id| world.create_tag(&tag).and(world.tag_droplet(&tag, id)).unwrap());
+        bench.by_hand("web001", |world, id| {
+            world.create_tag(&tag).and(world.tag_droplet(&tag, id)).unwrap()
+        });
     }
     bench.autoscale(&mut bench.controller(), MINUTE * 18).await;
     assert_eq!(bench.finishing(), ["web001"]);

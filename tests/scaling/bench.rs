@@ -6,14 +6,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use dropscale::cloud::{Clock, NewDroplet};
-use dropscale::cluster::{ClusterSpec, Marker, Metric, Nonce, Observation, OperationTag, PROTECT_TAG};
+use dropscale::cluster::{
+    ClusterSpec, Marker, Metric, Nonce, Observation, OperationTag, PROTECT_TAG,
+};
 use dropscale::hook::Hooks;
 use dropscale::observe::{MetricSelection, Observer};
 use dropscale::policy::{Policy, decide};
 use dropscale::scaling::{
-    Change, Operation, OperationState, Scaler, Selection, delete_tags, expired_tags, has_unfinished, unused_tags,
+    Change, Operation, OperationState, Scaler, Selection, delete_tags, expired_tags,
+    has_unfinished, unused_tags,
 };
-use dropscale::simulator::{ApiFault, Call, Scenario, SharedWorld, SimulatedCloud, TokioClock, World};
+use dropscale::simulator::{
+    ApiFault, Call, Scenario, SharedWorld, SimulatedCloud, TokioClock, World,
+};
 use dropscale::worker::Controller;
 use jiff::Timestamp;
 
@@ -39,8 +44,10 @@ pub struct Bench {
 
 /// A scenario with a base droplet, one clone and these settings.
 pub fn scenario(settings: &str) -> Scenario {
-    let text =
-        format!("description = \"a test\"\nlimits = {{ hour = 0, minute = 0 }}\n{settings}\n[workload]\nbase = 40.0\n");
+    let text = format!(
+        "description = \"a test\"\nlimits = {{ hour = 0, minute = 0 \
+         }}\n{settings}\n[workload]\nbase = 40.0\n"
+    );
     Scenario::parse(&text, "test").unwrap()
 }
 
@@ -68,8 +75,12 @@ impl Bench {
     }
 
     pub fn cloud(&self, caller: u32) -> Arc<SimulatedCloud> {
-        let cloud = SimulatedCloud::new(self.world.clone(), Arc::new(self.clock)).with_caller(caller);
-        let cloud = self.workers.iter().fold(cloud, |cloud, workers| cloud.with_hooks(Arc::new(workers.clone())));
+        let cloud =
+            SimulatedCloud::new(self.world.clone(), Arc::new(self.clock)).with_caller(caller);
+        let cloud = self
+            .workers
+            .iter()
+            .fold(cloud, |cloud, workers| cloud.with_hooks(Arc::new(workers.clone())));
         Arc::new(self.hooks.iter().cloned().fold(cloud, SimulatedCloud::with_hooks))
     }
 
@@ -85,7 +96,8 @@ impl Bench {
     }
 
     pub fn controller(&self) -> Controller<SimulatedCloud> {
-        let (spec, policy, nonces) = (Arc::clone(&self.spec), Arc::clone(&self.policy), Arc::clone(&self.nonces));
+        let (spec, policy, nonces) =
+            (Arc::clone(&self.spec), Arc::clone(&self.policy), Arc::clone(&self.nonces));
         let next = Arc::new(move || Nonce::new(nonces.fetch_add(1, Ordering::Relaxed) + 1));
         Controller::new(self.cloud(3), spec, policy, &[], Duration::ZERO, next)
     }
@@ -154,7 +166,9 @@ impl Bench {
             let over = expired_tags(&seen, &self.spec, &self.policy);
             delete_tags(&*cloud, &over).await.unwrap();
             if has_unfinished(&seen) {
-                self.scaler(&cloud).run(self.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {})).await;
+                self.scaler(&cloud)
+                    .run(self.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {}))
+                    .await;
             } else if seen.locks.is_empty() && self.is_settled() {
                 break;
             }
@@ -204,11 +218,15 @@ impl Bench {
     /// The tags of operations in the account, without markers.
     pub fn traces(&self) -> Vec<String> {
         let is_ours = |tag: &str| tag.starts_with("dropscale:") && tag != OWNERSHIP;
-        self.world.with(|w| w.tags().into_iter().map(|(tag, _)| tag.to_owned()).filter(|t| is_ours(t)).collect())
+        self.world.with(|w| {
+            w.tags().into_iter().map(|(tag, _)| tag.to_owned()).filter(|t| is_ours(t)).collect()
+        })
     }
 
     pub fn markers(&self) -> Vec<Marker> {
-        self.world.with(|w| w.tags().into_iter().filter_map(|(tag, _)| Marker::parse("web", tag)).collect())
+        self.world.with(|w| {
+            w.tags().into_iter().filter_map(|(tag, _)| Marker::parse("web", tag)).collect()
+        })
     }
 
     /// The requests that changed something, as `METHOD path`.
@@ -229,7 +247,9 @@ impl Bench {
     /// Lets the call with this number, from 1, fail in this way.
     pub fn fail(&self, number: u64, fault: ApiFault) {
         self.world.with(|world| {
-            world.inject(move |call| if call.number == number { fault.clone() } else { ApiFault::None });
+            world.inject(
+                move |call| if call.number == number { fault.clone() } else { ApiFault::None },
+            );
         });
     }
 
@@ -242,14 +262,24 @@ impl Bench {
         });
     }
 
-    /// Runs an operation and kills it at the call with this number: before it is sent, or after it succeeded.
-    pub async fn kill_at(&self, number: u64, done_before: bool, operation: impl Future<Output = OperationState>) {
+    /// Runs an operation and kills it at the call with this number: before it is sent, or after it
+    /// succeeded.
+    pub async fn kill_at(
+        &self,
+        number: u64,
+        done_before: bool,
+        operation: impl Future<Output = OperationState>,
+    ) {
         let (killer, mut victim) = tokio::sync::watch::channel(false);
         self.world.with(|world| {
             world.inject(move |call| {
                 if call.number == number {
                     killer.send_replace(true);
-                    return if done_before { ApiFault::ResponseLost } else { ApiFault::ConnectionLost };
+                    return if done_before {
+                        ApiFault::ResponseLost
+                    } else {
+                        ApiFault::ConnectionLost
+                    };
                 }
                 ApiFault::None
             });
@@ -271,7 +301,10 @@ impl Bench {
             assert_eq!(clone.tags, ["web"], "{context}: {clone:?} is not settled");
         }
         assert!(self.count() <= self.policy.max, "{context}: above the maximum");
-        assert!(!self.world.with(|world| world.droplets().all(|d| d.name != "web-base")), "{context}: no base");
+        assert!(
+            !self.world.with(|world| world.droplets().all(|d| d.name != "web-base")),
+            "{context}: no base"
+        );
         let strangers: Vec<String> = self.traces();
         let is_needed = |tag: &str| tag.starts_with("dropscale:backoff:") || tag == PROTECT_TAG;
         let left = strangers.iter().filter(|tag| !is_needed(tag));

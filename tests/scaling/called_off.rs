@@ -1,4 +1,5 @@
-//! Removals that are cancelled, because someone attached the clone again, the minimum needs it, or it cannot be detached.
+//! Removals that are cancelled, because someone attached the clone again, the minimum needs it, or
+//! it cannot be detached.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,7 +12,10 @@ use super::bench::{Bench, automatic, by_hand, pending};
 /// Checks that the removal of a clone continues as soon as requests succeed again.
 async fn goes_on_leaving(bench: &Bench, draining: &String) {
     let cloud = bench.cloud(1);
-    let recovery = bench.scaler(&cloud).run(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {})).await;
+    let recovery = bench
+        .scaler(&cloud)
+        .run(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {}))
+        .await;
     assert!(matches!(recovery.outcome, Some(Outcome::Failed(_))), "{recovery:#?}");
     let clone = bench.clones().remove(0);
     assert_eq!((clone.attached, clone.tags.contains(draining)), (false, true), "{recovery:#?}");
@@ -41,28 +45,41 @@ async fn a_clone_stays_if_another_one_is_lost_after_the_plan() {
 #[tokio::test(start_paused = true)]
 async fn a_draining_clone_that_is_attached_again_stays_if_the_minimum_needs_it() {
     for balancer in ["healthy_after = \"3s\"", "tag = \"web\", healthy_after = \"3s\""] {
-        let mut bench = Bench::new(&format!("load_balancer = {{ {balancer} }}\ncluster = {{ clones = 2 }}"));
+        let mut bench =
+            Bench::new(&format!("load_balancer = {{ {balancer} }}\ncluster = {{ clones = 2 }}"));
         Arc::make_mut(&mut bench.policy).min = 2;
         let (cloud, world, is_done) = (bench.cloud(1), bench.world.clone(), AtomicBool::new(false));
         let report = move |state: &OperationState| {
-            if state.current().is_some_and(|now| now.phase == Phase::Drain) && !is_done.swap(true, Ordering::Relaxed) {
+            if state.current().is_some_and(|now| now.phase == Phase::Drain)
+                && !is_done.swap(true, Ordering::Relaxed)
+            {
                 world.with(|world| {
-                    let id = |world: &World, name| world.droplets().find(|d| d.name == name).unwrap().id;
+                    let id =
+                        |world: &World, name| world.droplets().find(|d| d.name == name).unwrap().id;
                     world.delete_by_hand(id(world, "web001"));
                     let left = id(world, "web002");
                     world.tag_droplet("web", left).unwrap();
                     // The tag has already made it a member.
-                    let _ = world.add_members(&world.balancers().last().unwrap().id.clone(), &[left]);
+                    let _ =
+                        world.add_members(&world.balancers().last().unwrap().id.clone(), &[left]);
                 });
             }
         };
         let down = bench
             .scaler(&cloud)
-            .run(bench.observer(&cloud), by_hand(Change::Down(Selection::Count(1))), Arc::new(report))
+            .run(
+                bench.observer(&cloud),
+                by_hand(Change::Down(Selection::Count(1))),
+                Arc::new(report),
+            )
             .await;
         assert!(matches!(down.outcome, Some(Outcome::Refused(_))), "{balancer}: {down:#?}");
         let clone = bench.clones().remove(0);
-        assert_eq!((&*clone.name, clone.attached, clone.status), ("web002", true, "active"), "{balancer}");
+        assert_eq!(
+            (&*clone.name, clone.attached, clone.status),
+            ("web002", true, "active"),
+            "{balancer}"
+        );
         assert_eq!(clone.tags, ["web"], "{balancer}");
         bench.settle().await;
         bench.check_settled(balancer);
@@ -80,7 +97,10 @@ async fn an_unfinished_removal_is_cancelled_if_the_minimum_needs_the_clone() {
         world.tag_droplet(&tag, id).unwrap();
     });
     let cloud = bench.cloud(1);
-    let recovery = bench.scaler(&cloud).run(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {})).await;
+    let recovery = bench
+        .scaler(&cloud)
+        .run(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {}))
+        .await;
     assert!(recovery.outcome.as_ref().is_some_and(Outcome::is_done), "{recovery:#?}");
     let clone = bench.clones().remove(0);
     assert_eq!((clone.attached, &*clone.tags), (true, &["web".to_owned()][..]), "{recovery:#?}");
@@ -143,5 +163,8 @@ async fn a_clone_that_had_left_returns_if_nothing_else_serves() {
     });
     bench.by_hand(&bench.spec.base_droplet, World::power_off);
     let recovery = bench.run(Change::Recover).await;
-    assert!(bench.clones().first().is_some_and(|clone| clone.attached && clone.status == "active"), "{recovery:#?}");
+    assert!(
+        bench.clones().first().is_some_and(|clone| clone.attached && clone.status == "active"),
+        "{recovery:#?}"
+    );
 }

@@ -5,12 +5,15 @@ use std::time::Duration;
 
 use dropscale::cluster::{Lock, Marker, Nonce, Pause};
 use dropscale::policy::{Policy, decide};
-use dropscale::scaling::{Change, OperationKind, OperationState, Outcome, Refusal, Selection, has_unfinished};
+use dropscale::scaling::{
+    Change, OperationKind, OperationState, Outcome, Refusal, Selection, has_unfinished,
+};
 use jiff::Timestamp;
 
 use super::bench::{Bench, EPOCH, automatic, by_hand, pending};
 
-const FAST: &str = "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }";
+const FAST: &str =
+    "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }";
 
 #[tokio::test(start_paused = true)]
 async fn fault_19_only_one_of_two_simultaneous_operations_runs() {
@@ -19,10 +22,16 @@ async fn fault_19_only_one_of_two_simultaneous_operations_runs() {
         let run = async |caller, wait| {
             tokio::time::sleep(Duration::from_millis(wait)).await;
             let cloud = bench.cloud(caller);
-            bench.scaler(&cloud).run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {})).await
+            bench
+                .scaler(&cloud)
+                .run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
+                .await
         };
         let (first, second) = tokio::join!(run(1, 0), run(2, apart_ms));
-        let done = [&first, &second].iter().filter(|o| o.outcome.as_ref().is_some_and(Outcome::is_done)).count();
+        let done = [&first, &second]
+            .iter()
+            .filter(|o| o.outcome.as_ref().is_some_and(Outcome::is_done))
+            .count();
         assert_eq!(done, 1, "{apart_ms} ms apart: {first:#?} {second:#?}");
         assert_eq!(bench.names(), ["web001", "web002"], "{apart_ms} ms apart");
         bench.check_settled("two at once");
@@ -34,7 +43,10 @@ async fn three_simultaneous_manual_operations_respect_the_maximum() {
     let bench = Bench::new(&format!("{FAST}\ncluster = {{ clones = 2 }}"));
     let run = async |caller| {
         let cloud = bench.cloud(caller);
-        bench.scaler(&cloud).run(bench.observer(&cloud), by_hand(Change::Up(1)), Arc::new(|_| {})).await
+        bench
+            .scaler(&cloud)
+            .run(bench.observer(&cloud), by_hand(Change::Up(1)), Arc::new(|_| {}))
+            .await
     };
     tokio::join!(run(1), run(2), run(3));
     assert_eq!(bench.count(), bench.policy.max);
@@ -46,7 +58,10 @@ async fn the_marker_of_scale_go_is_respected() {
     let bench = Bench::new(FAST);
     bench.tag_base(&Marker { at: Timestamp::from_second(EPOCH - 20).unwrap() }.tag("web"));
     let cloud = bench.cloud(1);
-    let operation = bench.scaler(&cloud).run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {})).await;
+    let operation = bench
+        .scaler(&cloud)
+        .run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
+        .await;
     assert!(matches!(operation.outcome, Some(Outcome::Refused(_))), "{operation:#?}");
     assert_eq!((operation.kind, bench.mutations()), (OperationKind::UP, Vec::new()));
 }
@@ -56,7 +71,10 @@ async fn fault_20_a_marker_in_the_future_is_ignored_and_deleted() {
     let bench = Bench::new(FAST);
     bench.tag_base(&Marker { at: Timestamp::from_second(EPOCH + 86_400).unwrap() }.tag("web"));
     let cloud = bench.cloud(1);
-    let operation = bench.scaler(&cloud).run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {})).await;
+    let operation = bench
+        .scaler(&cloud)
+        .run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
+        .await;
     assert!(matches!(operation.outcome, Some(Outcome::Done(_))), "{operation:#?}");
     bench.settle().await;
     assert_eq!(bench.markers(), [], "the one in the future and the one that is over are gone");
@@ -90,7 +108,10 @@ async fn nothing_is_changed_while_a_newer_version_manages_the_cluster() {
             bench.tag_base(newer);
         }
         for operation in [bench.up().await, bench.down().await] {
-            assert!(text(&operation).contains("a newer version of dropscale may be managing"), "{operation:#?}");
+            assert!(
+                text(&operation).contains("a newer version of dropscale may be managing"),
+                "{operation:#?}"
+            );
         }
         let seen = bench.look().await;
         assert!(!has_unfinished(&seen), "the newer version finishes it");
@@ -112,12 +133,17 @@ async fn a_newer_version_that_locks_the_cluster_at_the_same_time_goes_first() {
     };
     let (up, ()) = tokio::join!(bench.up(), newer);
     assert!(matches!(up.outcome, Some(Outcome::Refused(_))), "{up:#?}");
-    assert_eq!((bench.creates(), bench.traces()), (0, vec!["dropscale:lock:web:1780000000:ff".to_owned()]));
+    assert_eq!(
+        (bench.creates(), bench.traces()),
+        (0, vec!["dropscale:lock:web:1780000000:ff".to_owned()])
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_manual_operations_start_during_a_pause_that_lists_do_not_show_yet() {
-    let bench = Bench::new(&format!("{FAST}\ncluster = {{ clones = 3 }}\nconsistency = {{ list_lag = \"60s\" }}"));
+    let bench = Bench::new(&format!(
+        "{FAST}\ncluster = {{ clones = 3 }}\nconsistency = {{ list_lag = \"60s\" }}"
+    ));
     let unfinished = pending(10).draining();
     bench.by_hand("web003", |world, id| {
         world.create_tag(&unfinished).unwrap();
@@ -132,7 +158,11 @@ async fn only_manual_operations_start_during_a_pause_that_lists_do_not_show_yet(
     for change in [Change::Recover, Change::Down(Selection::Count(1)), Change::Up(1)] {
         let operation = run(automatic(change.clone())).await;
         assert!(matches!(operation.outcome, Some(Outcome::Refused(_))), "{operation:#?}");
-        assert_eq!((bench.names().len(), bench.creates(), bench.markers()), (3, 0, Vec::new()), "{change:?}");
+        assert_eq!(
+            (bench.names().len(), bench.creates(), bench.markers()),
+            (3, 0, Vec::new()),
+            "{change:?}"
+        );
     }
     assert!(bench.look().await.pause().is_none(), "lists do not show it yet");
     let recovery = run(by_hand(Change::Recover)).await;
@@ -165,7 +195,10 @@ async fn a_pause_continues_while_the_previous_base_droplet_is_in_the_cluster() {
     bench.by_hand("web-base", |world, id| world.rename(id, "web-old"));
     bench.make("web-base", &["web"]);
     let cloud = bench.cloud(1);
-    let up = bench.scaler(&cloud).run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {})).await;
+    let up = bench
+        .scaler(&cloud)
+        .run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
+        .await;
     assert!(matches!(up.outcome, Some(Outcome::Refused(_))), "{up:#?}");
     assert_eq!(bench.mutations(), [""; 0]);
 }
@@ -183,8 +216,12 @@ async fn machines_with_different_base_droplets_do_not_operate_at_once() {
             tokio::time::sleep(Duration::from_millis(apart_ms)).await;
             old.run(old_observer, by_hand(Change::Up(1)), Arc::new(|_| {})).await
         };
-        let (first, second) = tokio::join!(new.run(new_observer, by_hand(Change::Up(1)), Arc::new(|_| {})), later);
-        assert!(matches!(second.outcome, Some(Outcome::Refused(_))), "{apart_ms} ms apart: {second:#?}");
+        let (first, second) =
+            tokio::join!(new.run(new_observer, by_hand(Change::Up(1)), Arc::new(|_| {})), later);
+        assert!(
+            matches!(second.outcome, Some(Outcome::Refused(_))),
+            "{apart_ms} ms apart: {second:#?}"
+        );
         assert!(bench.creates() <= 1, "{apart_ms} ms apart: {first:#?}");
     }
 }

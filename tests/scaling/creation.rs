@@ -10,7 +10,8 @@ use tokio::time::sleep;
 
 use super::bench::{Bench, automatic, pending};
 
-const SLOW: &str = "metrics = { step = \"10s\", lag = \"1s\" }\nboot = { time = \"25m\", jitter = 0.0 }";
+const SLOW: &str =
+    "metrics = { step = \"10s\", lag = \"1s\" }\nboot = { time = \"25m\", jitter = 0.0 }";
 
 async fn minutes(count: u64) {
     sleep(Duration::from_secs(count * 60)).await;
@@ -24,13 +25,25 @@ fn being_created(seen: &Observation) -> Vec<&str> {
 async fn a_slow_clone_is_left_to_digitalocean_and_finished_later() {
     let bench = Bench::new(SLOW);
     let up = bench.up().await;
-    assert!(matches!(&up.outcome, Some(Outcome::Done(text)) if text.contains("still being created")), "{up:#?}");
+    assert!(
+        matches!(&up.outcome, Some(Outcome::Done(text)) if text.contains("still being created")),
+        "{up:#?}"
+    );
     let seen = bench.look().await;
-    assert_eq!((being_created(&seen), seen.lock(), has_unfinished(&seen)), (vec!["web002"], None, false));
+    assert_eq!(
+        (being_created(&seen), seen.lock(), has_unfinished(&seen)),
+        (vec!["web002"], None, false)
+    );
     let clone = bench.clones().remove(1);
     let has = |start: &str| clone.tags.iter().any(|tag| tag.starts_with(start));
-    assert!(has("dropscale:adding:") && has("dropscale:protect") && !has("dropscale:pending:"), "{clone:?}");
-    assert!(bench.down().await.outcome.is_some_and(|outcome| outcome.is_done()), "others can scale meanwhile");
+    assert!(
+        has("dropscale:adding:") && has("dropscale:protect") && !has("dropscale:pending:"),
+        "{clone:?}"
+    );
+    assert!(
+        bench.down().await.outcome.is_some_and(|outcome| outcome.is_done()),
+        "others can scale meanwhile"
+    );
     assert_eq!(bench.names(), ["web002"]);
     minutes(25).await;
     bench.settle().await;
@@ -44,8 +57,12 @@ async fn the_last_creation_tells_how_long_the_next_one_takes() {
     for usual in ["", ", usually 25m"] {
         bench.up().await;
         let seen = bench.observer(&bench.cloud(2)).observe().await.unwrap();
-        let texts: Vec<String> = findings(&seen, &bench.spec, &bench.policy).iter().map(Finding::text).collect();
-        assert!(texts.iter().any(|text| text.ends_with(&format!("being created (5m so far{usual})"))), "{texts:?}");
+        let texts: Vec<String> =
+            findings(&seen, &bench.spec, &bench.policy).iter().map(Finding::text).collect();
+        assert!(
+            texts.iter().any(|text| text.ends_with(&format!("being created (5m so far{usual})"))),
+            "{texts:?}"
+        );
         minutes(25).await;
         bench.settle().await;
     }
@@ -66,7 +83,9 @@ async fn a_slow_clone_survives_the_death_of_its_controller() {
 
 #[tokio::test(start_paused = true)]
 async fn a_creation_that_takes_longer_than_an_hour_is_not_waited_for() {
-    let bench = Bench::new("metrics = { step = \"10s\", lag = \"1s\" }\nboot = { time = \"70m\", jitter = 0.0 }");
+    let bench = Bench::new(
+        "metrics = { step = \"10s\", lag = \"1s\" }\nboot = { time = \"70m\", jitter = 0.0 }",
+    );
     bench.up().await;
     minutes(50).await;
     assert_eq!(being_created(&bench.look().await), ["web002"]);
@@ -78,12 +97,16 @@ async fn a_creation_that_takes_longer_than_an_hour_is_not_waited_for() {
 
 #[tokio::test(start_paused = true)]
 async fn a_clone_that_lost_the_tag_of_the_load_balancer_gets_it_back() {
-    let bench = Bench::new("metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { tag = \"web\" }");
+    let bench =
+        Bench::new("metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { tag = \"web\" }");
     bench.make_clone("web002", &[&pending(60).pending()]);
     minutes(2).await;
     bench.by_hand("web002", |world, id| world.untag_droplet("web", id).unwrap());
     let cloud = bench.cloud(2);
-    let recovery = bench.scaler(&cloud).run(bench.observer(&cloud), automatic(Change::Recover), Arc::new(|_| {})).await;
+    let recovery = bench
+        .scaler(&cloud)
+        .run(bench.observer(&cloud), automatic(Change::Recover), Arc::new(|_| {}))
+        .await;
     assert_eq!(recovery.outcome, Some(Outcome::Done("web002 is serving".to_owned())));
     bench.check_settled("recovery");
 }

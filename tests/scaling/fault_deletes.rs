@@ -1,4 +1,5 @@
-//! Faults 1 to 12 of `scale.go`: wrong deletions, orphans and wrong scaling. `docs/contributing.md` lists them all.
+//! Faults 1 to 12 of `scale.go`: wrong deletions, orphans and wrong scaling. `docs/contributing.md`
+//! lists them all.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -9,7 +10,8 @@ use dropscale::simulator::{ApiError, ApiFault};
 
 use super::bench::{Bench, by_hand, pending};
 
-const FAST: &str = "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }";
+const FAST: &str =
+    "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }";
 
 fn respecified(settings: &str, change: impl FnOnce(&mut ClusterSpec)) -> Bench {
     let mut bench = Bench::new(settings);
@@ -52,7 +54,10 @@ async fn fault_01_the_base_droplet_is_never_removed_whatever_its_name() {
     Arc::make_mut(&mut bench.spec).protect.clear();
     for _ in 0..2 {
         bench.down().await;
-        assert_eq!(bench.world.with(|world| world.droplets().map(|d| d.id).collect::<Vec<_>>()), [base]);
+        assert_eq!(
+            bench.world.with(|world| world.droplets().map(|d| d.id).collect::<Vec<_>>()),
+            [base]
+        );
     }
 }
 
@@ -72,13 +77,17 @@ async fn fault_03_two_clones_never_get_the_same_name() {
 
 #[tokio::test(start_paused = true)]
 async fn fault_05_a_clone_that_cannot_be_attached_is_removed_again() {
-    let refusals =
-        [ApiError::unprocessable("no"), ApiError::balancer_busy(), ApiError::new(500, "Unexpected server-side error")];
+    let refusals = [
+        ApiError::unprocessable("no"),
+        ApiError::balancer_busy(),
+        ApiError::new(500, "Unexpected server-side error"),
+    ];
     for refusal in refusals {
         let (bench, context) = (Bench::new(FAST), refusal.message.clone());
         bench.world.with(|world| {
             world.inject(move |call| {
-                let is_attach = call.method == "POST" && call.path.starts_with("/v2/load_balancers/");
+                let is_attach =
+                    call.method == "POST" && call.path.starts_with("/v2/load_balancers/");
                 if is_attach { ApiFault::Error(refusal.clone()) } else { ApiFault::None }
             });
         });
@@ -108,7 +117,8 @@ async fn fault_07_temporary_errors_during_boot_do_not_abandon_a_clone() {
         bench.world.with(|world| {
             world.inject(move |call| {
                 is_made |= call.method == "POST" && call.path == "/v2/droplets";
-                let is_look = is_made && call.method == "GET" && call.path.starts_with("/v2/droplets/");
+                let is_look =
+                    is_made && call.method == "GET" && call.path.starts_with("/v2/droplets/");
                 if is_look && count.load(Ordering::Relaxed) < 3 {
                     count.fetch_add(1, Ordering::Relaxed);
                     return ApiFault::Error(error.clone());
@@ -117,8 +127,15 @@ async fn fault_07_temporary_errors_during_boot_do_not_abandon_a_clone() {
             });
         });
         let operation = bench.up().await;
-        assert_eq!(refused.load(Ordering::Relaxed), 3, "{context}: it was looked at while it booted");
-        assert!(operation.outcome.as_ref().is_some_and(Outcome::is_done), "{context}: {operation:#?}");
+        assert_eq!(
+            refused.load(Ordering::Relaxed),
+            3,
+            "{context}: it was looked at while it booted"
+        );
+        assert!(
+            operation.outcome.as_ref().is_some_and(Outcome::is_done),
+            "{context}: {operation:#?}"
+        );
         assert_eq!((bench.creates(), bench.names().len()), (1, 2), "{context}");
         bench.check_settled(&context);
     }
@@ -129,7 +146,9 @@ async fn fault_08_a_clone_without_an_address_or_health_is_a_failure() {
     let bench = Bench::new(&format!("{FAST}\nboot = {{ stuck = 1.0 }}"));
     bench.world.with(|world| {
         world.before_each_call(|_, world| {
-            assert!(world.droplets().filter(|d| d.name == "web002").all(|d| d.addresses().is_empty()));
+            assert!(
+                world.droplets().filter(|d| d.name == "web002").all(|d| d.addresses().is_empty())
+            );
         });
     });
     let operation = bench.up().await;
@@ -159,13 +178,16 @@ async fn fault_09_a_clone_gets_vpc_keys_monitoring_and_user_data() {
     let mut base = observation.base_member().unwrap().droplet.clone();
     base.vpc = Some("5a4981aa-9653-4bd1-bef5-d6bff52042e4".to_owned());
     let new = new_droplet(&observation, &bench.spec, &base, "web002", &pending(0)).unwrap();
-    assert_eq!((&new.vpc, &new.ssh_keys, &new.user_data), (&base.vpc, &clone.ssh_keys, &clone.user_data));
+    assert_eq!(
+        (&new.vpc, &new.ssh_keys, &new.user_data),
+        (&base.vpc, &clone.ssh_keys, &clone.user_data)
+    );
     assert!(new.monitoring);
 
     let bench = respecified(FAST, |spec| spec.clone.vpc.clone_from(&base.vpc));
     bench.up().await;
-    let made = bench
-        .world
-        .with(|world| world.droplets().find(|d| d.name == "web002").map(|d| (Some(d.vpc.clone()), d.monitoring)));
+    let made = bench.world.with(|world| {
+        world.droplets().find(|d| d.name == "web002").map(|d| (Some(d.vpc.clone()), d.monitoring))
+    });
     assert_eq!(made, Some((base.vpc, true)));
 }

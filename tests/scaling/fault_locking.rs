@@ -10,7 +10,8 @@ use jiff::Timestamp;
 use super::bench::{Bench, EPOCH, automatic};
 use crate::sample::{pairs, sample};
 
-const FAST: &str = "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }";
+const FAST: &str =
+    "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }";
 
 fn marker(seconds_ago: i64) -> String {
     Marker { at: Timestamp::from_second(EPOCH - seconds_ago).unwrap() }.tag("web")
@@ -18,7 +19,10 @@ fn marker(seconds_ago: i64) -> String {
 
 async fn automatic_up(bench: &Bench) -> OperationState {
     let cloud = bench.cloud(3);
-    bench.scaler(&cloud).run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {})).await
+    bench
+        .scaler(&cloud)
+        .run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
+        .await
 }
 
 #[tokio::test(start_paused = true)]
@@ -41,7 +45,8 @@ async fn fault_22_a_crash_at_any_request_neither_loses_the_lock_nor_leaves_a_tag
             u64::try_from(bench.calls()).unwrap()
         };
         for (number, done_before) in sample(7, pairs(1..=calls, [false, true])) {
-            let context = format!("up: {is_up}, killed at request {number}, done before: {done_before}");
+            let context =
+                format!("up: {is_up}, killed at request {number}, done before: {done_before}");
             let bench = locked();
             Box::pin(bench.kill_at(number, done_before, operate(&bench, is_up))).await;
             let next = automatic_up(&bench).await;
@@ -73,7 +78,10 @@ async fn fault_23_the_cooldown_is_a_warning_for_manual_operations() {
         let warnings = if is_up {
             Change::Up(1).plan(&observation, &bench.spec, &bench.policy, terms).unwrap().warnings
         } else {
-            Change::Down(Selection::Count(1)).plan(&observation, &bench.spec, &bench.policy, terms).unwrap().warnings
+            Change::Down(Selection::Count(1))
+                .plan(&observation, &bench.spec, &bench.policy, terms)
+                .unwrap()
+                .warnings
         };
         assert!(warnings.iter().any(|w| w.contains("still cooling down")), "{warnings:?}");
         let operation = operate(&bench, is_up).await;
@@ -93,7 +101,10 @@ async fn fault_24_a_failed_operation_does_not_start_a_cooldown() {
     let begun = tokio::time::Instant::now();
     let failed = automatic_up(&bench).await;
     assert!(matches!(failed.outcome, Some(Outcome::Failed(_))), "{failed:#?}");
-    assert!(bench.mutations().iter().any(|m| m.starts_with("POST /v2/tags/scaling-web-")), "it was marked");
+    assert!(
+        bench.mutations().iter().any(|m| m.starts_with("POST /v2/tags/scaling-web-")),
+        "it was marked"
+    );
     assert_eq!(bench.markers(), []);
     bench.world.with(dropscale::simulator::World::clear_injection);
     tokio::time::sleep(bench.spec.timing.backoff).await;

@@ -1,4 +1,5 @@
-//! Each request of an operation fails in every way, and the operation is killed at each request. Recovery must clean up.
+//! Each request of an operation fails in every way, and the operation is killed at each request.
+//! Recovery must clean up.
 
 use std::time::Duration;
 
@@ -8,7 +9,8 @@ use dropscale::simulator::{ApiError, ApiFault};
 use super::bench::{Bench, by_hand, pending};
 use crate::sample::{pairs, sample};
 
-const FAST: &str = "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }";
+const FAST: &str =
+    "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }";
 
 pub fn faults() -> Vec<ApiFault> {
     vec![
@@ -44,11 +46,15 @@ async fn every_request_fails(change: Change, settings: &str) {
 
 /// Kills the operation at each request: before it is sent, or after it succeeded.
 async fn dies_at_every_request(change: Change, settings: &str, step: usize) {
-    for (number, done_before) in sample(step, pairs(1..=count_calls(&change, settings).await, [false, true])) {
+    for (number, done_before) in
+        sample(step, pairs(1..=count_calls(&change, settings).await, [false, true]))
+    {
         let bench = Bench::new(settings);
         Box::pin(bench.kill_at(number, done_before, bench.run(change.clone()))).await;
         bench.settle().await;
-        bench.check_settled(&format!("{change:?}, died at request {number}, done before: {done_before}"));
+        bench.check_settled(&format!(
+            "{change:?}, died at request {number}, done before: {done_before}"
+        ));
     }
 }
 
@@ -64,8 +70,8 @@ async fn no_clone_is_orphaned_when_a_request_of_down_fails() {
 
 #[tokio::test(start_paused = true)]
 async fn no_clone_is_orphaned_when_a_request_fails_with_a_load_balancer_that_selects_by_tag() {
-    let settings =
-        "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { tag = \"web\", healthy_after = \"3s\" }";
+    let settings = "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { tag = \"web\", \
+                    healthy_after = \"3s\" }";
     every_request_fails(Change::Up(1), settings).await;
     every_request_fails(Change::Down(Selection::Count(1)), settings).await;
 }
@@ -82,8 +88,8 @@ async fn no_clone_is_orphaned_when_down_is_killed() {
 
 #[tokio::test(start_paused = true)]
 async fn no_clone_is_orphaned_when_dropscale_is_killed_with_a_load_balancer_that_selects_by_tag() {
-    let settings =
-        "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { tag = \"web\", healthy_after = \"3s\" }";
+    let settings = "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { tag = \"web\", \
+                    healthy_after = \"3s\" }";
     dies_at_every_request(Change::Up(1), settings, 11).await;
     dies_at_every_request(Change::Down(Selection::Count(1)), settings, 11).await;
 }
@@ -91,13 +97,22 @@ async fn no_clone_is_orphaned_when_dropscale_is_killed_with_a_load_balancer_that
 #[tokio::test(start_paused = true)]
 async fn no_clone_is_orphaned_when_a_request_of_several_creates_or_removals_fails() {
     every_request_fails(Change::Up(2), FAST).await;
-    every_request_fails(Change::Down(Selection::Count(2)), &format!("{FAST}\ncluster = {{ clones = 3 }}")).await;
+    every_request_fails(
+        Change::Down(Selection::Count(2)),
+        &format!("{FAST}\ncluster = {{ clones = 3 }}"),
+    )
+    .await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn no_clone_is_orphaned_when_several_creates_or_removals_are_killed() {
     dies_at_every_request(Change::Up(2), FAST, 11).await;
-    dies_at_every_request(Change::Down(Selection::Count(2)), &format!("{FAST}\ncluster = {{ clones = 3 }}"), 11).await;
+    dies_at_every_request(
+        Change::Down(Selection::Count(2)),
+        &format!("{FAST}\ncluster = {{ clones = 3 }}"),
+        11,
+    )
+    .await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -111,9 +126,11 @@ async fn no_clone_is_orphaned_when_dropscale_is_killed_and_the_api_is_late() {
 
 #[tokio::test(start_paused = true)]
 async fn fault_10_a_create_request_that_timed_out_is_not_repeated() {
-    for fault in
-        [ApiFault::ResponseLost, ApiFault::ErrorAfter(ApiError::new(504, "Gateway Timeout")), ApiFault::InvalidResponse]
-    {
+    for fault in [
+        ApiFault::ResponseLost,
+        ApiFault::ErrorAfter(ApiError::new(504, "Gateway Timeout")),
+        ApiFault::InvalidResponse,
+    ] {
         let bench = Bench::new(FAST);
         let (create, context) = (fault.clone(), format!("{fault:?}"));
         bench.world.with(|world| {
@@ -123,7 +140,10 @@ async fn fault_10_a_create_request_that_timed_out_is_not_repeated() {
             });
         });
         let operation = bench.up().await;
-        assert!(operation.outcome.as_ref().is_some_and(Outcome::is_done), "{context}: {operation:#?}");
+        assert!(
+            operation.outcome.as_ref().is_some_and(Outcome::is_done),
+            "{context}: {operation:#?}"
+        );
         assert_eq!(bench.creates(), 1, "{context}");
         assert_eq!(bench.names(), ["web001", "web002"], "{context}");
         bench.check_settled(&context);
@@ -145,7 +165,8 @@ async fn an_interrupted_operation_releases_its_lock() {
     let bench = Bench::new(FAST);
     let cloud = bench.cloud(1);
     let scaler = bench.scaler(&cloud);
-    let work = scaler.run(bench.observer(&cloud), by_hand(Change::Up(1)), std::sync::Arc::new(|_| {}));
+    let work =
+        scaler.run(bench.observer(&cloud), by_hand(Change::Up(1)), std::sync::Arc::new(|_| {}));
     tokio::pin!(work);
     let stopped = tokio::select! {
         () = tokio::time::sleep(Duration::from_secs(10)) => None,

@@ -1,4 +1,5 @@
-//! A wrong health check, and a domain that still points at the base droplet, do not fill the cluster.
+//! A wrong health check, and a domain that still points at the base droplet, do not fill the
+//! cluster.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -17,7 +18,9 @@ const WRONG_CHECK: &str = "load_balancer = { health_port = 8080 }";
 const MAX: usize = 7;
 
 fn cluster(settings: &str, configure: impl FnOnce(&mut Policy)) -> Bench {
-    let mut bench = Bench::new(&format!("history = '10m'\nmetrics = {{ step = '60s', lag = '5s' }}\n{settings}"));
+    let mut bench = Bench::new(&format!(
+        "history = '10m'\nmetrics = {{ step = '60s', lag = '5s' }}\n{settings}"
+    ));
     Arc::make_mut(&mut bench.spec).timing.metrics_step = MINUTE;
     let policy = Arc::make_mut(&mut bench.policy);
     policy.max = MAX;
@@ -60,13 +63,17 @@ async fn a_wrong_health_check_costs_one_addition() {
         let decision = autoscale(&bench, 3, MINUTE * 20).await.decision;
         assert_eq!(bench.creates(), bench.policy.min, "{decision}: {:?}", bench.policy);
         assert_eq!(bench.count(), 2 + bench.policy.min);
-        assert!(decision.to_string().contains("the newest clone fails it too, and the load is low"), "{decision}");
+        assert!(
+            decision.to_string().contains("the newest clone fails it too, and the load is low"),
+            "{decision}"
+        );
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn failing_droplets_that_are_busy_or_silent_may_be_overloaded() {
-    let signs: [fn(&mut World, u64); 2] = [World::toggle_runaway, |world, id| world.set_agent(id, false)];
+    let signs: [fn(&mut World, u64); 2] =
+        [World::toggle_runaway, |world, id| world.set_agent(id, false)];
     for sign in signs {
         let bench = cluster(WRONG_CHECK, |_| {});
         autoscale(&bench, 2, MINUTE).await;

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cluster::{Droplet, Health, Nonce};
-use dropscale::hook::{CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, Processes};
+use dropscale::hook::{
+    CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, Processes,
+};
 use dropscale::scaling::{Change, OperationState};
 use dropscale::simulator::{FirstMinute, SshServers, World};
 use futures::future::BoxFuture;
@@ -24,15 +26,23 @@ fn seconds(count: u64) -> Duration {
 }
 
 fn outage(range: Range<u64>) -> FirstMinute {
-    FirstMinute { outages: vec![seconds(range.start)..seconds(range.end)], ..FirstMinute::default() }
+    FirstMinute {
+        outages: vec![seconds(range.start)..seconds(range.end)],
+        ..FirstMinute::default()
+    }
 }
 
 /// Gives the droplets that are created from now on this first minute.
 fn with_servers(bench: &mut Bench, hooks: CloneHooks, minute: FirstMinute) -> SshServers {
-    let newest = bench.world.with(|world| world.droplets().map(|droplet| droplet.id).max().unwrap());
-    let servers =
-        SshServers::new(&bench.world, move |id| if id > newest { minute.clone() } else { FirstMinute::default() });
-    let programs = bench.workers.clone().map_or(Arc::new(Processes) as Arc<dyn Hooks>, |workers| Arc::new(workers));
+    let newest =
+        bench.world.with(|world| world.droplets().map(|droplet| droplet.id).max().unwrap());
+    let servers = SshServers::new(&bench.world, move |id| {
+        if id > newest { minute.clone() } else { FirstMinute::default() }
+    });
+    let programs = bench
+        .workers
+        .clone()
+        .map_or(Arc::new(Processes) as Arc<dyn Hooks>, |workers| Arc::new(workers));
     bench.hooks = Some(servers.client(0, hooks, programs));
     if bench.workers.is_some() {
         let mut queue = bench.queue();
@@ -53,7 +63,9 @@ fn text(operation: &OperationState) -> &str {
 async fn a_clone_serves_soon_after_a_fault_has_passed() {
     let late_key = |time| FirstMinute { key_after: seconds(time), ..FirstMinute::default() };
     let cloud_init = FirstMinute { cloud_init: seconds(280), ..outage(100..219) };
-    for (minute, latest_s) in [(late_key(5), 20), (late_key(119), 155), (outage(0..119), 140), (cloud_init, 285)] {
+    for (minute, latest_s) in
+        [(late_key(5), 20), (late_key(119), 155), (outage(0..119), 140), (cloud_init, 285)]
+    {
         for hooks in [only_check(), remote_hooks(seconds(20), true)] {
             let mut bench = workers(0, BACKLOG);
             Arc::make_mut(&mut bench.spec).timing.health = seconds(20);
@@ -61,7 +73,11 @@ async fn a_clone_serves_soon_after_a_fault_has_passed() {
             let start = Instant::now();
             assert_eq!(text(&bench.up().await), "web001 is serving", "{minute:?}");
             let boot = bench.world.with(|world| world.scenario().boot.time) * 2;
-            assert!(start.elapsed() < boot + seconds(latest_s), "{minute:?}: {:?}", start.elapsed());
+            assert!(
+                start.elapsed() < boot + seconds(latest_s),
+                "{minute:?}: {:?}",
+                start.elapsed()
+            );
             assert!(servers.log().refusals <= 3);
             assert_eq!(bench.clones()[0].tags, ["web"]);
         }
@@ -96,7 +112,10 @@ async fn a_fault_that_lasts_removes_the_clone_and_is_named() {
     ] {
         let mut bench = cluster(0, "");
         let servers = with_servers(&mut bench, remote_hooks(TIMEOUT, false), minute);
-        assert_eq!(text(&bench.up().await), format!("web001 could not be prepared: {cause}. web001 was removed"));
+        assert_eq!(
+            text(&bench.up().await),
+            format!("web001 could not be prepared: {cause}. web001 was removed")
+        );
         assert!(servers.log().refusals <= 4 && servers.log().preparations.is_empty());
     }
 }
@@ -105,11 +124,24 @@ async fn a_fault_that_lasts_removes_the_clone_and_is_named() {
 async fn user_data_that_never_ends_leaves_the_decision_to_the_check() {
     for broken in [vec![], vec!["check"]] {
         let mut bench = workers(0, BACKLOG);
-        with_servers(&mut bench, only_check(), FirstMinute { cloud_init: NEVER, ..FirstMinute::default() });
+        with_servers(
+            &mut bench,
+            only_check(),
+            FirstMinute { cloud_init: NEVER, ..FirstMinute::default() },
+        );
         bench.queue().broken.clone_from(&broken);
         let operation = bench.up().await;
-        assert!(text(&operation).contains("cloud-init was still running after 5m"), "{}", text(&operation));
-        assert_eq!(text(&operation).contains("is serving"), broken.is_empty(), "{}", text(&operation));
+        assert!(
+            text(&operation).contains("cloud-init was still running after 5m"),
+            "{}",
+            text(&operation)
+        );
+        assert_eq!(
+            text(&operation).contains("is serving"),
+            broken.is_empty(),
+            "{}",
+            text(&operation)
+        );
     }
 }
 
@@ -136,9 +168,17 @@ async fn every_wait_notices_that_its_droplet_is_gone() {
 async fn a_worker_drains_only_after_the_end_of_a_hook_that_has_outlived_its_timeout() {
     for hooks in [remote_hooks(MINUTE, true), remote_hooks(MINUTE, false)] {
         let mut bench = workers(0, "target.cpu = 90");
-        with_servers(&mut bench, hooks, FirstMinute { preparation: MINUTE * 10, ..FirstMinute::default() });
+        with_servers(
+            &mut bench,
+            hooks,
+            FirstMinute { preparation: MINUTE * 10, ..FirstMinute::default() },
+        );
         let operation = bench.up().await;
-        assert!(text(&operation).contains("within 1m). It may still be running"), "{}", text(&operation));
+        assert!(
+            text(&operation).contains("within 1m). It may still be running"),
+            "{}",
+            text(&operation)
+        );
         let mut controller = bench.controller();
         bench.autoscale(&mut controller, MINUTE * 8).await;
         assert_eq!(bench.finishing(), ["web001"]);
@@ -150,7 +190,11 @@ async fn a_worker_drains_only_after_the_end_of_a_hook_that_has_outlived_its_time
 #[tokio::test(start_paused = true)]
 async fn a_worker_on_which_no_hook_has_started_needs_only_its_drain() {
     let mut bench = workers(0, "target.cpu = 90");
-    with_servers(&mut bench, remote_hooks(MINUTE, false), FirstMinute { key_after: NEVER, ..FirstMinute::default() });
+    with_servers(
+        &mut bench,
+        remote_hooks(MINUTE, false),
+        FirstMinute { key_after: NEVER, ..FirstMinute::default() },
+    );
     bench.up().await;
     bench.autoscale(&mut bench.controller(), MINUTE * 3).await;
     assert_eq!(bench.names(), [""; 0]);
@@ -162,7 +206,11 @@ async fn only_a_fault_that_lasts_rejects_a_release() {
         let mut bench = workers(1, BACKLOG);
         with_servers(&mut bench, only_check(), outage(100..end_s));
         let story = bench.deploy("a").await;
-        assert_eq!((story.result.is_ok(), bench.versions()), (version == "a", vec![version.to_owned()]), "{story:?}");
+        assert_eq!(
+            (story.result.is_ok(), bench.versions()),
+            (version == "a", vec![version.to_owned()]),
+            "{story:?}"
+        );
     }
 }
 
@@ -175,9 +223,15 @@ async fn a_worker_that_cannot_be_reached_is_unhealthy_but_only_replaced_if_that_
         bench.up().await;
         let mut controller = bench.controller();
         let seen = bench.autoscale(&mut controller, seconds(270)).await.observation;
-        assert_eq!((seen.members[2].health, seen.members[2].failing_since), (Health::Unhealthy, None));
+        assert_eq!(
+            (seen.members[2].health, seen.members[2].failing_since),
+            (Health::Unhealthy, None)
+        );
         let seen = bench.autoscale(&mut controller, seconds(120)).await.observation;
-        assert_eq!(seen.members[2].failing_since.is_some() || bench.finishing() == ["web002"], is_replaced);
+        assert_eq!(
+            seen.members[2].failing_since.is_some() || bench.finishing() == ["web002"],
+            is_replaced
+        );
     }
 }
 
@@ -217,7 +271,11 @@ impl Hooks for WithQuirk {
         self.hooks.of_cluster(name)
     }
 
-    fn is_running(&self, droplet: &Droplet, mark: &Nonce) -> BoxFuture<'static, Result<bool, HookError>> {
+    fn is_running(
+        &self,
+        droplet: &Droplet,
+        mark: &Nonce,
+    ) -> BoxFuture<'static, Result<bool, HookError>> {
         if self.quirk == Quirk::OldDispatcher {
             return Box::pin(async { Err(HookError::NotAllowed) });
         }
@@ -225,7 +283,8 @@ impl Hooks for WithQuirk {
     }
 
     fn run_for(&self, call: CloneCall) -> BoxFuture<'static, HookEnd> {
-        let is_wait = matches!(&call.command, HookCommand::Remote(line) if line.starts_with("cloud-init"));
+        let is_wait =
+            matches!(&call.command, HookCommand::Remote(line) if line.starts_with("cloud-init"));
         if self.quirk == Quirk::EndlessUserData && is_wait {
             return Box::pin(async move {
                 sleep(call.limit).await;

@@ -5,13 +5,16 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use dropscale::cluster::{FailureClass, PROTECT_TAG};
-use dropscale::scaling::{Change, OperationState, Outcome, Phase, PhaseState, Refusal, Selection, has_unfinished};
+use dropscale::scaling::{
+    Change, OperationState, Outcome, Phase, PhaseState, Refusal, Selection, has_unfinished,
+};
 use dropscale::simulator::{ApiError, ApiFault, World};
 use tokio::time::sleep;
 
 use super::bench::{Bench, OWNERSHIP, automatic, by_hand, pending};
 
-const FAST: &str = "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }";
+const FAST: &str =
+    "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }";
 
 /// Scales down. A person changes `web001` when the operation has reached this phase.
 async fn down_while(
@@ -28,7 +31,10 @@ async fn down_while(
             });
         }
     };
-    bench.scaler(&cloud).run(bench.observer(&cloud), by_hand(Change::Down(Selection::Count(1))), Arc::new(report)).await
+    bench
+        .scaler(&cloud)
+        .run(bench.observer(&cloud), by_hand(Change::Down(Selection::Count(1))), Arc::new(report))
+        .await
 }
 
 fn attach(world: &mut World, id: u64) {
@@ -47,12 +53,15 @@ fn is_done(operation: &OperationState) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn a_draining_clone_that_is_attached_again_is_detached_again() {
-    for (phase, next) in [(Phase::Drain, "POST /v2/droplets/"), (Phase::Delete, "DELETE /v2/droplets/")] {
+    for (phase, next) in
+        [(Phase::Drain, "POST /v2/droplets/"), (Phase::Delete, "DELETE /v2/droplets/")]
+    {
         let bench = Bench::new(FAST);
         let down = down_while(&bench, move |now| now.phase == phase, attach).await;
         assert!(is_done(&down), "{phase:?}: {down:#?}");
         let all = bench.mutations();
-        let left: Vec<usize> = (0..all.len()).filter(|n| all[*n].starts_with("DELETE /v2/load_balancers/")).collect();
+        let left: Vec<usize> =
+            (0..all.len()).filter(|n| all[*n].starts_with("DELETE /v2/load_balancers/")).collect();
         let after = all.iter().position(|request| request.starts_with(next)).unwrap();
         assert!(left.len() == 2 && left[1] < after, "{phase:?}: {all:#?}");
     }
@@ -60,8 +69,14 @@ async fn a_draining_clone_that_is_attached_again_is_detached_again() {
 
 /// Removes all operation tags and attaches the droplet.
 fn rescue(world: &mut World, id: u64) {
-    let tags: Vec<String> =
-        world.droplet(id).unwrap().tags.iter().filter(|t| !t.starts_with("web") && *t != OWNERSHIP).cloned().collect();
+    let tags: Vec<String> = world
+        .droplet(id)
+        .unwrap()
+        .tags
+        .iter()
+        .filter(|t| !t.starts_with("web") && *t != OWNERSHIP)
+        .cloned()
+        .collect();
     for tag in tags {
         world.untag_droplet(&tag, id).unwrap();
     }
@@ -79,8 +94,14 @@ async fn a_draining_clone_that_a_person_untags_and_attaches_keeps_serving() {
         if phase == Phase::Drain {
             assert_eq!(clone.status, "active", "it was asked for before it was shut down");
         }
-        assert_eq!(bench.look().await.backoff(&bench.spec.timing).unwrap().0.class, FailureClass::Changed);
-        assert!(bench.look().await.backoff(&bench.spec.timing).unwrap().1 <= bench.spec.timing.backoff, "{phase:?}");
+        assert_eq!(
+            bench.look().await.backoff(&bench.spec.timing).unwrap().0.class,
+            FailureClass::Changed
+        );
+        assert!(
+            bench.look().await.backoff(&bench.spec.timing).unwrap().1 <= bench.spec.timing.backoff,
+            "{phase:?}"
+        );
     }
 }
 
@@ -103,12 +124,14 @@ async fn a_clone_is_protected_by_a_tag_in_any_spelling() {
     assert_eq!(bench.names(), ["web001"]);
 }
 
-/// Samples of the health check are minutes old. A clone that is healthy by now must not be removed because of an old one.
+/// Samples of the health check are minutes old. A clone that is healthy by now must not be removed
+/// because of an old one.
 #[tokio::test(start_paused = true)]
 async fn a_clone_that_passes_its_health_check_late_stays() {
     for offset_s in (0..120).step_by(20) {
         let mut bench = Bench::new(
-            "load_balancer = { healthy_after = \"150s\" }\nmetrics = { step = \"120s\", lag = \"20s\", past = \"1h\" }",
+            "load_balancer = { healthy_after = \"150s\" }\nmetrics = { step = \"120s\", lag = \
+             \"20s\", past = \"1h\" }",
         );
         Arc::make_mut(&mut bench.spec).timing.metrics_step = Duration::from_secs(120);
         sleep(Duration::from_secs(offset_s)).await;
@@ -127,7 +150,10 @@ async fn a_protected_unfinished_clone_does_not_block_other_operations() {
         protect(world, id);
     });
     let cloud = bench.cloud(1);
-    bench.scaler(&cloud).run(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {})).await;
+    bench
+        .scaler(&cloud)
+        .run(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {}))
+        .await;
     assert!(!has_unfinished(&bench.look().await), "the operation is over, and the clone stays");
     let up = bench.up().await;
     assert!(is_done(&up), "{up:#?}");
@@ -167,7 +193,8 @@ async fn a_lost_create_request_is_followed_up_although_the_search_fails() {
                 is_lost = true;
                 return ApiFault::ResponseLost;
             }
-            let is_search = is_lost && call.method == "GET" && call.path.starts_with("/v2/droplets");
+            let is_search =
+                is_lost && call.method == "GET" && call.path.starts_with("/v2/droplets");
             if is_search && searches.fetch_add(1, Ordering::Relaxed) < 2 {
                 ApiFault::Error(ApiError::unprocessable("no"))
             } else {
@@ -203,7 +230,10 @@ async fn one_of_two_simultaneous_operations_succeeds_although_lists_are_late() {
         let bench = Bench::new(&format!("{FAST}\nconsistency = {{ list_lag = \"{lag_s}s\" }}"));
         let run = async |caller| {
             let cloud = bench.cloud(caller);
-            bench.scaler(&cloud).run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {})).await
+            bench
+                .scaler(&cloud)
+                .run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
+                .await
         };
         let (first, second) = tokio::join!(run(1), run(2));
         let done = [&first, &second].into_iter().filter(|operation| is_done(operation)).count();
@@ -214,8 +244,9 @@ async fn one_of_two_simultaneous_operations_succeeds_although_lists_are_late() {
 
 #[tokio::test(start_paused = true)]
 async fn an_operation_interrupted_during_the_create_request_keeps_its_lock() {
-    let bench =
-        Bench::new(&format!("{FAST}\ncluster = {{ clones = 2 }}\nlatency = {{ min = \"200ms\", max = \"400ms\" }}"));
+    let bench = Bench::new(&format!(
+        "{FAST}\ncluster = {{ clones = 2 }}\nlatency = {{ min = \"200ms\", max = \"400ms\" }}"
+    ));
     let cloud = bench.cloud(1);
     let scaler = Arc::new(bench.scaler(&cloud));
     let stopped = Arc::clone(&scaler);
@@ -240,7 +271,9 @@ async fn an_operation_interrupted_during_the_create_request_keeps_its_lock() {
 #[tokio::test(start_paused = true)]
 async fn an_operation_interrupted_before_others_see_the_clone_keeps_its_lock() {
     for (lag_s, made) in [(6, 1), (0, 2)] {
-        let settings = format!("{FAST}\ncluster = {{ clones = 2 }}\nconsistency = {{ list_lag = \"{lag_s}s\" }}");
+        let settings = format!(
+            "{FAST}\ncluster = {{ clones = 2 }}\nconsistency = {{ list_lag = \"{lag_s}s\" }}"
+        );
         let mut bench = Bench::new(&settings);
         Arc::make_mut(&mut bench.policy).max = 5;
         let cloud = bench.cloud(1);
@@ -269,7 +302,10 @@ async fn a_booting_clone_counts_towards_the_minimum() {
     bench.by_hand("web001", World::delete_by_hand);
     bench.make_clone("web002", &[]);
     let down = bench.down().await;
-    assert!(matches!(down.outcome, Some(Outcome::Refused(_))), "it would serve any moment: {down:#?}");
+    assert!(
+        matches!(down.outcome, Some(Outcome::Refused(_))),
+        "it would serve any moment: {down:#?}"
+    );
     assert_eq!(bench.clones()[0].tags, ["web"]);
 }
 
@@ -278,7 +314,11 @@ async fn a_duplicate_created_by_one_request_is_removed() {
     let bench = Bench::new(&format!("{FAST}\ncluster = {{ clones = 2 }}"));
     bench.world.with(|world| {
         world.inject(|call| {
-            if call.method == "POST" && call.path == "/v2/droplets" { ApiFault::Duplicated } else { ApiFault::None }
+            if call.method == "POST" && call.path == "/v2/droplets" {
+                ApiFault::Duplicated
+            } else {
+                ApiFault::None
+            }
         });
     });
     bench.up().await;
@@ -290,8 +330,11 @@ async fn a_duplicate_created_by_one_request_is_removed() {
 #[tokio::test(start_paused = true)]
 async fn a_clone_that_appears_after_minutes_does_not_disappear_in_a_late_response() {
     for (seed, seconds) in (0..20).zip([75, 90].into_iter().cycle()) {
-        let late = format!("consistency = {{ droplet_found_after = '{seconds}s', lag = '60s', late_share = 0.5 }}");
-        let bench = Bench::seeded(&format!("{FAST}\n{late}\nboot = {{ time = '3m', jitter = 0.0 }}"), seed);
+        let late = format!(
+            "consistency = {{ droplet_found_after = '{seconds}s', lag = '60s', late_share = 0.5 }}"
+        );
+        let bench =
+            Bench::seeded(&format!("{FAST}\n{late}\nboot = {{ time = '3m', jitter = 0.0 }}"), seed);
         let up = bench.up().await;
         assert!(matches!(up.outcome, Some(Outcome::Done(_))), "seed {seed}: {:?}", up.outcome);
     }
@@ -299,7 +342,8 @@ async fn a_clone_that_appears_after_minutes_does_not_disappear_in_a_late_respons
 
 #[tokio::test(start_paused = true)]
 async fn a_clone_that_returns_to_the_cluster_while_another_drains_stays() {
-    let by_tag = "load_balancer = { tag = \"web\", healthy_after = \"3s\" }\ncluster = { clones = 2 }";
+    let by_tag =
+        "load_balancer = { tag = \"web\", healthy_after = \"3s\" }\ncluster = { clones = 2 }";
     let mut bench = Bench::new(by_tag);
     Arc::make_mut(&mut bench.spec).timing.drain = Duration::from_secs(3600);
     for (name, has_left) in [("web001", false), ("web002", true)] {
@@ -323,9 +367,15 @@ async fn a_clone_that_returns_to_the_cluster_while_another_drains_stays() {
         }
     };
     let cloud = bench.cloud(1);
-    bench.scaler(&cloud).run(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(rescue)).await;
+    bench
+        .scaler(&cloud)
+        .run(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(rescue))
+        .await;
     assert_eq!(bench.names(), ["web002"]);
-    assert_eq!((bench.clones()[0].attached, &*bench.clones()[0].tags), (true, &["web".to_owned()][..]));
+    assert_eq!(
+        (bench.clones()[0].attached, &*bench.clones()[0].tags),
+        (true, &["web".to_owned()][..])
+    );
 }
 
 #[tokio::test(start_paused = true)]

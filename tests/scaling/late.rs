@@ -80,8 +80,16 @@ async fn of_two_operations_that_start_together_one_gets_the_lock() {
     for lag in ["lag = '20s'", "lag = '60s'"] {
         let bench = late(1, lag, "").await;
         let (first, second) = tokio::join!(bench.up_by(2), bench.up_by(2));
-        let done = [&first, &second].into_iter().filter(|it| it.outcome.as_ref().is_some_and(Outcome::is_done));
-        assert_eq!((done.count(), bench.creates()), (1, 2), "{lag}: {:?} {:?}", first.outcome, second.outcome);
+        let done = [&first, &second]
+            .into_iter()
+            .filter(|it| it.outcome.as_ref().is_some_and(Outcome::is_done));
+        assert_eq!(
+            (done.count(), bench.creates()),
+            (1, 2),
+            "{lag}: {:?} {:?}",
+            first.outcome,
+            second.outcome
+        );
     }
 }
 
@@ -89,14 +97,19 @@ async fn of_two_operations_that_start_together_one_gets_the_lock() {
 async fn a_lock_that_was_renewed_after_a_late_response_still_counts() {
     let bench = late(1, "lag = '60s'", "").await;
     let lock = |age_s: i64| format!("dropscale:claim:web:{}:00000000000000ff", EPOCH + 120 - age_s);
-    // The first list is too old to show it, and it expires while the operation waits for its own lock.
+    // The first list is too old to show it, and it expires while the operation waits for its own
+    // lock.
     bench.tag_base(&lock(280));
     let renew = async {
         sleep(Duration::from_secs(15)).await;
         bench.tag_base(&lock(-15));
     };
     let (up, ()) = tokio::join!(bench.up(), renew);
-    assert!(matches!(up.outcome, Some(Outcome::Refused(_))) && bench.creates() == 0, "{:?}", up.outcome);
+    assert!(
+        matches!(up.outcome, Some(Outcome::Refused(_))) && bench.creates() == 0,
+        "{:?}",
+        up.outcome
+    );
 }
 
 fn protect(world: &mut World, id: u64) {
@@ -114,7 +127,8 @@ async fn a_person_stops_a_removal_in_the_last_second_of_draining() {
     let ways: [fn(&mut World, u64); 2] = [protect, remove_draining_tag];
     for (lag, keep) in LAGS.into_iter().flat_map(|lag| ways.map(|keep| (lag, keep))) {
         let bench = late(1, lag, "").await;
-        let (cloud, (draining, mut is_draining)) = (bench.cloud(1), tokio::sync::watch::channel(false));
+        let (cloud, (draining, mut is_draining)) =
+            (bench.cloud(1), tokio::sync::watch::channel(false));
         let report = move |state: &OperationState| {
             draining.send_replace(state.current().is_some_and(|now| now.phase == Phase::Drain));
         };
@@ -124,10 +138,20 @@ async fn a_person_stops_a_removal_in_the_last_second_of_draining() {
             sleep(Duration::from_secs(59)).await;
             bench.by_hand("web001", keep);
         };
-        let (down, ()) = tokio::join!(scaler.run(bench.observer(&cloud), by_hand(down()), Arc::new(report)), person);
-        assert!(down.outcome.as_ref().unwrap().text().contains("web001 is not removed"), "{lag}: {:?}", down.outcome);
+        let (down, ()) = tokio::join!(
+            scaler.run(bench.observer(&cloud), by_hand(down()), Arc::new(report)),
+            person
+        );
+        assert!(
+            down.outcome.as_ref().unwrap().text().contains("web001 is not removed"),
+            "{lag}: {:?}",
+            down.outcome
+        );
         assert_eq!(bench.clones()[0].status, "active", "{lag}");
-        assert!(!bench.clones()[0].tags.iter().any(|tag| tag.starts_with("dropscale-check:")), "{lag}");
+        assert!(
+            !bench.clones()[0].tags.iter().any(|tag| tag.starts_with("dropscale-check:")),
+            "{lag}"
+        );
     }
 }
 
@@ -135,7 +159,8 @@ async fn a_person_stops_a_removal_in_the_last_second_of_draining() {
 async fn a_protection_before_the_shutdown_stops_the_deletion() {
     for lag in LAGS {
         let bench = late(1, lag, "").await;
-        let (cloud, world, id) = (bench.cloud(1), bench.world.clone(), bench.by_hand("web001", |_, id| id));
+        let (cloud, world, id) =
+            (bench.cloud(1), bench.world.clone(), bench.by_hand("web001", |_, id| id));
         let report = move |state: &OperationState| {
             if state.current().is_some_and(|now| now.phase == Phase::Shutdown) {
                 world.with(|world| protect(world, id));
@@ -159,7 +184,9 @@ async fn a_clone_is_put_back_if_it_has_left_in_spite_of_an_error() {
     let bench = late(1, "lag = '20s'", "").await;
     bench.world.with(|world| {
         world.inject(|call| match call.method {
-            "DELETE" if call.path.ends_with("/droplets") => ApiFault::ErrorAfter(ApiError::unprocessable("no")),
+            "DELETE" if call.path.ends_with("/droplets") => {
+                ApiFault::ErrorAfter(ApiError::unprocessable("no"))
+            }
             _ => ApiFault::None,
         });
     });
@@ -180,7 +207,8 @@ async fn a_new_clone_is_detached_before_its_deletion_if_it_has_joined_in_spite_o
     });
     assert!(matches!(bench.run(Change::Up(1)).await.outcome, Some(Outcome::Failed(_))));
     let log = bench.world.with(|world| world.log().to_vec());
-    let deletion = |path| log.iter().position(|call| call.method == "DELETE" && call.path.starts_with(path));
+    let deletion =
+        |path| log.iter().position(|call| call.method == "DELETE" && call.path.starts_with(path));
     let [detached, deleted] = ["/v2/load_balancers/", "/v2/droplets/"].map(deletion);
     assert!(detached.is_some() && detached < deleted, "{detached:?}, {deleted:?}");
 }
@@ -196,7 +224,13 @@ async fn a_release_that_another_machine_has_just_started_does_not_seem_to_have_e
             while bench.look().await.releasing.is_none() {
                 sleep(Duration::from_secs(1)).await;
             }
-            Box::pin(controller.release(&deployment, &|_| {}, Arc::new(|_| {}), std::future::pending())).await
+            Box::pin(controller.release(
+                &deployment,
+                &|_| {},
+                Arc::new(|_| {}),
+                std::future::pending(),
+            ))
+            .await
         };
         assert_eq!(tokio::join!(start, follow).1.result, Ok(()), "{delay:?}");
     }
@@ -208,9 +242,14 @@ async fn a_single_404_changes_nothing() {
         let undisturbed = cluster(1, "");
         undisturbed.run(change.clone()).await;
         let is_read_by_id = |call: &&Call| {
-            call.method == "GET" && ["/v2/droplets/", "/v2/load_balancers/"].iter().any(|it| call.path.starts_with(it))
+            call.method == "GET"
+                && ["/v2/droplets/", "/v2/load_balancers/"]
+                    .iter()
+                    .any(|it| call.path.starts_with(it))
         };
-        for call in undisturbed.world.with(|world| world.log().to_vec()).iter().filter(is_read_by_id) {
+        for call in
+            undisturbed.world.with(|world| world.log().to_vec()).iter().filter(is_read_by_id)
+        {
             let bench = cluster(1, "");
             bench.fail(call.number, ApiFault::Error(ApiError::not_found()));
             let outcome = bench.run(change.clone()).await.outcome.unwrap();
@@ -225,9 +264,20 @@ async fn an_api_that_is_later_than_the_limit_causes_a_backoff_and_no_removal() {
     let bench = cluster(1, "consistency.lag = '3m'");
     sleep(MINUTE * 4).await;
     let cloud = bench.cloud(1);
-    let outcome = bench.scaler(&cloud).run(bench.observer(&cloud), automatic(down()), Arc::new(|_| {})).await.outcome;
-    assert!(matches!(&outcome, Some(Outcome::Failed(text)) if text.contains("cannot be read back")), "{outcome:?}");
-    assert!(matches!(&bench.traces()[..], [tag] if tag.starts_with("dropscale:backoff:")), "{:?}", bench.traces());
+    let outcome = bench
+        .scaler(&cloud)
+        .run(bench.observer(&cloud), automatic(down()), Arc::new(|_| {}))
+        .await
+        .outcome;
+    assert!(
+        matches!(&outcome, Some(Outcome::Failed(text)) if text.contains("cannot be read back")),
+        "{outcome:?}"
+    );
+    assert!(
+        matches!(&bench.traces()[..], [tag] if tag.starts_with("dropscale:backoff:")),
+        "{:?}",
+        bench.traces()
+    );
     assert_eq!(bench.names(), ["web001"]);
 }
 
@@ -237,8 +287,15 @@ async fn a_backoff_or_pause_that_the_first_list_lacks_holds() {
         let bench = late(1, "lag = '60s'", "").await;
         bench.tag_base(&tag.replace("{until}", &(EPOCH + 600).to_string()));
         let cloud = bench.cloud(1);
-        let up = bench.scaler(&cloud).run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {})).await;
-        assert!(matches!(up.outcome, Some(Outcome::Refused(_))) && bench.creates() == 0, "{tag}: {:?}", up.outcome);
+        let up = bench
+            .scaler(&cloud)
+            .run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
+            .await;
+        assert!(
+            matches!(up.outcome, Some(Outcome::Refused(_))) && bench.creates() == 0,
+            "{tag}: {:?}",
+            up.outcome
+        );
     }
 }
 
@@ -255,17 +312,24 @@ async fn the_last_write_of_an_operation_that_ends_after_our_lock_was_written_cou
     };
     let (cloud, operation) = (bench.cloud(1), automatic(Change::Up(1)));
     let scaler = bench.scaler(&cloud);
-    let (up, ()) = tokio::join!(scaler.run(bench.observer(&cloud), operation, Arc::new(|_| {})), other_ends);
-    assert!(matches!(up.outcome, Some(Outcome::Refused(_))) && bench.creates() == 0, "{:?}", up.outcome);
+    let (up, ()) =
+        tokio::join!(scaler.run(bench.observer(&cloud), operation, Arc::new(|_| {})), other_ends);
+    assert!(
+        matches!(up.outcome, Some(Outcome::Refused(_))) && bench.creates() == 0,
+        "{:?}",
+        up.outcome
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_operation_stops_at_once_and_is_finished_whatever_it_waits_for() {
     for lag in sample(2, ["lag = '60s', late_share = 0.5", "lag = '60s'"]) {
-        for (change, seconds) in
-            [Change::Up(1), down()].iter().flat_map(|it| (10..600).step_by(35).map(move |s| (it, s)))
+        for (change, seconds) in [Change::Up(1), down()]
+            .iter()
+            .flat_map(|it| (10..600).step_by(35).map(move |s| (it, s)))
         {
-            let (bench, context) = (late(1, lag, "").await, format!("{lag}: {change:?} after {seconds}s"));
+            let (bench, context) =
+                (late(1, lag, "").await, format!("{lag}: {change:?} after {seconds}s"));
             let (started, time) = (Instant::now(), Duration::from_secs(seconds));
             bench.controller().run(by_hand(change.clone()), Arc::new(|_| {}), sleep(time)).await;
             assert!(started.elapsed() <= time, "{context}");
@@ -296,5 +360,9 @@ async fn an_api_that_is_on_time_causes_no_wait() {
     assert!(bench.down().await.outcome.unwrap().is_done());
     let timing = Timing::default();
     // The first poll after the shutdown comes too early.
-    assert!(started.elapsed() <= timing.lock_settle + timing.drain + timing.step_poll, "{:?}", started.elapsed());
+    assert!(
+        started.elapsed() <= timing.lock_settle + timing.drain + timing.step_poll,
+        "{:?}",
+        started.elapsed()
+    );
 }

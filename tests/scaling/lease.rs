@@ -12,7 +12,8 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::bench::{Bench, by_hand};
 
-const FAST: &str = "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }";
+const FAST: &str =
+    "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }";
 
 /// The locks on the base droplet.
 fn claims(world: &World) -> Vec<Lock> {
@@ -35,8 +36,10 @@ async fn a_long_operation_keeps_its_lock() {
         loop {
             tokio::time::sleep(Duration::from_secs(7)).await;
             let cloud = bench.cloud(2);
-            let other =
-                bench.scaler(&cloud).run(bench.observer(&cloud), by_hand(Change::Up(1)), Arc::new(|_| {})).await;
+            let other = bench
+                .scaler(&cloud)
+                .run(bench.observer(&cloud), by_hand(Change::Up(1)), Arc::new(|_| {}))
+                .await;
             assert!(matches!(other.outcome, Some(Outcome::Refused(_))), "{other:#?}");
         }
     };
@@ -48,7 +51,9 @@ async fn a_long_operation_keeps_its_lock() {
     assert!(begun.elapsed() > Lock::LEASE * 5);
     bench.check_settled("a long drain");
     // A renewal takes three requests, and happens at most three times while a lock is valid.
-    let renewals = bench.mutations().iter().filter(|m| m.starts_with("POST /v2/tags/dropscale:claim")).count() - 1;
+    let renewals =
+        bench.mutations().iter().filter(|m| m.starts_with("POST /v2/tags/dropscale:claim")).count()
+            - 1;
     assert!((13..=20).contains(&renewals), "{renewals}");
 }
 
@@ -60,9 +65,13 @@ async fn the_lock_is_visible_during_the_whole_operation() {
     bench.world.with(|world| {
         world.before_each_call(move |call, world| {
             // The operation runs until the draining tag is removed.
-            if world.droplets().any(|d| d.tags.iter().any(|tag| tag.starts_with("dropscale:draining"))) {
+            if world
+                .droplets()
+                .any(|d| d.tags.iter().any(|tag| tag.starts_with("dropscale:draining")))
+            {
                 let newest = claims(world).into_iter().map(|claim| claim.at.as_millisecond()).max();
-                let age = Duration::from_millis(u64::try_from(call.at_ms - newest.unwrap()).unwrap());
+                let age =
+                    Duration::from_millis(u64::try_from(call.at_ms - newest.unwrap()).unwrap());
                 let mut worst = seen.lock().unwrap();
                 *worst = age.max(*worst);
             }
@@ -80,7 +89,8 @@ async fn an_operation_that_cannot_renew_its_lock_ends_before_others_can_start() 
     bench.world.with(|world| {
         let mut written = 0;
         world.inject(move |call| {
-            let is_claim = call.method == "POST" && call.path.starts_with("/v2/tags/dropscale:claim");
+            let is_claim =
+                call.method == "POST" && call.path.starts_with("/v2/tags/dropscale:claim");
             written += u32::from(is_claim);
             if is_claim && written > 1 { ApiFault::ConnectionLost } else { ApiFault::None }
         });
@@ -107,7 +117,10 @@ async fn a_killed_controller_blocks_others_until_its_lock_expires() {
     assert!(matches!(refused.outcome, Some(Outcome::Refused(_))), "{refused:#?}");
     tokio::time::sleep(Lock::LEASE + Duration::from_secs(1)).await;
     let up = bench.up().await;
-    assert!(!matches!(&up.outcome, Some(Outcome::Refused(text)) if text.contains("under way")), "{up:#?}");
+    assert!(
+        !matches!(&up.outcome, Some(Outcome::Refused(text)) if text.contains("under way")),
+        "{up:#?}"
+    );
 }
 
 /// A local clock that is changed.
@@ -137,8 +150,11 @@ async fn changing_the_local_clock_does_not_lose_the_lock() {
             loop {
                 tokio::time::sleep(Duration::from_secs(1)).await;
                 let now = bench.clock.now();
-                let is_draining = bench.traces().iter().any(|tag| tag.starts_with("dropscale:draining"));
-                let is_held = bench.world.with(|world| claims(world).iter().any(|claim| !claim.is_expired(now)));
+                let is_draining =
+                    bench.traces().iter().any(|tag| tag.starts_with("dropscale:draining"));
+                let is_held = bench
+                    .world
+                    .with(|world| claims(world).iter().any(|claim| !claim.is_expired(now)));
                 assert!(is_held || !is_draining, "{set_s}: nobody holds the cluster at {now}");
             }
         };
@@ -174,7 +190,11 @@ async fn a_create_request_that_outlives_its_lock_is_not_repeated() {
     let up = bench.up().await;
     assert!(matches!(up.outcome, Some(Outcome::Failed(_))), "{up:#?}");
     bench.world.with(World::clear_injection);
-    assert_eq!(bench.world.with(|world| claims(world).len()), 1, "it may not be seen yet, and be made once more");
+    assert_eq!(
+        bench.world.with(|world| claims(world).len()),
+        1,
+        "it may not be seen yet, and be made once more"
+    );
     bench.settle().await;
     assert_eq!((bench.creates(), bench.count()), (1, bench.policy.max));
 }
@@ -188,7 +208,10 @@ async fn a_long_drain_continues_where_it_was_interrupted() {
     assert!(died.is_err());
     while !bench.names().is_empty() {
         let cloud = bench.cloud(2);
-        bench.scaler(&cloud).run(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {})).await;
+        bench
+            .scaler(&cloud)
+            .run(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {}))
+            .await;
         tokio::time::sleep(Duration::from_secs(30)).await;
     }
     let took = begun.elapsed();
@@ -222,7 +245,8 @@ async fn attaching_a_clone_repeatedly_does_not_lock_the_cluster_forever() {
 /// The lock is renewed at the same time, which must not delay the change.
 #[tokio::test(start_paused = true)]
 async fn a_clone_is_read_right_before_its_shutdown_and_deletion() {
-    let scenario = format!("{FAST}\ncluster = {{ clones = 1 }}\nlatency = {{ min = \"9s\", max = \"11s\" }}");
+    let scenario =
+        format!("{FAST}\ncluster = {{ clones = 1 }}\nlatency = {{ min = \"9s\", max = \"11s\" }}");
     for drain_s in (0..Lock::LEASE.as_secs()).step_by(5) {
         let mut bench = Bench::new(&scenario);
         Arc::make_mut(&mut bench.spec).timing.drain = Duration::from_secs(drain_s);
@@ -236,8 +260,16 @@ async fn a_clone_is_read_right_before_its_shutdown_and_deletion() {
         for pair in deeds {
             let read = (pair[0].method, pair[0].path.as_str());
             let droplet = pair[1].path.trim_end_matches("/actions");
-            assert_eq!(read, ("GET", droplet), "before {} after a drain of {drain_s} s", pair[1].path);
-            assert!(pair[1].at_ms - pair[0].at_ms <= 11_000, "it waited for more than the response");
+            assert_eq!(
+                read,
+                ("GET", droplet),
+                "before {} after a drain of {drain_s} s",
+                pair[1].path
+            );
+            assert!(
+                pair[1].at_ms - pair[0].at_ms <= 11_000,
+                "it waited for more than the response"
+            );
         }
     }
 }

@@ -13,7 +13,11 @@ async fn added(bench: &Bench) -> Droplet {
     let up = bench.up().await;
     assert!(up.outcome.as_ref().is_some_and(Outcome::is_done), "{up:#?}");
     let seen = bench.look().await;
-    seen.members.into_iter().map(|member| member.droplet).find(|droplet| droplet.name == "web002").unwrap()
+    seen.members
+        .into_iter()
+        .map(|member| member.droplet)
+        .find(|droplet| droplet.name == "web002")
+        .unwrap()
 }
 
 fn with(settings: &str) -> Bench {
@@ -22,9 +26,11 @@ fn with(settings: &str) -> Bench {
 
 #[tokio::test(start_paused = true)]
 async fn a_clone_gets_the_networks_of_the_base_droplet() {
-    for (settings, is_private, has_ipv6) in
-        [("", false, false), ("cluster = { private = true }", true, false), ("cluster = { ipv6 = true }", false, true)]
-    {
+    for (settings, is_private, has_ipv6) in [
+        ("", false, false),
+        ("cluster = { private = true }", true, false),
+        ("cluster = { ipv6 = true }", false, true),
+    ] {
         let clone = added(&with(settings)).await;
         assert_eq!((clone.is_private(), clone.has_ipv6()), (is_private, has_ipv6), "{settings}");
     }
@@ -39,9 +45,13 @@ async fn a_clone_gets_the_networks_of_the_base_droplet() {
 async fn a_clone_joins_the_project_of_the_load_balancer() {
     let bench = with("");
     added(&bench).await;
-    let project = |name| bench.by_hand(name, |world, id| world.droplet(id).unwrap().project.clone());
+    let project =
+        |name| bench.by_hand(name, |world, id| world.droplet(id).unwrap().project.clone());
     let balancer = bench.look().await.load_balancer.unwrap();
-    assert_eq!((Some(project("web002")), project("web002") == project("web001")), (balancer.project, false));
+    assert_eq!(
+        (Some(project("web002")), project("web002") == project("web001")),
+        (balancer.project, false)
+    );
 
     let mut bench = with("");
     Arc::make_mut(&mut bench.spec).clone.project = Some("missing".to_owned());
@@ -65,7 +75,8 @@ async fn a_firewall_that_does_not_protect_clones_is_reported_before_the_first_on
         let bench = with(&format!("firewall = {{ {firewall} }}\n{balancer}"));
         let seen = bench.look().await;
         let found = findings(&seen, &bench.spec, &bench.policy);
-        let plan = Change::Up(1).plan(&seen, &bench.spec, &bench.policy, PlanOptions::default()).unwrap();
+        let plan =
+            Change::Up(1).plan(&seen, &bench.spec, &bench.policy, PlanOptions::default()).unwrap();
         for texts in [found.iter().map(Finding::text).collect(), plan.warnings] {
             let text = texts.join("; ");
             assert!(

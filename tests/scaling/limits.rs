@@ -22,10 +22,18 @@ async fn limits_apply_on_every_machine_until_they_end() {
     let (mut first, mut second) = (bench.controller(), bench.controller());
     let change = async |limits| {
         let operation = Operation::requested(Change::Limit(limits));
-        bench.controller().run(operation, Arc::new(|_| {}), std::future::pending()).await.outcome.unwrap()
+        bench
+            .controller()
+            .run(operation, Arc::new(|_| {}), std::future::pending())
+            .await
+            .outcome
+            .unwrap()
     };
     let done = change(Some(limits)).await;
-    assert!(matches!(&done, Outcome::Done(text) if text.starts_with("min 3, max 9 until ")), "{done:?}");
+    assert!(
+        matches!(&done, Outcome::Done(text) if text.starts_with("min 3, max 9 until ")),
+        "{done:?}"
+    );
     let evaluation = second.evaluate().await.unwrap();
     assert_eq!((evaluation.policy.min, evaluation.policy.max), (3, 9));
     let texts: Vec<String> = evaluation.findings.iter().map(Finding::text).collect();
@@ -49,7 +57,8 @@ async fn limits_that_have_ended_are_deleted() {
     let bench = Bench::new("");
     let (at, mut controller) = (bench.clock.now(), bench.controller());
     let until = at + std::time::Duration::from_secs(60);
-    let operation = Operation::requested(Change::Limit(Some(TemporaryLimits { at, until, min: 1, max: 9 })));
+    let operation =
+        Operation::requested(Change::Limit(Some(TemporaryLimits { at, until, min: 1, max: 9 })));
     controller.run(operation, Arc::new(|_| {}), std::future::pending()).await;
     tokio::time::sleep(std::time::Duration::from_secs(61)).await;
     let evaluation = controller.evaluate().await.unwrap();
@@ -68,14 +77,18 @@ async fn an_earlier_release_changes_nothing_while_limits_apply() {
     let controller = bench.controller();
     let limits = TemporaryLimits { at, until, min: 1, max: 2 };
     controller.run(operation(Some(limits)), Arc::new(|_| {}), std::future::pending()).await;
-    let earlier = Arc::new(dropscale::simulator::SimulatedCloud::clone(&bench.cloud(4)).as_second_release());
+    let earlier =
+        Arc::new(dropscale::simulator::SimulatedCloud::clone(&bench.cloud(4)).as_second_release());
     let up = async || {
         let observer = bench.observer(&earlier);
         let up = Operation::requested(Change::Up(1));
         bench.scaler(&earlier).run(observer, up, Arc::new(|_| {})).await.outcome.unwrap()
     };
     let refused = up().await;
-    assert!(matches!(&refused, Outcome::Refused(text) if text.contains("newer version")), "{refused:?}");
+    assert!(
+        matches!(&refused, Outcome::Refused(text) if text.contains("newer version")),
+        "{refused:?}"
+    );
     controller.run(operation(None), Arc::new(|_| {}), std::future::pending()).await;
     assert!(matches!(up().await, Outcome::Done(_)));
 }
@@ -85,7 +98,8 @@ async fn the_service_scales_up_soon_after_the_account_has_room_again() {
     let make_room: [fn(&mut World); 2] = [
         |world| world.set_droplet_limit(4),
         |world| {
-            let other = world.droplets().find(|droplet| !droplet.name.starts_with("web")).unwrap().id;
+            let other =
+                world.droplets().find(|droplet| !droplet.name.starts_with("web")).unwrap().id;
             world.delete_by_hand(other);
         },
     ];
@@ -93,7 +107,8 @@ async fn the_service_scales_up_soon_after_the_account_has_room_again() {
         let mut bench = Bench::new("account.droplet_limit = 3\nothers.droplets = 1");
         bench.configure().min = 4;
         let service = crate::release::large::worker(&bench, true);
-        let refusals = || service.state.borrow().clusters[0].decision.as_ref().unwrap().blocked_by.clone();
+        let refusals =
+            || service.state.borrow().clusters[0].decision.as_ref().unwrap().blocked_by.clone();
         sleep(Duration::from_secs(300)).await;
         assert_eq!((refusals(), bench.creates()), (vec![Refusal::DropletLimit { limit: 3 }], 0));
         bench.world.with(make_room);
@@ -109,8 +124,12 @@ async fn a_pause_replaces_the_previous_one_and_can_be_ended() {
     for until in [Some(hour * 2), Some(hour), None] {
         let (cloud, pause) = (bench.cloud(1), until.map(|time| Pause { until: start + time }));
         let requested = program::Operation::requested(program::Change::Pause(pause));
-        let operation =
-            Box::pin(bench.scaler(&cloud).run_any(bench.observer(&cloud), requested, Arc::new(|_| {}))).await;
+        let operation = Box::pin(bench.scaler(&cloud).run_any(
+            bench.observer(&cloud),
+            requested,
+            Arc::new(|_| {}),
+        ))
+        .await;
         assert!(operation.outcome.as_ref().is_some_and(Outcome::is_done), "{operation:?}");
         assert_eq!(bench.look().await.pauses, Vec::from_iter(pause));
     }

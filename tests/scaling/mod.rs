@@ -1,5 +1,5 @@
-//! Operations on the simulated cloud in virtual time: without errors, with an error or a kill at each request, and with several
-//! controllers.
+//! Operations on the simulated cloud in virtual time: without errors, with an error or a kill at
+//! each request, and with several controllers.
 
 pub mod bench;
 mod called_off;

@@ -1,4 +1,5 @@
-//! What people do with a single droplet: take it out of the load balancer, put it back, and power it on.
+//! What people do with a single droplet: take it out of the load balancer, put it back, and power
+//! it on.
 
 use std::time::Duration;
 
@@ -12,7 +13,8 @@ use super::bench::Bench;
 use crate::sample::sample;
 
 const FAST: &str = "metrics = { step = \"10s\", lag = \"1s\" }\ncluster = { clones = 2 }";
-const BALANCERS: [&str; 3] = ["", "load_balancer = { tag = \"web\" }", "load_balancer = { tag = \"lb\" }"];
+const BALANCERS: [&str; 3] =
+    ["", "load_balancer = { tag = \"web\" }", "load_balancer = { tag = \"lb\" }"];
 
 fn id(bench: &Bench, name: &str) -> DropletId {
     DropletId(bench.by_hand(name, |_, id| id))
@@ -82,9 +84,11 @@ async fn a_clone_that_a_person_protected_stays_protected() {
 
 #[tokio::test(start_paused = true)]
 async fn the_base_droplet_can_be_taken_out_unless_that_would_hide_it() {
-    for (balancer, expected) in
-        BALANCERS.into_iter().zip(["no longer gets", "To switch without downtime", "no longer gets"])
-    {
+    for (balancer, expected) in BALANCERS.into_iter().zip([
+        "no longer gets",
+        "To switch without downtime",
+        "no longer gets",
+    ]) {
         let bench = bench(balancer);
         sleep(Duration::from_secs(60)).await;
         let base = id(&bench, "web-base");
@@ -98,7 +102,9 @@ async fn the_base_droplet_can_be_taken_out_unless_that_would_hide_it() {
 
 #[tokio::test(start_paused = true)]
 async fn a_droplet_is_powered_on() {
-    for (balancer, name) in BALANCERS.into_iter().flat_map(|balancer| [(balancer, "web-base"), (balancer, "web002")]) {
+    for (balancer, name) in
+        BALANCERS.into_iter().flat_map(|balancer| [(balancer, "web-base"), (balancer, "web002")])
+    {
         let bench = bench(balancer);
         bench.by_hand(name, World::power_off);
         let on = bench.run(Change::PowerOn(id(&bench, name))).await;
@@ -157,7 +163,10 @@ async fn an_interrupted_change_can_be_repeated() {
                 let context = format!("{balancer}, {:?} killed at call {call}", make(clone));
                 assert!(is_attached(&bench, "web002"), "{context}");
                 let tags = tags(&bench, "web002");
-                assert!(!tags.iter().any(|tag| tag == PROTECT_TAG || tag == DETACHED_TAG), "{context}: {tags:?}");
+                assert!(
+                    !tags.iter().any(|tag| tag == PROTECT_TAG || tag == DETACHED_TAG),
+                    "{context}: {tags:?}"
+                );
                 assert_eq!(bench.names(), ["web001", "web002"], "{context}");
             }
         }

@@ -29,11 +29,15 @@ async fn up_adds_a_serving_clone_and_leaves_only_the_marker() {
 async fn clone_names_may_contain_dashes() {
     let bench = Bench::new(&format!("{FAST}\ncluster = {{ prefix = \"web-\", clones = 0 }}"));
     bench.make("web-01", &["web", "dropscale:clone:web:web-"]);
-    let names = || bench.world.with(|world| world.droplets().map(|d| d.name.clone()).collect::<Vec<_>>());
+    let names =
+        || bench.world.with(|world| world.droplets().map(|d| d.name.clone()).collect::<Vec<_>>());
     assert!(bench.up().await.outcome.is_some_and(|outcome| outcome.is_done()));
     assert_eq!(names(), ["web-base", "web-01", "web-002"]);
     let cloud = bench.cloud(2);
-    let next = bench.scaler(&cloud).run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {})).await;
+    let next = bench
+        .scaler(&cloud)
+        .run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
+        .await;
     assert!(text(next.outcome.as_ref()).contains("cooling down"), "the marker is read: {next:#?}");
     assert!(bench.down().await.outcome.is_some_and(|outcome| outcome.is_done()));
     assert_eq!(names(), ["web-base", "web-002"], "the other one is not behind the load balancer");
@@ -66,7 +70,10 @@ async fn fault_11_a_clone_leaves_the_load_balancer_before_it_is_shut_down() {
     // The droplet cannot be deleted until its shutdown has ended.
     trigger.dedup();
     assert!(trigger[0].starts_with("DELETE /v2/load_balancers/"), "{trigger:?}");
-    assert_eq!(trigger[1..], [format!("POST /v2/droplets/{id}/actions"), format!("DELETE /v2/droplets/{id}")]);
+    assert_eq!(
+        trigger[1..],
+        [format!("POST /v2/droplets/{id}/actions"), format!("DELETE /v2/droplets/{id}")]
+    );
     bench.check_settled("down");
 }
 
@@ -88,7 +95,10 @@ async fn a_clone_that_is_off_is_removed_without_a_shutdown() {
 async fn a_shutdown_without_effect_delays_a_removal_only_once() {
     let bench = Bench::new(&format!("{FAST}\nboot = {{ ignored_shutdowns = 1.0 }}"));
     let down = bench.down().await;
-    assert!(matches!(down.outcome, Some(Outcome::Failed(_))), "the action blocks the deletion: {down:#?}");
+    assert!(
+        matches!(down.outcome, Some(Outcome::Failed(_))),
+        "the action blocks the deletion: {down:#?}"
+    );
     bench.settle().await;
     assert_eq!((bench.names(), shutdowns(&bench)), (Vec::new(), 1));
     bench.check_settled("down");
@@ -126,12 +136,16 @@ async fn a_droplet_that_disappears_while_booting_is_a_failure() {
 #[tokio::test(start_paused = true)]
 async fn a_new_droplet_that_cannot_be_found_for_minutes_is_not_forgotten() {
     for (lag, is_in_time) in [("4m", true), ("8m", false), ("15m", false)] {
-        let bench = Bench::new(&format!("{FAST}\nconsistency = {{ droplet_found_after = \"{lag}\" }}"));
+        let bench =
+            Bench::new(&format!("{FAST}\nconsistency = {{ droplet_found_after = \"{lag}\" }}"));
         let up = bench.up().await;
         assert_eq!(up.outcome.as_ref().is_some_and(Outcome::is_done), is_in_time, "{lag}: {up:#?}");
         if !is_in_time {
             let again = bench.up().await;
-            assert!(matches!(again.outcome, Some(Outcome::Refused(_))), "{lag}: it may still appear: {again:#?}");
+            assert!(
+                matches!(again.outcome, Some(Outcome::Refused(_))),
+                "{lag}: it may still appear: {again:#?}"
+            );
         }
         tokio::time::sleep(Duration::from_secs(900)).await;
         bench.settle().await;
@@ -144,7 +158,8 @@ async fn a_new_droplet_that_cannot_be_found_for_a_moment_is_not_forgotten() {
     let bench = Bench::new(FAST);
     bench.world.with(|world| {
         world.inject(|call| {
-            let is_missing = call.path.starts_with("/v2/droplets/") && (12..20).contains(&(call.at_ms / 1000 - EPOCH));
+            let is_missing = call.path.starts_with("/v2/droplets/")
+                && (12..20).contains(&(call.at_ms / 1000 - EPOCH));
             if is_missing { ApiFault::Error(ApiError::not_found()) } else { ApiFault::None }
         });
     });
@@ -200,7 +215,11 @@ async fn fault_12_a_load_balancer_can_select_droplets_by_the_clusters_tag() {
     assert!(matches!(down.outcome, Some(Outcome::Done(_))), "{down:#?}");
     assert_eq!(bench.names(), ["web001"]);
     bench.check_settled("down");
-    assert!(!bench.mutations().iter().any(|m| m.contains("/load_balancers/")), "{:?}", bench.mutations());
+    assert!(
+        !bench.mutations().iter().any(|m| m.contains("/load_balancers/")),
+        "{:?}",
+        bench.mutations()
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -225,8 +244,9 @@ async fn a_load_balancer_can_select_droplets_by_its_own_tag() {
 
 #[tokio::test(start_paused = true)]
 async fn a_new_tag_that_cannot_be_used_immediately_does_not_end_an_operation() {
-    let bench =
-        Bench::new(&format!("{FAST}\nboot = {{ time = \"4m\" }}\nconsistency = {{ tag_usable_after = \"3s\" }}"));
+    let bench = Bench::new(&format!(
+        "{FAST}\nboot = {{ time = \"4m\" }}\nconsistency = {{ tag_usable_after = \"3s\" }}"
+    ));
     for operation in [bench.up().await, bench.down().await] {
         assert!(matches!(operation.outcome, Some(Outcome::Done(_))), "{operation:#?}");
     }

@@ -1,4 +1,5 @@
-//! dropscale changes only droplets that it created, and leaves clones alone that no operation works on.
+//! dropscale changes only droplets that it created, and leaves clones alone that no operation works
+//! on.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +26,14 @@ async fn auto(bench: &Bench) -> (Evaluation, Option<OperationState>) {
 
 fn controller(bench: &Bench) -> Controller<SimulatedCloud> {
     let nonces = Arc::new(|| Nonce::new(fastrand::u64(..)));
-    Controller::new(bench.cloud(1), Arc::clone(&bench.spec), Arc::clone(&bench.policy), &[], Duration::ZERO, nonces)
+    Controller::new(
+        bench.cloud(1),
+        Arc::clone(&bench.spec),
+        Arc::clone(&bench.policy),
+        &[],
+        Duration::ZERO,
+        nonces,
+    )
 }
 
 /// Runs `auto` every minute for an hour.
@@ -105,7 +113,8 @@ async fn the_only_healthy_droplet_is_not_removed_because_the_others_are_idle() {
     let bench = calm(&format!("{FAST}\ncluster = {{ clones = 3 }}"));
     let newest = id(&bench, "web003");
     bench.world.with(|world| {
-        let others: Vec<u64> = world.droplets_tagged("web").iter().map(|d| d.id).filter(|id| *id != newest).collect();
+        let others: Vec<u64> =
+            world.droplets_tagged("web").iter().map(|d| d.id).filter(|id| *id != newest).collect();
         for id in others {
             world.set_unhealthy(id, true);
         }
@@ -115,7 +124,11 @@ async fn the_only_healthy_droplet_is_not_removed_because_the_others_are_idle() {
     assert!(bench.names().contains(&"web003".to_owned()));
     assert!(!bench.mutations().iter().any(|request| request.starts_with("DELETE /v2/droplets/")));
     let (look, _) = auto(&bench).await;
-    assert!(look.decision.to_string().contains("the check itself may be wrong"), "{}", look.decision);
+    assert!(
+        look.decision.to_string().contains("the check itself may be wrong"),
+        "{}",
+        look.decision
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -125,13 +138,17 @@ async fn the_last_healthy_droplet_is_not_even_removed_on_request() {
     bench.world.with(|world| world.set_unhealthy(base, true));
     tokio::time::sleep(Duration::from_secs(60)).await;
     let down = bench.down().await;
-    assert!(matches!(&down.outcome, Some(Outcome::Refused(why)) if why.contains("minimum of 1")), "{down:#?}");
+    assert!(
+        matches!(&down.outcome, Some(Outcome::Refused(why)) if why.contains("minimum of 1")),
+        "{down:#?}"
+    );
     assert_eq!(bench.names(), ["web001"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn no_removal_starts_that_would_leave_mostly_failing_droplets() {
-    let bench = calm(&format!("{FAST}\ncluster = {{ clones = 2 }}\nload_balancer = {{ tag = \"web\" }}"));
+    let bench =
+        calm(&format!("{FAST}\ncluster = {{ clones = 2 }}\nload_balancer = {{ tag = \"web\" }}"));
     bench.make("db-1", &["web"]);
     tokio::time::sleep(Duration::from_secs(600)).await;
     let clones = ["web001", "web002"].map(|name| id(&bench, name));
@@ -159,15 +176,26 @@ async fn a_clone_that_a_person_detaches_is_left_alone() {
             world.set_unhealthy(id, true);
         });
         auto_for_an_hour(&bench).await;
-        assert_eq!((bench.names(), changes(&bench, debugged)), (vec!["web002".to_owned()], Vec::new()), "{settings}");
+        assert_eq!(
+            (bench.names(), changes(&bench, debugged)),
+            (vec!["web002".to_owned()], Vec::new()),
+            "{settings}"
+        );
         let (look, _) = auto(&bench).await;
-        let found = look.findings.iter().find(|found| found.droplet.is_some_and(|d| d.0 == debugged)).unwrap();
+        let found = look
+            .findings
+            .iter()
+            .find(|found| found.droplet.is_some_and(|d| d.0 == debugged))
+            .unwrap();
         assert!(found.monthly().is_some() && found.is_removable, "{settings}: {found:?}");
         // A person may remove it by name.
         let observer = bench.observer(&bench.cloud(1));
         let target = Selection::Droplets(found.droplet.into_iter().collect());
         let cloud = bench.cloud(1);
-        let down = bench.scaler(&cloud).run(observer, by_hand(Change::Down(target)), Arc::new(|_| {})).await;
+        let down = bench
+            .scaler(&cloud)
+            .run(observer, by_hand(Change::Down(target)), Arc::new(|_| {}))
+            .await;
         assert!(down.outcome.as_ref().is_some_and(Outcome::is_done), "{settings}: {down:#?}");
         assert_eq!(bench.names(), [""; 0]);
     }
@@ -179,7 +207,9 @@ async fn a_clone_has_its_ownership_tag_from_the_create_request_on() {
     bench.world.with(|world| {
         world.after_each_call(|call, world| {
             if call.method == "POST" && call.path == "/v2/droplets" {
-                assert!(world.droplets().find(|d| d.name == "web002").unwrap().tags.contains(OWNERSHIP));
+                assert!(
+                    world.droplets().find(|d| d.name == "web002").unwrap().tags.contains(OWNERSHIP)
+                );
             }
         });
     });
@@ -195,7 +225,11 @@ async fn a_failing_clone_is_replaced_if_that_is_configured() {
     bench.by_hand("web001", |world, id| world.set_unhealthy(id, true));
     Arc::make_mut(&mut bench.policy).max = 3;
     auto_for_an_hour(&bench).await;
-    assert_eq!((id(&bench, "web001"), changes(&bench, sick)), (sick, Vec::new()), "this is off by default");
+    assert_eq!(
+        (id(&bench, "web001"), changes(&bench, sick)),
+        (sick, Vec::new()),
+        "this is off by default"
+    );
     Arc::make_mut(&mut bench.policy).replace_unhealthy_after = Some(Duration::from_secs(600));
     let (_, operation) = auto(&bench).await;
     assert_eq!(operation.map(|operation| operation.kind), Some(OperationKind::DOWN));
@@ -205,10 +239,16 @@ async fn a_failing_clone_is_replaced_if_that_is_configured() {
 }
 
 /// Scales down by itself, and does something as soon as this phase has started.
-async fn auto_down_while(bench: &Bench, phase: Phase, operation: fn(&mut World, u64)) -> OperationState {
+async fn auto_down_while(
+    bench: &Bench,
+    phase: Phase,
+    operation: fn(&mut World, u64),
+) -> OperationState {
     let (world, is_done) = (bench.world.clone(), AtomicBool::new(false));
     let report = move |state: &OperationState| {
-        if state.current().is_some_and(|now| now.phase == phase) && !is_done.swap(true, Ordering::Relaxed) {
+        if state.current().is_some_and(|now| now.phase == phase)
+            && !is_done.swap(true, Ordering::Relaxed)
+        {
             world.with(|world| {
                 let id = state.droplet().map_or(0, |id| id.0);
                 operation(world, id);
@@ -228,7 +268,10 @@ async fn a_clone_that_someone_takes_out_right_before_its_removal_stays() {
     let down = auto_down_while(&bench, Phase::Mark, World::detach_by_hand).await;
     assert!(matches!(down.outcome, Some(Outcome::Refused(_))), "{down:#?}");
     let clone = bench.clones().remove(1);
-    assert_eq!((clone.status, clone.attached, &*clone.tags), ("active", false, &["web".to_owned()][..]));
+    assert_eq!(
+        (clone.status, clone.attached, &*clone.tags),
+        ("active", false, &["web".to_owned()][..])
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -237,8 +280,12 @@ async fn a_draining_clone_serves_again_if_the_others_fail() {
         let mut bench = Bench::new(&format!("{FAST}\ncluster = {{ clones = 2 }}\n{balancer}"));
         Arc::make_mut(&mut bench.spec).timing.drain = Duration::from_secs(120);
         let down = auto_down_while(&bench, Phase::Drain, |world, leaving| {
-            let others: Vec<u64> =
-                world.droplets_tagged("web").iter().map(|d| d.id).filter(|id| *id != leaving).collect();
+            let others: Vec<u64> = world
+                .droplets_tagged("web")
+                .iter()
+                .map(|d| d.id)
+                .filter(|id| *id != leaving)
+                .collect();
             for id in others {
                 world.set_unhealthy(id, true);
             }
@@ -264,7 +311,10 @@ async fn an_unfinished_removal_waits_while_the_load_balancer_is_not_found() {
     });
     Arc::make_mut(&mut bench.spec).load_balancer = "misspelt".to_owned();
     let cloud = bench.cloud(1);
-    let recovery = bench.scaler(&cloud).run(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {})).await;
+    let recovery = bench
+        .scaler(&cloud)
+        .run(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {}))
+        .await;
     assert!(matches!(recovery.outcome, Some(Outcome::Refused(_))), "{recovery:#?}");
     assert_eq!(bench.names(), ["web001"]);
 }
@@ -293,7 +343,10 @@ async fn a_clone_without_the_clusters_tag_can_be_removed_by_name() {
     });
     let target = Selection::Droplets(vec![DropletId(id(&bench, "web002"))]);
     let cloud = bench.cloud(1);
-    let down = bench.scaler(&cloud).run(bench.observer(&cloud), by_hand(Change::Down(target)), Arc::new(|_| {})).await;
+    let down = bench
+        .scaler(&cloud)
+        .run(bench.observer(&cloud), by_hand(Change::Down(target)), Arc::new(|_| {}))
+        .await;
     assert!(down.outcome.as_ref().is_some_and(Outcome::is_done), "{down:#?}");
     assert_eq!(bench.names(), ["web001"]);
 }
@@ -304,7 +357,8 @@ async fn a_clone_that_someone_disowns_while_it_drains_is_not_put_back() {
     Arc::make_mut(&mut bench.spec).timing.drain = Duration::from_secs(120);
     let down = auto_down_while(&bench, Phase::Drain, |world, leaving| {
         world.untag_droplet(OWNERSHIP, leaving).unwrap();
-        let others: Vec<u64> = world.droplets_tagged("web").iter().map(|d| d.id).filter(|id| *id != leaving).collect();
+        let others: Vec<u64> =
+            world.droplets_tagged("web").iter().map(|d| d.id).filter(|id| *id != leaving).collect();
         for id in others {
             world.set_unhealthy(id, true);
         }

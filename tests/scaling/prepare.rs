@@ -1,11 +1,14 @@
-//! `clone.prepare` in virtual time. `first_minute` adds faults, and `real_time::ssh::prepare` runs it on real servers.
+//! `clone.prepare` in virtual time. `first_minute` adds faults, and `real_time::ssh::prepare` runs
+//! it on real servers.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use dropscale::cluster::{DropletId, FailureClass};
-use dropscale::hook::{CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, Preparation};
+use dropscale::hook::{
+    CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, Preparation,
+};
 use dropscale::scaling::{Change, OperationState, PlanOptions};
 use dropscale::simulator::{SharedWorld, World};
 use futures::FutureExt;
@@ -51,7 +54,10 @@ impl Hooks for Preparing {
 
     fn of_cluster(&self, _: &str) -> CloneHooks {
         let command = HookCommand::Remote("fetch secret".to_owned());
-        CloneHooks { prepare: Some(Preparation { command, timeout: MINUTE * 10 }), ..CloneHooks::default() }
+        CloneHooks {
+            prepare: Some(Preparation { command, timeout: MINUTE * 10 }),
+            ..CloneHooks::default()
+        }
     }
 
     fn run_for(&self, call: CloneCall) -> BoxFuture<'static, HookEnd> {
@@ -75,10 +81,18 @@ impl Hooks for Preparing {
         };
         Box::pin(async move {
             let error = error.or((time > call.limit).then_some(HookError::TimedOut));
-            sleep(if matches!(error, Some(HookError::NoLogin(_))) { Duration::ZERO } else { time.min(call.limit) })
-                .await;
+            sleep(if matches!(error, Some(HookError::NoLogin(_))) {
+                Duration::ZERO
+            } else {
+                time.min(call.limit)
+            })
+            .await;
             runs.lock().unwrap().prepared.extend(error.is_none().then_some(id));
-            HookEnd { result: error.map_or(Ok(()), Err), stdout: String::new(), stderr: "the secret".to_owned() }
+            HookEnd {
+                result: error.map_or(Ok(()), Err),
+                stdout: String::new(),
+                stderr: "the secret".to_owned(),
+            }
         })
         .boxed()
     }
@@ -88,17 +102,23 @@ fn is_attached(world: &World, id: u64) -> bool {
     world.balancers().last().unwrap().members.contains_key(&id)
 }
 
-/// Gives the machines of a cluster the setting, and notes each new clone that gets requests without it.
+/// Gives the machines of a cluster the setting, and notes each new clone that gets requests without
+/// it.
 fn preparing(bench: &mut Bench, time: Duration) -> Arc<Mutex<Runs>> {
     let runs = Arc::new(Mutex::new(Runs { time, ..Runs::default() }));
-    let hooks = Preparing { world: bench.world.clone(), workers: bench.workers.clone(), runs: Arc::clone(&runs) };
+    let hooks = Preparing {
+        world: bench.world.clone(),
+        workers: bench.workers.clone(),
+        runs: Arc::clone(&runs),
+    };
     bench.hooks = Some(Arc::new(hooks));
     let (seen, has_balancer) = (Arc::clone(&runs), bench.workers.is_none());
     bench.world.with(|world| {
         let old: Vec<u64> = world.droplets().map(|droplet| droplet.id).collect();
         world.after_each_call(move |_, world| {
             let seen = &mut *seen.lock().unwrap();
-            let is_early = |id: &u64| has_balancer && !old.contains(id) && !seen.prepared.contains(id);
+            let is_early =
+                |id: &u64| has_balancer && !old.contains(id) && !seen.prepared.contains(id);
             let early: Vec<u64> = world.droplets().map(|it| it.id).filter(is_early).collect();
             let attached = early.into_iter().filter(|id| is_attached(world, *id));
             seen.violations.extend(attached.map(|id| format!("{id} serves unprepared")));
@@ -117,7 +137,12 @@ fn exit(code: i32) -> HookError {
 
 async fn plan_up(bench: &Bench) -> String {
     let seen = bench.look().await;
-    let plan = Change::Up(1).plan(&seen, &bench.spec, &bench.policy, PlanOptions { own: None, force: true });
+    let plan = Change::Up(1).plan(
+        &seen,
+        &bench.spec,
+        &bench.policy,
+        PlanOptions { own: None, force: true },
+    );
     plan.map_or_else(|refusal| refusal.to_string(), |plan| plan.text)
 }
 
@@ -138,7 +163,10 @@ async fn the_lock_outlives_it_and_plans_allow_for_the_time_that_it_took() {
         sleep(MINUTE).await;
         assert!(plan_up(&bench).await.contains("Allow 7m"), "{}", plan_up(&bench).await);
         assert_eq!(bench.traces(), ["dropscale:prepare:web:427", UNPREPARED]);
-        assert_eq!((runs.lock().unwrap().violations.len(), &bench.clones()[0].tags), (0, &vec!["web".to_owned()]));
+        assert_eq!(
+            (runs.lock().unwrap().violations.len(), &bench.clones()[0].tags),
+            (0, &vec!["web".to_owned()])
+        );
     }
 }
 
@@ -177,12 +205,16 @@ async fn a_version_that_cannot_be_prepared_is_rejected() {
     runs.lock().unwrap().errors = vec![exit(1)];
     bench.deploy("a").await.fails();
     bench.deploy("b").await.succeeds();
-    assert_eq!((bench.versions(), runs.lock().unwrap().violations.len()), (vec!["b".to_owned(); 2], 0));
+    assert_eq!(
+        (bench.versions(), runs.lock().unwrap().violations.len()),
+        (vec!["b".to_owned(); 2], 0)
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn after_a_kill_at_any_request_it_is_repeated_unless_the_clone_serves() {
-    let benches: [fn() -> Bench; 3] = [|| cluster(0, ""), || cluster(0, BY_TAG), || workers(0, "target.cpu = 60")];
+    let benches: [fn() -> Bench; 3] =
+        [|| cluster(0, ""), || cluster(0, BY_TAG), || workers(0, "target.cpu = 60")];
     for make in benches {
         let mut bench = make();
         preparing(&mut bench, MINUTE * 2);
@@ -197,7 +229,11 @@ async fn after_a_kill_at_any_request_it_is_repeated_unless_the_clone_serves() {
             let runs = runs.lock().unwrap();
             assert_eq!(runs.violations, [""; 0], "{number}");
             assert_eq!(bench.clones().len(), runs.prepared.len(), "{number}");
-            assert!(bench.clones().iter().all(|clone| clone.tags == ["web"]), "{number}: {:?}", bench.clones());
+            assert!(
+                bench.clones().iter().all(|clone| clone.tags == ["web"]),
+                "{number}: {:?}",
+                bench.clones()
+            );
             repeated += usize::from(runs.started > 1);
         }
         assert!(repeated > 0);
@@ -213,7 +249,10 @@ async fn a_machine_without_the_setting_attaches_no_clone() {
     bench.hooks = None;
     let before = bench.mutations();
     for change in [Change::Up(1), Change::Recover] {
-        assert!(text(&bench.run(change).await).contains("need `clone.prepare`, which is not set on this machine"));
+        assert!(
+            text(&bench.run(change).await)
+                .contains("need `clone.prepare`, which is not set on this machine")
+        );
     }
     assert_eq!(bench.mutations(), before);
     // As the message advises.
@@ -231,11 +270,15 @@ async fn a_clone_that_a_person_has_kept_is_not_attached_unprepared() {
     let protect = async {
         sleep(MINUTE * 3).await;
         let tag = "dropscale:protect";
-        bench
-            .by_hand("web001", |world, id| world.create_tag(tag).and_then(|()| world.tag_droplet(tag, id)).map(|()| id))
+        bench.by_hand("web001", |world, id| {
+            world.create_tag(tag).and_then(|()| world.tag_droplet(tag, id)).map(|()| id)
+        })
     };
     let id = DropletId(tokio::join!(bench.up(), protect).1.unwrap());
-    assert!(text(&bench.run(Change::Attach(id)).await).starts_with("`clone.prepare` has not succeeded on it"));
+    assert!(
+        text(&bench.run(Change::Attach(id)).await)
+            .starts_with("`clone.prepare` has not succeeded on it")
+    );
     bench.run(Change::AttachAll).await;
     assert_eq!((bench.names().len(), runs.lock().unwrap().violations.len()), (1, 0));
 }

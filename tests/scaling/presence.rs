@@ -19,7 +19,8 @@ async fn a_machine_that_scales_is_known_until_45_minutes_after_its_end() {
         sleep(Duration::from_secs(60)).await;
     }
     let is_about_it = |path: &str| path.contains("dropscale-seen:");
-    let requests = bench.world.with(|world| world.log().iter().filter(|call| is_about_it(&call.path)).count());
+    let requests =
+        bench.world.with(|world| world.log().iter().filter(|call| is_about_it(&call.path)).count());
     assert_eq!(requests, 5, "it writes three tags and deletes two of them");
     let host = bench.look().await.scaled_by().unwrap().host.clone();
     Arc::make_mut(&mut bench.policy).max = 9;
@@ -27,10 +28,15 @@ async fn a_machine_that_scales_is_known_until_45_minutes_after_its_end() {
     let texts = async |other: &mut dropscale::worker::Controller<_>| -> Vec<String> {
         other.evaluate().await.unwrap().findings.iter().map(Finding::text).collect()
     };
-    let limits =
-        format!("{host} keeps 1 to 4 droplets, and this machine 1 to 9: use the same `min` and `max` on both machines");
+    let limits = format!(
+        "{host} keeps 1 to 4 droplets, and this machine 1 to 9: use the same `min` and `max` on \
+         both machines"
+    );
     assert!(texts(&mut other).await.contains(&limits));
     sleep(Duration::from_secs(46 * 60)).await;
     let texts = texts(&mut other).await;
-    assert!(texts.iter().any(|text| text.starts_with("nothing has scaled this cluster since ")), "{texts:?}");
+    assert!(
+        texts.iter().any(|text| text.starts_with("nothing has scaled this cluster since ")),
+        "{texts:?}"
+    );
 }

@@ -9,8 +9,9 @@ use dropscale::simulator::ApiFault;
 use super::bench::Bench;
 
 fn log(bench: &Bench) -> Vec<String> {
-    let entries =
-        bench.world.with(|world| ScalingRecord::parse_all("web", world.tags().into_iter().map(|(tag, _)| tag)));
+    let entries = bench.world.with(|world| {
+        ScalingRecord::parse_all("web", world.tags().into_iter().map(|(tag, _)| tag))
+    });
     entries.iter().map(|entry| format!("{} → {}: {}", entry.from, entry.to, entry.reason)).collect()
 }
 
@@ -36,7 +37,9 @@ async fn an_operation_that_changed_nothing_is_not_logged() {
     let bench = Bench::new("");
     bench.world.with(|world| {
         world.inject(|call| match (call.method, &*call.path) {
-            ("POST", "/v2/droplets") => ApiFault::Error(dropscale::simulator::ApiError::unprocessable("no")),
+            ("POST", "/v2/droplets") => {
+                ApiFault::Error(dropscale::simulator::ApiError::unprocessable("no"))
+            }
             _ => ApiFault::None,
         });
     });
@@ -54,12 +57,14 @@ async fn the_reason_of_autoscaling_is_logged() {
     assert_eq!(log(&bench), ["2 → 3: below the minimum"]);
 }
 
-/// Prints what two machines that scale a cluster for a day send to DigitalOcean, and what a new one can say afterwards:
-/// `cargo test --test main -- --ignored --nocapture what_a_day_costs`
+/// Prints what two machines that scale a cluster for a day send to DigitalOcean, and what a new one
+/// can say afterwards: `cargo test --test main -- --ignored --nocapture what_a_day_costs`
 #[tokio::test(start_paused = true)]
 #[ignore = "a measurement"]
 async fn what_a_day_costs() {
-    println!("| cluster | requests an hour | changes an hour | tags at the end |\n|---|---|---|---|");
+    println!(
+        "| cluster | requests an hour | changes an hour | tags at the end |\n|---|---|---|---|"
+    );
     for (name, factors) in [("idle", [1.0, 1.0]), ("busy", [1.0, 4.0])] {
         let mut bench = Bench::new("account = { droplet_limit = 200 }");
         Arc::make_mut(&mut bench.spec).timing = Timing::default();
@@ -75,7 +80,9 @@ async fn what_a_day_costs() {
             }
             tokio::time::sleep(Duration::from_secs(60)).await;
         }
-        let changes = bench.world.with(|world| world.log().iter().filter(|call| call.method != "GET").count());
+        let changes = bench
+            .world
+            .with(|world| world.log().iter().filter(|call| call.method != "GET").count());
         let tags = bench.world.with(|world| world.tags().len());
         println!("| {name} | {} | {:.1} | {tags} |", bench.calls() / 24, changes as f64 / 24.0);
         log(&bench).iter().rev().take(4).for_each(|entry| println!("{entry}"));

@@ -14,11 +14,13 @@ use jiff::Timestamp;
 
 use super::bench::{Bench, EPOCH, automatic};
 
-const FAST: &str = "metrics = { step = \"10s\", lag = \"1s\", load_smoothing = \"5s\" }\nhistory = \"10m\"";
+const FAST: &str =
+    "metrics = { step = \"10s\", lag = \"1s\", load_smoothing = \"5s\" }\nhistory = \"10m\"";
 
 fn observer(bench: &Bench, metrics: &[Metric]) -> Observer<SimulatedCloud> {
     let range = Duration::from_secs(300);
-    let wanted = MetricSelection { essential: metrics.to_vec(), range, ..MetricSelection::default() };
+    let wanted =
+        MetricSelection { essential: metrics.to_vec(), range, ..MetricSelection::default() };
     Observer::new(bench.cloud(1), Arc::clone(&bench.spec), wanted)
 }
 
@@ -39,7 +41,11 @@ async fn fault_04_a_failed_bandwidth_request_prevents_scaling_down() {
     let bench = Bench::new(FAST);
     let policy = with_bandwidth(&bench);
     let calm = look(&bench, &[Metric::OutboundBandwidth]).await;
-    assert_eq!(decide(&calm, &bench.spec, &policy).action, ScalingAction::Down, "without a failure it scales down");
+    assert_eq!(
+        decide(&calm, &bench.spec, &policy).action,
+        ScalingAction::Down,
+        "without a failure it scales down"
+    );
     bench.world.with(|world| {
         world.inject(|call| {
             if call.path.contains("PrivateOutbound") {
@@ -50,12 +56,14 @@ async fn fault_04_a_failed_bandwidth_request_prevents_scaling_down() {
         });
     });
     let observation = look(&bench, &[Metric::OutboundBandwidth]).await;
-    assert!(observation.members.iter().all(|m| !m.readings.contains_key(&Metric::OutboundBandwidth)));
+    assert!(
+        observation.members.iter().all(|m| !m.readings.contains_key(&Metric::OutboundBandwidth))
+    );
     let decision = decide(&observation, &bench.spec, &policy);
     assert_eq!(decision.action, ScalingAction::NoChange, "{decision}");
-    let names: Vec<String> = observation.members.iter().map(|member| member.droplet.name.clone()).collect();
-    let is_reported =
-        |problem: &Problem| matches!(problem, Problem::MetricsUnread { sources, .. } if *sources == names);
+    let names: Vec<String> =
+        observation.members.iter().map(|member| member.droplet.name.clone()).collect();
+    let is_reported = |problem: &Problem| matches!(problem, Problem::MetricsUnread { sources, .. } if *sources == names);
     assert!(observation.problems.iter().any(is_reported), "{:?}", observation.problems);
 }
 
@@ -81,7 +89,10 @@ async fn fault_18_an_expired_marker_does_not_prevent_scaling() {
     for _ in 0..2 {
         delete_tags(&*cloud, &over).await.unwrap();
     }
-    let up = bench.scaler(&cloud).run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {})).await;
+    let up = bench
+        .scaler(&cloud)
+        .run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
+        .await;
     assert!(matches!(up.outcome, Some(Outcome::Done(_))), "{up:#?}");
 }
 
@@ -95,14 +106,19 @@ async fn fault_21_reading_the_cluster_changes_nothing() {
 /// Reads pages over HTTP. What the cluster needs is on the last page, then on the first.
 #[tokio::test(start_paused = true)]
 async fn fault_28_the_newest_of_two_snapshots_with_the_same_name_is_used() {
-    let bench = Bench::new("cluster = { snapshot = \"other-snapshot-001\" }\nothers = { snapshots = 1 }");
+    let bench =
+        Bench::new("cluster = { snapshot = \"other-snapshot-001\" }\nothers = { snapshots = 1 }");
     let spec = ClusterSpec { snapshot: "other-snapshot-001".to_owned(), ..(*bench.spec).clone() };
     let wanted = MetricSelection::default();
     let observation = Observer::new(bench.cloud(1), Arc::new(spec), wanted).read().await.unwrap();
-    let newest = bench.world.with(|world| world.images().iter().map(|image| image.id).max().unwrap());
+    let newest =
+        bench.world.with(|world| world.images().iter().map(|image| image.id).max().unwrap());
     assert_eq!(observation.snapshot.map(|s| s.id), Some(newest));
     assert!(
-        observation.problems.iter().any(|p| matches!(p, Problem::SeveralSnapshots { count: 2, .. })),
+        observation
+            .problems
+            .iter()
+            .any(|p| matches!(p, Problem::SeveralSnapshots { count: 2, .. })),
         "{:?}",
         observation.problems
     );
@@ -119,7 +135,10 @@ async fn fault_29_a_silent_agent_is_reported_and_does_not_prevent_scaling_up() {
     tokio::time::sleep(Duration::from_secs(1200)).await;
     let observation = look(&bench, &[Metric::Load]).await;
     let found = findings(&observation, &bench.spec, &bench.policy);
-    assert!(found.iter().any(|f| f.name == "web002" && matches!(f.kind, FindingKind::NoMetrics { .. })), "{found:#?}");
+    assert!(
+        found.iter().any(|f| f.name == "web002" && matches!(f.kind, FindingKind::NoMetrics { .. })),
+        "{found:#?}"
+    );
     let decision = decide(&observation, &bench.spec, &bench.policy);
     assert_eq!(decision.action, ScalingAction::Up, "{decision}");
 }
@@ -141,7 +160,8 @@ async fn fault_30_a_droplet_without_data_is_not_in_the_average() {
 #[tokio::test(start_paused = true)]
 async fn fault_34_a_clone_is_like_the_base_droplet() {
     // The first droplet in the list is a small one with the cluster's tag.
-    let bench = Bench::new("cluster = { clones = 0, size = \"s-2vcpu-4gb\" }\nothers = { droplets = 1 }");
+    let bench =
+        Bench::new("cluster = { clones = 0, size = \"s-2vcpu-4gb\" }\nothers = { droplets = 1 }");
     bench.world.with(|world| {
         let first = world.droplets().next().unwrap().id;
         world.tag_droplet("web", first).unwrap();
@@ -165,9 +185,17 @@ async fn a_clone_that_has_just_joined_is_not_reported_as_unhealthy() {
             () = tokio::time::sleep(Duration::from_secs(1)) => {}
         }
         let observation = observer.observe().await.unwrap();
-        assert!(observation.members.iter().all(|m| m.health != Health::Unhealthy), "{:#?}", observation.members);
+        assert!(
+            observation.members.iter().all(|m| m.health != Health::Unhealthy),
+            "{:#?}",
+            observation.members
+        );
     }
     let observation = observer.observe().await.unwrap();
     assert_eq!(observation.members.len(), 3);
-    assert!(observation.members.iter().all(|m| m.health == Health::Healthy), "{:#?}", observation.members);
+    assert!(
+        observation.members.iter().all(|m| m.health == Health::Healthy),
+        "{:#?}",
+        observation.members
+    );
 }

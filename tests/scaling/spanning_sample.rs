@@ -17,7 +17,8 @@ const LOAD_FACTOR: f64 = 8.2;
 /// Returns a cluster with a target of 60%, this many seconds into a step.
 async fn cluster(clones: u32, offset_s: u64) -> Bench {
     let mut bench = Bench::new(&format!(
-        "history = '0s'\ncluster.clones = {clones}\nmetrics = {{ step = '120s', lag = '30s' }}\nboot.ready_after = '60s'"
+        "history = '0s'\ncluster.clones = {clones}\nmetrics = {{ step = '120s', lag = '30s' \
+         }}\nboot.ready_after = '60s'"
     ));
     Arc::make_mut(&mut bench.spec).timing.metrics_step = STEP;
     let policy = Arc::make_mut(&mut bench.policy);
@@ -40,10 +41,13 @@ async fn measured_shares(bench: &Bench, growth: f64, grows_at_ms: i64) -> Vec<f6
 
     let mut shares = Vec::new();
     for sample in &observation.history[2..] {
-        let grown_part = ((sample.at.as_millisecond() - grows_at_ms) as f64 / 120_000.0).clamp(0.0, 1.0);
+        let grown_part =
+            ((sample.at.as_millisecond() - grows_at_ms) as f64 / 120_000.0).clamp(0.0, 1.0);
         let requests = 40.0 * LOAD_FACTOR * (1.0 + (growth - 1.0) * grown_part);
         // A request per second takes 1% of a droplet, which uses 2% when it is idle.
-        shares.push(sample.values[&Metric::Cpu].value * sample.serving / (requests + 2.0 * sample.serving));
+        shares.push(
+            sample.values[&Metric::Cpu].value * sample.serving / (requests + 2.0 * sample.serving),
+        );
     }
     assert!(shares.len() > 4);
     shares
@@ -77,7 +81,10 @@ async fn a_removal_does_not_look_like_more_work() {
         let bench = cluster(6, offset_s).await;
         bench.down().await;
         let shares = measured_shares(&bench, 1.0, 0).await;
-        assert!(shares.iter().all(|share| (0.97..1.03).contains(share)), "{offset_s}s: {shares:.3?}");
+        assert!(
+            shares.iter().all(|share| (0.97..1.03).contains(share)),
+            "{offset_s}s: {shares:.3?}"
+        );
     }
 }
 

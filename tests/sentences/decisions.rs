@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 
 use dropscale::cluster::{DropletId, FailureClass, MassFailure, Metric, Problem, Unchecked};
 use dropscale::policy::{
-    Decision, Forecast, NotChanged, NotReleased, NotRemovable, Policy, Reason, Refusal, Surge, decide,
+    Decision, Forecast, NotChanged, NotReleased, NotRemovable, Policy, Reason, Refusal, Surge,
+    decide,
 };
 
 use super::{Example, MINUTES, example, now, s};
 use crate::policy::target::{history, policy, with_history};
 use crate::policy::{loads, spec};
 
-/// Decides about a cluster with a target for one metric, after these numbers of droplets and values.
+/// Decides about a cluster with a target for one metric, after these numbers of droplets and
+/// values.
 pub fn with_target(metric: Metric, target: f64, steps: &[&[(f64, f64)]]) -> Decision {
     let policy = Policy { targets: BTreeMap::from([(metric, target)]), ..policy() };
     decide(&with_history(history(metric, &steps.concat())), &spec(), &policy)
@@ -48,8 +50,15 @@ pub fn decisions() -> Vec<Example> {
     let by_thresholds = |load| decide(&loads(&[load; 3]), &spec(), &crate::policy::policy());
     let [up, down, none] = [0.9, 0.1, 0.5].map(by_thresholds);
     let (metrics, droplets) = (vec![Metric::Cpu], vec![s("web002")]);
-    let forecast =
-        Forecast { at: now(), within: MINUTES, droplets: 5, work: 3.7, growth: 0.24, is_usual: true, later: None };
+    let forecast = Forecast {
+        at: now(),
+        within: MINUTES,
+        droplets: 5,
+        work: 3.7,
+        growth: 0.24,
+        is_usual: true,
+        later: None,
+    };
     let until = none.at + MINUTES;
     let others = [
         (&none, Reason::NotAllCalm { calm: vec![Metric::Load], others: metrics.clone() }),
@@ -57,12 +66,20 @@ pub fn decisions() -> Vec<Example> {
         (&up, Reason::Surge { surge: Surge { cpu: 99.0, is_saturated: true, droplets: 4 } }),
         (&up, Reason::BelowMinimum { min: 4 }),
         (&down, Reason::AboveMaximum { max: 2 }),
-        (&down, Reason::Unhealthy { droplet: DropletId(2), name: s("web002"), failing_for: MINUTES }),
+        (
+            &down,
+            Reason::Unhealthy { droplet: DropletId(2), name: s("web002"), failing_for: MINUTES },
+        ),
         (&none, Reason::Unknown { metrics: metrics.clone(), droplets }),
         (&none, Reason::WaitingForSamples { metrics, until }),
         (&none, Reason::NoThresholds),
         (&none, Reason::NoneServing),
-        (&none, Reason::NoLoadBalancer { problem: Problem::NoLoadBalancer { name: s("web-lb"), closest: None } }),
+        (
+            &none,
+            Reason::NoLoadBalancer {
+                problem: Problem::NoLoadBalancer { name: s("web-lb"), closest: None },
+            },
+        ),
     ];
     let others = others.map(|(decision, reason)| Decision { reason, ..decision.clone() });
     let all = targets().into_iter().chain([up, down, none]).chain(others);
@@ -71,7 +88,8 @@ pub fn decisions() -> Vec<Example> {
 
 fn of_droplets() -> impl Iterator<Item = Refusal> {
     use NotRemovable as R;
-    let not_removable = [R::Unknown, R::Base, R::BaseElsewhere, R::Guest, R::Protected, R::Draining];
+    let not_removable =
+        [R::Unknown, R::Base, R::BaseElsewhere, R::Guest, R::Protected, R::Draining];
     let changed_meanwhile = [R::NotFailing, R::Disowned, R::LeftCluster, R::Detached, R::Untagged];
     let not_changed = [
         NotChanged::Unknown,
@@ -83,8 +101,10 @@ fn of_droplets() -> impl Iterator<Item = Refusal> {
         NotChanged::Off,
         NotChanged::NeedsTag { tag: s("web") },
     ];
-    let not_removed =
-        not_removable.into_iter().chain(changed_meanwhile).map(|why| Refusal::NotRemovable { name: s("web002"), why });
+    let not_removed = not_removable
+        .into_iter()
+        .chain(changed_meanwhile)
+        .map(|why| Refusal::NotRemovable { name: s("web002"), why });
     not_removed.chain(not_changed.map(|why| Refusal::NotChanged { name: s("web002"), why }))
 }
 
@@ -94,7 +114,10 @@ fn of_releases() -> impl Iterator<Item = Refusal> {
         NotReleased::NotRunning,
         NotReleased::Waiting,
         NotReleased::Changed,
-        NotReleased::Rejected { version: s("web-v2"), why: s("web004 fails the load balancer's health check") },
+        NotReleased::Rejected {
+            version: s("web-v2"),
+            why: s("web004 fails the load balancer's health check"),
+        },
         NotReleased::SnapshotDeleted { id: 7 },
         NotReleased::UnknownSize { size: s("large"), suggestion: String::new() },
         NotReleased::DiskTooSmall { size: s("s-1vcpu-1gb"), disk_gib: 25, needs_gib: 50 },
@@ -102,7 +125,10 @@ fn of_releases() -> impl Iterator<Item = Refusal> {
         NotReleased::Detached { name: s("web004") },
         NotReleased::Untagged { name: s("web004"), id: DropletId(4) },
         NotReleased::GaveUp { failures: 3, class: FailureClass::Boot },
-        NotReleased::Blocked { why: Box::new(Refusal::AtMaximum { max: 4, off: 0 }), way_out: s("Pass --extra") },
+        NotReleased::Blocked {
+            why: Box::new(Refusal::AtMaximum { max: 4, off: 0 }),
+            way_out: s("Pass --extra"),
+        },
         NotReleased::Unchecked(Unchecked::NoHttp),
         NotReleased::InUse { version: s("web-v2") },
     ];
@@ -142,5 +168,9 @@ pub fn refusals() -> Vec<Example> {
         Refusal::ReadOnly,
         Refusal::DryRun,
     ];
-    all.into_iter().chain(of_droplets()).chain(of_releases()).map(|it| example(&it, it.to_string())).collect()
+    all.into_iter()
+        .chain(of_droplets())
+        .chain(of_releases())
+        .map(|it| example(&it, it.to_string()))
+        .collect()
 }

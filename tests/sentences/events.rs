@@ -23,7 +23,12 @@ pub fn events() -> Vec<Example> {
         status: Some(503),
         message: s("busy"),
     };
-    let record = ScalingRecord::new(now(), (6, 9), RecordedReason::Target(Metric::Cpu, 84.0, 60.0), "bastion");
+    let record = ScalingRecord::new(
+        now(),
+        (6, 9),
+        RecordedReason::Target(Metric::Cpu, 84.0, 60.0),
+        "bastion",
+    );
     let all = [
         EventKind::Autoscaling { on: true },
         EventKind::AutoscalingRefused(Refusal::ReadOnly),
@@ -41,13 +46,22 @@ pub fn events() -> Vec<Example> {
         EventKind::Disconnected(outage),
         EventKind::Reconnected { after: MINUTES },
         EventKind::DropletsAdded { droplets: vec![DropletId(2)], names: s("web002") },
-        EventKind::DropletsRemoved { droplets: vec![DropletId(2), DropletId(3)], names: s("web002, web003") },
+        EventKind::DropletsRemoved {
+            droplets: vec![DropletId(2), DropletId(3)],
+            names: s("web002, web003"),
+        },
         EventKind::Scaled(record),
         EventKind::ServingChanged { from: 5, to: 4 },
-        EventKind::Finding { level: Level::Warning, droplet, text: s("web002 fails `clone.check`") },
+        EventKind::Finding {
+            level: Level::Warning,
+            droplet,
+            text: s("web002 fails `clone.check`"),
+        },
         EventKind::FindingResolved { droplet, text: s("web002 is healthy again") },
         EventKind::ClockOff(WrongClock::check(Some(SignedDuration::from_mins(5))).unwrap()),
         EventKind::FewRequestsLeft(Usage { hour_left: 400, ..Usage::default() }),
     ];
-    all.iter().map(|event| example(event, format!("{:?}: {}", event.level(), event.text()))).collect()
+    all.iter()
+        .map(|event| example(event, format!("{:?}: {}", event.level(), event.text())))
+        .collect()
 }

@@ -33,7 +33,11 @@ fn problems() -> impl Iterator<Item = FindingKind> {
 fn of_releases() -> impl Iterator<Item = FindingKind> {
     let (version, command) = (|| s("web-v2"), || s("dropscale deploy web-v2"));
     let all = [
-        ReleaseFinding::BaseServesRejected { base: s("web-base"), version: s("web-v3"), command: Some(command()) },
+        ReleaseFinding::BaseServesRejected {
+            base: s("web-base"),
+            version: s("web-v3"),
+            command: Some(command()),
+        },
         ReleaseFinding::NotServed { version: version(), command: command() },
         ReleaseFinding::ClonesFail { version: version(), command: "dropscale deploy --undo" },
         ReleaseFinding::TagsLost,
@@ -100,17 +104,23 @@ fn describe(findings: &[Finding]) -> Example {
     let group = &group_findings(findings)[0];
     example(
         &findings[0].kind,
-        format!("{:?}: {}. {}", group.level(), group.text(), group.consequence()).trim_end().to_owned(),
+        format!("{:?}: {}. {}", group.level(), group.text(), group.consequence())
+            .trim_end()
+            .to_owned(),
     )
 }
 
 pub fn findings() -> Vec<Example> {
-    let whole =
-        problems().chain(of_releases()).chain(of_clusters()).map(|kind| describe(&[Finding::for_cluster(kind)]));
+    let whole = problems()
+        .chain(of_releases())
+        .chain(of_clusters())
+        .map(|kind| describe(&[Finding::for_cluster(kind)]));
     let each = of_droplets().into_iter().flat_map(|kind| {
         let finding = |id| Finding::for_droplet(kind.clone(), &crate::policy::droplet(id), true);
         let one = (kind != FindingKind::DetachedTogether).then(|| describe(&[finding(2)]));
-        one.into_iter().chain((kind != FindingKind::BaseNotReplaced).then(|| describe(&[4, 1, 3, 2].map(finding))))
+        one.into_iter().chain(
+            (kind != FindingKind::BaseNotReplaced).then(|| describe(&[4, 1, 3, 2].map(finding))),
+        )
     });
     whole.chain(each).collect()
 }

@@ -1,4 +1,5 @@
-//! An example of every sentence about decisions, events and findings. Read the snapshot aloud when it changes.
+//! An example of every sentence about decisions, events and findings. Read the snapshot aloud when
+//! it changes.
 
 mod decisions;
 mod events;
@@ -48,7 +49,11 @@ fn example(value: &impl Debug, sentence: String) -> Example {
 fn parts() -> [(&'static str, &'static [&'static str], Vec<Example>); 4] {
     [
         ("Decisions", &["Reason"], decisions::decisions()),
-        ("Refusals", &["Refusal", "NotRemovable", "NotChanged", "NotReleased"], decisions::refusals()),
+        (
+            "Refusals",
+            &["Refusal", "NotRemovable", "NotChanged", "NotReleased"],
+            decisions::refusals(),
+        ),
         ("Events", &["EventKind"], events::events()),
         ("Findings", &["FindingKind", "ReleaseFinding", "Problem"], findings::findings()),
     ]
@@ -70,12 +75,23 @@ fn the_sentences_read_as_before() {
 fn every_variant_has_an_example() {
     let variant = Regex::new("(?m)^    ([A-Z][A-Za-z]*)").unwrap();
     for (_, enums, examples) in parts() {
-        let words: BTreeSet<&str> =
-            examples.iter().flat_map(|(value, _)| value.split(|c: char| !c.is_alphabetic())).collect();
+        let words: BTreeSet<&str> = examples
+            .iter()
+            .flat_map(|(value, _)| value.split(|c: char| !c.is_alphabetic()))
+            .collect();
         for (name, source) in ENUMS.into_iter().filter(|(name, _)| enums.contains(name)) {
-            let body = source.split_once(&format!("pub enum {name} {{")).unwrap().1.split_once("\n}").unwrap().0;
-            let variants: Vec<&str> = variant.captures_iter(body).map(|found| found.extract::<1>().1[0]).collect();
-            let missing = variants.iter().filter(|it| !words.contains(*it) && !WITHOUT_EXAMPLE.contains(&(name, it)));
+            let body = source
+                .split_once(&format!("pub enum {name} {{"))
+                .unwrap()
+                .1
+                .split_once("\n}")
+                .unwrap()
+                .0;
+            let variants: Vec<&str> =
+                variant.captures_iter(body).map(|found| found.extract::<1>().1[0]).collect();
+            let missing = variants
+                .iter()
+                .filter(|it| !words.contains(*it) && !WITHOUT_EXAMPLE.contains(&(name, it)));
             assert!(
                 !variants.is_empty() && missing.clone().next().is_none(),
                 "{name}: {:?}",

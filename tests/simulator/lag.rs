@@ -35,7 +35,9 @@ async fn late_kinds(bench: &Bench, (id, action): (DropletId, ActionId)) -> Vec<&
 
 #[tokio::test(start_paused = true)]
 async fn each_kind_of_read_can_be_late() {
-    for (reads, late) in KINDS.map(|kind| (kind, vec![kind])).into_iter().chain([("all", KINDS.to_vec())]) {
+    for (reads, late) in
+        KINDS.map(|kind| (kind, vec![kind])).into_iter().chain([("all", KINDS.to_vec())])
+    {
         let bench = Bench::new(&format!("consistency = {{ lag = '10s', late_reads = '{reads}' }}"));
         let change = change(&bench).await;
         sleep(Duration::from_millis(9999)).await;

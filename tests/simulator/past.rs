@@ -32,7 +32,8 @@ fn check_filled(samples: &[(i64, f64)], range: i64, what: &str) {
     assert!(samples.windows(2).all(|pair| pair[1].0 - pair[0].0 == step), "{what}: even steps");
     assert!(samples[0].0 <= NOW - range + step, "{what}: from the begin of the range");
     assert!(samples.last().unwrap().0 >= NOW - 2 * step.max(2), "{what}: to its end");
-    let (low, high) = samples.iter().fold((f64::MAX, 0.0_f64), |(low, high), (_, v)| (low.min(*v), high.max(*v)));
+    let (low, high) =
+        samples.iter().fold((f64::MAX, 0.0_f64), |(low, high), (_, v)| (low.min(*v), high.max(*v)));
     assert!(low >= 0.0 && high.is_finite() && high > low, "{what}: {low} to {high}");
 }
 
@@ -44,7 +45,8 @@ fn every_range_has_plausible_samples() {
         let of = |series| only(world.droplet_series(id, series, NOW - range, NOW));
         let load = of(DropletSeries::Load1);
         check_filled(&load, range, "load");
-        let mean = load.iter().map(|(_, value)| value).sum::<f64>() / f64::from(u32::try_from(load.len()).unwrap());
+        let mean = load.iter().map(|(_, value)| value).sum::<f64>()
+            / f64::from(u32::try_from(load.len()).unwrap());
         assert!((0.3..1.6).contains(&mean), "the usual load, {range} s: {mean}");
         check_filled(&of(DropletSeries::MemoryAvailable), range, "memory");
         check_filled(&of(DropletSeries::PublicOutbound), range, "traffic");
@@ -62,17 +64,28 @@ fn recorded_metrics_continue_the_earlier_ones() {
     let cpu = world.droplet_series(id, DropletSeries::Cpu, NOW - 120, NOW + 120);
     let all = |at: usize| cpu.iter().map(|(_, samples)| samples[at].1).sum::<f64>();
     let steps = cpu[0].1.len();
-    assert!(steps >= 74 && cpu[0].1.windows(2).all(|pair| pair[1].0 - pair[0].0 == 3), "{:?}", cpu[0].1);
+    assert!(
+        steps >= 74 && cpu[0].1.windows(2).all(|pair| pair[1].0 - pair[0].0 == 3),
+        "{:?}",
+        cpu[0].1
+    );
     for at in 1..steps {
         let spent = all(at) - all(at - 1);
-        assert!((spent - 3.0).abs() < 1e-3, "one processor spends three seconds in three: {spent} at {at}");
+        assert!(
+            (spent - 3.0).abs() < 1e-3,
+            "one processor spends three seconds in three: {spent} at {at}"
+        );
         for (labels, samples) in &cpu {
-            assert!(samples[at].1 + 1e-6 >= samples[at - 1].1 && samples[at].1 >= 0.0, "{labels:?} at {at}");
+            assert!(
+                samples[at].1 + 1e-6 >= samples[at - 1].1 && samples[at].1 >= 0.0,
+                "{labels:?} at {at}"
+            );
         }
     }
     let load = only(world.droplet_series(id, DropletSeries::Load1, NOW - 120, NOW + 120));
     let jumps = load.windows(2).map(|pair| (pair[1].0, (pair[1].1 - pair[0].1).abs()));
-    let (at_seam, elsewhere): (Vec<_>, Vec<_>) = jumps.partition(|(at, _)| (NOW - 2..=NOW + 4).contains(at));
+    let (at_seam, elsewhere): (Vec<_>, Vec<_>) =
+        jumps.partition(|(at, _)| (NOW - 2..=NOW + 4).contains(at));
     let most = |jumps: &[(i64, f64)]| jumps.iter().map(|(_, jump)| *jump).fold(0.0, f64::max);
     assert!(most(&at_seam) < most(&elsewhere), "the load goes on without a jump: {at_seam:?}");
 }
@@ -92,7 +105,8 @@ fn new_droplets_have_no_earlier_metrics() {
     };
     let (made, _) = world.create_droplet(&new).unwrap();
     world.advance((NOW + 60) * 1000);
-    let load = |world: &World, id| world.droplet_series(id, DropletSeries::Load1, NOW - 3600, NOW + 60);
+    let load =
+        |world: &World, id| world.droplet_series(id, DropletSeries::Load1, NOW - 3600, NOW + 60);
     assert!(only(load(&world, made)).iter().all(|(at, _)| *at > NOW));
     let base = droplets(&world)[0];
     assert_eq!(load(&world, base), load(&world, base), "the same for each request");
@@ -102,8 +116,19 @@ fn new_droplets_have_no_earlier_metrics() {
 fn without_a_past_in_the_scenario_there_are_no_earlier_metrics() {
     let plain = Scenario::parse("description = \"x\"\nworkload = { base = 9.0 }", "x").unwrap();
     let world = World::new(&plain, 7, NOW * 1000).unwrap();
-    assert_eq!(world.droplet_series(droplets(&world)[0], DropletSeries::Load1, NOW - 3600, NOW), []);
-    assert_eq!(world.balancer_series(&balancer(&world), LoadBalancerSeries::RequestsPerSecond, NOW - 3600, NOW), []);
+    assert_eq!(
+        world.droplet_series(droplets(&world)[0], DropletSeries::Load1, NOW - 3600, NOW),
+        []
+    );
+    assert_eq!(
+        world.balancer_series(
+            &balancer(&world),
+            LoadBalancerSeries::RequestsPerSecond,
+            NOW - 3600,
+            NOW
+        ),
+        []
+    );
 }
 
 #[test]
@@ -114,13 +139,21 @@ fn thinned_out_samples_leave_no_gap_in_long_ranges() {
     let (id, balancer, end) = (droplets(&world)[0], balancer(&world), NOW + passed);
     for range in [6 * 3600, 24 * 3600] {
         let load = only(world.droplet_series(id, DropletSeries::Load1, end - range, end));
-        let requests = only(world.balancer_series(&balancer, LoadBalancerSeries::RequestsPerSecond, end - range, end));
+        let requests = only(world.balancer_series(
+            &balancer,
+            LoadBalancerSeries::RequestsPerSecond,
+            end - range,
+            end,
+        ));
         for samples in [load, requests] {
             let apart = |pair: &[(i64, f64)]| pair[1].0 - pair[0].0;
             let most = samples.windows(2).map(apart).max().unwrap_or(i64::MAX);
             // The newest sample comes earlier.
             let usual = samples.windows(2).nth_back(1).map_or(0, apart);
-            assert!(most <= 2 * usual && samples.len() <= 450, "{most} s apart, usually {usual}, in {range} s");
+            assert!(
+                most <= 2 * usual && samples.len() <= 450,
+                "{most} s apart, usually {usual}, in {range} s"
+            );
             assert!(samples[0].0 <= end - range + 2 * usual, "from the start of the range");
         }
     }
@@ -129,8 +162,9 @@ fn thinned_out_samples_leave_no_gap_in_long_ranges() {
 #[test]
 fn a_deletion_does_not_change_earlier_health_checks() {
     let mut world = demo();
-    let checks =
-        |world: &World| world.balancer_series(&balancer(world), LoadBalancerSeries::HealthChecks, NOW - 600, NOW);
+    let checks = |world: &World| {
+        world.balancer_series(&balancer(world), LoadBalancerSeries::HealthChecks, NOW - 600, NOW)
+    };
     let before = checks(&world);
     world.delete_by_hand(*droplets(&world).last().unwrap());
     assert_eq!(checks(&world), before);

@@ -1,5 +1,5 @@
-//! Random runs: controllers, faults, kills, people and `scale.go`, all at once on one cluster. Each step and the final state
-//! are checked. A failing seed prints the command that repeats it.
+//! Random runs: controllers, faults, kills, people and `scale.go`, all at once on one cluster. Each
+//! step and the final state are checked. A failing seed prints the command that repeats it.
 
 pub mod run;
 
@@ -33,7 +33,9 @@ fn people_may_remove_a_clone_that_they_took_out_while_nothing_serves() {
 }
 
 fn try_seeds(first: u64, count: u64) {
-    let seeds = Mutex::new(sample(SAMPLED_SEEDS_APART, first..first + count).collect::<Vec<_>>().into_iter());
+    let seeds = Mutex::new(
+        sample(SAMPLED_SEEDS_APART, first..first + count).collect::<Vec<_>>().into_iter(),
+    );
     let work = || {
         let mut sum = Tally::default();
         loop {
@@ -56,7 +58,13 @@ fn try_seeds(first: u64, count: u64) {
     // These are too rare for the sample.
     assert!(small_or_full(true, sum.series_returned > 0 && sum.series_broken > 0), "{sum:?}");
     assert!(small_or_full(true, sum.snapshots_deleted > 0), "{sum:?}");
-    assert!(small_or_full(true, sum.rebooted > 0 && sum.freed > 0 && sum.adopted > 0 && sum.restarted > 0), "{sum:?}");
+    assert!(
+        small_or_full(
+            true,
+            sum.rebooted > 0 && sum.freed > 0 && sum.adopted > 0 && sum.restarted > 0
+        ),
+        "{sum:?}"
+    );
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! The fast path, at the pace of a real account: samples every two minutes, and droplets that serve after 90 seconds.
+//! The fast path, at the pace of a real account: samples every two minutes, and droplets that serve
+//! after 90 seconds.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +24,11 @@ struct Answering(SharedWorld, Vec<u64>);
 
 impl LiveSource for Answering {
     fn sample(&self, droplet: Droplet, sink: LiveSink) -> BoxFuture<'static, ()> {
-        if self.1.contains(&droplet.id.0) { self.0.sample(droplet, sink) } else { Box::pin(std::future::pending()) }
+        if self.1.contains(&droplet.id.0) {
+            self.0.sample(droplet, sink)
+        } else {
+            Box::pin(std::future::pending())
+        }
     }
 }
 
@@ -38,29 +43,35 @@ enum Reach {
 /// Four droplets with this CPU usage, and a target of 60%.
 async fn steady(cpu: u32, settings: &str, reach: Reach) -> Stage {
     let scenario = format!(
-        "description = 'steady'\nhistory = '{}'\ncluster.clones = 3\nboot = {{ time = '60s', ready_after = '20s', jitter = 0.0 }}\n\
-         load_balancer = {{ tag = 'web', healthy_after = '10s' }}\naccount.droplet_limit = 100\nworkload = {{ base = {}.0, noise = 0.03 }}",
+        "description = 'steady'\nhistory = '{}'\ncluster.clones = 3\nboot = {{ time = '60s', \
+         ready_after = '20s', jitter = 0.0 }}\nload_balancer = {{ tag = 'web', healthy_after = \
+         '10s' }}\naccount.droplet_limit = 100\nworkload = {{ base = {}.0, noise = 0.03 }}",
         if settings.contains("forecast") { "72h" } else { "2h" },
         (cpu - 2) * 4
     );
     let clock = Arc::new(TokioClock::starting_at(Timestamp::from_second(1_763_985_600).unwrap()));
-    let world = SharedWorld::new(&Scenario::parse(&scenario, "steady").unwrap(), 7, clock.clone()).unwrap();
+    let world =
+        SharedWorld::new(&Scenario::parse(&scenario, "steady").unwrap(), 7, clock.clone()).unwrap();
     let text = format!(
-        "[clusters.web]\ntag = 'web'\nbase_droplet = 'web-base'\nsnapshot = 'web-snapshot'\nclone_prefix = 'web'\n\
-         load_balancer = 'web-lb'\ntarget.cpu = 60\n{settings}"
+        "[clusters.web]\ntag = 'web'\nbase_droplet = 'web-base'\nsnapshot = \
+         'web-snapshot'\nclone_prefix = 'web'\nload_balancer = 'web-lb'\ntarget.cpu = \
+         60\n{settings}"
     );
     let config = parse_str(&text, "config.toml").unwrap().cluster().clone();
     let cluster = ClusterSetup { spec: config.spec, policy: config.policy, auto: true };
     let live: Arc<dyn LiveSource> = match reach {
         Reach::All => Arc::new(world.clone()),
-        Reach::Initial => {
-            Arc::new(Answering(world.clone(), world.with(|world| world.droplets().map(|it| it.id).collect())))
-        }
+        Reach::Initial => Arc::new(Answering(
+            world.clone(),
+            world.with(|world| world.droplets().map(|it| it.id).collect()),
+        )),
         Reach::None => Arc::new(Answering(world.clone(), Vec::new())),
     };
     let cloud = Arc::new(SimulatedCloud::new(world.clone(), clock));
-    let handle =
-        start(Arc::clone(&cloud), Setup { live: Some(live), focus: None, ..Setup::new(vec![cluster], nonces()) });
+    let handle = start(
+        Arc::clone(&cloud),
+        Setup { live: Some(live), focus: None, ..Setup::new(vec![cluster], nonces()) },
+    );
     sleep(MINUTE * 11).await;
     Stage { world, cloud, handle }
 }
@@ -70,8 +81,14 @@ impl Stage {
     async fn time_until(&self, count: usize, is_served: bool) -> u64 {
         let since = Instant::now();
         let served = |world: &mut World| {
-            let is_ready = |ready_at_ms: Option<i64>| ready_at_ms.is_some_and(|at| at + 10_000 <= world.now_ms());
-            world.droplets_tagged("web").iter().filter(|it| !is_served || is_ready(it.ready_at_ms)).count()
+            let is_ready = |ready_at_ms: Option<i64>| {
+                ready_at_ms.is_some_and(|at| at + 10_000 <= world.now_ms())
+            };
+            world
+                .droplets_tagged("web")
+                .iter()
+                .filter(|it| !is_served || is_ready(it.ready_at_ms))
+                .count()
         };
         while self.world.with(served) < count {
             assert!(since.elapsed() < MINUTE * 20, "{:#?}", self.cluster().events);
@@ -96,7 +113,9 @@ async fn after_a_doubling_droplets_are_requested_within_40_seconds() {
             let requested = stage.time_until(5, false).await;
             times.push((requested, requested + stage.time_until(5, true).await));
         }
-        println!("seconds until the request and until relief, with and without the fast path: {times:?}");
+        println!(
+            "seconds until the request and until relief, with and without the fast path: {times:?}"
+        );
         assert!(times[0].0 <= 40 && times[1].0 > 60, "{times:?}");
     }
 }
@@ -109,7 +128,11 @@ async fn it_doubles_once_and_the_old_samples_of_the_api_do_not_undo_that() {
     assert!(stage.cluster().events.iter().any(|event| event.text().contains("4 → 8: live CPU")));
     sleep(MINUTE * 9).await;
     let events = stage.cluster().events;
-    assert_eq!(events.iter().filter(|event| event.text().contains(": live CPU")).count(), 1, "{events:#?}");
+    assert_eq!(
+        events.iter().filter(|event| event.text().contains(": live CPU")).count(),
+        1,
+        "{events:#?}"
+    );
     assert_eq!(started(&stage.cluster(), OperationKind::DOWN), 0);
 }
 
@@ -118,14 +141,21 @@ async fn it_doubles_once_and_the_old_samples_of_the_api_do_not_undo_that() {
 async fn without_a_cooldown_it_still_measures_the_new_droplets_first() {
     for step_s in sample(4, 3..10) {
         let settings = format!(
-            "max = 40\nfast_path = true\nscaling_interval = '10s'\nscale_up_after = '1h'\ntiming.step_poll = '{step_s}s'"
+            "max = 40\nfast_path = true\nscaling_interval = '10s'\nscale_up_after = \
+             '1h'\ntiming.step_poll = '{step_s}s'"
         );
         let stage = steady(55, &settings, Reach::All).await;
         stage.multiply_load(8.0);
         stage.time_until(9, false).await;
         let events = stage.cluster().events;
-        let last =
-            |text: &str| events.iter().filter(|it| it.text().contains(text)).map(|it| it.at.as_second()).max().unwrap();
+        let last = |text: &str| {
+            events
+                .iter()
+                .filter(|it| it.text().contains(text))
+                .map(|it| it.at.as_second())
+                .max()
+                .unwrap()
+        };
         let waited_s = last(": live CPU") - last("Scale-up finished");
         assert!((29..60).contains(&waited_s), "{waited_s}: {events:#?}");
     }
@@ -138,7 +168,10 @@ async fn it_says_when_it_waits_for_a_new_droplet_that_does_not_answer() {
     stage.time_until(5, true).await;
     sleep(MINUTE * 4).await;
     let findings = stage.cluster().findings;
-    assert!(findings.iter().any(|finding| finding.text().contains("web004: no response")), "{findings:#?}");
+    assert!(
+        findings.iter().any(|finding| finding.text().contains("web004: no response")),
+        "{findings:#?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -7,7 +7,9 @@ use std::time::Duration;
 use dropscale::cloud::Cloud;
 use dropscale::cluster::{Metric, Nonce};
 use dropscale::policy::{ForecastMode, Policy, Reason, ScalingAction};
-use dropscale::simulator::{ApiError, ApiFault, Scenario, SharedWorld, SimulatedCloud, TokioClock, World};
+use dropscale::simulator::{
+    ApiError, ApiFault, Scenario, SharedWorld, SimulatedCloud, TokioClock, World,
+};
 use dropscale::worker::{self, ClusterSetup, ConnectionState, Controller, Setup};
 use futures::future;
 use jiff::Timestamp;
@@ -26,14 +28,16 @@ struct Account {
 impl Account {
     fn new(droplets: u32) -> Self {
         let text = format!(
-            "description = \"a large cluster\"\nhistory = \"10m\"\ncluster = {{ clones = {} }}\n\
-             load_balancer = {{ tag = \"web\" }}\nlatency = {{ min = \"100ms\", max = \"100ms\" }}\n\
-             workload = {{ base = {}.0, wave = {{ period = \"3h\", amplitude = 0.3 }} }}",
+            "description = \"a large cluster\"\nhistory = \"10m\"\ncluster = {{ clones = {} \
+             }}\nload_balancer = {{ tag = \"web\" }}\nlatency = {{ min = \"100ms\", max = \
+             \"100ms\" }}\nworkload = {{ base = {}.0, wave = {{ period = \"3h\", amplitude = 0.3 \
+             }} }}",
             droplets - 1,
             droplets * 40,
         );
         let clock = TokioClock::starting_at(Timestamp::from_second(1_780_000_000).unwrap());
-        let world = SharedWorld::new(&Scenario::parse(&text, "test").unwrap(), 1, Arc::new(clock)).unwrap();
+        let world =
+            SharedWorld::new(&Scenario::parse(&text, "test").unwrap(), 1, Arc::new(clock)).unwrap();
         world.with(World::keep_log);
         Self { world, clock }
     }
@@ -46,17 +50,28 @@ impl Account {
     fn controller(&self, shown: &[Metric]) -> Controller<SimulatedCloud> {
         let spec = Arc::new(self.world.with(|world| world.scenario().cluster_spec()));
         let thresholds = |cpu| [(Metric::Cpu, cpu)].into();
-        let policy =
-            Policy { max: 2000, scale_up: thresholds(90.0), scale_down: thresholds(60.0), ..Policy::default() };
-        Controller::new(self.cloud(), spec, Arc::new(policy), shown, Duration::ZERO, Arc::new(|| Nonce::new(1)))
+        let policy = Policy {
+            max: 2000,
+            scale_up: thresholds(90.0),
+            scale_down: thresholds(60.0),
+            ..Policy::default()
+        };
+        Controller::new(
+            self.cloud(),
+            spec,
+            Arc::new(policy),
+            shown,
+            Duration::ZERO,
+            Arc::new(|| Nonce::new(1)),
+        )
     }
 
     fn requests(&self) -> usize {
         self.world.with(|world| world.log().len())
     }
 
-    /// Evaluates the cluster like `auto --watch`, and checks that no request fails and decisions are at most `gap` apart.
-    /// Returns the number of requests.
+    /// Evaluates the cluster like `auto --watch`, and checks that no request fails and decisions
+    /// are at most `gap` apart. Returns the number of requests.
     async fn watch(&self, time: Duration, gap: Duration) -> usize {
         let mut controller = self.controller(&[]);
         let (start, requests) = (Instant::now(), self.requests());
@@ -66,8 +81,14 @@ impl Account {
             let observation = &evaluation.observation;
             assert_eq!(observation.problems, [], "after {:?}", start.elapsed());
             let waiting = last_decision.unwrap_or(start).elapsed();
-            assert!(waiting <= if last_decision.is_some() { gap } else { MINUTE * 3 / 2 }, "{waiting:?}");
-            if !matches!(evaluation.decision.reason, Reason::Unknown { .. } | Reason::WaitingForSamples { .. }) {
+            assert!(
+                waiting <= if last_decision.is_some() { gap } else { MINUTE * 3 / 2 },
+                "{waiting:?}"
+            );
+            if !matches!(
+                evaluation.decision.reason,
+                Reason::Unknown { .. } | Reason::WaitingForSamples { .. }
+            ) {
                 last_decision = Some(Instant::now());
             }
 
@@ -109,15 +130,21 @@ async fn a_forecast_for_a_thousand_droplets_is_there_within_half_a_minute_and_th
     let (targets, forecast) = ([(Metric::Cpu, 60.0)].into(), ForecastMode::Full);
     let policy = Arc::new(Policy { max: 2000, targets, forecast, ..Policy::default() });
     let nonces = Arc::new(|| Nonce::new(1));
-    let mut controller = Controller::new(account.cloud(), spec, policy, &[], Duration::ZERO, nonces);
+    let mut controller =
+        Controller::new(account.cloud(), spec, policy, &[], Duration::ZERO, nonces);
     let (start, mut last, mut longest) = (Instant::now(), None::<Instant>, Duration::ZERO);
     let length = MINUTE * small_or_full(3, 20);
     while start.elapsed() < length {
         let evaluation = controller.evaluate().await.unwrap();
         assert_eq!(evaluation.observation.problems, []);
-        if matches!(evaluation.decision.reason, Reason::Target { need } if need.forecast.is_some()) {
+        if matches!(evaluation.decision.reason, Reason::Target { need } if need.forecast.is_some())
+        {
             longest = longest.max(last.unwrap_or(start).elapsed());
-            assert!(last.is_some() || start.elapsed() < MINUTE / 2, "the first one takes {:?}", start.elapsed());
+            assert!(
+                last.is_some() || start.elapsed() < MINUTE / 2,
+                "the first one takes {:?}",
+                start.elapsed()
+            );
             last = Some(Instant::now());
         }
         sleep(evaluation.observation.refresh_interval(MINUTE / 2)).await;
@@ -190,7 +217,13 @@ async fn the_first_status_of_fifty_droplets_takes_at_most_five_round_trips() {
     let shown = [Metric::Load, Metric::FreeMemory, Metric::OutboundBandwidth];
     let evaluation = account.controller(&shown).evaluate().await.unwrap();
     let trips = start.elapsed().div_duration_f64(LATENCY);
-    assert!(evaluation.observation.members.iter().all(|member| member.readings.contains_key(&Metric::Cpu)));
+    assert!(
+        evaluation
+            .observation
+            .members
+            .iter()
+            .all(|member| member.readings.contains_key(&Metric::Cpu))
+    );
     assert!(trips < 5.1, "{trips} round trips for {} requests", account.requests());
 }
 

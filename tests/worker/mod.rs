@@ -13,7 +13,9 @@ use dropscale::config;
 use dropscale::findings::{Finding, Level};
 use dropscale::policy::{Policy, ScheduleEntry, SchedulePeriod};
 use dropscale::scaling::{Change, Nonces, Operation, OperationKind, Outcome};
-use dropscale::simulator::{ApiError, ApiFault, Scenario, SharedWorld, SimulatedCloud, TokioClock, World};
+use dropscale::simulator::{
+    ApiError, ApiFault, Scenario, SharedWorld, SimulatedCloud, TokioClock, World,
+};
 use dropscale::worker::{
     AppState, ClusterSetup, ClusterState, Command, ConnectionState, EventKind, Handle, Setup, start,
 };
@@ -104,7 +106,8 @@ impl Stage {
     async fn interrupted_by(mut self, next: ClusterSetup) -> Self {
         self.until("refreshed", |c| c.observation.is_some()).await;
         self.send(run(0, Change::Up(1))).await;
-        self.until("booting", |c| c.operation.as_ref().is_some_and(|o| o.droplet().is_some())).await;
+        self.until("booting", |c| c.operation.as_ref().is_some_and(|o| o.droplet().is_some()))
+            .await;
         assert_eq!(self.locks().len(), 1);
         let stopped_at = Instant::now();
         self.handle.stop(Duration::from_millis(800)).await;
@@ -126,9 +129,15 @@ impl Stage {
     }
 
     /// Waits until the state of the cluster satisfies a condition.
-    async fn until(&mut self, what: &str, mut wanted: impl FnMut(&ClusterState) -> bool) -> ClusterState {
+    async fn until(
+        &mut self,
+        what: &str,
+        mut wanted: impl FnMut(&ClusterState) -> bool,
+    ) -> ClusterState {
         let waiting = self.handle.state.wait_for(|state| wanted(&state.clusters[0]));
-        let found = timeout(Duration::from_secs(600), waiting).await.map(|state| state.unwrap().clusters[0].clone());
+        let found = timeout(Duration::from_secs(600), waiting)
+            .await
+            .map(|state| state.unwrap().clusters[0].clone());
         found.unwrap_or_else(|_| panic!("never {what}; events: {:#?}", self.cluster().events))
     }
 
@@ -145,14 +154,18 @@ impl Stage {
 
     /// Returns the requests that change something.
     fn changes(&self) -> Vec<String> {
-        let requests =
-            |world: &mut World| world.log().iter().map(|call| format!("{} {}", call.method, call.path)).collect();
+        let requests = |world: &mut World| {
+            world.log().iter().map(|call| format!("{} {}", call.method, call.path)).collect()
+        };
         crate::common::changes(self.world.with(requests))
     }
 
     fn refreshes(&self) -> usize {
-        let is_refresh = |path: &str| path.starts_with("/v2/droplets?tag_name=web") || path == "/v2/droplets";
-        self.world.with(|world| world.log().iter().filter(|c| c.method == "GET" && is_refresh(&c.path)).count())
+        let is_refresh =
+            |path: &str| path.starts_with("/v2/droplets?tag_name=web") || path == "/v2/droplets";
+        self.world.with(|world| {
+            world.log().iter().filter(|c| c.method == "GET" && is_refresh(&c.path)).count()
+        })
     }
 }
 
@@ -165,7 +178,10 @@ fn is_running(cluster: &ClusterState) -> bool {
 }
 
 fn is_recovered(cluster: &ClusterState) -> bool {
-    cluster.operation.as_ref().is_some_and(|o| o.kind == OperationKind::RECOVER && o.outcome.is_some())
+    cluster
+        .operation
+        .as_ref()
+        .is_some_and(|o| o.kind == OperationKind::RECOVER && o.outcome.is_some())
 }
 
 /// Counts events.
@@ -178,7 +194,10 @@ fn run(cluster: usize, change: Change) -> Command {
 }
 
 fn started(cluster: &ClusterState, kind: &OperationKind) -> usize {
-    count(cluster, |event| matches!(event, EventKind::OperationStarted { kind: other, .. } if *other == kind))
+    count(
+        cluster,
+        |event| matches!(event, EventKind::OperationStarted { kind: other, .. } if *other == kind),
+    )
 }
 
 /// Counts operations that succeeded.
@@ -209,10 +228,13 @@ async fn auto_scales_up_under_load_and_down_after_it() {
     assert!(succeeded(&busy, OperationKind::UP) >= 1, "{:?}", busy.events);
     assert!(!busy.history.cluster.is_empty() && !busy.history.serving.is_empty());
     stage.world.with(|world| world.scale_load(0.1));
-    let calm = stage.until("one serves", |c| serving(c) == 1 && c.observation.as_ref().unwrap().count() == 1).await;
+    let calm = stage
+        .until("one serves", |c| serving(c) == 1 && c.observation.as_ref().unwrap().count() == 1)
+        .await;
     assert!(started(&calm, OperationKind::DOWN) >= 1, "{:?}", calm.events);
-    let is_foreign =
-        |event: &EventKind| matches!(event, EventKind::DropletsAdded { .. } | EventKind::DropletsRemoved { .. });
+    let is_foreign = |event: &EventKind| {
+        matches!(event, EventKind::DropletsAdded { .. } | EventKind::DropletsRemoved { .. })
+    };
     assert_eq!(count(&calm, is_foreign), 0, "{:?}", calm.events);
 }
 
@@ -245,19 +267,28 @@ async fn nothing_is_scaled_during_a_pause() {
     sleep(Duration::from_secs(110)).await;
     assert_eq!(stage.changes(), Vec::<String>::new());
     stage.until("two serve", |c| serving(c) >= 2 && !is_running(c)).await;
-    stage.until("the tag is deleted", |c| c.observation.as_ref().is_some_and(|seen| seen.pauses.is_empty())).await;
+    stage
+        .until("the tag is deleted", |c| {
+            c.observation.as_ref().is_some_and(|seen| seen.pauses.is_empty())
+        })
+        .await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn other_machines_learn_that_autoscaling_was_turned_off() {
     let mut stage = Stage::new(true);
-    let is_on = |c: &ClusterState| c.observation.as_ref().and_then(|seen| seen.scaled_by()).is_some();
+    let is_on =
+        |c: &ClusterState| c.observation.as_ref().and_then(|seen| seen.scaled_by()).is_some();
     stage.until("it is seen", is_on).await;
     stage.send(Command::Auto { cluster: 0, on: false }).await;
-    let stopped =
-        stage.until("it has stopped", |c| c.observation.as_ref().is_some_and(|s| !s.presences[0].is_on)).await;
+    let stopped = stage
+        .until("it has stopped", |c| c.observation.as_ref().is_some_and(|s| !s.presences[0].is_on))
+        .await;
     let texts: Vec<String> = stopped.findings.iter().map(Finding::text).collect();
-    assert!(texts.iter().any(|text| text.starts_with("nothing has scaled this cluster since")), "{texts:?}");
+    assert!(
+        texts.iter().any(|text| text.starts_with("nothing has scaled this cluster since")),
+        "{texts:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -281,10 +312,18 @@ async fn an_outage_keeps_the_last_data_and_is_reported_once() {
     let refreshes = stage.refreshes();
     sleep(Duration::from_secs(100)).await;
     let later = stage.cluster();
-    assert_eq!(later.observation.as_ref().map(|observation| observation.at), Some(kept.at), "it keeps its age");
+    assert_eq!(
+        later.observation.as_ref().map(|observation| observation.at),
+        Some(kept.at),
+        "it keeps its age"
+    );
     let errors = later.events.iter().filter(|event| event.level() == Level::Error).count();
     assert_eq!(errors, 1, "{:?}", later.events);
-    assert!(stage.refreshes() - refreshes <= 10, "delays double: {} refreshes", stage.refreshes() - refreshes);
+    assert!(
+        stage.refreshes() - refreshes <= 10,
+        "delays double: {} refreshes",
+        stage.refreshes() - refreshes
+    );
     stage.world.with(|world| world.set_outage(false));
     stage.send(Command::Refresh { cluster: 0 }).await;
     let live = stage.until("live", |c| c.connection == ConnectionState::Live).await;
@@ -298,8 +337,13 @@ async fn an_hour_with_a_tenth_of_the_responses_failing_is_a_few_lines_in_the_log
     let mut stage = Stage::new(true);
     stage.until("refreshed", |c| c.observation.is_some()).await;
     let mut random = fastrand::Rng::with_seed(2);
-    let mut fault =
-        move || if random.u8(..10) == 0 { ApiFault::Error(ApiError::new(503, "busy")) } else { ApiFault::None };
+    let mut fault = move || {
+        if random.u8(..10) == 0 {
+            ApiFault::Error(ApiError::new(503, "busy"))
+        } else {
+            ApiFault::None
+        }
+    };
     stage.world.with(|world| world.inject(move |_| fault()));
     sleep(Duration::from_secs(small_or_full(600, 3600))).await;
     let events = stage.cluster().events;
@@ -317,7 +361,10 @@ async fn a_cluster_is_refreshed_less_often_until_it_is_shown() {
     let before = stage.refreshes();
     sleep(Duration::from_secs(150)).await;
     let focused = stage.refreshes() - before;
-    assert!((8..=11).contains(&unfocused) && (40..=52).contains(&focused), "{unfocused} and {focused}");
+    assert!(
+        (8..=11).contains(&unfocused) && (40..=52).contains(&focused),
+        "{unfocused} and {focused}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -366,7 +413,11 @@ async fn a_crash_is_reported_and_the_cluster_is_refreshed_again() {
     });
     let failed = stage.until("reported", |c| count(c, is_task_crash) == 1).await;
     let kept = failed.observation.unwrap().at;
-    stage.until("watched again", |c| c.observation.as_ref().is_some_and(|observation| observation.at > kept)).await;
+    stage
+        .until("watched again", |c| {
+            c.observation.as_ref().is_some_and(|observation| observation.at > kept)
+        })
+        .await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -376,7 +427,10 @@ async fn the_schedule_changes_the_limits_even_after_a_crash() {
         let policy = Arc::make_mut(&mut scheduled.policy);
         // The virtual clock starts at noon.
         let entry = |minute, max| ScheduleEntry {
-            period: SchedulePeriod::Weekly { days: vec![Weekday::Monday], time: time(12, minute, 0, 0) },
+            period: SchedulePeriod::Weekly {
+                days: vec![Weekday::Monday],
+                time: time(12, minute, 0, 0),
+            },
             min: None,
             max: Some(max),
         };
@@ -402,7 +456,8 @@ async fn a_range_is_published_with_the_refresh_that_has_it() {
     let range = before * 6;
     stage.world.with(|world| world.set_outage(true));
     stage.send(Command::Range { cluster: 0, range }).await;
-    let failing = stage.until("failing", |c| matches!(c.connection, ConnectionState::Failing { .. })).await;
+    let failing =
+        stage.until("failing", |c| matches!(c.connection, ConnectionState::Failing { .. })).await;
     assert_eq!(failing.history.range, before);
     stage.world.with(|world| world.set_outage(false));
     stage.until("ranged", |c| c.history.range == range).await;
@@ -413,7 +468,8 @@ async fn a_worker_ends_when_its_handle_is_dropped() {
     let Stage { world, handle, .. } = Stage::new(true);
     let mut published = handle.state.clone();
     drop(handle);
-    let ended = timeout(Duration::from_secs(60), async { while published.changed().await.is_ok() {} });
+    let ended =
+        timeout(Duration::from_secs(60), async { while published.changed().await.is_ok() {} });
     assert!(ended.await.is_ok(), "the channel is closed");
     let before = world.with(|world| world.requests());
     sleep(Duration::from_secs(60)).await;
@@ -433,7 +489,9 @@ async fn the_first_refresh_is_shown_before_unused_tags_are_searched() {
 #[tokio::test(start_paused = true)]
 async fn a_machine_that_stops_autoscaling_before_its_next_refresh_does_not_count_as_scaling() {
     for delay in [Duration::ZERO, Duration::from_secs(2)] {
-        let mut stage = Stage::with(|setup| setup.clusters = vec![ClusterSetup { auto: true, ..rarely_polled() }]);
+        let mut stage = Stage::with(|setup| {
+            setup.clusters = vec![ClusterSetup { auto: true, ..rarely_polled() }]
+        });
         stage.until("refreshed", |c| c.observation.is_some()).await;
         sleep(delay).await;
         stage.send(Command::Auto { cluster: 0, on: false }).await;

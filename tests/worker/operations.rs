@@ -12,7 +12,10 @@ use dropscale::simulator::ApiFault;
 use dropscale::worker::{Command, ConnectionState, EventKind, Setup, start};
 use tokio::time::sleep;
 
-use super::{Stage, cluster, count, is_recovered, is_running, nonces, rarely_polled, run, serving, started, succeeded};
+use super::{
+    Stage, cluster, count, is_recovered, is_running, nonces, rarely_polled, run, serving, started,
+    succeeded,
+};
 
 #[tokio::test(start_paused = true)]
 async fn a_second_command_is_refused_while_an_operation_runs() {
@@ -38,8 +41,15 @@ async fn the_cluster_is_refreshed_during_an_operation_and_its_phases_are_shown()
     let done = stage
         .until("done", |c| {
             let operation = c.operation.as_ref();
-            phases.extend(operation.and_then(|o| o.current()).map(|p| p.phase).filter(|p| phases.last() != Some(p)));
-            counts.extend(is_running(c).then(|| c.observation.as_ref().map(|observation| observation.at)));
+            phases.extend(
+                operation
+                    .and_then(|o| o.current())
+                    .map(|p| p.phase)
+                    .filter(|p| phases.last() != Some(p)),
+            );
+            counts.extend(
+                is_running(c).then(|| c.observation.as_ref().map(|observation| observation.at)),
+            );
             operation.is_some_and(|operation| operation.outcome.is_some())
         })
         .await;
@@ -104,15 +114,17 @@ async fn a_command_runs_although_another_controller_finishes_the_unfinished_oper
 async fn a_queued_command_is_reported_as_dropped_after_a_crash() {
     for crashes_at in ["POST", "GET"] {
         let mut next = Stage::new(false).interrupted_by(cluster(false)).await;
-        next.until("created", |c| c.observation.as_ref().is_some_and(|seen| has_unfinished(seen))).await;
+        next.until("created", |c| c.observation.as_ref().is_some_and(|seen| has_unfinished(seen)))
+            .await;
         next.send(run(0, Change::Up(1))).await;
-        next.until("booting", |c| c.operation.as_ref().is_some_and(|o| o.droplet().is_some())).await;
+        next.until("booting", |c| c.operation.as_ref().is_some_and(|o| o.droplet().is_some()))
+            .await;
         next.world.with(|world| {
             let mut is_first = true;
             // Refreshes read the metrics of droplets, and only the recovery changes anything.
             world.inject(move |call| {
-                let crashes =
-                    call.method == crashes_at && (crashes_at == "POST" || call.path.contains("/metrics/droplet/"));
+                let crashes = call.method == crashes_at
+                    && (crashes_at == "POST" || call.path.contains("/metrics/droplet/"));
                 assert!(!(crashes && std::mem::take(&mut is_first)), "a crash on purpose");
                 ApiFault::None
             });
@@ -121,7 +133,8 @@ async fn a_queued_command_is_reported_as_dropped_after_a_crash() {
             "POST" => matches!(event, EventKind::OperationCrashed(_)),
             _ => matches!(event, EventKind::TaskCrashed(_)),
         };
-        let is_dropped = |event: &EventKind| *event == EventKind::OperationDropped(OperationKind::UP);
+        let is_dropped =
+            |event: &EventKind| *event == EventKind::OperationDropped(OperationKind::UP);
         next.until("reported", |c| count(c, is_crash) == 1 && count(c, is_dropped) == 1).await;
     }
 }
@@ -133,7 +146,11 @@ async fn a_requested_clone_serves_after_a_long_creation_without_autoscaling() {
     let mut stage = Stage::with(|setup| setup.clusters = vec![slow]);
     stage.until("refreshed", |c| c.observation.is_some()).await;
     stage.send(run(0, Change::Up(1))).await;
-    stage.until("left", |c| c.operation.iter().any(|operation| operation.left_to_cloud().next().is_some())).await;
+    stage
+        .until("left", |c| {
+            c.operation.iter().any(|operation| operation.left_to_cloud().next().is_some())
+        })
+        .await;
     stage.until("serving", |c| succeeded(c, OperationKind::RECOVER) == 1).await;
 }
 
@@ -168,7 +185,8 @@ async fn a_range_is_applied_and_commands_for_missing_clusters_are_ignored() {
     stage.send(run(9, Change::Up(1))).await;
     stage.send(Command::Focus { cluster: 9 }).await;
     stage.send(Command::Range { cluster: 0, range }).await;
-    let ranged = stage.until("ranged", |c| c.history.range == range && !c.history.cluster.is_empty()).await;
+    let ranged =
+        stage.until("ranged", |c| c.history.range == range && !c.history.cluster.is_empty()).await;
     assert_eq!(ranged.connection, ConnectionState::Live);
     assert_eq!(stage.changes(), Vec::<String>::new());
 }
@@ -177,12 +195,18 @@ async fn a_range_is_applied_and_commands_for_missing_clusters_are_ignored() {
 async fn a_reboot_that_waits_behind_a_recovery_is_reported_when_the_worker_stops() {
     let Stage { cloud, handle, .. } = Stage::new(false).interrupted_by(cluster(false)).await;
     drop(handle);
-    let mut handle = worker::start(cloud, Arc::new(Processes), Setup::new(vec![cluster(false)], nonces()));
+    let mut handle =
+        worker::start(cloud, Arc::new(Processes), Setup::new(vec![cluster(false)], nonces()));
     let base = |state: &Arc<worker::AppState>| {
-        state.clusters[0].observation.as_deref().filter(|seen| has_unfinished(seen)).and_then(|seen| seen.base)
+        state.clusters[0]
+            .observation
+            .as_deref()
+            .filter(|seen| has_unfinished(seen))
+            .and_then(|seen| seen.base)
     };
     let base = base(&handle.state.wait_for(|state| base(state).is_some()).await.unwrap()).unwrap();
-    let operation = scaling::Operation::requested(scaling::Change::Reboot(base, RebootMethod::Graceful));
+    let operation =
+        scaling::Operation::requested(scaling::Change::Reboot(base, RebootMethod::Graceful));
     handle.commands.send(worker::Command::Run { cluster: 0, operation }).await.unwrap();
     handle.state.wait_for(|state| is_running(&state.clusters[0])).await.unwrap();
     handle.stop(Duration::from_secs(5)).await;

@@ -1,4 +1,5 @@
-//! `adopt`: lets dropscale manage droplets that it did not create. They get the ownership tag that its clones have.
+//! `adopt`: lets dropscale manage droplets that it did not create. They get the ownership tag that
+//! its clones have.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -51,14 +52,24 @@ pub async fn run(args: &AdoptArgs, session: &Session, console: Console) -> Resul
     check_idle(&observation, spec)?;
     let droplets = select(&observation, spec, &args.names)?;
     if droplets.is_empty() {
-        let text = "Nothing to adopt. To adopt a droplet that does not look like a clone, pass its name.";
-        console.show(|| json!({ "success": true, "msg": text, "droplets": [] }), || format!("{text}\n"))?;
+        let text =
+            "Nothing to adopt. To adopt a droplet that does not look like a clone, pass its name.";
+        console.show(
+            || json!({ "success": true, "msg": text, "droplets": [] }),
+            || format!("{text}\n"),
+        )?;
         return Ok(Exit::Done);
     }
     if session.dry_run {
         let requests = requests(&droplets, spec);
-        let text = || table(&droplets, &observation, console.style) + &text::requests(&requests, console.style);
-        console.show(|| planned(&json!({ "droplets": documents(&droplets), "requests": requests })), text)?;
+        let text = || {
+            table(&droplets, &observation, console.style)
+                + &text::requests(&requests, console.style)
+        };
+        console.show(
+            || planned(&json!({ "droplets": documents(&droplets), "requests": requests })),
+            text,
+        )?;
         return Ok(Exit::Done);
     }
     if session.config.read_only {
@@ -69,12 +80,17 @@ pub async fn run(args: &AdoptArgs, session: &Session, console: Console) -> Resul
         console.print(&table(&droplets, &observation, console.style))?;
         if surplus > 0 {
             let surplus = plural(surplus, "droplet");
-            console
-                .warn(&format!("the cluster will be {surplus} above its maximum, so dropscale will remove that many"));
+            console.warn(&format!(
+                "the cluster will be {surplus} above its maximum, so dropscale will remove that \
+                 many"
+            ));
         }
     }
     for droplet in droplets.iter().filter(|droplet| droplet.finishing().is_some()) {
-        console.warn(&format!("`clone.drain` may have stopped the workers on {}. Start them again", droplet.name));
+        console.warn(&format!(
+            "`clone.drain` may have stopped the workers on {}. Start them again",
+            droplet.name
+        ));
     }
     confirm(args.yes, &format!("Adopt {}?", plural(droplets.len(), "droplet")), console)?;
     // An operation may have started while the question was open.
@@ -83,12 +99,16 @@ pub async fn run(args: &AdoptArgs, session: &Session, console: Console) -> Resul
     cloud.create_tag(&spec.ownership_tag()).await?;
     let mut adoptions = Vec::new();
     for droplet in droplets {
-        adoptions.push((droplet, adopt(cloud, spec, &observation, droplet.id).await.map_err(Failure::from)));
+        adoptions.push((
+            droplet,
+            adopt(cloud, spec, &observation, droplet.id).await.map_err(Failure::from),
+        ));
     }
     report(&adoptions, console)
 }
 
-/// Refuses while an operation runs. Without a base droplet that is unknown, and any droplet could be the base.
+/// Refuses while an operation runs. Without a base droplet that is unknown, and any droplet could
+/// be the base.
 fn check_idle(observation: &Observation, spec: &ClusterSpec) -> Result<(), Refusal> {
     observation.require_base(spec)?;
     observation.require_known_tags()?;
@@ -96,11 +116,17 @@ fn check_idle(observation: &Observation, spec: &ClusterSpec) -> Result<(), Refus
 }
 
 /// Returns the droplets with these names or ids; without any, those that look like clones.
-fn select<'a>(observation: &'a Observation, spec: &ClusterSpec, names: &[String]) -> Result<Vec<&'a Droplet>, Failure> {
+fn select<'a>(
+    observation: &'a Observation,
+    spec: &ClusterSpec,
+    names: &[String],
+) -> Result<Vec<&'a Droplet>, Failure> {
     let mut selected = BTreeSet::new();
     for name in names {
         let droplet = &find_member(observation, name, Role::Guest)?.droplet;
-        let refuse = |reason| Failure::new(Exit::Refused, format!("cannot adopt {}: {reason}", droplet.name));
+        let refuse = |reason| {
+            Failure::new(Exit::Refused, format!("cannot adopt {}: {reason}", droplet.name))
+        };
         check_adoptable(droplet, observation.base, spec).map_err(refuse)?;
         selected.insert(droplet.id);
     }
@@ -113,9 +139,11 @@ fn select<'a>(observation: &'a Observation, spec: &ClusterSpec, names: &[String]
 
 /// Returns by how many droplets the cluster will exceed `max` after adopting these.
 fn surplus(adopted: &[&Droplet], observation: &Observation, max: usize) -> usize {
-    let is_adopted = |member: &Member| adopted.iter().any(|droplet| droplet.id == member.droplet.id);
-    let is_managed =
-        |m: &&Member| m.role == Role::Base || (m.is_in_rotation() && (m.role == Role::Clone || is_adopted(m)));
+    let is_adopted =
+        |member: &Member| adopted.iter().any(|droplet| droplet.id == member.droplet.id);
+    let is_managed = |m: &&Member| {
+        m.role == Role::Base || (m.is_in_rotation() && (m.role == Role::Clone || is_adopted(m)))
+    };
     observation.members.iter().filter(is_managed).count().saturating_sub(max)
 }
 
@@ -134,7 +162,8 @@ fn requests(droplets: &[&Droplet], spec: &ClusterSpec) -> Vec<ApiRequest> {
     let ownership = spec.ownership_tag();
     let mut requests = vec![ApiRequest::create_tag(&ownership)];
     for droplet in droplets {
-        requests.extend(operation_tags(droplet).map(|tag| ApiRequest::untag_droplet(tag, droplet.id)));
+        requests
+            .extend(operation_tags(droplet).map(|tag| ApiRequest::untag_droplet(tag, droplet.id)));
         requests.push(ApiRequest::tag_droplet(&ownership, droplet.id));
     }
     requests
@@ -155,7 +184,8 @@ fn documents(droplets: &[&Droplet]) -> Vec<Value> {
 
 /// The droplets, and what adopting them means.
 fn table(droplets: &[&Droplet], observation: &Observation, style: Style) -> String {
-    let mut table = TextTable::new(&["DROPLET", "ID", "IMAGE", "AGE", "PRICE"]).fitted("IMAGE", &["ID"]);
+    let mut table =
+        TextTable::new(&["DROPLET", "ID", "IMAGE", "AGE", "PRICE"]).fitted("IMAGE", &["ID"]);
     for droplet in droplets {
         let image = droplet.image.as_ref().map_or("unknown", |image| &image.name);
         table.row(vec![
@@ -166,15 +196,20 @@ fn table(droplets: &[&Droplet], observation: &Observation, style: Style) -> Stri
             plain(text::price(droplet.size.price)),
         ]);
     }
-    let meaning =
-        "dropscale manages adopted droplets like clones that it created: it may delete them when it scales down.";
+    let meaning = "dropscale manages adopted droplets like clones that it created: it may delete \
+                   them when it scales down.";
     format!("{}\n{meaning}\n", table.render(style))
 }
 
 fn report(adoptions: &[Adoption<'_>], console: Console) -> Result<Exit, Failure> {
-    let failures = || adoptions.iter().filter_map(|(droplet, result)| Some((droplet, result.as_ref().err()?)));
+    let failures =
+        || adoptions.iter().filter_map(|(droplet, result)| Some((droplet, result.as_ref().err()?)));
     let exit = failures().next().map_or(Exit::Done, |(_, failure)| failure.exit);
-    let message = format!("Adopted {} of {}", adoptions.len() - failures().count(), plural(adoptions.len(), "droplet"));
+    let message = format!(
+        "Adopted {} of {}",
+        adoptions.len() - failures().count(),
+        plural(adoptions.len(), "droplet")
+    );
     let document = || {
         let of_droplet = |(droplet, result): &Adoption<'_>| {
             let error = result.as_ref().err().and_then(|failure| failure.message.as_ref());
@@ -206,10 +241,19 @@ mod tests {
 
     fn image(id: u64) -> Image {
         let (name, regions) = (format!("image {id}"), Vec::new());
-        Image { id, name, distribution: None, created_at: None, regions, min_disk_gib: 0, droplet: None }
+        Image {
+            id,
+            name,
+            distribution: None,
+            created_at: None,
+            regions,
+            min_disk_gib: 0,
+            droplet: None,
+        }
     }
 
-    /// The base droplet, two droplets that look like clones, and some that do not or must not be adopted.
+    /// The base droplet, two droplets that look like clones, and some that do not or must not be
+    /// adopted.
     fn observation() -> Observation {
         let tagged = |id, name, tags: &[&str]| {
             let mut droplet = Droplet::example(id, name);
@@ -228,14 +272,17 @@ mod tests {
         let mut observation = Observation::empty(Timestamp::UNIX_EPOCH);
         observation.base = Some(DropletId(1));
         observation.snapshot = Some(image(77));
-        observation.members = droplets.map(|d| Member::new(d.clone(), d.role(&spec(), observation.base), true)).into();
+        observation.members = droplets
+            .map(|d| Member::new(d.clone(), d.role(&spec(), observation.base), true))
+            .into();
         observation
     }
 
     fn selected(names: &[&str]) -> Result<Vec<u64>, String> {
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
         let observation = observation();
-        let droplets = select(&observation, &spec(), &names).map_err(|failure| failure.message.unwrap())?;
+        let droplets =
+            select(&observation, &spec(), &names).map_err(|failure| failure.message.unwrap())?;
         Ok(droplets.iter().map(|droplet| droplet.id.0).collect())
     }
 

@@ -1,5 +1,5 @@
-//! `auto`: scales once if the metrics require it. It asks for no confirmation, and it respects the cooldown. `service` has
-//! the variant that continues.
+//! `auto`: scales once if the metrics require it. It asks for no confirmation, and it respects the
+//! cooldown. `service` has the variant that continues.
 
 use serde_json::Value;
 
@@ -42,8 +42,12 @@ impl AutoRun {
         let mut operator = Operator::new(controller, session, console)?;
         operator.controller.start_round(&evaluation.observation).await;
         let stopped = "exited before the run was complete. The next one continues";
-        let operation = operator.pursue(&evaluation.goal(), Some(&evaluation.observation), stopped).await?.pop();
-        let result = operation.map_or(AutoResult::NoChange, |operation| AutoResult::Operation(Box::new(operation)));
+        let operation = operator
+            .pursue(&evaluation.goal(), Some(&evaluation.observation), stopped)
+            .await?
+            .pop();
+        let result = operation
+            .map_or(AutoResult::NoChange, |operation| AutoResult::Operation(Box::new(operation)));
         Ok(Self { evaluation, result })
     }
 
@@ -72,7 +76,9 @@ fn describe(result: &AutoResult, console: Console) -> String {
     match result {
         AutoResult::NoChange => String::new(),
         AutoResult::Operation(operation) => scale::result(operation, console.style),
-        AutoResult::Planned(plan) => text::plan(plan, console.style) + &text::requests(&plan.requests, console.style),
+        AutoResult::Planned(plan) => {
+            text::plan(plan, console.style) + &text::requests(&plan.requests, console.style)
+        }
         AutoResult::Refused(refusal) => format!("refused: {refusal}\n"),
     }
 }

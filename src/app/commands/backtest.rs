@@ -1,4 +1,5 @@
-//! `backtest`: shows what autoscaling would have done with past traffic, and what it would have cost. Changes nothing.
+//! `backtest`: shows what autoscaling would have done with past traffic, and what it would have
+//! cost. Changes nothing.
 
 use std::fmt::Write;
 use std::fs::File;
@@ -35,7 +36,8 @@ pub struct BacktestArgs {
     /// CPU targets to compare, in percent
     #[arg(long, value_name = "PERCENT", default_value = "50,60,70", value_delimiter = ',', value_parser = percent)]
     pub targets: Vec<f64>,
-    /// File with past requests to use instead of the cluster's own traffic: CSV, JSON or an access log
+    /// File with past requests to use instead of the cluster's own traffic: CSV, JSON or an access
+    /// log
     #[arg(long, value_name = "FILE")]
     pub trace: Option<PathBuf>,
     /// How to read the file.
@@ -75,8 +77,13 @@ pub async fn run(
     let report = match &args.trace {
         Some(file) => replay_file(file, args, global, environment, console).await?,
         None => {
-            replay_cluster(args, Box::pin(Opened::find(Lookup::Cluster, global, environment, console)).await?.subject())
-                .await?
+            replay_cluster(
+                args,
+                Box::pin(Opened::find(Lookup::Cluster, global, environment, console))
+                    .await?
+                    .subject(),
+            )
+            .await?
         }
     };
     console.show(|| report.to_json(), || text(&report, console.style))?;
@@ -85,27 +92,41 @@ pub async fn run(
 
 /// Replays the cluster's own traffic.
 async fn replay_cluster(args: &BacktestArgs, subject: Subject<'_>) -> Result<Report, Failure> {
-    let learning = if subject.policy().forecast == ForecastMode::Off { Duration::ZERO } else { LEARNING_PERIOD };
+    let learning = if subject.policy().forecast == ForecastMode::Off {
+        Duration::ZERO
+    } else {
+        LEARNING_PERIOD
+    };
     let (observation, past) = observe(subject, DAY * args.days + learning).await?;
     let (policy, price) = match subject {
         Subject::Cluster(session) => (Policy::clone(session.policy()), price(&observation)),
         Subject::Group(watched) if observation.load_balancer.is_none() => {
-            let text =
-                format!("{} has no load balancer, so its requests are unknown. Use --trace FILE", watched.group.name);
+            let text = format!(
+                "{} has no load balancer, so its requests are unknown. Use --trace FILE",
+                watched.group.name
+            );
             return Err(Failure::new(Exit::Usage, text));
         }
         // Nothing is configured, so only `--targets` are compared.
-        Subject::Group(_) => (Policy { targets: [].into(), ..assumed_policy(&observation) }, mean_price(&observation)),
+        Subject::Group(_) => (
+            Policy { targets: [].into(), ..assumed_policy(&observation) },
+            mean_price(&observation),
+        ),
     };
     let balancer = observation.require_load_balancer(subject.spec());
     balancer.map_err(|problem| Failure::from(Refusal::Incomplete { problem }))?;
     let (earlier, traffic) = split(past.requests.samples(), args.days);
     let known = traffic.as_ref().map_or(Duration::ZERO, Traffic::known);
-    let traffic = traffic.filter(|traffic| known >= MIN_KNOWN && traffic.peak() > 0.0).ok_or_else(|| {
-        let found = if known < MIN_KNOWN { format_duration(known) } else { "0 requests".to_owned() };
-        let text = "The history of the load balancer is too short";
-        Failure::new(Exit::Failed, format!("{text} ({found}). Try again later, or use --trace FILE"))
-    })?;
+    let traffic =
+        traffic.filter(|traffic| known >= MIN_KNOWN && traffic.peak() > 0.0).ok_or_else(|| {
+            let found =
+                if known < MIN_KNOWN { format_duration(known) } else { "0 requests".to_owned() };
+            let text = "The history of the load balancer is too short";
+            Failure::new(
+                Exit::Failed,
+                format!("{text} ({found}). Try again later, or use --trace FILE"),
+            )
+        })?;
     let input = BacktestInput { earlier, ..input(args, traffic, None, past, price, &policy) };
     Ok(Report::new(input, &args.targets, subject.spec(), &policy))
 }
@@ -126,26 +147,34 @@ async fn replay_file(
     let (earlier, traffic) = split(&trace.samples, args.days);
     let traffic = traffic.filter(|traffic| traffic.peak() > 0.0).ok_or_else(|| {
         let days = plural(args.days as usize, "day");
-        Failure::new(Exit::Usage, format!("{}: there are no requests in the last {days}", file.display()))
+        Failure::new(
+            Exit::Usage,
+            format!("{}: there are no requests in the last {days}", file.display()),
+        )
     })?;
     let has_file = environment.default_config_path().is_some_and(|path| path.exists());
-    let has_config = has_file || global.flags.config.is_some() || environment.variable("CLUSTER_TAG").is_some();
+    let has_config =
+        has_file || global.flags.config.is_some() || environment.variable("CLUSTER_TAG").is_some();
     let (config, (price, past)) = if has_config {
         let config = config::load_ignoring_hooks(&global.flags, environment)?;
         (config, read_droplets(Session::open(global, environment, console), console).await)
     } else {
-        console.note("No configuration found: using the default settings and the recommended CPU target");
+        console.note(
+            "No configuration found: using the default settings and the recommended CPU target",
+        );
         (config::parse_str(&config::example_file(), "config.toml")?, (None, PastTraffic::default()))
     };
     let cluster = config.cluster();
     let forecast = if has_config { cluster.policy.forecast } else { ForecastMode::Off };
     let policy = Policy { forecast, ..Policy::clone(&cluster.policy) };
-    let input = BacktestInput { earlier, ..input(args, traffic, Some(trace.unit), past, price, &policy) };
+    let input =
+        BacktestInput { earlier, ..input(args, traffic, Some(trace.unit), past, price, &policy) };
     Ok(Report::new(input, &args.targets, &cluster.spec, &policy))
 }
 
 fn read_file(file: &Path, options: &TraceOptions) -> Result<Trace, Failure> {
-    let failure = |problem: String| Failure::new(Exit::Usage, format!("{}: {problem}", file.display()));
+    let failure =
+        |problem: String| Failure::new(Exit::Usage, format!("{}: {problem}", file.display()));
     let option = |name: &str, value: &str| format!("--{} {value}", name.replace('_', "-"));
     let input = File::open(file).map_err(|error| failure(error.to_string()))?;
     trace::read(input, options).map_err(|error| failure(error.explain(option)))
@@ -154,27 +183,37 @@ fn read_file(file: &Path, options: &TraceOptions) -> Result<Trace, Failure> {
 /// Separates the last days from the requests before them that forecasts use.
 fn split(samples: &[Sample], days: u32) -> (Vec<Sample>, Option<Traffic>) {
     let before = |time: Duration| samples.last().and_then(|last| last.at.checked_sub(time).ok());
-    let index = |start: Option<Timestamp>| samples.partition_point(|sample| Some(sample.at) <= start);
-    let (first, start) = (index(before(DAY * (days + 1) + LEARNING_PERIOD)), index(before(DAY * days)));
+    let index =
+        |start: Option<Timestamp>| samples.partition_point(|sample| Some(sample.at) <= start);
+    let (first, start) =
+        (index(before(DAY * (days + 1) + LEARNING_PERIOD)), index(before(DAY * days)));
     (samples[first..start].to_vec(), Traffic::new(&samples[start..]))
 }
 
 /// Reads the cluster and its past traffic.
-async fn observe(subject: Subject<'_>, range: Duration) -> Result<(Observation, PastTraffic), Failure> {
+async fn observe(
+    subject: Subject<'_>,
+    range: Duration,
+) -> Result<(Observation, PastTraffic), Failure> {
     let observation = subject.read(false).await?;
     let past = read_traffic(subject.client(), &observation, subject.spec(), range).await?;
     Ok((observation, past))
 }
 
 /// Returns the price of a droplet and what it can handle, if the cluster can be read.
-async fn read_droplets(session: Result<Session, Failure>, console: Console) -> (Option<Price>, PastTraffic) {
+async fn read_droplets(
+    session: Result<Session, Failure>,
+    console: Console,
+) -> (Option<Price>, PastTraffic) {
     let observed = match session {
         Ok(session) => observe(Subject::Cluster(&session), MEASURED_PERIOD).await,
         Err(failure) => Err(failure),
     };
     match observed {
         // The cluster's number of droplets has nothing to do with the file.
-        Ok((observation, past)) => (price(&observation), PastTraffic { healthy: Series::default(), ..past }),
+        Ok((observation, past)) => {
+            (price(&observation), PastTraffic { healthy: Series::default(), ..past })
+        }
         Err(failure) => {
             let error = failure.message.unwrap_or_default();
             console.warn(&format!("cannot read the price and the capacity of a droplet: {error}"));
@@ -197,7 +236,9 @@ fn input(
 ) -> BacktestInput {
     let (capacity, capacity_origin) = match (args.capacity, past.capacity) {
         (Some(capacity), _) => (capacity, CapacityOrigin::Given),
-        (None, Some(measured)) => (measured.requests, CapacityOrigin::Measured(measured.measured_at)),
+        (None, Some(measured)) => {
+            (measured.requests, CapacityOrigin::Measured(measured.measured_at))
+        }
         (None, None) => (assumed_capacity(&traffic, policy), CapacityOrigin::Assumed),
     };
     let earlier = Vec::new();
@@ -221,14 +262,27 @@ fn text(report: &Report, style: Style) -> String {
         let _ = writeln!(text, "\n{advice}");
     }
     if let Some(row) = report.main_row() {
-        let columns = chart::columns(traffic, report.input.droplets.capacity, &row.outcome.serving, chart::WIDTH);
+        let columns = chart::columns(
+            traffic,
+            report.input.droplets.capacity,
+            &row.outcome.serving,
+            chart::WIDTH,
+        );
         let (title, legend) = (style.paint(Ink::Strong, &row.title), chart::legend(style.ascii));
         let _ = writeln!(text, "\n{title}   {}", style.paint(Ink::Faint, legend));
         text += &chart::draw(&columns, traffic.start, traffic.end(), style.ascii);
         let at_maximum = row.outcome.overloaded_at_maximum;
         if !at_maximum.is_zero() {
-            let limit = if row.policy.max_monthly_cost.is_some() { "`max` or `max_monthly_cost`" } else { "`max`" };
-            let _ = writeln!(text, "\n{limit} prevented more droplets for {}.", format_duration(at_maximum));
+            let limit = if row.policy.max_monthly_cost.is_some() {
+                "`max` or `max_monthly_cost`"
+            } else {
+                "`max`"
+            };
+            let _ = writeln!(
+                text,
+                "\n{limit} prevented more droplets for {}.",
+                format_duration(at_maximum)
+            );
         }
     }
     for (title, notes) in [("Measured", measured(report)), ("Estimated", estimated(report))] {
@@ -247,8 +301,14 @@ fn table(report: &Report, style: Style) -> String {
             plain(title),
             (overloaded, (!time.is_zero()).then_some(Ink::Warning)),
             plain(format!("{:.0}", outcome.droplet_hours)),
-            plain(outcome.monthly_cost.map_or_else(|| "unknown".to_owned(), |cost| format!("${cost:.2}/mo"))),
-            plain(outcome.changes.map_or_else(|| "unknown".to_owned(), |changes| changes.to_string())),
+            plain(
+                outcome
+                    .monthly_cost
+                    .map_or_else(|| "unknown".to_owned(), |cost| format!("${cost:.2}/mo")),
+            ),
+            plain(
+                outcome.changes.map_or_else(|| "unknown".to_owned(), |changes| changes.to_string()),
+            ),
             plain(note),
         ]);
     };
@@ -263,17 +323,20 @@ fn table(report: &Report, style: Style) -> String {
 
 /// Says if a higher CPU target would save nothing, because the table invites to try one.
 fn futile_targets(report: &Report) -> Option<String> {
-    let cpu = |row: &ReportRow| row.policy.targets.get(&Metric::Cpu).copied().filter(|_| row.policy.targets.len() == 1);
+    let cpu = |row: &ReportRow| {
+        row.policy.targets.get(&Metric::Cpu).copied().filter(|_| row.policy.targets.len() == 1)
+    };
     let main = report.main_row()?;
     let (target, capped) = (cpu(main)?, capped_cpu_targets());
     if main.policy.forecast == ForecastMode::Full && capped.contains(&target) {
         let (from, to) = capped.into_inner();
         return Some(format!(
-            "With the forecast, all targets from {from}% to {to}% plan for {to}% CPU.\n\
-             A higher target in this range changes almost nothing."
+            "With the forecast, all targets from {from}% to {to}% plan for {to}% CPU.\nA higher \
+             target in this range changes almost nothing."
         ));
     }
-    let is_higher = |row: &&ReportRow| cpu(row) > Some(target) && row.policy.forecast == main.policy.forecast;
+    let is_higher =
+        |row: &&ReportRow| cpu(row) > Some(target) && row.policy.forecast == main.policy.forecast;
     let mut higher = report.rows.iter().filter(is_higher).peekable();
     (higher.peek().is_some() && higher.all(|row| row.outcome == main.outcome))
         .then(|| format!("With this traffic, the targets above {target}% change nothing."))
@@ -283,11 +346,16 @@ fn measured(report: &Report) -> Vec<String> {
     let BacktestInput { traffic, unit, capacity_origin, .. } = &report.input;
     let every = format_duration(traffic.resolution);
     let mut notes = vec![match unit {
-        None => format!("Requests at the load balancer, every {every}. Shorter peaks are not visible."),
+        None => {
+            format!("Requests at the load balancer, every {every}. Shorter peaks are not visible.")
+        }
         Some(unit) => format!("Requests {unit} in the file, every {every}."),
     }];
     if traffic.missing() > traffic.resolution {
-        notes.push(format!("Periods without data are left out: {}.", format_duration(traffic.missing())));
+        notes.push(format!(
+            "Periods without data are left out: {}.",
+            format_duration(traffic.missing())
+        ));
     }
     if report.actual.is_some() {
         notes.push("Actual droplets: those that passed the health check.".to_owned());
@@ -321,10 +389,17 @@ fn estimated(report: &Report) -> Vec<String> {
         ),
     ];
     if report.actual.as_ref().is_some_and(|actual| !actual.overloaded.is_zero()) {
-        notes.push("While the cluster was overloaded, the real demand may have been higher.".to_owned());
+        notes.push(
+            "While the cluster was overloaded, the real demand may have been higher.".to_owned(),
+        );
     }
-    if !report.input.can_forecast() && report.rows.iter().any(|row| row.policy.forecast != ForecastMode::Off) {
-        notes.push("The forecast does nothing here: it needs two more weeks of earlier traffic.".to_owned());
+    if !report.input.can_forecast()
+        && report.rows.iter().any(|row| row.policy.forecast != ForecastMode::Off)
+    {
+        notes.push(
+            "The forecast does nothing here: it needs two more weeks of earlier traffic."
+                .to_owned(),
+        );
     }
     if !report.ignored.is_empty() {
         let titles: Vec<&str> = report.ignored.iter().map(|metric| metric.title()).collect();

@@ -1,5 +1,5 @@
-//! `completions`: prints a script that lets a shell ask this program for completions. Clusters come from the configuration, droplets
-//! from the API if it responds at once.
+//! `completions`: prints a script that lets a shell ask this program for completions. Clusters come
+//! from the configuration, droplets from the API if it responds at once.
 
 use std::time::Duration;
 
@@ -28,11 +28,18 @@ const API_TIMEOUT: Duration = Duration::from_secs(1);
 pub fn run(shell: Shell, console: Console) -> Result<Exit, Failure> {
     let mut script = Vec::new();
     if let Some(completer) = Shells::builtins().completer(&shell.to_string()) {
-        completer.write_registration(VARIABLE, "dropscale", "dropscale", "dropscale", &mut script)?;
+        completer.write_registration(
+            VARIABLE,
+            "dropscale",
+            "dropscale",
+            "dropscale",
+            &mut script,
+        )?;
     }
     let mut script = String::from_utf8_lossy(&script).into_owned();
     if shell == Shell::Zsh {
-        // Installed in zsh's function path, the script is loaded by the first completion and must answer it.
+        // Installed in zsh's function path, the script is loaded by the first completion and must
+        // answer it.
         script += "[[ $funcstack[1] != _dropscale ]] || _clap_dynamic_completer_dropscale\n";
     }
     console.print(&script)?;
@@ -46,16 +53,25 @@ pub fn complete() {
     let managed = || droplets(|role| role != Role::Guest);
     let all = || droplets(|_| true);
     let on = move |command: clap::Command| {
-        let words = move || all().into_iter().chain([CompletionCandidate::new(UNHEALTHY)]).collect();
+        let words =
+            move || all().into_iter().chain([CompletionCandidate::new(UNHEALTHY)]).collect();
         command.mut_arg("on", |arg| arg.add(ArgValueCandidates::new(words)))
     };
     let command = || {
         line::command()
             .mut_arg("cluster", |arg| arg.add(ArgValueCandidates::new(clusters)))
-            .mut_subcommand("down", |down| down.mut_arg("name", |arg| arg.add(ArgValueCandidates::new(clones))))
-            .mut_subcommand("adopt", |adopt| adopt.mut_arg("names", |arg| arg.add(ArgValueCandidates::new(guests))))
-            .mut_subcommand("ssh", |ssh| ssh.mut_arg("name", |arg| arg.add(ArgValueCandidates::new(all))))
-            .mut_subcommand("reboot", |it| it.mut_arg("name", |arg| arg.add(ArgValueCandidates::new(managed))))
+            .mut_subcommand("down", |down| {
+                down.mut_arg("name", |arg| arg.add(ArgValueCandidates::new(clones)))
+            })
+            .mut_subcommand("adopt", |adopt| {
+                adopt.mut_arg("names", |arg| arg.add(ArgValueCandidates::new(guests)))
+            })
+            .mut_subcommand("ssh", |ssh| {
+                ssh.mut_arg("name", |arg| arg.add(ArgValueCandidates::new(all)))
+            })
+            .mut_subcommand("reboot", |it| {
+                it.mut_arg("name", |arg| arg.add(ArgValueCandidates::new(managed)))
+            })
             .mut_subcommand("run", on)
             .mut_subcommand("logs", on)
     };
@@ -70,13 +86,16 @@ fn flags() -> Flags {
 }
 
 fn clusters() -> Vec<CompletionCandidate> {
-    let config =
-        config::load_ignoring_hooks(&Flags { any_cluster: true, cluster: None, ..flags() }, &Environment::current());
+    let config = config::load_ignoring_hooks(
+        &Flags { any_cluster: true, cluster: None, ..flags() },
+        &Environment::current(),
+    );
     let clusters = config.into_iter().flat_map(|config| config.clusters);
     clusters.map(|cluster| CompletionCandidate::new(&cluster.spec.name)).collect()
 }
 
-/// Returns the droplets of the selected cluster that have certain roles. Nothing if that is unknown or takes too long.
+/// Returns the droplets of the selected cluster that have certain roles. Nothing if that is unknown
+/// or takes too long.
 fn droplets(is_wanted: fn(Role) -> bool) -> Vec<CompletionCandidate> {
     let (flags, environment) = (flags(), Environment::current());
     let read = async {
@@ -84,7 +103,9 @@ fn droplets(is_wanted: fn(Role) -> bool) -> Vec<CompletionCandidate> {
         let token = config::token(&flags, &environment)?;
         let client = Client::new(ClientOptions::new(config.api_url.clone(), token.secret))?;
         let spec = &config.cluster().spec;
-        let droplets = timeout(API_TIMEOUT, client.droplets(&spec.tag)).await.unwrap_or_else(|_| Ok(Vec::new()))?;
+        let droplets = timeout(API_TIMEOUT, client.droplets(&spec.tag))
+            .await
+            .unwrap_or_else(|_| Ok(Vec::new()))?;
         let wanted = droplets.iter().filter(|droplet| is_wanted(droplet.role(spec, None)));
         Ok(wanted.map(|droplet| CompletionCandidate::new(&droplet.name)).collect())
     };

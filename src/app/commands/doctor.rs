@@ -1,4 +1,5 @@
-//! `doctor`: explains what is wrong with a cluster and how to solve it. With `--fix` it does what `auto` does before it scales.
+//! `doctor`: explains what is wrong with a cluster and how to solve it. With `--fix` it does what
+//! `auto` does before it scales.
 
 use std::cmp::Reverse;
 use std::fmt::Write;
@@ -19,8 +20,9 @@ use crate::app::program::session::Session;
 use crate::app::service::send_test;
 use crate::config::{Origin, Receiver};
 use crate::control::doctor::{
-    AccountPart, CloneIdentity, Diagnosis, Facts, LoginChecks, MissingScopes, Program, Survey, Topic, Unchecked,
-    check_access, check_by_login, check_capacity, check_certificates, check_unneeded_snapshots, diagnose,
+    AccountPart, CloneIdentity, Diagnosis, Facts, LoginChecks, MissingScopes, Program, Survey,
+    Topic, Unchecked, check_access, check_by_login, check_capacity, check_certificates,
+    check_unneeded_snapshots, diagnose,
 };
 use crate::control::next::Goal;
 use crate::control::observe::read_unneeded_snapshots;
@@ -47,10 +49,12 @@ pub struct DoctorArgs {
     /// Do not ask for confirmation. Required without a terminal
     #[arg(short, long, requires = "change")]
     pub yes: bool,
-    /// Write to this file how the API behaves in your account, without names, addresses or IDs. Needs only a token
+    /// Write to this file how the API behaves in your account, without names, addresses or IDs.
+    /// Needs only a token
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "fix")]
     pub report: Option<PathBuf>,
-    /// Log in to the base droplet and a clone, to find what breaks on clones and to try the key for hooks. This only reads
+    /// Log in to the base droplet and a clone, to find what breaks on clones and to try the key for
+    /// hooks. This only reads
     #[arg(long, conflicts_with_all = ["change", "report"])]
     ssh: bool,
     /// Send a test to the receivers of notifications
@@ -87,12 +91,15 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
     }
     found.stable_sort_by_key(|diagnosis| Reverse(diagnosis.level));
 
-    let is_half_done = observation.members.iter().any(|it| it.stage().needs_operation() || it.is_rolling());
+    let is_half_done =
+        observation.members.iter().any(|it| it.stage().needs_operation() || it.is_rolling());
     if let Some(lock) = observation.lock().filter(|_| args.fix && is_half_done) {
         return Err(Refusal::in_flight(lock, observation.at).into());
     }
     let has_expired_tags = !expired_tags(observation, session.spec(), session.policy()).is_empty();
-    let has_work = is_half_done || observation.finishing().next().is_some() || !observation.lost.restorable.is_empty();
+    let has_work = is_half_done
+        || observation.finishing().next().is_some()
+        || !observation.lost.restorable.is_empty();
     if !args.fix || session.dry_run || !(has_work || has_expired_tags) {
         return report_without_login(found, observation, session, console);
     }
@@ -109,8 +116,13 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
     let operations = operator.pursue(&Goal::Repair, Some(observation), stopped).await?;
     let found = check(session, &operator.controller.evaluate().await?).await;
     let text = || {
-        let results: String = operations.iter().map(|operation| result(operation, console.style)).collect();
-        format!("\n{}Now:\n{}", session.command_flags.complete(&results), report(&found, session, console.style))
+        let results: String =
+            operations.iter().map(|operation| result(operation, console.style)).collect();
+        format!(
+            "\n{}Now:\n{}",
+            session.command_flags.complete(&results),
+            report(&found, session, console.style)
+        )
     };
     console.show(|| document(&found, &operations), text)?;
     Ok(exit_code(&found))
@@ -136,7 +148,10 @@ async fn send_notifications(
         found.push(Diagnosis::of_notification(&receiver.to_string(), result));
     }
     if found.is_empty() {
-        return Err(Failure::new(Exit::Usage, "there is no receiver. docs/production.md explains [[notify]]"));
+        return Err(Failure::new(
+            Exit::Usage,
+            "there is no receiver. docs/production.md explains [[notify]]",
+        ));
     }
     Ok(found)
 }
@@ -150,7 +165,8 @@ fn report_without_login(
     // Scripts expect no `checks` from a healthy cluster, so this gap is not among them.
     let mut document = document(&found, &[]);
     if let Some(base) = observation.base_member() {
-        let remedy = session.command_flags.complete("Run `dropscale doctor --ssh`, which only reads");
+        let remedy =
+            session.command_flags.complete("Run `dropscale doctor --ssh`, which only reads");
         let survey = Survey::without_login(&base.droplet, &remedy);
         document["surveys"] = json!([survey::document(&survey)]);
         found.extend(survey.notes());
@@ -167,8 +183,14 @@ async fn log_in_and_report(
 ) -> Result<Exit, Failure> {
     console.progress("Logging in for the survey, which takes up to 20s …");
     let hooks = session.hooks.of_cluster(&session.spec().name);
-    let LoginChecks { diagnoses, surveys } =
-        check_by_login(&session.config.ssh, &session.client, observation, &hooks, session.policy().fast_path).await;
+    let LoginChecks { diagnoses, surveys } = check_by_login(
+        &session.config.ssh,
+        &session.client,
+        observation,
+        &hooks,
+        session.policy().fast_path,
+    )
+    .await;
     found.extend(diagnoses);
     found.stable_sort_by_key(|diagnosis| Reverse(diagnosis.level));
 
@@ -178,7 +200,9 @@ async fn log_in_and_report(
         }
     }
     match console.format {
-        OutputFormat::Text => console.print(&report_with_surveys(&found, &surveys, session, console.style))?,
+        OutputFormat::Text => {
+            console.print(&report_with_surveys(&found, &surveys, session, console.style))?
+        }
         OutputFormat::Json => {
             found.extend(surveys.iter().flat_map(Survey::notes));
             let mut document = document(&found, &[]);
@@ -192,9 +216,11 @@ async fn log_in_and_report(
 /// Makes all checks. The scopes for changes only matter if changes are allowed.
 async fn check(session: &Session, evaluation: &Evaluation) -> Vec<Diagnosis> {
     let (client, cluster) = (&*session.client, session.config.cluster());
-    let is_chosen = |key: &str, origin: &Origin| key.starts_with("scale_") && *origin != Origin::Default;
+    let is_chosen =
+        |key: &str, origin: &Origin| key.starts_with("scale_") && *origin != Origin::Default;
     let is_read_only = session.config.read_only;
-    let scopes = if is_read_only { ScopeCheck::default() } else { client.check_write_scopes().await };
+    let scopes =
+        if is_read_only { ScopeCheck::default() } else { client.check_write_scopes().await };
     let mut missing_scopes = scopes.missing;
     let mut unchecked = Vec::new();
     if let Some(error) = scopes.failure {
@@ -207,7 +233,9 @@ async fn check(session: &Session, evaluation: &Evaluation) -> Vec<Diagnosis> {
             Ok(keys) => ssh_keys = Some(keys),
             Err(error) => match error.kind {
                 // Only clones with SSH keys need this scope.
-                CloudErrorKind::MissingScope { scope } if !is_read_only => missing_scopes.push(scope),
+                CloudErrorKind::MissingScope { scope } if !is_read_only => {
+                    missing_scopes.push(scope)
+                }
                 _ => unchecked.push(Unchecked { part: AccountPart::SshKeys, error }),
             },
         }
@@ -218,17 +246,31 @@ async fn check(session: &Session, evaluation: &Evaluation) -> Vec<Diagnosis> {
     let program = Program {
         missing_scopes,
         ssh_keys,
-        missing_drain: drain.first().filter(|program| is_local && !is_executable(program)).map(|_| program_name(drain)),
+        missing_drain: drain
+            .first()
+            .filter(|program| is_local && !is_executable(program))
+            .map(|_| program_name(drain)),
         clock_offset: client.clock().offset(),
         usage: client.usage(),
-        has_default_thresholds: !cluster.settings.iter().any(|setting| is_chosen(&setting.key, &setting.origin)),
+        has_default_thresholds: !cluster
+            .settings
+            .iter()
+            .any(|setting| is_chosen(&setting.key, &setting.origin)),
     };
     let Evaluation { observation, findings, .. } = evaluation;
-    let (facts, gaps) =
-        Facts::read_with_gaps(client, &cluster.spec, &cluster.policy, observation, findings, program).await;
+    let (facts, gaps) = Facts::read_with_gaps(
+        client,
+        &cluster.spec,
+        &cluster.policy,
+        observation,
+        findings,
+        program,
+    )
+    .await;
     unchecked.extend(gaps);
 
-    let warnings = session.config.warnings.iter().map(|warning| Diagnosis::of_configuration(warning));
+    let warnings =
+        session.config.warnings.iter().map(|warning| Diagnosis::of_configuration(warning));
     let mut found: Vec<Diagnosis> = warnings.chain(diagnose(&facts)).collect();
     found.extend(check_capacity(observation, &evaluation.policy));
     found.extend(scopes.refusal.as_ref().map(Diagnosis::of_refused_change));
@@ -241,8 +283,13 @@ async fn check(session: &Session, evaluation: &Evaluation) -> Vec<Diagnosis> {
 }
 
 /// Checks the resources around the cluster, which need requests and scopes of their own.
-async fn check_account(session: &Session, observation: &Observation, unchecked: &mut Vec<Unchecked>) -> Vec<Diagnosis> {
-    let (client, spec, retention) = (&*session.client, session.spec(), session.snapshot_retention());
+async fn check_account(
+    session: &Session,
+    observation: &Observation,
+    unchecked: &mut Vec<Unchecked>,
+) -> Vec<Diagnosis> {
+    let (client, spec, retention) =
+        (&*session.client, session.spec(), session.snapshot_retention());
     let mut found = Vec::new();
     match client.account_status().await {
         Ok(status) => found.extend(Diagnosis::of_account_status(&status)),
@@ -251,7 +298,8 @@ async fn check_account(session: &Session, observation: &Observation, unchecked: 
 
     if let Some(base) = observation.base_member().map(|base| &base.droplet) {
         let clones = CloneIdentity::of_cluster(base, observation, spec);
-        let observed_firewalls: Vec<&str> = observation.firewalls.iter().map(|it| it.id.as_str()).collect();
+        let observed_firewalls: Vec<&str> =
+            observation.firewalls.iter().map(|it| it.id.as_str()).collect();
         let access = check_access(client, base, &clones, &observed_firewalls).await;
         found.extend(access.findings());
         unchecked.extend(access.unchecked());
@@ -263,7 +311,8 @@ async fn check_account(session: &Session, observation: &Observation, unchecked: 
     found.extend(check_certificates(client, observation).await);
     let unneeded = read_unneeded_snapshots(client, observation, spec, &retention).await;
     found.extend(check_unneeded_snapshots(unneeded, &retention));
-    if retention.keep.is_some() && !session.config.read_only && !client.may_delete_snapshots().await {
+    if retention.keep.is_some() && !session.config.read_only && !client.may_delete_snapshots().await
+    {
         found.push(Diagnosis::of_missing_deletion_scopes());
     }
     found
@@ -281,10 +330,14 @@ fn exit_code(found: &[Diagnosis]) -> Exit {
     }
 }
 
-/// Returns the known cost per month of droplets that get no traffic, and how many more have no known price.
+/// Returns the known cost per month of droplets that get no traffic, and how many more have no
+/// known price.
 fn waste(found: &[Diagnosis]) -> (f64, usize) {
     // `sum` returns -0 for an empty list.
-    let monthly = found.iter().filter_map(|diagnosis| diagnosis.monthly).fold(0.0, |sum, monthly| sum + monthly);
+    let monthly = found
+        .iter()
+        .filter_map(|diagnosis| diagnosis.monthly)
+        .fold(0.0, |sum, monthly| sum + monthly);
     (monthly, found.iter().map(|diagnosis| diagnosis.unpriced).sum())
 }
 
@@ -311,7 +364,12 @@ fn report(found: &[Diagnosis], session: &Session, style: Style) -> String {
     list(found, style) + &summary(found, &session.spec().name, style)
 }
 
-fn report_with_surveys(found: &[Diagnosis], surveys: &[Survey], session: &Session, style: Style) -> String {
+fn report_with_surveys(
+    found: &[Diagnosis],
+    surveys: &[Survey],
+    session: &Session,
+    style: Style,
+) -> String {
     let mut text = String::new();
     for survey in surveys {
         let title = style.paint(Ink::Strong, &safe(&survey.droplet.name, style));
@@ -325,8 +383,11 @@ fn report_with_surveys(found: &[Diagnosis], surveys: &[Survey], session: &Sessio
         text += &summary(found, &session.spec().name, style);
     }
     if findings > 0 {
-        let _ =
-            writeln!(text, "The survey has {}. How to fix each point: {REMEDIES_PAGE}", plural(findings, "finding"));
+        let _ = writeln!(
+            text,
+            "The survey has {}. How to fix each point: {REMEDIES_PAGE}",
+            plural(findings, "finding")
+        );
     }
     text
 }
@@ -347,20 +408,28 @@ fn list(found: &[Diagnosis], style: Style) -> String {
 fn summary(found: &[Diagnosis], cluster: &str, style: Style) -> String {
     let problems = found.iter().filter(|diagnosis| diagnosis.level >= Level::Warning).count();
     let mut text = match problems {
-        0 if found.is_empty() => format!("No problems found in cluster {}.\n", safe(cluster, style)),
+        0 if found.is_empty() => {
+            format!("No problems found in cluster {}.\n", safe(cluster, style))
+        }
         0 => format!(
             "No problems found in cluster {}, apart from {}.\n",
             safe(cluster, style),
             plural(found.len(), "note")
         ),
-        _ => format!("{} found in cluster {}.\n", plural(problems, "problem"), safe(cluster, style)),
+        _ => {
+            format!("{} found in cluster {}.\n", plural(problems, "problem"), safe(cluster, style))
+        }
     };
     let (monthly, unpriced) = waste(found);
     if monthly > 0.0 {
         let _ = writeln!(text, "Droplets without traffic cost ${monthly:.2}/mo.");
     }
     if unpriced > 0 {
-        let _ = writeln!(text, "No price is known for {} without traffic.", plural(unpriced, "droplet"));
+        let _ = writeln!(
+            text,
+            "No price is known for {} without traffic.",
+            plural(unpriced, "droplet")
+        );
     }
     text
 }
@@ -376,7 +445,10 @@ mod tests {
         let report = document(&found, &[]);
         assert_eq!((&report["monthly"], &report["unpriced"]), (&json!(12.0), &json!(2)));
         let text = summary(&found, "web", Style::default());
-        assert!(text.ends_with("cost $12.00/mo.\nNo price is known for 2 droplets without traffic.\n"), "{text}");
+        assert!(
+            text.ends_with("cost $12.00/mo.\nNo price is known for 2 droplets without traffic.\n"),
+            "{text}"
+        );
         assert_eq!(document(&[], &[])["monthly"].to_string(), "0.0");
     }
 }

@@ -30,30 +30,46 @@ pub struct DropletChoice {
 }
 
 impl DropletChoice {
-    /// Reads the cluster. Health checks are only fetched for `unhealthy`, so that an outage of the metrics blocks nothing else.
-    pub async fn read_cluster(words: &[String], subject: Subject<'_>) -> Result<Observation, Failure> {
+    /// Reads the cluster. Health checks are only fetched for `unhealthy`, so that an outage of the
+    /// metrics blocks nothing else.
+    pub async fn read_cluster(
+        words: &[String],
+        subject: Subject<'_>,
+    ) -> Result<Observation, Failure> {
         let needs_health = words.iter().any(|word| word == UNHEALTHY);
         let observation = subject.read(needs_health).await?;
         if observation.members.is_empty() {
             let text = match subject {
-                Subject::Cluster(session) => Problem::UnusedTag { tag: session.spec().tag.clone() }.to_string(),
+                Subject::Cluster(session) => {
+                    Problem::UnusedTag { tag: session.spec().tag.clone() }.to_string()
+                }
                 Subject::Group(watched) => format!("{} has no droplets", watched.group.name),
             };
             return Err(Failure::new(Exit::Usage, text));
         }
-        if needs_health && observation.members.iter().all(|member| member.health == Health::Unknown) {
-            return Err(Failure::new(Exit::Failed, "the health of the droplets is unknown. Pass their names instead"));
+        if needs_health && observation.members.iter().all(|member| member.health == Health::Unknown)
+        {
+            return Err(Failure::new(
+                Exit::Failed,
+                "the health of the droplets is unknown. Pass their names instead",
+            ));
         }
         Ok(observation)
     }
 
     /// Finds the droplets that the words name. Without any, all droplets are selected.
-    pub fn new(words: &[String], observation: &Observation, subject: Subject<'_>) -> Result<Self, Failure> {
-        let is_all = words == ["all"] && observation.members.iter().all(|member| member.droplet.name != "all");
+    pub fn new(
+        words: &[String],
+        observation: &Observation,
+        subject: Subject<'_>,
+    ) -> Result<Self, Failure> {
+        let is_all = words == ["all"]
+            && observation.members.iter().all(|member| member.droplet.name != "all");
         let words = if is_all { &[] } else { words };
         let wanted = words.iter().filter(|word| *word != UNHEALTHY);
-        let ids =
-            wanted.map(|name| Ok(find_member_in(subject.place(), observation, name.trim(), Role::Clone)?.droplet.id));
+        let ids = wanted.map(|name| {
+            Ok(find_member_in(subject.place(), observation, name.trim(), Role::Clone)?.droplet.id)
+        });
         let named = Some(ids.collect::<Result<_, Failure>>()?).filter(|_| !words.is_empty());
         let unhealthy = words.iter().any(|word| word == UNHEALTHY).then(BTreeSet::new);
         let mut choice = Self { named, unhealthy, skips_unmanaged: false };
@@ -61,41 +77,54 @@ impl DropletChoice {
         Ok(choice)
     }
 
-    /// Adds the droplets that are unhealthy now, if they are wanted. They stay selected after they recover.
+    /// Adds the droplets that are unhealthy now, if they are wanted. They stay selected after they
+    /// recover.
     pub fn add_unhealthy(&mut self, observation: &Observation) {
         if let Some(ids) = &mut self.unhealthy {
-            ids.extend(observation.members.iter().filter(|m| m.health == Health::Unhealthy).map(|m| m.droplet.id));
+            ids.extend(
+                observation
+                    .members
+                    .iter()
+                    .filter(|m| m.health == Health::Unhealthy)
+                    .map(|m| m.droplet.id),
+            );
         }
     }
 
     /// Leaves out the guests that are not named, and says so.
     pub fn without_unmanaged(mut self, observation: &Observation, console: Console) -> Self {
-        let mut skipped: Vec<&Member> = observation.members.iter().filter(|member| self.contains(member)).collect();
+        let mut skipped: Vec<&Member> =
+            observation.members.iter().filter(|member| self.contains(member)).collect();
         self.skips_unmanaged = true;
         skipped.retain(|member| !self.contains(member));
         if !skipped.is_empty() {
             let names = short_list(&skipped, |member| escape(&member.droplet.name));
-            console.note(&format!("Skipping {names}: unmanaged droplets are only included if --on names them"));
+            console.note(&format!(
+                "Skipping {names}: unmanaged droplets are only included if --on names them"
+            ));
         }
         self
     }
 
     pub fn contains(&self, member: &Member) -> bool {
-        let is_in =
-            |ids: &Option<BTreeSet<DropletId>>| ids.as_ref().is_some_and(|ids| ids.contains(&member.droplet.id));
+        let is_in = |ids: &Option<BTreeSet<DropletId>>| {
+            ids.as_ref().is_some_and(|ids| ids.contains(&member.droplet.id))
+        };
         let is_skipped = self.skips_unmanaged && member.role == Role::Guest;
         is_in(&self.named) || !is_skipped && (self.named.is_none() || is_in(&self.unhealthy))
     }
 }
 
-/// Returns the cluster at each refresh. While the API fails, the command continues with the droplets that are known.
+/// Returns the cluster at each refresh. While the API fails, the command continues with the
+/// droplets that are known.
 pub fn refreshes<'a>(
     subject: Subject<'a>,
     first: &Observation,
     console: Console,
 ) -> impl Stream<Item = Observation> + use<'a> {
     let interval = first.refresh_interval(subject.spec().timing.poll);
-    let observer = if let Subject::Cluster(session) = subject { Some(session.observer()) } else { None };
+    let observer =
+        if let Subject::Cluster(session) = subject { Some(session.observer()) } else { None };
     stream::unfold(observer, move |mut observer| async move {
         let (mut delay, mut outage) = (interval, Outage::default());
         loop {
@@ -108,9 +137,17 @@ pub fn refreshes<'a>(
                 Ok(observation) => return Some((observation, observer)),
                 Err(error) => error,
             };
-            let retry = outage.fail(&error, subject.client().clock().now(), subject.client().usage(), interval);
+            let retry = outage.fail(
+                &error,
+                subject.client().clock().now(),
+                subject.client().usage(),
+                interval,
+            );
             if retry.is_new {
-                console.warn(&format!("{}. New droplets join when the API works again", error.explain()));
+                console.warn(&format!(
+                    "{}. New droplets join when the API works again",
+                    error.explain()
+                ));
             }
             delay = retry.delay;
         }
@@ -118,8 +155,15 @@ pub fn refreshes<'a>(
 }
 
 /// Returns the time that `--since` means. Unless it is a duration, says how it was understood.
-pub fn find_start(since: &When, now: Timestamp, schedule: &Schedule, console: Console) -> Result<Timestamp, Failure> {
-    let start = since.resolve_past(now, &schedule.time_zone).map_err(|why| Failure::new(Exit::Usage, why))?;
+pub fn find_start(
+    since: &When,
+    now: Timestamp,
+    schedule: &Schedule,
+    console: Console,
+) -> Result<Timestamp, Failure> {
+    let start = since
+        .resolve_past(now, &schedule.time_zone)
+        .map_err(|why| Failure::new(Exit::Usage, why))?;
     note_meaning(since, console);
     if since.duration().is_none() {
         console.note(&format!("Since {}", schedule.format(start)));
@@ -134,9 +178,13 @@ pub fn note_meaning(time: &When, console: Console) {
     }
 }
 
-/// Returns the member with this name or id. If there is none, the error suggests a similar name among the droplets with
-/// this role.
-pub fn find_member<'a>(observation: &'a Observation, wanted: &str, role: Role) -> Result<&'a Member, Failure> {
+/// Returns the member with this name or id. If there is none, the error suggests a similar name
+/// among the droplets with this role.
+pub fn find_member<'a>(
+    observation: &'a Observation,
+    wanted: &str,
+    role: Role,
+) -> Result<&'a Member, Failure> {
     find_member_in("the cluster", observation, wanted, role)
 }
 
@@ -148,11 +196,14 @@ fn find_member_in<'a>(
 ) -> Result<&'a Member, Failure> {
     let found = choose_droplet(observation.members.iter().map(|member| &member.droplet), wanted)?;
     found.and_then(|droplet| observation.member(droplet.id)).ok_or_else(|| {
-        let similar = observation.members.iter().filter(|m| m.role == role).map(|m| m.droplet.name.as_str());
+        let similar =
+            observation.members.iter().filter(|m| m.role == role).map(|m| m.droplet.name.as_str());
         let suggestion = did_you_mean(wanted, similar);
         Failure::new(
             Exit::Usage,
-            format!("{wanted:?} is not in {place} (`dropscale status` lists its droplets){suggestion}"),
+            format!(
+                "{wanted:?} is not in {place} (`dropscale status` lists its droplets){suggestion}"
+            ),
         )
     })
 }
@@ -167,16 +218,26 @@ mod tests {
     #[test]
     fn a_droplet_is_found_by_id_or_by_a_name_that_only_it_has() {
         let mut observation = Observation::empty(Timestamp::UNIX_EPOCH);
-        let members =
-            [(1, "base", Role::Base), (2, "web001", Role::Guest), (3, "web002", Role::Clone), (4, "7", Role::Guest)];
-        observation.members =
-            members.map(|(id, name, role)| Member::new(Droplet::example(id, name), role, true)).into();
+        let members = [
+            (1, "base", Role::Base),
+            (2, "web001", Role::Guest),
+            (3, "web002", Role::Clone),
+            (4, "7", Role::Guest),
+        ];
+        observation.members = members
+            .map(|(id, name, role)| Member::new(Droplet::example(id, name), role, true))
+            .into();
         observation.members.push(Member::new(Droplet::example(7, "web001"), Role::Guest, true));
         let find = |wanted| {
-            find_member(&observation, wanted, Role::Clone).map(|m| m.droplet.id.0).map_err(|f| f.message.unwrap())
+            find_member(&observation, wanted, Role::Clone)
+                .map(|m| m.droplet.id.0)
+                .map_err(|f| f.message.unwrap())
         };
         assert_eq!([find("base"), find("3"), find("7")], [Ok(1), Ok(3), Ok(7)]);
-        assert_eq!(find("web001").unwrap_err(), "2 droplets are named \"web001\". Pass an ID instead: 2, 7");
+        assert_eq!(
+            find("web001").unwrap_err(),
+            "2 droplets are named \"web001\". Pass an ID instead: 2, 7"
+        );
         assert!(find("web0002").unwrap_err().ends_with(": did you mean \"web002\"?"));
         assert!(find("db").unwrap_err().ends_with("(`dropscale status` lists its droplets)"));
     }

@@ -67,7 +67,11 @@ const SECTIONS: [HelpSection; 6] = [
         common: &["logs", "ssh", "run"],
         rare: &["detach", "attach", "power-on", "reboot", "unlock"],
     },
-    HelpSection { title: "More", common: &[], rare: &["simulate", "completions", "man", "version", "help"] },
+    HelpSection {
+        title: "More",
+        common: &[],
+        rare: &["simulate", "completions", "man", "version", "help"],
+    },
 ];
 
 /// Lists the commands of the short help.
@@ -88,8 +92,9 @@ pub fn command_names() -> impl Iterator<Item = &'static str> {
 pub fn long_end() -> String {
     let header = STYLES.get_header();
     format!(
-        "Without a command, dropscale opens the terminal interface.\n\n\
-         {header}Examples:{header:#}{EXAMPLES}\n\n{header}Exit codes:{header:#}{EXIT_CODES}"
+        "Without a command, dropscale opens the terminal \
+         interface.\n\n{header}Examples:{header:#}{EXAMPLES}\n\n{header}Exit \
+         codes:{header:#}{EXIT_CODES}"
     )
 }
 
@@ -103,7 +108,8 @@ fn list(select: fn(&HelpSection) -> Vec<&'static str>) -> String {
         for name in select(section) {
             // clap adds `help` later.
             let about = program.find_subcommand(name).and_then(Command::get_about);
-            let about = about.map_or_else(|| "Print the help of a command".to_owned(), ToString::to_string);
+            let about =
+                about.map_or_else(|| "Print the help of a command".to_owned(), ToString::to_string);
             let _ = writeln!(text, "  {literal}{name:width$}{literal:#}  {about}");
         }
     }

@@ -1,4 +1,5 @@
-//! `hosts`: lists the droplets that a deploy has to reach, for other tools. A list that may be incomplete is an error.
+//! `hosts`: lists the droplets that a deploy has to reach, for other tools. A list that may be
+//! incomplete is an error.
 
 use std::collections::BTreeMap;
 use std::mem::discriminant;
@@ -19,8 +20,8 @@ use crate::control::next::{Attempts, Goal, Next, Situation, awaited_clones, next
 use crate::control::worker::{Driver, DriverError};
 use crate::io::ssh::{Routes, Ssh, SshError};
 use crate::model::cluster::{
-    Droplet, Group, GroupId, Manager, Member, Observation, Problem, Resources, Role, Stage, Tag, TagValue,
-    is_unknown_tag, owning_cluster, short_list,
+    Droplet, Group, GroupId, Manager, Member, Observation, Problem, Resources, Role, Stage, Tag,
+    TagValue, is_unknown_tag, owning_cluster, short_list,
 };
 use crate::model::policy::Refusal;
 use crate::util::text::escape;
@@ -63,16 +64,25 @@ struct ListedHost<'a> {
     address: IpAddr,
 }
 
-pub async fn run(args: &HostsArgs, subject: Subject<'_>, console: Console) -> Result<Exit, Failure> {
+pub async fn run(
+    args: &HostsArgs,
+    subject: Subject<'_>,
+    console: Console,
+) -> Result<Exit, Failure> {
     let observation = read(args.wait, subject, console).await?;
     let (ssh, members) = (&subject.config().ssh, choose(&observation, subject).await?);
     let hosts = describe(&members, ssh)?;
     let off: Vec<&&Member> = members.iter().filter(|member| member.is_off()).collect();
     if !off.is_empty() {
-        console.warn(&format!("listed, but powered off: {}", short_list(&off, |member| escape(&member.droplet.name))));
+        console.warn(&format!(
+            "listed, but powered off: {}",
+            short_list(&off, |member| escape(&member.droplet.name))
+        ));
     }
-    let document = || json!({ "hosts": hosts.iter().map(|host| document(host, ssh)).collect::<Vec<_>>() });
-    let addresses = || hosts.iter().fold(String::new(), |text, host| format!("{text}{}\n", host.address));
+    let document =
+        || json!({ "hosts": hosts.iter().map(|host| document(host, ssh)).collect::<Vec<_>>() });
+    let addresses =
+        || hosts.iter().fold(String::new(), |text, host| format!("{text}{}\n", host.address));
     match args.format {
         None => console.show(document, addresses),
         Some(HostsFormat::Addresses) => console.print(&addresses()),
@@ -84,20 +94,31 @@ pub async fn run(args: &HostsArgs, subject: Subject<'_>, console: Console) -> Re
 }
 
 /// Reads the droplets. With `waits`, it waits while anything works on them.
-async fn read(waits: bool, subject: Subject<'_>, console: Console) -> Result<Arc<Observation>, Failure> {
+async fn read(
+    waits: bool,
+    subject: Subject<'_>,
+    console: Console,
+) -> Result<Arc<Observation>, Failure> {
     let observation = match subject {
         Subject::Cluster(session) if waits => wait_for_cluster(session, console).await?,
         Subject::Cluster(_) => subject.read(false).await?.into(),
         Subject::Group(_) => read_group(waits, subject, console).await?.into(),
     };
     if let Some(lock) = observation.lock() {
-        console.warn(&format!("{}. Pass --wait to wait for it", Refusal::in_flight(lock, observation.at)));
+        console.warn(&format!(
+            "{}. Pass --wait to wait for it",
+            Refusal::in_flight(lock, observation.at)
+        ));
     }
     Ok(observation)
 }
 
-async fn wait_for_cluster(session: &Session, console: Console) -> Result<Arc<Observation>, Failure> {
-    let (first, mut controller) = (Arc::new(session.observer().read().await?), session.controller());
+async fn wait_for_cluster(
+    session: &Session,
+    console: Console,
+) -> Result<Arc<Observation>, Failure> {
+    let (first, mut controller) =
+        (Arc::new(session.observer().read().await?), session.controller());
     let say = |text: &str| console.note(&safe(text, console.style));
     let driver = Driver::new(&mut controller, &say, Arc::new(|_| {}), CancellationToken::new());
     let mut driver = driver.with_observation(Some(Arc::clone(&first)));
@@ -110,7 +131,11 @@ async fn wait_for_cluster(session: &Session, console: Console) -> Result<Arc<Obs
 }
 
 /// A group has no controller, which the driver needs. It waits for the same goal.
-async fn read_group(waits: bool, subject: Subject<'_>, console: Console) -> Result<Observation, Failure> {
+async fn read_group(
+    waits: bool,
+    subject: Subject<'_>,
+    console: Console,
+) -> Result<Observation, Failure> {
     let (spec, mut attempts, mut last) = (subject.spec(), Attempts::default(), None);
     loop {
         let mut observation = subject.read(false).await?;
@@ -129,21 +154,28 @@ async fn read_group(waits: bool, subject: Subject<'_>, console: Console) -> Resu
     }
 }
 
-/// Without a configuration, only the tags tell which droplets are clones, and whether an operation runs.
+/// Without a configuration, only the tags tell which droplets are clones, and whether an operation
+/// runs.
 fn recognize_clusters(observation: &mut Observation) {
     for member in &mut observation.members {
         if member.droplet.tags.iter().any(|tag| owning_cluster(tag).is_some()) {
             member.role = Role::Clone;
         }
         let values = member.droplet.tags.iter().filter_map(|tag| Some(Tag::parse(tag)?.value));
-        observation
-            .locks
-            .extend(values.filter_map(|value| if let TagValue::Lock(lock) = value { Some(lock) } else { None }));
+        observation.locks.extend(
+            values.filter_map(
+                |value| if let TagValue::Lock(lock) = value { Some(lock) } else { None },
+            ),
+        );
     }
 }
 
-/// Leaves out the clones whose removal has started. A deploy would start their workers again, just before they are deleted.
-async fn choose<'a>(observation: &'a Observation, subject: Subject<'_>) -> Result<Vec<&'a Member>, Failure> {
+/// Leaves out the clones whose removal has started. A deploy would start their workers again, just
+/// before they are deleted.
+async fn choose<'a>(
+    observation: &'a Observation,
+    subject: Subject<'_>,
+) -> Result<Vec<&'a Member>, Failure> {
     let session = match subject {
         Subject::Cluster(session) => session,
         Subject::Group(watched) => return choose_in_group(observation, watched).await,
@@ -152,7 +184,9 @@ async fn choose<'a>(observation: &'a Observation, subject: Subject<'_>) -> Resul
     let is_listed = |member: &&Member| member.role != Role::Guest && !member.stage().is_going();
     let members: Vec<&Member> = observation.members.iter().filter(is_listed).collect();
     // It could say that a clone is being removed.
-    if let Some(tag) = members.iter().flat_map(|member| &member.droplet.tags).find(|tag| is_unknown_tag(tag)) {
+    if let Some(tag) =
+        members.iter().flat_map(|member| &member.droplet.tags).find(|tag| is_unknown_tag(tag))
+    {
         return Err(Refusal::from(Problem::UnknownTag { tag: tag.clone() }).into());
     }
     let pending: Vec<&&Member> = members.iter().filter(|member| member.is_pending()).collect();
@@ -162,14 +196,18 @@ async fn choose<'a>(observation: &'a Observation, subject: Subject<'_>) -> Resul
     let names = short_list(&pending, |member| escape(&member.droplet.name));
     let is_under_way = observation.lock().is_some()
         || awaited_clones(observation).iter().any(|member| member.is_being_created(observation.at));
-    let advice = if is_under_way { "Pass --wait" } else { "Run `dropscale doctor --fix` to finish that" };
+    let advice =
+        if is_under_way { "Pass --wait" } else { "Run `dropscale doctor --fix` to finish that" };
     Err(Failure::new(
         Exit::Refused,
         format!("the list would be incomplete while clones are being added ({names}). {advice}"),
     ))
 }
 
-async fn choose_in_group<'a>(observation: &'a Observation, watched: &WatchedGroup) -> Result<Vec<&'a Member>, Failure> {
+async fn choose_in_group<'a>(
+    observation: &'a Observation,
+    watched: &WatchedGroup,
+) -> Result<Vec<&'a Member>, Failure> {
     // A drain script asks for the address of the droplet that is being removed.
     let is_listed = |member: &&Member| watched.group.id.is_droplet() || !member.stage().is_going();
     let members: Vec<&Member> = observation.members.iter().filter(is_listed).collect();
@@ -177,21 +215,30 @@ async fn choose_in_group<'a>(observation: &'a Observation, watched: &WatchedGrou
         _ if watched.may_lack_droplets => "may have droplets that cannot be read",
         _ if observation.members.is_empty() => "has no droplets",
         _ if members.is_empty() => "has only droplets that are being removed",
-        Group { manager: Some(Manager::Dropscale(_)), id, .. } if !has_all_clones(id, &watched.resources().await) => {
-            "is a cluster of dropscale. Only its configuration tells which droplets a deploy has to reach"
+        Group { manager: Some(Manager::Dropscale(_)), id, .. }
+            if !has_all_clones(id, &watched.resources().await) =>
+        {
+            "is a cluster of dropscale. Only its configuration tells which droplets a deploy has \
+             to reach"
         }
         _ => return Ok(members),
     };
     Err(Failure::new(Exit::Failed, format!("{} {problem}", escape(&watched.group.name))))
 }
 
-/// A detached clone is outside its load balancer. It has also lost the cluster's tag, if the load balancer selects by that.
+/// A detached clone is outside its load balancer. It has also lost the cluster's tag, if the load
+/// balancer selects by that.
 fn has_all_clones(group: &GroupId, resources: &Resources) -> bool {
     let GroupId::Tag(tag) = group else { return group.is_droplet() };
     let is_missing = |droplet: &Droplet| {
-        let is_clone =
-            droplet.tags.iter().filter_map(|own| owning_cluster(own)).any(|own| own.eq_ignore_ascii_case(tag));
-        is_clone && !droplet.has_tag(tag) && !Stage::of_operation(droplet).is_some_and(Stage::is_going)
+        let is_clone = droplet
+            .tags
+            .iter()
+            .filter_map(|own| owning_cluster(own))
+            .any(|own| own.eq_ignore_ascii_case(tag));
+        is_clone
+            && !droplet.has_tag(tag)
+            && !Stage::of_operation(droplet).is_some_and(Stage::is_going)
     };
     !resources.droplets.values().any(is_missing)
 }
@@ -225,7 +272,8 @@ fn failure(member: &Member, error: &SshError) -> Failure {
 
 fn document(ListedHost { member, address, .. }: &ListedHost<'_>, ssh: &Ssh) -> Value {
     let droplet = &member.droplet;
-    let private_ip = droplet.addresses.iter().find(|address| !address.public).map(|address| &address.ip);
+    let private_ip =
+        droplet.addresses.iter().find(|address| !address.public).map(|address| &address.ip);
     json!({
         "name": droplet.name, "id": droplet.id, "address": address, "user": ssh.user, "public_ip": droplet.public_ip(),
         "private_ip": private_ip, "role": member.role, "stage": member.stage_word(),
@@ -237,12 +285,15 @@ fn host_key_options(host: &ListedHost<'_>, ssh: &Ssh) -> Result<Vec<String>, Fai
 }
 
 fn inventory(subject: Subject<'_>, hosts: &[ListedHost<'_>], ssh: &Ssh) -> Result<Value, Failure> {
-    let is_one_droplet = matches!(subject, Subject::Group(watched) if watched.group.id.is_droplet());
+    let is_one_droplet =
+        matches!(subject, Subject::Group(watched) if watched.group.id.is_droplet());
     let name = &subject.spec().name;
-    let group: String = name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();
+    let group: String =
+        name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();
     let mut variables = Map::new();
     for host in hosts {
-        let options: Vec<String> = host_key_options(host, ssh)?.iter().map(|option| format!("-o {option}")).collect();
+        let options: Vec<String> =
+            host_key_options(host, ssh)?.iter().map(|option| format!("-o {option}")).collect();
         // `ansible_ssh_common_args` is left to the user, who may need it for a jump host.
         let own = json!({
             "ansible_host": host.address, "ansible_user": ssh.user, "droplet_id": host.member.droplet.id,
@@ -251,23 +302,34 @@ fn inventory(subject: Subject<'_>, hosts: &[ListedHost<'_>], ssh: &Ssh) -> Resul
         });
         // Ansible would select this one host instead of the group. For a droplet that was asked for
         // by name, that is the same, and its `host_vars` need the name.
-        let hides_group = !is_one_droplet && [&group, "all", "ungrouped"].contains(&host.alias.as_str());
+        let hides_group =
+            !is_one_droplet && [&group, "all", "ungrouped"].contains(&host.alias.as_str());
         variables.insert(
-            if hides_group { format!("{}-{}", host.alias, host.member.droplet.id) } else { host.alias.clone() },
+            if hides_group {
+                format!("{}-{}", host.alias, host.member.droplet.id)
+            } else {
+                host.alias.clone()
+            },
             own,
         );
     }
-    Ok(json!({ group: { "hosts": variables.keys().collect::<Vec<_>>() }, "_meta": { "hostvars": variables } }))
+    Ok(
+        json!({ group: { "hosts": variables.keys().collect::<Vec<_>>() }, "_meta": { "hostvars": variables } }),
+    )
 }
 
 fn ssh_config(hosts: &[ListedHost<'_>], ssh: &Ssh, console: Console) -> Result<String, Failure> {
     let mut routes = Routes::default();
     for host in hosts {
-        routes.add(ssh, &host.member.droplet, &host.alias).map_err(|error| failure(host.member, &error))?;
+        routes
+            .add(ssh, &host.member.droplet, &host.alias)
+            .map_err(|error| failure(host.member, &error))?;
     }
     if routes.is_incomplete {
-        console
-            .warn("`ssh -G` failed, so your jump hosts, ports and keys are missing. `dropscale ssh` shows the error");
+        console.warn(
+            "`ssh -G` failed, so your jump hosts, ports and keys are missing. `dropscale ssh` \
+             shows the error",
+        );
     }
     Ok(routes.text())
 }

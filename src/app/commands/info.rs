@@ -1,4 +1,5 @@
-//! `info`: shows the configuration, the origin of each value, and the cloud resources that it refers to.
+//! `info`: shows the configuration, the origin of each value, and the cloud resources that it
+//! refers to.
 
 use clap::Args;
 use serde_json::json;
@@ -21,7 +22,11 @@ pub struct InfoArgs {
 }
 
 /// Fails if the service would not start with the configuration.
-pub fn check(global: &Global, environment: &Environment, console: Console) -> Result<Exit, Failure> {
+pub fn check(
+    global: &Global,
+    environment: &Environment,
+    console: Console,
+) -> Result<Exit, Failure> {
     let file = find_config_in_use(environment).or_else(|| global.flags.config.clone());
     let flags = Flags { any_cluster: true, config: file, ..global.flags.clone() };
     let config = ProgramConfig::load(&flags, environment)?.config;
@@ -37,7 +42,11 @@ pub async fn run(session: &Session, console: Console) -> Result<Exit, Failure> {
         Ok(observation) => observation,
         Err(error) => {
             if console.format == OutputFormat::Text {
-                console.print(&text::configuration(&session.config, &session.token_origin, console.style))?;
+                console.print(&text::configuration(
+                    &session.config,
+                    &session.token_origin,
+                    console.style,
+                ))?;
             }
             return Err(error.into());
         }
@@ -48,7 +57,9 @@ pub async fn run(session: &Session, console: Console) -> Result<Exit, Failure> {
             let droplets = session.client.droplet_documents(&session.spec().tag).await?;
             console.document(&json::info(&session.config, origin, &observation, &droplets))?;
         }
-        OutputFormat::Text => console.print(&text::info(&session.config, origin, &observation, console.style))?,
+        OutputFormat::Text => {
+            console.print(&text::info(&session.config, origin, &observation, console.style))?
+        }
     }
     Ok(Exit::Done)
 }

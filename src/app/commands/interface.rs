@@ -21,7 +21,9 @@ use crate::app::program::subject::Unconfigured;
 use crate::app::program::unfinished::unfinished;
 use crate::config::{self, Config, ConfigError, ConfigErrors, Environment, Flags, current_value};
 use crate::control::recording::{Recorder, record_state};
-use crate::control::worker::{self, AccountSetup, ClusterSetup, Command, Handle, Reviews, Setup, start_reviews};
+use crate::control::worker::{
+    self, AccountSetup, ClusterSetup, Command, Handle, Reviews, Setup, start_reviews,
+};
 use crate::io::cloud::digitalocean::Client;
 use crate::io::hook::{Hooks, Processes};
 use crate::io::ssh::ConfiguredHooks;
@@ -37,7 +39,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl From<TuiError> for Failure {
     fn from(error: TuiError) -> Self {
-        let exit = if matches!(error, TuiError::NotATerminal { .. }) { Exit::Usage } else { Exit::Failed };
+        let exit =
+            if matches!(error, TuiError::NotATerminal { .. }) { Exit::Usage } else { Exit::Failed };
         Self::new(exit, error.to_string())
     }
 }
@@ -45,7 +48,13 @@ impl From<TuiError> for Failure {
 /// Shows the configured clusters, or else the account.
 pub fn run(global: &Global, environment: &Environment, console: Console) -> Result<Exit, Failure> {
     let Some(account) = Unconfigured::open(global, environment, console)? else {
-        return show_clusters(&Session::open_all(global, environment, console)?, None, global, environment, console);
+        return show_clusters(
+            &Session::open_all(global, environment, console)?,
+            None,
+            global,
+            environment,
+            console,
+        );
     };
     let runtime = runtime()?;
     let find = |name: &String| runtime.block_on(account.list(console))?.find_group(name);
@@ -66,9 +75,15 @@ pub fn show_live(
             drop(runtime);
             show_clusters(&session, page, global, environment, console)
         }
-        Opened::Group(watched) => {
-            watch_account(runtime, &watched.account, Some(watched.group), page, global, environment, console)
-        }
+        Opened::Group(watched) => watch_account(
+            runtime,
+            &watched.account,
+            Some(watched.group),
+            page,
+            global,
+            environment,
+            console,
+        ),
     }
 }
 
@@ -87,12 +102,18 @@ fn watch_account(
         focus: Some(cluster),
         ..Setup::new(Vec::new(), random_nonces())
     };
-    let options = with_config(&account.config, options(global, Some(&account.config), environment, console)?);
+    let options =
+        with_config(&account.config, options(global, Some(&account.config), environment, console)?);
     let command_flags = ClusterFlags::with_cluster(global, None).to_string();
     account.client.stop_waiting_for_limits();
     let sources = start(&runtime, Arc::clone(&account.client), Arc::new(Processes), setup);
     repeat_warnings(&sources.handle, &account.config, global, environment);
-    show(runtime, sources, watch::channel(Options { cluster, first_page, command_flags, ..options }).1, None)
+    show(
+        runtime,
+        sources,
+        watch::channel(Options { cluster, first_page, command_flags, ..options }).1,
+        None,
+    )
 }
 
 fn show_clusters(
@@ -121,25 +142,38 @@ fn show_clusters(
     let shows_clusters = config.chosen.is_none() && config.clusters.len() > 1;
     let options = with_config(config, options(global, Some(config), environment, console)?);
     let command_flags = ClusterFlags::with_cluster(global, None).to_string();
-    let (options, shown) =
-        watch::channel(Options { cluster: config.selected(), shows_clusters, first_page, command_flags, ..options });
+    let (options, shown) = watch::channel(Options {
+        cluster: config.selected(),
+        shows_clusters,
+        first_page,
+        command_flags,
+        ..options
+    });
     let runtime = runtime()?;
     session.client.stop_waiting_for_limits();
     let sources = start(&runtime, Arc::clone(&session.client), session.final_logs.clone(), setup);
     repeat_warnings(&sources.handle, config, global, environment);
     let flags = Flags { any_cluster: true, ..global.flags.clone() };
     let source = (flags, environment.clone(), Arc::clone(&session.hooks));
-    runtime.spawn(follow_configuration(config.clone(), source, sources.handle.commands.clone(), options));
+    runtime.spawn(follow_configuration(
+        config.clone(),
+        source,
+        sources.handle.commands.clone(),
+        options,
+    ));
     show(runtime, sources, shown, session.recorder.clone())
 }
 
-/// Shows the warnings about which account is used on its page and in the selected cluster. The interface covers what was printed.
+/// Shows the warnings about which account is used on its page and in the selected cluster. The
+/// interface covers what was printed.
 fn repeat_warnings(handle: &Handle, config: &Config, global: &Global, environment: &Environment) {
     let address = config::api_url_warning(config, &global.flags, environment);
     for problem in address.into_iter().chain(config::team_warning(&global.flags, environment)) {
         for cluster in BTreeSet::from([config.selected(), config.clusters.len()]) {
             // The queue is still empty.
-            let _ = handle.commands.try_send(Command::ReportConfiguration { cluster, problem: problem.clone() });
+            let _ = handle
+                .commands
+                .try_send(Command::ReportConfiguration { cluster, problem: problem.clone() });
         }
     }
 }
@@ -158,7 +192,8 @@ async fn follow_configuration(
             continue;
         }
         let Some(new) = watch.load(&flags, &environment).await else { continue };
-        let new = new.inspect(|new| hooks.configure(&new.config.ssh, &new.hooks)).map(|new| new.config);
+        let new =
+            new.inspect(|new| hooks.configure(&new.config.ssh, &new.hooks)).map(|new| new.config);
         for command in apply_configuration(&mut config, new, &options) {
             // The interface is closing.
             let _ = commands.send(command).await;
@@ -177,20 +212,33 @@ fn apply_configuration(
     let mut new = match new {
         Ok(new) => new,
         Err(errors) => {
-            return vec![report(format!("Keeping the old configuration, because the new one is invalid: {errors}"))];
+            return vec![report(format!(
+                "Keeping the old configuration, because the new one is invalid: {errors}"
+            ))];
         }
     };
     let mut waiting = keep_identity(&mut new, config);
     let mut commands = Vec::new();
     for (index, old) in config.clusters.iter_mut().enumerate() {
-        let Some(new) = new.clusters.iter().find(|new| new.spec.name == old.spec.name) else { continue };
+        let Some(new) = new.clusters.iter().find(|new| new.spec.name == old.spec.name) else {
+            continue;
+        };
         if (&new.spec, &new.policy) != (&old.spec, &old.policy) {
-            let setup = ClusterSetup { spec: Arc::clone(&new.spec), policy: Arc::clone(&new.policy), auto: new.auto };
+            let setup = ClusterSetup {
+                spec: Arc::clone(&new.spec),
+                policy: Arc::clone(&new.policy),
+                auto: new.auto,
+            };
             commands.push(Command::Configure { cluster: index, setup });
             *old = new.clone();
         }
     }
-    if !config.clusters.iter().map(|old| &old.spec.name).eq(new.clusters.iter().map(|new| &new.spec.name)) {
+    if !config
+        .clusters
+        .iter()
+        .map(|old| &old.spec.name)
+        .eq(new.clusters.iter().map(|new| &new.spec.name))
+    {
         waiting.push("list of clusters".to_owned());
     }
     if !waiting.is_empty() {
@@ -200,8 +248,8 @@ fn apply_configuration(
     commands
 }
 
-/// Returns the options of the terminal interface, from flags, configuration and environment. The demo has no configuration. An
-/// invalid theme in the configuration is only a warning.
+/// Returns the options of the terminal interface, from flags, configuration and environment. The
+/// demo has no configuration. An invalid theme in the configuration is only a warning.
 pub fn options(
     global: &Global,
     config: Option<&Config>,
@@ -217,21 +265,34 @@ pub fn options(
     let name = global.flags.theme.as_deref().or(config.map(|config| config.theme.as_str()));
     let theme = match name.map(|name| theme(name, global, config, environment)).transpose() {
         Ok(theme) => theme.unwrap_or_default(),
-        Err(error) if global.flags.theme.is_some() => return Err(Failure::new(Exit::Usage, error.to_string())),
+        Err(error) if global.flags.theme.is_some() => {
+            return Err(Failure::new(Exit::Usage, error.to_string()));
+        }
         Err(error) => {
             console.warn(&describe_theme_error(&error, config));
             Theme::default()
         }
     };
-    Ok(Options { mouse: global.flags.mouse, ..Options::detect(theme, colors, global.ascii, variable) })
+    Ok(Options {
+        mouse: global.flags.mouse,
+        ..Options::detect(theme, colors, global.ascii, variable)
+    })
 }
 
-/// Loads a theme by path or name. The user's own themes take precedence. Paths in the configuration are relative to its file,
-/// paths in a flag to the current directory.
-fn theme(name: &str, global: &Global, config: Option<&Config>, environment: &Environment) -> Result<Theme, ThemeError> {
-    let file = config.and_then(|config| config.file.clone()).or_else(|| environment.default_config_path());
+/// Loads a theme by path or name. The user's own themes take precedence. Paths in the configuration
+/// are relative to its file, paths in a flag to the current directory.
+fn theme(
+    name: &str,
+    global: &Global,
+    config: Option<&Config>,
+    environment: &Environment,
+) -> Result<Theme, ThemeError> {
+    let file =
+        config.and_then(|config| config.file.clone()).or_else(|| environment.default_config_path());
     let folder = file.as_deref().and_then(Path::parent).map(Path::to_owned).unwrap_or_default();
-    if name.contains('/') || Path::new(name).extension().is_some_and(|extension| extension == "toml") {
+    if name.contains('/')
+        || Path::new(name).extension().is_some_and(|extension| extension == "toml")
+    {
         let folder = if global.flags.theme.is_some() { Path::new("") } else { &folder };
         return Theme::load(&environment.resolve(name, folder));
     }
@@ -241,7 +302,8 @@ fn theme(name: &str, global: &Global, config: Option<&Config>, environment: &Env
 
 /// Describes an invalid theme, with the place where it is configured.
 fn describe_theme_error(error: &ThemeError, config: Option<&Config>) -> String {
-    let setting = config.and_then(|config| config.settings.iter().find(|setting| setting.key == "theme"));
+    let setting =
+        config.and_then(|config| config.settings.iter().find(|setting| setting.key == "theme"));
     let origin = setting.map(|setting| setting.origin.clone());
     ConfigError { origin, text: error.to_string() }.to_string()
 }
@@ -251,7 +313,15 @@ pub fn with_config(config: &Config, options: Options) -> Options {
     let mouse = options.mouse || config.mouse;
     let has_braille = options.has_braille && config.charts == "braille";
     let (columns, ssh) = (config.columns.clone(), config.ssh.clone());
-    Options { keymap: config.keymap.clone(), columns, mouse, ssh, is_live: config.live, has_braille, ..options }
+    Options {
+        keymap: config.keymap.clone(),
+        columns,
+        mouse,
+        ssh,
+        is_live: config.live,
+        has_braille,
+        ..options
+    }
 }
 
 /// The runtime of the worker. One thread is enough, since the worker mostly waits for the API.
@@ -261,7 +331,9 @@ pub fn runtime() -> Result<Runtime, Failure> {
         .thread_name("worker")
         .enable_all()
         .build()
-        .map_err(|error| Failure::new(Exit::Failed, format!("cannot start the async runtime: {error}")))
+        .map_err(|error| {
+            Failure::new(Exit::Failed, format!("cannot start the async runtime: {error}"))
+        })
 }
 
 /// What the interface shows.
@@ -270,7 +342,12 @@ pub struct Sources {
     reviews: watch::Receiver<Reviews>,
 }
 
-pub fn start(runtime: &Runtime, cloud: Arc<Client>, hooks: Arc<dyn Hooks>, setup: Setup) -> Sources {
+pub fn start(
+    runtime: &Runtime,
+    cloud: Arc<Client>,
+    hooks: Arc<dyn Hooks>,
+    setup: Setup,
+) -> Sources {
     let _context = runtime.enter();
     let handle = worker::start(Arc::clone(&cloud), Arc::clone(&hooks), setup);
     Sources { reviews: start_reviews(cloud, Some(hooks), handle.state.clone()), handle }
@@ -288,8 +365,14 @@ pub fn show(
     }
     let style = Style { ascii: options.borrow().ascii, ..Style::default() };
     let command_flags = options.borrow().command_flags.clone();
-    let shown =
-        tui::show(handle.state.clone(), reviews, handle.commands.clone(), options, recorder, super::palette::parse);
+    let shown = tui::show(
+        handle.state.clone(),
+        reviews,
+        handle.commands.clone(),
+        options,
+        recorder,
+        super::palette::parse,
+    );
     let state = handle.state.clone();
     let before = Arc::clone(&state.borrow());
     runtime.block_on(handle.stop(STOP_TIMEOUT));
@@ -329,26 +412,48 @@ mod tests {
         };
         let ok = |theme: &str| options(theme).unwrap().ok.fg;
         assert_eq!(ok("own"), Some(ratatui::style::Color::Indexed(34)));
-        assert_eq!(ok("default"), Some(ratatui::style::Color::Indexed(35)), "the user's own themes take precedence");
+        assert_eq!(
+            ok("default"),
+            Some(ratatui::style::Color::Indexed(35)),
+            "the user's own themes take precedence"
+        );
         assert_eq!(ok("colour-blind"), Theme::named("colour-blind").unwrap().ok.fg);
-        assert_eq!(ok("~/.config/dropscale/themes/own.toml"), Some(ratatui::style::Color::Indexed(34)));
+        assert_eq!(
+            ok("~/.config/dropscale/themes/own.toml"),
+            Some(ratatui::style::Color::Indexed(34))
+        );
         let wrong = options("wrong").unwrap_err();
         assert_eq!(wrong.exit, Exit::Usage);
         let text = wrong.message.unwrap();
         assert!(text.contains("wrong.toml") && text.contains("line 2"), "{text}");
         let file = home.path().join("config.toml");
-        let cluster = "[clusters.web]\ntag = \"web\"\nbase_droplet = \"web-base\"\nsnapshot = \"web\"\n\
-                       clone_prefix = \"web\"\nload_balancer = \"lb\"\n";
-        std::fs::write(&file, format!("mouse = true\n\ntheme = \"colour-blnd\"\n{cluster}")).unwrap();
+        let cluster = "[clusters.web]\ntag = \"web\"\nbase_droplet = \"web-base\"\nsnapshot = \
+                       \"web\"\nclone_prefix = \"web\"\nload_balancer = \"lb\"\n";
+        std::fs::write(&file, format!("mouse = true\n\ntheme = \"colour-blnd\"\n{cluster}"))
+            .unwrap();
         let cli = Cli::parse_from(["dropscale", "--config", file.to_str().unwrap()]);
         let config = crate::config::load(&cli.global.flags.clone(), &environment).unwrap();
         let console = Console::new(&cli.global, &environment);
-        let with_default = super::options(&cli.global, Some(&config), &environment, console).unwrap();
-        assert_eq!(with_default.theme, Theme::default(), "a mistake in the configuration does not prevent the start");
+        let with_default =
+            super::options(&cli.global, Some(&config), &environment, console).unwrap();
+        assert_eq!(
+            with_default.theme,
+            Theme::default(),
+            "a mistake in the configuration does not prevent the start"
+        );
         let error = theme(&config.theme, &cli.global, Some(&config), &environment).unwrap_err();
         let text = describe_theme_error(&error, Some(&config));
-        assert!(text.contains("config.toml:3:") && text.contains("did you mean \"colour-blind\"?"), "{text}");
+        assert!(
+            text.contains("config.toml:3:") && text.contains("did you mean \"colour-blind\"?"),
+            "{text}"
+        );
         assert!(config.mouse, "and the mouse is asked for");
-        assert!(options("colour-blnd").unwrap_err().message.unwrap().contains("did you mean \"colour-blind\"?"));
+        assert!(
+            options("colour-blnd")
+                .unwrap_err()
+                .message
+                .unwrap()
+                .contains("did you mean \"colour-blind\"?")
+        );
     }
 }

@@ -47,8 +47,9 @@ pub async fn run(args: &LimitsArgs, session: &Session, console: Console) -> Resu
             note_meaning(until, console);
             let policy = session.policy().in_force(&observation);
             let at = session.client.clock().now();
-            let until =
-                until.resolve(at, &policy.schedule.time_zone).filter(|until| TemporaryLimits::allows(at, *until));
+            let until = until
+                .resolve(at, &policy.schedule.time_zone)
+                .filter(|until| TemporaryLimits::allows(at, *until));
             let until = until.ok_or_else(|| Failure::new(Exit::Usage, TemporaryLimits::PERIOD))?;
             let (min, max) = match observation.temporary_limits() {
                 Some(earlier) => (earlier.min, earlier.max),
@@ -70,7 +71,10 @@ pub async fn run(args: &LimitsArgs, session: &Session, console: Console) -> Resu
     }
     let mut operator = Operator::new(session.scaling_controller(), session, console)?;
     let state = operator.run(Operation::requested(change), &observation.into()).await?;
-    console.show(|| json::operation(&state), || session.command_flags.complete(&result(&state, console.style)))?;
+    console.show(
+        || json::operation(&state),
+        || session.command_flags.complete(&result(&state, console.style)),
+    )?;
     Ok(exit_code(&state))
 }
 
@@ -86,6 +90,9 @@ fn show(observation: &Observation, session: &Session, console: Console) -> Resul
         text
     };
     let next = json::next_limits(configured, observation);
-    console.show(|| json!({ "min": limits.min, "max": limits.max, "until": until, "nextLimits": next }), text)?;
+    console.show(
+        || json!({ "min": limits.min, "max": limits.max, "until": until, "nextLimits": next }),
+        text,
+    )?;
     Ok(Exit::Done)
 }

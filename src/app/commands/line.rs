@@ -3,16 +3,18 @@
 use clap::{CommandFactory, Parser, Subcommand};
 
 use super::{
-    AdoptArgs, AttachArgs, AutoArgs, BacktestArgs, CostArgs, DemoArgs, DeployArgs, DoctorArgs, DownArgs, DropletArgs,
-    Global, HistoryArgs, InfoArgs, InitArgs, LimitsArgs, LogsArgs, PauseArgs, RunArgs, ScaleArgs, SimulateArgs,
-    SshArgs, StatusArgs, TopArgs, UnlockArgs, UpArgs, help, hosts, reboot,
+    AdoptArgs, AttachArgs, AutoArgs, BacktestArgs, CostArgs, DemoArgs, DeployArgs, DoctorArgs,
+    DownArgs, DropletArgs, Global, HistoryArgs, InfoArgs, InitArgs, LimitsArgs, LogsArgs,
+    PauseArgs, RunArgs, ScaleArgs, SimulateArgs, SshArgs, StatusArgs, TopArgs, UnlockArgs, UpArgs,
+    help, hosts, reboot,
 };
 
 /// These commands change something without asking. Scripts pass `--yes` to them all the same.
 pub fn accept_yes(command: clap::Command) -> clap::Command {
     let never_asks = ["auto", "limits", "pause", "resume", "run"].contains(&command.get_name())
         && command.get_arguments().all(|arg| arg.get_id() != "yes");
-    let yes = clap::Arg::new("yes").short('y').long("yes").action(clap::ArgAction::SetTrue).hide(true);
+    let yes =
+        clap::Arg::new("yes").short('y').long("yes").action(clap::ArgAction::SetTrue).hide(true);
     if never_asks { command.arg(yes) } else { command }
 }
 
@@ -120,12 +122,21 @@ mod tests {
 
     #[test]
     fn the_long_help_lists_each_command_once_and_the_short_one_starts_with_demo_and_init() {
-        let (short, long) = (Cli::command().render_help().to_string(), Cli::command().render_long_help().to_string());
-        let rows = |help: &str, name: &str| help.lines().filter(|line| line.starts_with(&format!("  {name} "))).count();
+        let (short, long) = (
+            Cli::command().render_help().to_string(),
+            Cli::command().render_long_help().to_string(),
+        );
+        let rows = |help: &str, name: &str| {
+            help.lines().filter(|line| line.starts_with(&format!("  {name} "))).count()
+        };
         for command in command().get_subcommands() {
             assert_eq!(rows(&long, command.get_name()), 1, "{}", command.get_name());
         }
-        assert!(short.contains("Start:\n  demo ") && short.lines().nth(6).unwrap().starts_with("  init "), "{short}");
+        assert!(
+            short.contains("Start:\n  demo ")
+                && short.lines().nth(6).unwrap().starts_with("  init "),
+            "{short}"
+        );
         assert_eq!(
             (rows(&short, "simulate"), short.contains("--api-url"), long.contains("--api-url")),
             (0, false, true)
@@ -134,7 +145,10 @@ mod tests {
 
     #[test]
     fn global_options_are_accepted_before_and_after_the_command() {
-        for line in [["dropscale", "--cluster", "web", "status"], ["dropscale", "status", "--cluster", "web"]] {
+        for line in [
+            ["dropscale", "--cluster", "web", "status"],
+            ["dropscale", "status", "--cluster", "web"],
+        ] {
             let cli = Cli::try_parse_from(line).unwrap();
             assert_eq!(cli.global.flags.cluster.as_deref(), Some("web"));
             assert!(matches!(cli.command, Some(CliCommand::Status(_))));
@@ -172,11 +186,16 @@ mod tests {
 
     #[test]
     fn a_sign_makes_a_number_of_droplets_a_change() {
-        for (text, expected) in
-            [("4", DropletCount::Exactly(4)), ("+1", DropletCount::More(1)), ("-2", DropletCount::Fewer(2))]
-        {
+        for (text, expected) in [
+            ("4", DropletCount::Exactly(4)),
+            ("+1", DropletCount::More(1)),
+            ("-2", DropletCount::Fewer(2)),
+        ] {
             let command = Cli::try_parse_from(["dropscale", "scale", text]).unwrap().command;
-            assert!(matches!(command, Some(CliCommand::Scale(args)) if args.droplets == expected), "{text}");
+            assert!(
+                matches!(command, Some(CliCommand::Scale(args)) if args.droplets == expected),
+                "{text}"
+            );
         }
     }
 }

@@ -16,7 +16,9 @@ use crate::app::program::lookup::Lookup;
 use crate::app::program::options::OutputFormat;
 use crate::app::program::subject::Subject;
 use crate::config::When;
-use crate::io::logs::{Collector, LogBatch, LogEnd, LogLine, LogNotice, LogQuery, MAX_DROPLETS, Severity};
+use crate::io::logs::{
+    Collector, LogBatch, LogEnd, LogLine, LogNotice, LogQuery, MAX_DROPLETS, Severity,
+};
 use crate::model::cluster::{Droplet, DropletId, LogSource, Outliers};
 use crate::model::policy::Refusal;
 
@@ -59,28 +61,48 @@ const MAX_PAST_LINES_WHEN_FOLLOWING: usize = 10_000;
 
 const REMOVED: &str = "The logs of removed droplets are gone";
 
-pub async fn run(args: &LogsArgs, subject: Subject<'_>, is_dry_run: bool, console: Console) -> Result<Exit, Failure> {
+pub async fn run(
+    args: &LogsArgs,
+    subject: Subject<'_>,
+    is_dry_run: bool,
+    console: Console,
+) -> Result<Exit, Failure> {
     // `--command` can change a droplet, so it is restricted like `run`.
-    if let Some(refusal) = args.command.as_ref().and(Refusal::from_flags(subject.config().read_only, is_dry_run)) {
+    if let Some(refusal) =
+        args.command.as_ref().and(Refusal::from_flags(subject.config().read_only, is_dry_run))
+    {
         return Err(refusal.into());
     }
     let mut observation = DropletChoice::read_cluster(&args.on, subject).await?;
     if observation.count() > MAX_DROPLETS && args.on.is_empty() {
         observation = subject.observe_symptoms().await?;
     }
-    let mut choice = DropletChoice::new(&args.on, &observation, subject).inspect_err(|_| console.note(REMOVED))?;
-    let is_one_droplet = matches!(subject, Subject::Group(watched) if watched.group.id.is_droplet());
+    let mut choice = DropletChoice::new(&args.on, &observation, subject)
+        .inspect_err(|_| console.note(REMOVED))?;
+    let is_one_droplet =
+        matches!(subject, Subject::Group(watched) if watched.group.id.is_droplet());
     if args.command.is_some() && !is_one_droplet {
         choice = choice.without_unmanaged(&observation, console);
     }
-    let query = query(args, subject, find_start(&args.since, observation.at, &subject.policy().schedule, console)?);
+    let query = query(
+        args,
+        subject,
+        find_start(&args.since, observation.at, &subject.policy().schedule, console)?,
+    );
     if args.on.is_empty() && observation.last_scaled_at().is_some_and(|at| at > query.since) {
         console.note(&format!("The cluster was scaled in this period. {REMOVED}"));
     }
     let outliers = Outliers::of(&observation, subject.policy().stale_after);
     let mut collector = Collector::new(Arc::new(subject.config().ssh.clone()), query);
-    let mut printer = LogPrinter { console, name_width: 0, failing: BTreeSet::new(), left_out: 0, is_empty: true };
-    let later = refreshes(subject, &observation, console).take(if args.follow { usize::MAX } else { 0 });
+    let mut printer = LogPrinter {
+        console,
+        name_width: 0,
+        failing: BTreeSet::new(),
+        left_out: 0,
+        is_empty: true,
+    };
+    let later =
+        refreshes(subject, &observation, console).take(if args.follow { usize::MAX } else { 0 });
     let mut observations = pin!(stream::iter([observation]).chain(later).fuse());
     loop {
         tokio::select! {
@@ -107,9 +129,18 @@ fn query(args: &LogsArgs, subject: Subject<'_>, since: Timestamp) -> LogQuery {
         None if !args.unit.is_empty() => LogSource::Journal(args.unit.clone()),
         None => subject.spec().logs.clone(),
     };
-    let (end, max_past_lines) =
-        if args.follow { (LogEnd::Never, MAX_PAST_LINES_WHEN_FOLLOWING) } else { (LogEnd::Now, MAX_PAST_LINES) };
-    LogQuery { source, since, end, grep: args.grep.as_deref().unwrap_or_default().to_lowercase(), max_past_lines }
+    let (end, max_past_lines) = if args.follow {
+        (LogEnd::Never, MAX_PAST_LINES_WHEN_FOLLOWING)
+    } else {
+        (LogEnd::Now, MAX_PAST_LINES)
+    };
+    LogQuery {
+        source,
+        since,
+        end,
+        grep: args.grep.as_deref().unwrap_or_default().to_lowercase(),
+        max_past_lines,
+    }
 }
 
 /// Prints lines to standard output, and notices to standard error.
@@ -126,7 +157,8 @@ impl LogPrinter {
         if std::mem::replace(&mut self.left_out, batch.left_out) == 0 && batch.left_out > 0 {
             let all = MAX_DROPLETS + batch.left_out;
             self.console.warn(&format!(
-                "reading {MAX_DROPLETS} of {all} droplets, the least healthy first. Choose others with --on"
+                "reading {MAX_DROPLETS} of {all} droplets, the least healthy first. Choose others \
+                 with --on"
             ));
         }
         self.is_empty &= batch.lines.is_empty();
@@ -152,7 +184,11 @@ impl LogPrinter {
         }
         let time = style.paint(Ink::Faint, &format!("{at:.*}", if style.wide { 6 } else { 0 }));
         let name = style.paint(Ink::Strong, &format!("{:1$}", origin.name, self.name_width));
-        let source = if source.is_empty() { String::new() } else { style.paint(Ink::Faint, &format!("{source}: ")) };
+        let source = if source.is_empty() {
+            String::new()
+        } else {
+            style.paint(Ink::Faint, &format!("{source}: "))
+        };
         let text = match severity {
             Severity::Info => text.clone(),
             Severity::Warning => style.paint(Ink::Warning, text),

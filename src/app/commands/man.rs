@@ -9,22 +9,33 @@ use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::config::fields;
 
-const ABOUT: &str = "dropscale adds droplets behind a load balancer when they are busy, and removes them when they are idle. \
-                     Without a command, it opens the terminal interface.";
+const ABOUT: &str = "dropscale adds droplets behind a load balancer when they are busy, and \
+                     removes them when they are idle. Without a command, it opens the terminal \
+                     interface.";
 
 const VARIABLES: [(&str, &str); 4] = [
-    ("DIGITALOCEAN_ACCESS_TOKEN, DIGITALOCEAN_TOKEN, API_TOKEN", "The API token. The options above take precedence."),
+    (
+        "DIGITALOCEAN_ACCESS_TOKEN, DIGITALOCEAN_TOKEN, API_TOKEN",
+        "The API token. The options above take precedence.",
+    ),
     ("DIGITALOCEAN_CONTEXT", "The doctl context whose token is used if there is no other."),
     ("XDG_CONFIG_HOME, XDG_STATE_HOME", "The folders of the configuration and the history file."),
     ("NO_COLOR", "Turns colours off."),
 ];
 
 /// The folders of configurations and of state on this system.
-const FOLDERS: [&str; 2] =
-    if cfg!(target_os = "macos") { ["~/Library/Application Support"; 2] } else { ["~/.config", "~/.local/state"] };
+const FOLDERS: [&str; 2] = if cfg!(target_os = "macos") {
+    ["~/Library/Application Support"; 2]
+} else {
+    ["~/.config", "~/.local/state"]
+};
 
 const FILES: [(&str, &str, &str); 3] = [
-    (FOLDERS[0], "dropscale/config.toml", "The configuration. `dropscale init --print` explains all settings."),
+    (
+        FOLDERS[0],
+        "dropscale/config.toml",
+        "The configuration. `dropscale init --print` explains all settings.",
+    ),
     (FOLDERS[1], "dropscale/journal.jsonl", "The operations that `dropscale history` shows."),
     (FOLDERS[0], "doctl/config.yaml", "The API tokens of doctl."),
 ];
@@ -47,7 +58,8 @@ pub fn run(console: Console) -> Result<Exit, Failure> {
     let program = line::command();
     for command in command_names().filter_map(|name| program.find_subcommand(name)) {
         let name = format!("dropscale {}", command.get_name());
-        let help = command.clone().bin_name(&name).disable_help_flag(true).term_width(72).render_help();
+        let help =
+            command.clone().bin_name(&name).disable_help_flag(true).term_width(72).render_help();
         roff.control("SS", [name.as_str()]);
         verbatim(&mut roff, &help.to_string());
     }

@@ -1,5 +1,5 @@
-//! The commands, one file each, with their arguments. `line` lists them, and `help` groups them by task. `scale` runs operations, and
-//! `text` formats results for people.
+//! The commands, one file each, with their arguments. `line` lists them, and `help` groups them by
+//! task. `scale` runs operations, and `text` formats results for people.
 
 mod adopt;
 mod auto;
@@ -96,11 +96,13 @@ pub fn run(cli: &Cli) -> Exit {
     if matches!(&cli.command, Some(CliCommand::Auto(args)) if args.watch) {
         console = console.non_blocking();
     }
-    let exit = Invocation { global, environment, console }.run_logged(cli.command.as_ref()).unwrap_or_else(|failure| {
-        let flags = ClusterFlags::with_cluster(global, global.flags.cluster.clone());
-        let message = failure.message.map(|message| flags.complete(&message));
-        console.fail(&Failure { message, ..failure })
-    });
+    let exit = Invocation { global, environment, console }
+        .run_logged(cli.command.as_ref())
+        .unwrap_or_else(|failure| {
+            let flags = ClusterFlags::with_cluster(global, global.flags.cluster.clone());
+            let message = failure.message.map(|message| flags.complete(&message));
+            console.fail(&Failure { message, ..failure })
+        });
     console.drain();
     exit
 }
@@ -128,13 +130,15 @@ impl Invocation<'_> {
     fn dispatch(self, command: &CliCommand) -> Result<Exit, Failure> {
         use CliCommand as C;
         let Self { global, environment, console } = self;
-        let operate = |kind, name, yes| self.change(async |it| scale::run(kind, name, yes, it, console).await);
+        let operate = |kind, name, yes| {
+            self.change(async |it| scale::run(kind, name, yes, it, console).await)
+        };
         match command {
             C::Info(args) if args.check => info::check(global, environment, console),
             C::Info(_) => block_on(info::run(&self.open()?, console)),
-            C::Status(args) => {
-                self.watch(Lookup::whole_account_if(args.all), async |it| status::run(args, it, console).await)
-            }
+            C::Status(args) => self.watch(Lookup::whole_account_if(args.all), async |it| {
+                status::run(args, it, console).await
+            }),
             C::Top(args) if console.is_interactive() => {
                 interface::show_live(args.target(), global, environment, console)
             }
@@ -142,20 +146,28 @@ impl Invocation<'_> {
             C::Up(args) => operate(OperationKind::UP, None, args.yes),
             C::Down(args) => operate(OperationKind::DOWN, args.name.as_deref(), args.yes),
             C::Detach(args) => operate(OperationKind::DETACH, Some(&args.name), args.yes),
-            C::Attach(args) if args.all => self.change(async |it| scale::attach_all(args.yes, it, console).await),
+            C::Attach(args) if args.all => {
+                self.change(async |it| scale::attach_all(args.yes, it, console).await)
+            }
             C::Attach(args) => operate(OperationKind::ATTACH, args.name.as_deref(), args.yes),
             C::PowerOn(args) => operate(OperationKind::POWER_ON, Some(&args.name), args.yes),
             C::Reboot(args) => self.change(async |it| reboot::run(args, it, console).await),
             C::Deploy(args) => self.change(async |it| deploy::run(args, it, console).await),
             C::Rollback(args) => self.dispatch(&C::Deploy(args.of_rollback()?)),
-            C::Hosts(args) => self.watch(args.target(), async |it| hosts::run(args, it, console).await),
+            C::Hosts(args) => {
+                self.watch(args.target(), async |it| hosts::run(args, it, console).await)
+            }
             C::Scale(args) => self.change(async |it| scale::set_count(args, it, console).await),
-            C::Auto(args) if args.watch => block_on(service::run(args, global, environment, console)),
+            C::Auto(args) if args.watch => {
+                block_on(service::run(args, global, environment, console))
+            }
             C::Auto(_) => self.change(async |it| auto::run(it, console).await),
             C::Limits(args) => self.change(async |it| limits::run(args, it, console).await),
             C::Pause(args) => self.change(async |it| pause::pause(args, it, console).await),
             C::Resume => self.change(async |it| pause::resume(it, console).await),
-            C::Unlock(args) => self.change(async |it| unlock::run(args, it, environment, console).await),
+            C::Unlock(args) => {
+                self.change(async |it| unlock::run(args, it, environment, console).await)
+            }
             C::Backtest(args) => self.block_on(backtest::run(args, global, environment, console)),
             C::Adopt(args) => self.change(async |it| adopt::run(args, it, console).await),
             C::Doctor(args) => match &args.report {
@@ -168,20 +180,29 @@ impl Invocation<'_> {
             }
             C::Run(args) => self.watch(args.target(), async |it| {
                 let run = Box::pin(run::run(args, it, global.dry_run, console));
-                if let Subject::Cluster(session) = it { settling(run, session, console).await } else { run.await }
+                if let Subject::Cluster(session) = it {
+                    settling(run, session, console).await
+                } else {
+                    run.await
+                }
             }),
-            C::Logs(args) => self.watch(args.target(), async |it| logs::run(args, it, global.dry_run, console).await),
-            C::Cost(args) => {
-                self.watch(Lookup::whole_account_if(args.all), async |it| cost::run(args, it, console).await)
-            }
+            C::Logs(args) => self.watch(args.target(), async |it| {
+                logs::run(args, it, global.dry_run, console).await
+            }),
+            C::Cost(args) => self.watch(Lookup::whole_account_if(args.all), async |it| {
+                cost::run(args, it, console).await
+            }),
             C::History(args) => self.block_on(history::run(args, global, environment, console)),
-            C::Init(args) if args.undo => self.change(async |it| init::undo(args, it, console).await),
+            C::Init(args) if args.undo => {
+                self.change(async |it| init::undo(args, it, console).await)
+            }
             C::Init(args) => self.block_on(init::run(args, global, environment, console)),
             C::Completions { shell } => completions::run(*shell, console),
             C::Man => man::run(console),
             C::Version => {
                 let version = env!("CARGO_PKG_VERSION");
-                console.show(|| json!({ "version": version }), || format!("dropscale {version}\n"))?;
+                console
+                    .show(|| json!({ "version": version }), || format!("dropscale {version}\n"))?;
                 Ok(Exit::Done)
             }
             C::Simulate(args) => self.block_on(simulate::run(args, console)),
@@ -195,7 +216,10 @@ impl Invocation<'_> {
     }
 
     /// Runs a command that may change the selected cluster.
-    fn change(self, run: impl AsyncFnOnce(&Session) -> Result<Exit, Failure>) -> Result<Exit, Failure> {
+    fn change(
+        self,
+        run: impl AsyncFnOnce(&Session) -> Result<Exit, Failure>,
+    ) -> Result<Exit, Failure> {
         change(&self.open()?, self.console, run)
     }
 

@@ -1,4 +1,5 @@
-//! `pause` and `resume`: stop and restart autoscaling on every machine, with a tag on the base droplet.
+//! `pause` and `resume`: stop and restart autoscaling on every machine, with a tag on the base
+//! droplet.
 
 use std::time::Duration;
 
@@ -36,21 +37,31 @@ pub fn parse_pause_time(text: &str) -> Result<When, String> {
 }
 
 /// Pauses autoscaling. A new pause replaces the previous one.
-pub async fn pause(PauseArgs { time }: &PauseArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
+pub async fn pause(
+    PauseArgs { time }: &PauseArgs,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
     note_meaning(time, console);
     let observation = session.observer().read().await?;
     let (now, schedule) = (session.client.clock().now(), &session.policy().schedule);
-    let until =
-        time.resolve(now, &schedule.time_zone).filter(|until| *until > now && elapsed(now, *until) <= Pause::LONGEST);
-    let pause =
-        Pause { until: until.ok_or_else(|| Failure::new(Exit::Usage, "the pause must end within the next 30 days"))? };
+    let until = time
+        .resolve(now, &schedule.time_zone)
+        .filter(|until| *until > now && elapsed(now, *until) <= Pause::LONGEST);
+    let pause = Pause {
+        until: until.ok_or_else(|| {
+            Failure::new(Exit::Usage, "the pause must end within the next 30 days")
+        })?,
+    };
     let name = &session.spec().name;
     let time = match time.duration() {
         Some(time) => format!("for {}", format_duration(time)),
         None => format!("until {}", schedule.format(pause.until)),
     };
     let resume = session.command_flags.command("resume");
-    let mut message = format!("Autoscaling of {name} is paused {time} on every machine. `{resume}` ends the pause");
+    let mut message = format!(
+        "Autoscaling of {name} is paused {time} on every machine. `{resume}` ends the pause"
+    );
     if observation.lock().is_some() {
         message += ". The operation that is running now will finish";
     }
@@ -75,7 +86,8 @@ async fn run(
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let plan = Change::Pause(pause).plan(&observation, session.spec(), session.policy(), CONFIRMED)?;
+    let plan =
+        Change::Pause(pause).plan(&observation, session.spec(), session.policy(), CONFIRMED)?;
     if show_dry_run(plan.requests.clone(), session, console)? {
         return Ok(Exit::Done);
     } else if plan.requests.is_empty() {
@@ -86,7 +98,11 @@ async fn run(
     let exit = match exit_code(&state) {
         Exit::Done => return report(message, console),
         // The result of an operation is only a text.
-        Exit::Failed if !operator.signals.was_received && session.client.was_last_write_denied() => Exit::Unauthorized,
+        Exit::Failed
+            if !operator.signals.was_received && session.client.was_last_write_denied() =>
+        {
+            Exit::Unauthorized
+        }
         exit => exit,
     };
     Err(Failure::new(exit, outcome(&state)))

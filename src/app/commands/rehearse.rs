@@ -1,5 +1,6 @@
-//! `doctor --rehearse`: adds a clone and removes it again, to measure how long that takes in this account. Standard output only gets
-//! the report, which people can publish: it has no names, addresses or ids, and no text from the API.
+//! `doctor --rehearse`: adds a clone and removes it again, to measure how long that takes in this
+//! account. Standard output only gets the report, which people can publish: it has no names,
+//! addresses or ids, and no text from the API.
 
 use std::cell::RefCell;
 use std::convert::Infallible;
@@ -23,7 +24,9 @@ use crate::control::doctor::rehearse::{
 };
 use crate::control::doctor::report::{ApiReport, LagMeter};
 use crate::control::next::Goal;
-use crate::control::scaling::{Change, Operation, OperationState, Phase, PhaseState, removal_requests};
+use crate::control::scaling::{
+    Change, Operation, OperationState, Phase, PhaseState, removal_requests,
+};
 use crate::control::worker::Evaluation;
 use crate::io::cloud::{DropletAction, DynCloud};
 use crate::model::cluster::{DropletId, Price, format_duration};
@@ -52,7 +55,8 @@ struct RehearsalReport {
     timeouts: Vec<Timeout>,
 }
 
-/// Shows the price, asks for confirmation, and rehearses. For a report on the API, it also measures how late reads are.
+/// Shows the price, asks for confirmation, and rehearses. For a report on the API, it also measures
+/// how late reads are.
 pub async fn run(
     yes: bool,
     api_report: Option<&mut ApiReport>,
@@ -79,16 +83,23 @@ pub async fn run(
     };
     let rehearsal = rehearsal.map_err(|failure| add_remains(failure, &created))?;
     let failed = rehearsal.failed_operation();
-    let mut durations = measure_phases(rehearsal.operations.iter().flat_map(phases), rehearsal.creation.as_ref());
+    let mut durations =
+        measure_phases(rehearsal.operations.iter().flat_map(phases), rehearsal.creation.as_ref());
     durations.extend(measured.into_inner());
     // A clone that has failed was deleted while it was being read.
-    if let Some(api_report) = api_report.filter(|_| rehearsal.operations.first().map(exit_code) == Some(Exit::Done)) {
+    if let Some(api_report) =
+        api_report.filter(|_| rehearsal.operations.first().map(exit_code) == Some(Exit::Done))
+    {
         api_report.add_rehearsal(&meter, &durations);
     }
     let report = RehearsalReport {
         is_done: failed.is_none(),
         failed_in: failed.filter(|failed| exit_code(failed) != Exit::Done).and_then(last_phase),
-        snapshot_gib: evaluation.observation.snapshot.as_ref().map_or(0, |snapshot| snapshot.min_disk_gib),
+        snapshot_gib: evaluation
+            .observation
+            .snapshot
+            .as_ref()
+            .map_or(0, |snapshot| snapshot.min_disk_gib),
         timeouts: compare(&durations, &session.spec().timing),
         durations,
     };
@@ -103,21 +114,36 @@ pub async fn run(
 }
 
 /// Describes the rehearsal, or refuses like `up`.
-fn preview(evaluation: &Evaluation, measures_reads: bool, session: &Session, style: Style) -> Result<Preview, Failure> {
+fn preview(
+    evaluation: &Evaluation,
+    measures_reads: bool,
+    session: &Session,
+    style: Style,
+) -> Result<Preview, Failure> {
     let (observation, spec) = (&evaluation.observation, session.spec());
     let plan = Change::Up(1).plan(observation, spec, &evaluation.policy, CONFIRMED);
     let mut plan = plan.map_err(|refusal| super::scale::refuse(refusal, evaluation))?;
-    plan.requests
-        .extend(observation.require_intake(spec).into_iter().flat_map(|intake| removal_requests("<clone>", intake)));
+    plan.requests.extend(
+        observation
+            .require_intake(spec)
+            .into_iter()
+            .flat_map(|intake| removal_requests("<clone>", intake)),
+    );
+    let price = |price: Price| {
+        format!("That costs about ${:.2} an hour, billed by the second.", price.hourly.max(0.01))
+    };
     let price =
-        |price: Price| format!("That costs about ${:.2} an hour, billed by the second.", price.hourly.max(0.01));
-    let price = observation.clone_price(spec).map_or_else(|| "Its price is unknown.".to_owned(), price);
+        observation.clone_price(spec).map_or_else(|| "Its price is unknown.".to_owned(), price);
     let preview = Preview::new(&plan, style);
     let when = if measures_reads { "Up to two minutes after" } else { "As soon as" };
-    Ok(Preview { text: format!("{}{when} it is healthy, it is removed again. {price}\n", preview.text), ..preview })
+    Ok(Preview {
+        text: format!("{}{when} it is healthy, it is removed again. {price}\n", preview.text),
+        ..preview
+    })
 }
 
-/// Adds a clone and removes exactly this one, even if its addition fails. Fails if no clone was created, or after a signal.
+/// Adds a clone and removes exactly this one, even if its addition fails. Fails if no clone was
+/// created, or after a signal.
 async fn rehearse(
     operator: &mut Operator<'_>,
     evaluation: &Evaluation,
@@ -126,7 +152,9 @@ async fn rehearse(
     console: Console,
 ) -> Result<Rehearsal, Failure> {
     let added = operator.scale(Operation::requested(Change::Up(1)), evaluation).await?;
-    let Some(id) = added.droplet() else { return Err(Failure::new(exit_code(&added), outcome(&added))) };
+    let Some(id) = added.droplet() else {
+        return Err(Failure::new(exit_code(&added), outcome(&added)));
+    };
     let meter = meter.filter(|_| exit_code(&added) == Exit::Done);
     if let Some(meter) = meter {
         console.progress("Measuring how stale reads can be");
@@ -135,18 +163,28 @@ async fn rehearse(
     }
     let actions = session.cloud.actions(id).await.unwrap_or_default();
     let creation = actions.into_iter().find(|action| action.kind == "create");
-    let was_seen = exit_code(&added) == Exit::Done || phases(&added).any(|phase| phase.phase == Phase::Delete);
+    let was_seen =
+        exit_code(&added) == Exit::Done || phases(&added).any(|phase| phase.phase == Phase::Delete);
     let mut operations = vec![added];
     if !operator.signals.was_received {
-        let patience = if was_seen { Duration::ZERO } else { session.spec().timing.poll * REFRESHES_FOR_MISSING };
+        let patience = if was_seen {
+            Duration::ZERO
+        } else {
+            session.spec().timing.poll * REFRESHES_FOR_MISSING
+        };
         let goal = Goal::Discard(id, session.cloud.clock().now() + patience);
-        operations.extend(operator.pursue(&goal, None, "exited before the clone was removed").await?);
+        operations
+            .extend(operator.pursue(&goal, None, "exited before the clone was removed").await?);
     }
     if operator.signals.was_received {
         return Err(Failure::new(Exit::Failed, operations.last().map_or("", outcome)));
     }
     let is_missing = session.cloud.droplet(id).await.is_err_and(|error| error.is_not_found());
-    let rehearsal = Rehearsal { is_removed: is_missing && (was_seen || operations.len() > 1), operations, creation };
+    let rehearsal = Rehearsal {
+        is_removed: is_missing && (was_seen || operations.len() > 1),
+        operations,
+        creation,
+    };
     if let Some(meter) = meter {
         unless_interrupted(operator, meter.finish()).await;
     }
@@ -173,7 +211,8 @@ async fn measure(
     let measure_tag = |base| measure_tag(cloud, spec, base, random_nonces()(), durations);
     let tag = OptionFuture::from(evaluation.observation.base.map(measure_tag));
     let droplet = async {
-        let created = created.wait_for(Option::is_some).await.ok().and_then(|created| created.clone());
+        let created =
+            created.wait_for(Option::is_some).await.ok().and_then(|created| created.clone());
         OptionFuture::from(created.map(|(id, _)| measure_droplet(cloud, spec, id, durations))).await
     };
     futures::join!(tag, droplet);
@@ -232,7 +271,9 @@ impl RehearsalReport {
     fn text(&self, style: Style) -> String {
         let result = match self.failed_in {
             _ if self.is_done => "added a clone and removed it again".to_owned(),
-            Some(phase) => format!("failed to add a clone and remove it again ({})", phase.describe()),
+            Some(phase) => {
+                format!("failed to add a clone and remove it again ({})", phase.describe())
+            }
             None => "failed to add a clone and remove it again".to_owned(),
         };
         let mut steps = TextTable::new(&["STEP", "TIME"]);
@@ -242,20 +283,26 @@ impl RehearsalReport {
         let mut timeouts = TextTable::new(&["TIMEOUT", "CONFIGURED", "NEEDED"]);
         let mut proposals = String::new();
         for Timeout { setting, configured, needed, proposed } in &self.timeouts {
-            timeouts
-                .row([(*setting).to_owned(), format_duration(*configured), format_duration(*needed)].map(plain).into());
+            timeouts.row(
+                [(*setting).to_owned(), format_duration(*configured), format_duration(*needed)]
+                    .map(plain)
+                    .into(),
+            );
             if let Some(proposed) = proposed {
                 let _ = writeln!(proposals, "{setting} = \"{}\"", format_duration(*proposed));
             }
         }
         let proposals = match &*proposals {
             "" => "The configured timeouts fit this account.\n".to_owned(),
-            proposals => format!("Better timeouts for the section [clusters.NAME.timing]:\n{proposals}"),
+            proposals => {
+                format!("Better timeouts for the section [clusters.NAME.timing]:\n{proposals}")
+            }
         };
         let (version, snapshot_gib) = (env!("CARGO_PKG_VERSION"), self.snapshot_gib);
         let (steps, timeouts) = (steps.render(style), timeouts.render(style));
         format!(
-            "dropscale {version} {result}. The snapshot needs a disk of {snapshot_gib} GiB.\n\n{steps}\n{timeouts}\n{proposals}"
+            "dropscale {version} {result}. The snapshot needs a disk of {snapshot_gib} \
+             GiB.\n\n{steps}\n{timeouts}\n{proposals}"
         )
     }
 }

@@ -30,11 +30,21 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     check_path(path)?;
     if !args.rehearse {
-        let report =
-            read(&Unconfigured::ignoring_clusters(global, environment, console)?.client, path, console).await?;
+        let report = read(
+            &Unconfigured::ignoring_clusters(global, environment, console)?.client,
+            path,
+            console,
+        )
+        .await?;
         console.show(
             || json!(report),
-            || format!("{}\n{}\n", table(&report, console.style), summary(&report, path, console.style)),
+            || {
+                format!(
+                    "{}\n{}\n",
+                    table(&report, console.style),
+                    summary(&report, path, console.style)
+                )
+            },
         )?;
         return Ok(Exit::Done);
     }
@@ -57,11 +67,17 @@ async fn read(client: &Client, path: &Path, console: Console) -> Result<ApiRepor
 /// Refuses to overwrite anything but an earlier report, such as the configuration or the token.
 fn check_path(path: &Path) -> Result<(), Failure> {
     if path == Path::new("-") {
-        return Err(Failure::new(Exit::Usage, "--report needs a file. With `-o json`, the report is also printed"));
+        return Err(Failure::new(
+            Exit::Usage,
+            "--report needs a file. With `-o json`, the report is also printed",
+        ));
     }
     let has_content = fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() > 0);
     let mut start = [0; START.len()];
-    if has_content && !File::open(path).and_then(|mut file| file.read_exact(&mut start)).is_ok_and(|()| start == START)
+    if has_content
+        && !File::open(path)
+            .and_then(|mut file| file.read_exact(&mut start))
+            .is_ok_and(|()| start == START)
     {
         return Err(Failure::new(
             Exit::Usage,
@@ -72,8 +88,9 @@ fn check_path(path: &Path) -> Result<(), Failure> {
 }
 
 fn write(report: &ApiReport, path: &Path) -> Result<(), Failure> {
-    fs::write(path, format!("{:#}\n", json!(report)))
-        .map_err(|error| Failure::new(Exit::Failed, format!("cannot write {}: {error}", path.display())))
+    fs::write(path, format!("{:#}\n", json!(report))).map_err(|error| {
+        Failure::new(Exit::Failed, format!("cannot write {}: {error}", path.display()))
+    })
 }
 
 fn table(report: &ApiReport, style: Style) -> String {
@@ -90,12 +107,17 @@ fn table(report: &ApiReport, style: Style) -> String {
 }
 
 fn summary(report: &ApiReport, path: &Path, style: Style) -> String {
-    let count = |result| format!("{result}: {}", report.assumptions.iter().filter(|it| it.result == result).count());
+    let count = |result| {
+        format!("{result}: {}", report.assumptions.iter().filter(|it| it.result == result).count())
+    };
     let counts = [Assumption::HOLDS, Assumption::FAILS, Assumption::NOT_SEEN].map(count).join(", ");
     let scopes = match report.missing_scopes.iter().copied().collect::<Vec<_>>().join(" ") {
         scopes if scopes.is_empty() => scopes,
         scopes => format!("The report is more complete with a token that also has: {scopes}\n"),
     };
     let path = safe(&path.to_string_lossy(), style);
-    format!("{scopes}Wrote {path} ({counts}).\nIt has no names, addresses, IDs or tags, and was not uploaded.")
+    format!(
+        "{scopes}Wrote {path} ({counts}).\nIt has no names, addresses, IDs or tags, and was not \
+         uploaded."
+    )
 }

@@ -1,4 +1,5 @@
-//! `run --rolling`: runs a command on one batch of droplets after another, while they get no requests.
+//! `run --rolling`: runs a command on one batch of droplets after another, while they get no
+//! requests.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -27,7 +28,8 @@ pub struct RollingCommand<'a> {
 }
 
 impl<'a> RollingCommand<'a> {
-    /// Divides the droplets into batches. The base droplet comes last, because no snapshot can replace it.
+    /// Divides the droplets into batches. The base droplet comes last, because no snapshot can
+    /// replace it.
     pub fn new(
         droplets: &[&Droplet],
         batch: usize,
@@ -40,7 +42,12 @@ impl<'a> RollingCommand<'a> {
         let run = move |droplet: Droplet| {
             let (ssh, command, results) = shared.clone();
             futures::FutureExt::boxed(async move {
-                let store = |result| results.lock().unwrap_or_else(PoisonError::into_inner).insert(droplet.id, result);
+                let store = |result| {
+                    results
+                        .lock()
+                        .unwrap_or_else(PoisonError::into_inner)
+                        .insert(droplet.id, result)
+                };
                 store(SshError::Interrupted.into());
                 let result = ssh.run_until(&droplet, &command, std::future::pending()).await;
                 let is_success = result.exit == Ok(0);
@@ -49,8 +56,10 @@ impl<'a> RollingCommand<'a> {
             })
         };
         let ids: Vec<DropletId> = droplets.iter().rev().map(|droplet| droplet.id).collect();
-        let batches =
-            ids.chunks(batch).map(|ids| RollingTask { droplets: ids.to_vec(), run: Arc::new(run.clone()) }).collect();
+        let batches = ids
+            .chunks(batch)
+            .map(|ids| RollingTask { droplets: ids.to_vec(), run: Arc::new(run.clone()) })
+            .collect();
         Self { batches, results, session, console }
     }
 
@@ -64,9 +73,17 @@ impl<'a> RollingCommand<'a> {
         observation.locks.clear();
         let policy = self.session.policy().in_force(&observation);
         for batch in &self.batches {
-            match Change::Roll(batch.clone()).plan(&observation, self.session.spec(), &policy, CONFIRMED) {
+            match Change::Roll(batch.clone()).plan(
+                &observation,
+                self.session.spec(),
+                &policy,
+                CONFIRMED,
+            ) {
                 Err(refusal @ Refusal::NoneToSpare { .. }) if batch.droplets.len() > 1 => {
-                    return Err(Failure::new(Exit::Refused, format!("{refusal}, or use a smaller --batch")));
+                    return Err(Failure::new(
+                        Exit::Refused,
+                        format!("{refusal}, or use a smaller --batch"),
+                    ));
                 }
                 plan => drop(plan?),
             }
@@ -76,19 +93,23 @@ impl<'a> RollingCommand<'a> {
 
     /// Runs the batches until one fails. What is still outside then without a reason is put back.
     pub async fn run(&self) -> Result<(), Failure> {
-        let mut operator = Operator::new(self.session.scaling_controller(), self.session, self.console)?;
+        let mut operator =
+            Operator::new(self.session.scaling_controller(), self.session, self.console)?;
         for batch in &self.batches {
             // Like a single reboot, a single droplet is the user's decision.
             if self.batches.len() > 1 || batch.droplets.len() > 1 {
                 wait_for_turn(&mut operator, batch).await?;
             }
-            let failure = match operator.pursue(&Goal::Roll(batch.clone()), None, INTERRUPTED).await?.pop() {
-                _ if operator.signals.was_received => INTERRUPTED.to_owned(),
-                Some(last) if exit_code(&last) != Exit::Done && !last.was_refused_at_start() => {
-                    outcome(&last).to_owned()
-                }
-                _ => continue,
-            };
+            let failure =
+                match operator.pursue(&Goal::Roll(batch.clone()), None, INTERRUPTED).await?.pop() {
+                    _ if operator.signals.was_received => INTERRUPTED.to_owned(),
+                    Some(last)
+                        if exit_code(&last) != Exit::Done && !last.was_refused_at_start() =>
+                    {
+                        outcome(&last).to_owned()
+                    }
+                    _ => continue,
+                };
             operator.recover_once().await?;
             return Err(Failure::new(Exit::Failed, failure));
         }
@@ -104,7 +125,9 @@ impl<'a> RollingCommand<'a> {
 async fn wait_for_turn(operator: &mut Operator<'_>, batch: &RollingTask) -> Result<(), Failure> {
     // Before the first batch, nothing is known and there is no lock to yield.
     let known = operator.observation();
-    operator.drive(known.as_ref(), INTERRUPTED, async |driver| driver.yield_to_autoscaling().await).await?;
+    operator
+        .drive(known.as_ref(), INTERRUPTED, async |driver| driver.yield_to_autoscaling().await)
+        .await?;
     let wait = async |driver: &mut Driver<'_>| driver.wait_for_turn(&batch.droplets).await;
     operator.drive(None, INTERRUPTED, wait).await.map(drop)
 }

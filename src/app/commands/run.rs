@@ -31,7 +31,8 @@ use crate::util::text::escape;
 
 #[derive(Debug, Clone, Args)]
 pub struct RunArgs {
-    /// Names or IDs of droplets, or "unhealthy", separated by commas [default: all but unmanaged droplets]
+    /// Names or IDs of droplets, or "unhealthy", separated by commas [default: all but unmanaged
+    /// droplets]
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub on: Vec<String>,
     /// How long to wait for the command on each droplet
@@ -71,11 +72,19 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// The largest group is only counted if it has more droplets than this.
 const MAX_NAMES: usize = 3;
 
-pub async fn run(args: &RunArgs, subject: Subject<'_>, is_dry_run: bool, console: Console) -> Result<Exit, Failure> {
+pub async fn run(
+    args: &RunArgs,
+    subject: Subject<'_>,
+    is_dry_run: bool,
+    console: Console,
+) -> Result<Exit, Failure> {
     let session = match subject {
         Subject::Cluster(session) => Some(session),
         Subject::Group(_) if args.rolling => {
-            return Err(Failure::new(Exit::Usage, "--rolling only works on a cluster. There, --on chooses droplets"));
+            return Err(Failure::new(
+                Exit::Usage,
+                "--rolling only works on a cluster. There, --on chooses droplets",
+            ));
         }
         Subject::Group(_) => None,
     };
@@ -84,14 +93,19 @@ pub async fn run(args: &RunArgs, subject: Subject<'_>, is_dry_run: bool, console
     }
     let observation = DropletChoice::read_cluster(&args.on, subject).await?;
     let choice = DropletChoice::new(&args.on, &observation, subject)?;
-    let choice = if session.is_some() { choice.without_unmanaged(&observation, console) } else { choice };
+    let choice =
+        if session.is_some() { choice.without_unmanaged(&observation, console) } else { choice };
     let droplets: Vec<&Droplet> =
         observation.members.iter().filter(|m| choice.contains(m)).map(|m| &m.droplet).collect();
     let command = match &args.command[..] {
         [line] => line.clone(),
         words => join_for_any_shell(words),
     };
-    let input = if args.stdin { read_input()? } else { check_unused_input(console).map(|()| Vec::new())? };
+    let input = if args.stdin {
+        read_input()?
+    } else {
+        check_unused_input(console).map(|()| Vec::new())?
+    };
     let remote = RemoteCommand { line: command.clone(), input: input.into(), limit: args.timeout };
     let rolling = session
         .filter(|_| args.rolling)
@@ -100,14 +114,23 @@ pub async fn run(args: &RunArgs, subject: Subject<'_>, is_dry_run: bool, console
         rolling.check().await?;
     }
     if is_dry_run {
-        let planned: Vec<Value> =
-            droplets.iter().map(|droplet| json!({ "id": droplet.id, "name": droplet.name })).collect();
+        let planned: Vec<Value> = droplets
+            .iter()
+            .map(|droplet| json!({ "id": droplet.id, "name": droplet.name }))
+            .collect();
         let text = || format!("Would run `{}` on {}\n", escape(&command), names(&droplets));
-        console.show(|| json!({ "success": true, "dryRun": true, "command": command, "droplets": planned }), text)?;
+        console.show(
+            || json!({ "success": true, "dryRun": true, "command": command, "droplets": planned }),
+            text,
+        )?;
         return Ok(Exit::Done);
     }
     if session.is_none() && !droplets.is_empty() {
-        confirm(args.yes, &format!("Run `{}` on {}?", escape(&command), names(&droplets)), console)?;
+        confirm(
+            args.yes,
+            &format!("Run `{}` on {}?", escape(&command), names(&droplets)),
+            console,
+        )?;
     }
     let ssh = &subject.config().ssh;
     let (results, failure) = match rolling {
@@ -115,19 +138,35 @@ pub async fn run(args: &RunArgs, subject: Subject<'_>, is_dry_run: bool, console
         None => (run_on_all(ssh, &droplets, &remote, console).await?, None),
     };
     let exit = report(&droplets, &results, failure, session, console)?;
-    // Nothing tells whether a command has changed a droplet, but these flags are made for commands that do.
+    // Nothing tells whether a command has changed a droplet, but these flags are made for commands
+    // that do.
     if let Some(session) = session.filter(|_| args.rolling || args.stdin) {
         note_new_clones(&results, &observation, session, console);
     }
     Ok(exit)
 }
 
-fn note_new_clones(results: &[(&Droplet, RemoteResult)], seen: &Observation, session: &Session, console: Console) {
-    let ran: Vec<_> = results.iter().filter(|(_, result)| result.exit.is_ok()).map(|(droplet, _)| droplet.id).collect();
-    let first =
-        if seen.base.is_some_and(|base| ran.contains(&base)) { "" } else { "make them on the base droplet and " };
+fn note_new_clones(
+    results: &[(&Droplet, RemoteResult)],
+    seen: &Observation,
+    session: &Session,
+    console: Console,
+) {
+    let ran: Vec<_> = results
+        .iter()
+        .filter(|(_, result)| result.exit.is_ok())
+        .map(|(droplet, _)| droplet.id)
+        .collect();
+    let first = if seen.base.is_some_and(|base| ran.contains(&base)) {
+        ""
+    } else {
+        "make them on the base droplet and "
+    };
     if !ran.is_empty() {
-        let text = format!("New clones will not have changes to files. To keep them, {first}run `dropscale deploy`");
+        let text = format!(
+            "New clones will not have changes to files. To keep them, {first}run `dropscale \
+             deploy`"
+        );
         console.note(&session.command_flags.complete(&text));
     }
 }
@@ -141,9 +180,13 @@ fn report(
     console: Console,
 ) -> Result<Exit, Failure> {
     let success = failure.is_none() && results.iter().all(|(_, result)| result.exit == Ok(0));
-    let skipped: Vec<&Droplet> =
-        droplets.iter().copied().filter(|d| results.iter().all(|(other, _)| other.id != d.id)).collect();
-    let mut document = json!({ "success": success, "droplets": results.iter().map(to_json).collect::<Vec<_>>() });
+    let skipped: Vec<&Droplet> = droplets
+        .iter()
+        .copied()
+        .filter(|d| results.iter().all(|(other, _)| other.id != d.id))
+        .collect();
+    let mut document =
+        json!({ "success": success, "droplets": results.iter().map(to_json).collect::<Vec<_>>() });
     let mut text = describe(results, console.style);
     if !skipped.is_empty() {
         document["not_run"] = skipped.iter().map(|droplet| json!(escape(&droplet.name))).collect();
@@ -173,11 +216,17 @@ async fn roll<'a>(
         let list = describe(&unreachable, console.style);
         return Err(Failure::new(
             Exit::Failed,
-            format!("nothing was run, because a login failed. --on chooses droplets\n{}", list.trim_end()),
+            format!(
+                "nothing was run, because a login failed. --on chooses droplets\n{}",
+                list.trim_end()
+            ),
         ));
     }
     let end = Box::pin(rolling.run()).await;
-    let results: Vec<_> = droplets.iter().filter_map(|droplet| Some((*droplet, rolling.result(droplet.id)?))).collect();
+    let results: Vec<_> = droplets
+        .iter()
+        .filter_map(|droplet| Some((*droplet, rolling.result(droplet.id)?)))
+        .collect();
     match end {
         Err(failure) if results.is_empty() => Err(failure),
         end => Ok((results, end.err().and_then(|failure| failure.message))),
@@ -193,8 +242,9 @@ async fn run_on_all<'a>(
 ) -> Result<Vec<(&'a Droplet, RemoteResult)>, Failure> {
     let mut signals = Signals::listen()?;
     let stop = signals.receive().shared();
-    let commands =
-        droplets.iter().map(|droplet| ssh.run_until(droplet, command, stop.clone()).map(|result| (droplet.id, result)));
+    let commands = droplets.iter().map(|droplet| {
+        ssh.run_until(droplet, command, stop.clone()).map(|result| (droplet.id, result))
+    });
     let mut running = stream::iter(commands).buffer_unordered(PARALLEL_COMMANDS);
     let mut results = BTreeMap::new();
     while results.len() < droplets.len() {
@@ -240,7 +290,12 @@ fn describe(results: &[(&Droplet, RemoteResult)], style: Style) -> String {
     for (index, (result, droplets)) in groups.iter().enumerate() {
         let is_counted = index == 0 && droplets.len() > MAX_NAMES && !style.wide;
         let label = if is_counted { plural(droplets.len(), "droplet") } else { names(droplets) };
-        let _ = writeln!(text, "{}:{}", style.paint(Ink::Strong, &label), describe_result(result, style));
+        let _ = writeln!(
+            text,
+            "{}:{}",
+            style.paint(Ink::Strong, &label),
+            describe_result(result, style)
+        );
     }
     text
 }
@@ -250,7 +305,9 @@ fn describe_result(result: &RemoteResult, style: Style) -> String {
     let mut lines = [result.stdout.lines(), result.stderr.lines()].concat();
     let skipped = result.stdout.skipped_bytes + result.stderr.skipped_bytes;
     if skipped > 0 {
-        lines.push(style.paint(Ink::Warning, &format!("… skipped {}", plural(skipped, "more byte"))));
+        lines.push(
+            style.paint(Ink::Warning, &format!("… skipped {}", plural(skipped, "more byte"))),
+        );
     }
     let failure = match &result.exit {
         Ok(0) => None,
@@ -261,7 +318,9 @@ fn describe_result(result: &RemoteResult, style: Style) -> String {
         (None, []) => style.paint(Ink::Faint, " done, no output"),
         (None, [line]) => format!(" {line}"),
         (Some(failure), [line]) => format!("{failure}: {line}"),
-        (failure, lines) => lines.iter().fold(failure.unwrap_or_default(), |text, line| text + "\n  " + line),
+        (failure, lines) => {
+            lines.iter().fold(failure.unwrap_or_default(), |text, line| text + "\n  " + line)
+        }
     }
 }
 

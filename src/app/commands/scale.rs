@@ -16,8 +16,8 @@ use crate::app::program::options::OutputFormat;
 use crate::app::program::session::Session;
 use crate::app::program::{Stream, json};
 use crate::control::scaling::{
-    Change, CloneProgress, Operation, OperationKind, OperationState, Outcome, Phase, PhaseState, Plan, PlanOptions,
-    Reporter, Selection, change_to_count, has_unfinished,
+    Change, CloneProgress, Operation, OperationKind, OperationState, Outcome, Phase, PhaseState,
+    Plan, PlanOptions, Reporter, Selection, change_to_count, has_unfinished,
 };
 use crate::control::worker::{ClusterController, Evaluation};
 use crate::io::cloud::ApiRequest;
@@ -99,10 +99,16 @@ impl DropletCount {
         };
         let consequence = format!("so a cluster of {current} cannot {request}");
         if is_too_many {
-            return Some(format!("the maximum is {}, {consequence}", plural(policy.max, "droplet")));
+            return Some(format!(
+                "the maximum is {}, {consequence}",
+                plural(policy.max, "droplet")
+            ));
         }
         if is_too_few {
-            return Some(format!("the minimum is {}, {consequence}", plural(policy.min, "droplet")));
+            return Some(format!(
+                "the minimum is {}, {consequence}",
+                plural(policy.min, "droplet")
+            ));
         }
         None
     }
@@ -113,10 +119,13 @@ impl FromStr for DropletCount {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
-        let count = digits.parse::<u16>().ok().filter(|_| digits.bytes().all(|byte| byte.is_ascii_digit()));
+        let count =
+            digits.parse::<u16>().ok().filter(|_| digits.bytes().all(|byte| byte.is_ascii_digit()));
         match count.map(usize::from) {
             Some(count) if digits == text => Ok(Self::Exactly(count)),
-            Some(count @ 1..) => Ok(if text.starts_with('+') { Self::More(count) } else { Self::Fewer(count) }),
+            Some(count @ 1..) => {
+                Ok(if text.starts_with('+') { Self::More(count) } else { Self::Fewer(count) })
+            }
             _ => Err("expected a number such as 4, +1 or -1"),
         }
     }
@@ -143,7 +152,8 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
     let evaluation = controller.evaluate().await?;
-    let droplet = name.map(|name| find_member(&evaluation.observation, name, Role::Clone)).transpose()?;
+    let droplet =
+        name.map(|name| find_member(&evaluation.observation, name, Role::Clone)).transpose()?;
     let change = Change::of_key(kind.key, droplet.map(|member| member.droplet.id));
     let change = change.ok_or_else(|| Failure::new(Exit::Usage, "name a droplet"))?;
     scale(&change, yes, &evaluation, controller, session, console).await
@@ -153,34 +163,53 @@ pub async fn run(
 pub async fn attach_all(yes: bool, session: &Session, console: Console) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
     let evaluation = controller.evaluate().await?;
-    match Change::AttachAll.plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED) {
-        Err(nothing @ Refusal::NothingToAttach) => super::pause::report(&nothing.to_string(), console),
+    match Change::AttachAll.plan(
+        &evaluation.observation,
+        session.spec(),
+        &evaluation.policy,
+        CONFIRMED,
+    ) {
+        Err(nothing @ Refusal::NothingToAttach) => {
+            super::pause::report(&nothing.to_string(), console)
+        }
         _ => scale(&Change::AttachAll, yes, &evaluation, controller, session, console).await,
     }
 }
 
 /// Adds or removes clones until this many droplets serve.
-pub async fn set_count(args: &ScaleArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
+pub async fn set_count(
+    args: &ScaleArgs,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
     let evaluation = controller.evaluate().await?;
     let (policy, current) = (&evaluation.policy, evaluation.observation.count());
     let (wanted, change) = match args.droplets {
-        DropletCount::Exactly(wanted) => (wanted, change_to_count(&evaluation.observation, session.spec(), wanted)),
+        DropletCount::Exactly(wanted) => {
+            (wanted, change_to_count(&evaluation.observation, session.spec(), wanted))
+        }
         DropletCount::More(count) => (current + count, Some(Change::Up(count))),
-        DropletCount::Fewer(count) => (current.saturating_sub(count), Some(Change::Down(Selection::Count(count)))),
+        DropletCount::Fewer(count) => {
+            (current.saturating_sub(count), Some(Change::Down(Selection::Count(count))))
+        }
     };
     if current == policy.max && matches!(args.droplets, DropletCount::More(_)) {
         // This also names the workers that take up room while they leave.
         return Err(refuse(Refusal::AtMaximum { max: policy.max, off: 0 }, &evaluation));
     }
     if let Some(text) = args.droplets.broken_limit(current, policy) {
-        return Err(Failure::new(Exit::Refused, format!("{text}. `dropscale limits` changes the limits for a while")));
+        return Err(Failure::new(
+            Exit::Refused,
+            format!("{text}. `dropscale limits` changes the limits for a while"),
+        ));
     }
     if let Some(change) = change {
         return scale(&change, args.yes, &evaluation, controller, session, console).await;
     }
     if has_unfinished(&evaluation.observation) {
-        let droplets = evaluation.observation.unfinished().map(|member| member.droplet.name.clone()).collect();
+        let droplets =
+            evaluation.observation.unfinished().map(|member| member.droplet.name.clone()).collect();
         return Err(Refusal::Unfinished { droplets }.into());
     }
     let text = format!("the cluster has {} already", plural(wanted, "droplet"));
@@ -198,7 +227,11 @@ async fn scale(
     console: Console,
 ) -> Result<Exit, Failure> {
     let is_addition = change.kind() == OperationKind::UP;
-    let evaluation = &if is_addition { controller.count_other_droplets(evaluation).await } else { evaluation.clone() };
+    let evaluation = &if is_addition {
+        controller.count_other_droplets(evaluation).await
+    } else {
+        evaluation.clone()
+    };
     let Some(plan) = ask(change, yes, evaluation, session, console)? else { return Ok(Exit::Done) };
     execute(&plan, evaluation, controller, session, console).await
 }
@@ -217,7 +250,8 @@ pub fn ask(
         *text = session.command_flags.complete(text);
     }
     let question = change.kind().questions[usize::from(plan.droplet_count() > 1)];
-    let is_confirmed = Preview::new(&plan, console.style).confirm(yes, question, Stream::Out, session, console)?;
+    let is_confirmed =
+        Preview::new(&plan, console.style).confirm(yes, question, Stream::Out, session, console)?;
     Ok(is_confirmed.then_some(plan))
 }
 
@@ -226,7 +260,8 @@ pub fn refuse(refusal: Refusal, evaluation: &Evaluation) -> Failure {
     Failure { message: Some(refusal.explain(&evaluation.observation)), ..refusal.into() }
 }
 
-/// Runs a confirmed operation, and shows its result. If a limit has allowed only a part of it, that is a refusal.
+/// Runs a confirmed operation, and shows its result. If a limit has allowed only a part of it, that
+/// is a refusal.
 pub async fn execute(
     plan: &Plan,
     evaluation: &Evaluation,
@@ -235,10 +270,14 @@ pub async fn execute(
     console: Console,
 ) -> Result<Exit, Failure> {
     let shortfall = plan.limit.as_ref().map(|limit| limit.explain(&evaluation.observation));
-    let operation = Operation { shortfall: shortfall.clone(), ..Operation::requested(plan.change.clone()) };
-    let mut state = Operator::new(controller, session, console)?.scale(operation, evaluation).await?;
+    let operation =
+        Operation { shortfall: shortfall.clone(), ..Operation::requested(plan.change.clone()) };
+    let mut state =
+        Operator::new(controller, session, console)?.scale(operation, evaluation).await?;
     state.outcome = state.outcome.map(|outcome| outcome.short_of(shortfall.as_deref()));
-    if let Some(Outcome::Done(text) | Outcome::Refused(text) | Outcome::Failed(text)) = &mut state.outcome {
+    if let Some(Outcome::Done(text) | Outcome::Refused(text) | Outcome::Failed(text)) =
+        &mut state.outcome
+    {
         *text = session.command_flags.complete(text);
     }
     console.show(|| json::operation(&state), || result(&state, console.style))?;
@@ -252,7 +291,8 @@ impl Preview {
         Self { text: text::plan(plan, style), document: json::planned(plan), requests, warnings }
     }
 
-    /// Shows on this stream what would be done, and asks for confirmation. Returns false in a dry run.
+    /// Shows on this stream what would be done, and asks for confirmation. Returns false in a dry
+    /// run.
     pub fn confirm(
         &self,
         yes: bool,
@@ -271,7 +311,9 @@ impl Preview {
         }
         match console.format {
             OutputFormat::Text => console.print_to(stream, &self.text)?,
-            OutputFormat::Json => self.warnings.iter().for_each(|warning| console.warn(&safe(warning, console.style))),
+            OutputFormat::Json => {
+                self.warnings.iter().for_each(|warning| console.warn(&safe(warning, console.style)))
+            }
         }
         confirm(yes, question, console)?;
         Ok(true)
@@ -297,7 +339,8 @@ pub fn reporter(console: Console) -> Reporter {
         let mut printed = printed.lock().unwrap_or_else(PoisonError::into_inner);
         for (index, clone) in state.clones.iter().enumerate() {
             // A note says why it waits.
-            let is_shown = |phase: &&PhaseState| phase.note.is_some() || !is_bookkeeping(state, clone);
+            let is_shown =
+                |phase: &&PhaseState| phase.note.is_some() || !is_bookkeeping(state, clone);
             let Some(phase) = clone.current().filter(is_shown) else { continue };
             let progress = (phase.phase, phase.note.clone());
             if printed.get(&index) == Some(&progress) {
@@ -306,12 +349,16 @@ pub fn reporter(console: Console) -> Reporter {
             printed.insert(index, progress);
             let name = clone.name.as_ref().map_or_else(String::new, |name| format!("{name}: "));
             let note = phase.note.as_ref().map_or_else(String::new, |note| format!(" ({note})"));
-            console.progress(&safe(&format!("{name}{}{note}", state.describe(phase.phase)), console.style));
+            console.progress(&safe(
+                &format!("{name}{}{note}", state.describe(phase.phase)),
+                console.style,
+            ));
         }
     })
 }
 
-/// A release and a rolling command take many operations, each of which locks the cluster and writes its tags.
+/// A release and a rolling command take many operations, each of which locks the cluster and writes
+/// its tags.
 fn is_bookkeeping(state: &OperationState, clone: &CloneProgress) -> bool {
     let is_step = [OperationKind::REPLACE, OperationKind::ROLL].contains(&state.kind);
     let is_locking = clone.current().is_some_and(|now| now.phase == Phase::Lock);

@@ -49,14 +49,18 @@ pub async fn run(args: &SimulateArgs, console: Console) -> Result<Exit, Failure>
 /// Opens a local port, or any free one for 0. Returns its number.
 pub async fn listen(port: u16) -> Result<(TcpListener, u16), Failure> {
     let failed = |error: std::io::Error| {
-        Failure::new(Exit::Failed, format!("cannot listen on 127.0.0.1:{port}: {error}. Pass another --port"))
+        Failure::new(
+            Exit::Failed,
+            format!("cannot listen on 127.0.0.1:{port}: {error}. Pass another --port"),
+        )
     };
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(failed)?;
     let port = listener.local_addr().map_err(failed)?.port();
     Ok((listener, port))
 }
 
-/// The variables with which dropscale and `scale.go` use the simulated cloud. Without a cluster, only those for the API.
+/// The variables with which dropscale and `scale.go` use the simulated cloud. Without a cluster,
+/// only those for the API.
 fn variables(scenario: &Scenario, port: u16) -> Vec<(&'static str, String)> {
     let cluster = &scenario.cluster;
     let mut variables = vec![
@@ -77,17 +81,21 @@ fn variables(scenario: &Scenario, port: u16) -> Vec<(&'static str, String)> {
 
 fn text(scenario: &Scenario, port: u16) -> String {
     let variables = variables(scenario, port);
-    let exports: Vec<String> = variables.iter().map(|(name, value)| format!("  export {name}={value}\n")).collect();
+    let exports: Vec<String> =
+        variables.iter().map(|(name, value)| format!("  export {name}={value}\n")).collect();
     let command = if scenario.cluster.plain { "dropscale init" } else { "dropscale" };
     format!(
-        "{}\nhttp://127.0.0.1:{port}\n\nTo use it in another terminal:\n{}  {command}\n\nPress Ctrl-C to stop.\n",
+        "{}\nhttp://127.0.0.1:{port}\n\nTo use it in another terminal:\n{}  {command}\n\nPress \
+         Ctrl-C to stop.\n",
         scenario.description,
         exports.concat()
     )
 }
 
 fn document(scenario: &Scenario, port: u16) -> serde_json::Value {
-    let environment: serde_json::Map<_, _> =
-        variables(scenario, port).into_iter().map(|(name, value)| (name.to_owned(), json!(value))).collect();
+    let environment: serde_json::Map<_, _> = variables(scenario, port)
+        .into_iter()
+        .map(|(name, value)| (name.to_owned(), json!(value)))
+        .collect();
     json!({ "url": format!("http://127.0.0.1:{port}"), "scenario": scenario.description, "environment": environment })
 }

@@ -19,17 +19,29 @@ pub struct SshArgs {
 }
 
 /// Replaces this process with `ssh`. If the arguments name a droplet, the subject is that droplet.
-pub async fn run(args: &SshArgs, subject: Subject<'_>, is_dry_run: bool, console: Console) -> Result<Exit, Failure> {
+pub async fn run(
+    args: &SshArgs,
+    subject: Subject<'_>,
+    is_dry_run: bool,
+    console: Console,
+) -> Result<Exit, Failure> {
     let named = if args.name.is_some() { subject.read(false).await?.members.pop() } else { None };
     let droplet = match named {
         Some(member) => member.droplet,
         None => choose_least_healthy(subject, console).await?,
     };
-    let failure = |error: SshError| Failure::new(Exit::Failed, format!("{}: {error}", escape(&droplet.name)));
+    let failure =
+        |error: SshError| Failure::new(Exit::Failed, format!("{}: {error}", escape(&droplet.name)));
     let mut command = subject.config().ssh.shell(&droplet).map_err(failure)?;
     if is_dry_run {
-        let line = format!("ssh {}", shell_words::join(command.get_args().map(|word| word.to_string_lossy())));
-        console.show(|| serde_json::json!({ "dryRun": true, "command": line }), || format!("{line}\n"))?;
+        let line = format!(
+            "ssh {}",
+            shell_words::join(command.get_args().map(|word| word.to_string_lossy()))
+        );
+        console.show(
+            || serde_json::json!({ "dryRun": true, "command": line }),
+            || format!("{line}\n"),
+        )?;
         return Ok(Exit::Done);
     }
     Err(failure(SshError::Start(command.exec().to_string())))
@@ -40,7 +52,9 @@ async fn choose_least_healthy(subject: Subject<'_>, console: Console) -> Result<
     let outliers = Outliers::of(&observation, subject.policy().stale_after);
     let mut members = outliers.sickest_first(&observation.members).into_iter();
     let member = members.find(|member| check_running(&member.droplet).is_ok());
-    let member = member.ok_or_else(|| Failure::new(Exit::Failed, "no droplet is running. See `dropscale status`"))?;
+    let member = member.ok_or_else(|| {
+        Failure::new(Exit::Failed, "no droplet is running. See `dropscale status`")
+    })?;
     let name = escape(&member.droplet.name);
     console.note(&match outliers.symptom(member) {
         Some(symptom) => format!("Connecting to {name}, the least healthy droplet: {symptom}"),

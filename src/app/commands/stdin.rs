@@ -18,10 +18,12 @@ pub fn read_input() -> Result<Vec<u8>, Failure> {
         return Err(Failure::new(Exit::Usage, "--stdin needs a file or a pipe"));
     }
     let read = LimitedReader::new(stdin(), MAX_INPUT_MIB, MAX_INPUT_MIB).read_to_end(&mut input);
-    read.map(|_| input).map_err(|error| Failure::new(Exit::Usage, format!("cannot read the input: {error}")))
+    read.map(|_| input)
+        .map_err(|error| Failure::new(Exit::Usage, format!("cannot read the input: {error}")))
 }
 
-/// Refuses a file that nothing has read from. Other input may be meant for a script around the command.
+/// Refuses a file that nothing has read from. Other input may be meant for a script around the
+/// command.
 pub fn check_unused_input(console: Console) -> Result<(), Failure> {
     const ADVICE: &str = "the command gets no input. Pass it with --stdin, or add </dev/null";
     let Ok(status) = fstat(stdin()) else { return Ok(()) };
@@ -29,7 +31,9 @@ pub fn check_unused_input(console: Console) -> Result<(), Failure> {
         FileType::RegularFile if status.st_size > 0 && tell(stdin()) == Ok(0) => {
             return Err(Failure::new(Exit::Usage, format!("nothing was run, because {ADVICE}")));
         }
-        FileType::Fifo | FileType::Socket if ioctl_fionread(stdin()).is_ok_and(|bytes| bytes > 0) => {
+        FileType::Fifo | FileType::Socket
+            if ioctl_fionread(stdin()).is_ok_and(|bytes| bytes > 0) =>
+        {
             console.warn(ADVICE);
         }
         _ => {}

@@ -20,7 +20,8 @@ pub fn checklist(report: &Report, style: Style) -> String {
 
     let topics: BTreeSet<Topic> = report.findings.iter().map(|finding| finding.topic).collect();
     for &topic in &topics {
-        let findings: Vec<&Finding> = report.findings.iter().filter(|finding| finding.topic == topic).collect();
+        let findings: Vec<&Finding> =
+            report.findings.iter().filter(|finding| finding.topic == topic).collect();
         list.add_findings(topic, &findings);
     }
     for (topic, seen) in &report.passed {
@@ -45,7 +46,9 @@ impl Checklist {
     /// Findings of one kind share their consequence and their remedy.
     fn add_findings(&mut self, topic: Topic, findings: &[&Finding]) {
         let mut label = topic.label();
-        for alike in findings.chunk_by(|a, b| a.consequence == b.consequence && a.remedy == b.remedy) {
+        for alike in
+            findings.chunk_by(|a, b| a.consequence == b.consequence && a.remedy == b.remedy)
+        {
             for finding in alike {
                 self.add_row("✗", Ink::Bad, label, &finding.evidence);
                 label = "";
@@ -82,11 +85,17 @@ impl Checklist {
 pub fn print_lines(survey: &Survey, console: Console) {
     let name = &survey.droplet.name;
     for finding in &survey.report.findings {
-        let text = format!("{name}: {}. {} {}", finding.evidence, finding.consequence, finding.linked_remedy());
+        let text = format!(
+            "{name}: {}. {} {}",
+            finding.evidence,
+            finding.consequence,
+            finding.linked_remedy()
+        );
         console.warn(&safe(&text, console.style));
     }
     for gap in &survey.report.gaps {
-        console.note(&safe(&format!("note: {}. {}", gap.describe(name), gap.remedy), console.style));
+        console
+            .note(&safe(&format!("note: {}. {}", gap.describe(name), gap.remedy), console.style));
     }
 }
 

@@ -17,14 +17,14 @@ use crate::control::scaling::{Change, PlanOptions, Selection};
 use crate::control::worker::Evaluation;
 use crate::io::cloud::Usage;
 use crate::model::cluster::{
-    ClusterSpec, Droplet, DropletId, DropletStatus, Health, LoadBalancer, LoadBalancerId, Marker, Member, Membership,
-    Metric, Observation, Problem, Reading, Role,
+    ClusterSpec, Droplet, DropletId, DropletStatus, Health, LoadBalancer, LoadBalancerId, Marker,
+    Member, Membership, Metric, Observation, Problem, Reading, Role,
 };
 use crate::model::findings::findings;
 use crate::model::policy::{Policy, ScalingAction, decide};
 
-const CONFIG: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\n\
-                      load_balancer = 'lb'\n";
+const CONFIG: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = \
+                      'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
 
 fn now() -> Timestamp {
     Timestamp::from_second(1_763_935_200).unwrap()
@@ -44,9 +44,15 @@ impl Scene {
     /// The base droplet and a clone, both with these values.
     fn new(load: f64, memory: f64, bandwidth: f64) -> Self {
         let config = parse_str(CONFIG, "config.toml").unwrap();
-        let values = [(Metric::Load, load), (Metric::FreeMemory, memory), (Metric::OutboundBandwidth, bandwidth)];
-        let readings: BTreeMap<Metric, Reading> =
-            values.into_iter().map(|(metric, value)| (metric, Reading { value, at: ago(45) })).collect();
+        let values = [
+            (Metric::Load, load),
+            (Metric::FreeMemory, memory),
+            (Metric::OutboundBandwidth, bandwidth),
+        ];
+        let readings: BTreeMap<Metric, Reading> = values
+            .into_iter()
+            .map(|(metric, value)| (metric, Reading { value, at: ago(45) }))
+            .collect();
         let member = |id, name: &str, role| Member {
             replaces: None,
             failing_since: None,
@@ -142,7 +148,9 @@ fn status_starts_with_the_keys_of_scale_go() {
     assert_eq!(document["clusterMetrics"]["freeMemory"].to_string(), "1200");
     assert_eq!(document["clusterMetrics"]["valid"], true);
     assert_eq!((&document["scaleUp"], &document["scaleDown"]), (&json!(true), &json!(false)));
-    assert!(document["recommendation"].as_str().unwrap().starts_with("scale up: 2 → 3: Load per vCPU"));
+    assert!(
+        document["recommendation"].as_str().unwrap().starts_with("scale up: 2 → 3: Load per vCPU")
+    );
 }
 
 #[test]
@@ -154,8 +162,14 @@ fn unknown_metrics_are_listed_and_invalid() {
     assert_eq!((&clone["valid"], &clone["outboundBandwidth"]), (&json!(false), &json!(0)));
     assert_eq!(clone["unknown"], json!(["outboundBandwidth"]));
     let base = &document["dropletMetrics"][0];
-    assert_eq!((&base["valid"], &base["outboundBandwidth"], base.get("unknown")), (&json!(true), &json!(0), None));
-    assert_eq!(document["clusterMetrics"]["valid"], false, "the mean of one of two droplets is not valid");
+    assert_eq!(
+        (&base["valid"], &base["outboundBandwidth"], base.get("unknown")),
+        (&json!(true), &json!(0), None)
+    );
+    assert_eq!(
+        document["clusterMetrics"]["valid"], false,
+        "the mean of one of two droplets is not valid"
+    );
     assert_eq!(document["scaleDown"], false, "missing data never scales down");
 }
 
@@ -191,8 +205,15 @@ fn info_starts_with_the_keys_of_scale_go() {
     assert_eq!(document["config"]["scalingInterval"], 120);
     assert_eq!(document["config"]["scaleUpWhen"]["freeMemory"], 800);
     assert_eq!(keys(&document["config"]["scaleUpWhen"])[..5], M);
-    let expected =
-        ["dropletCount", "droplets", "baseDroplet", "region", "dropletSize", "snapshotImageID", "loadBalancerID"];
+    let expected = [
+        "dropletCount",
+        "droplets",
+        "baseDroplet",
+        "region",
+        "dropletSize",
+        "snapshotImageID",
+        "loadBalancerID",
+    ];
     assert_eq!(keys(&document["info"])[..7], expected);
     assert_eq!(document["info"]["baseDroplet"]["name"], "base");
     assert_eq!(document["info"]["snapshotImageID"], 77);
@@ -209,9 +230,15 @@ fn info_lists_what_is_missing() {
     scene.observation.problems.push(Problem::NoSnapshot { name, closest });
     let document = documents::info(&scene.config, "file t", &scene.observation, &[]);
     assert_eq!(document["info"]["baseDroplet"], Value::Null);
-    assert_eq!((&document["info"]["snapshotImageID"], &document["info"]["loadBalancerID"]), (&json!(-1), &json!("")));
+    assert_eq!(
+        (&document["info"]["snapshotImageID"], &document["info"]["loadBalancerID"]),
+        (&json!(-1), &json!(""))
+    );
     let text = squeeze(&text::info(&scene.config, "file t", &scene.observation, Style::default()));
-    assert!(text.contains("base droplet not found") && text.contains("warning: there is no snapshot"), "{text}");
+    assert!(
+        text.contains("base droplet not found") && text.contains("warning: there is no snapshot"),
+        "{text}"
+    );
     assert!(text.contains("load_balancer lb config.toml:6"), "{text}");
 }
 
@@ -221,7 +248,10 @@ fn a_threshold_that_is_off_is_minus_one() {
     scene.config = parse_str(&(CONFIG.to_owned() + "scale_up.load = 1\n"), "config.toml").unwrap();
     let document = documents::info(&scene.config, "", &scene.observation, &[]);
     let up = &document["config"]["scaleUpWhen"];
-    assert_eq!((&up["load"], &up["freeMemory"], &up["valid"]), (&json!(1), &json!(-1), &json!(true)));
+    assert_eq!(
+        (&up["load"], &up["freeMemory"], &up["valid"]),
+        (&json!(1), &json!(-1), &json!(true))
+    );
 }
 
 #[test]
@@ -260,7 +290,11 @@ fn ascii_output_has_no_other_characters() {
     scene.observation.members[1].droplet.name = "we\u{1b}[31mb\u{202e}ä".to_owned();
     let text = scene.text(Style { ascii: true, ..Style::default() });
     assert!(text.is_ascii() && !text.contains('\u{1b}'), "{text}");
-    assert!(scene.text(Style { color: true, ..Style::default() }).contains("\u{1b}[33mscale up\u{1b}[0m"));
+    assert!(
+        scene
+            .text(Style { color: true, ..Style::default() })
+            .contains("\u{1b}[33mscale up\u{1b}[0m")
+    );
 }
 
 #[test]
@@ -277,18 +311,22 @@ fn unknown_values_are_not_shown_as_zero() {
 fn a_plan_shows_the_droplet_and_its_price() {
     let scene = Scene::new(0.5, 1200.0, 0.25);
     let (options, style) = (PlanOptions::default(), Style::default());
-    let plan = |change: Change| change.plan(&scene.observation, scene.spec(), scene.policy(), options).unwrap();
+    let plan = |change: Change| {
+        change.plan(&scene.observation, scene.spec(), scene.policy(), options).unwrap()
+    };
     let up = plan(Change::Up(1));
     assert_eq!(
         text::plan(&up, style),
-        "Add clone web002 to cluster web: s-1vcpu-2gb in nyc3 from snapshot snap.\n\
-         Price: $12.00/mo. The cluster will have 3 droplets for $36.00/mo.\n"
+        "Add clone web002 to cluster web: s-1vcpu-2gb in nyc3 from snapshot snap.\nPrice: \
+         $12.00/mo. The cluster will have 3 droplets for $36.00/mo.\n"
     );
     assert!(text::requests(&up.requests, style).contains("  POST /v2/droplets {"));
     let down = plan(Change::Down(Selection::Count(1)));
     let text = text::plan(&down, style);
     assert!(
-        text.starts_with("Remove clone web001 (id 2, $12.00/mo) from cluster web. It leaves the load balancer"),
+        text.starts_with(
+            "Remove clone web001 (id 2, $12.00/mo) from cluster web. It leaves the load balancer"
+        ),
         "{text}"
     );
     assert!(text.ends_with("The cluster will have 1 droplet for $12.00/mo.\n"), "{text}");
@@ -301,11 +339,16 @@ fn a_plan_shows_the_droplet_and_its_price() {
 fn a_removable_droplet_is_reported_with_the_command_that_removes_it() {
     let mut scene = Scene::new(0.5, 1200.0, 0.25);
     scene.observation.members[1].droplet.status = DropletStatus::Off;
-    let global =
-        Global { flags: Flags { context: Some("staging".to_owned()), ..Flags::default() }, ..Global::default() };
+    let global = Global {
+        flags: Flags { context: Some("staging".to_owned()), ..Flags::default() },
+        ..Global::default()
+    };
     scene.flags = ClusterFlags::new(&global, &scene.config);
     let status = scene.text(Style::default());
-    assert!(status.contains("or remove it with `dropscale down web001 --context staging`\n"), "{status}");
+    assert!(
+        status.contains("or remove it with `dropscale down web001 --context staging`\n"),
+        "{status}"
+    );
 }
 
 #[test]

@@ -17,7 +17,9 @@ use crate::app::program::lookup::Lookup;
 use crate::app::program::options::OutputFormat;
 use crate::app::program::subject::Subject;
 use crate::io::cloud::SystemClock;
-use crate::io::live::{Anomaly, Gauge, LiveSample, ProgramUsage, Sampler, Silence, Timeline, find_anomalies};
+use crate::io::live::{
+    Anomaly, Gauge, LiveSample, ProgramUsage, Sampler, Silence, Timeline, find_anomalies,
+};
 use crate::io::ssh::{MAX_STREAMS, SshError};
 use crate::model::cluster::{DropletId, Member, Observation, Outliers};
 
@@ -56,7 +58,8 @@ pub async fn run(args: &TopArgs, subject: Subject<'_>, console: Console) -> Resu
     console.progress("Connecting …");
     // In a large cluster, each finished droplet makes room for another one.
     while finished.len() < observation.count() {
-        let unread = observation.members.iter().filter(|member| !finished.contains_key(&member.droplet.id));
+        let unread =
+            observation.members.iter().filter(|member| !finished.contains_key(&member.droplet.id));
         sampler.set_members(unread, &[], &outliers);
         timeline.add(sampler.next().await);
         for row in rows(&timeline, &observation, subject) {
@@ -78,11 +81,15 @@ async fn watch(
     console: Console,
 ) -> Result<Exit, Failure> {
     if observation.count() > MAX_STREAMS {
-        console.warn(&format!("reading {MAX_STREAMS} of {} droplets, the least healthy first", observation.count()));
+        console.warn(&format!(
+            "reading {MAX_STREAMS} of {} droplets, the least healthy first",
+            observation.count()
+        ));
         observation = subject.observe_symptoms().await?;
     }
     let outliers = Outliers::of(&observation, subject.policy().stale_after);
-    let (mut timeline, mut later) = (Timeline::default(), pin!(refreshes(subject, &observation, console)));
+    let (mut timeline, mut later) =
+        (Timeline::default(), pin!(refreshes(subject, &observation, console)));
     loop {
         sampler.set_members(&observation.members, &[], &outliers);
         tokio::select! {
@@ -99,12 +106,21 @@ async fn watch(
     }
 }
 
-fn rows<'a>(timeline: &Timeline, observation: &'a Observation, subject: Subject<'_>) -> Vec<TopRow<'a>> {
-    let anomalies = find_anomalies(timeline, subject.spec().timing.boot, subject.policy().warn_disk);
+fn rows<'a>(
+    timeline: &Timeline,
+    observation: &'a Observation,
+    subject: Subject<'_>,
+) -> Vec<TopRow<'a>> {
+    let anomalies =
+        find_anomalies(timeline, subject.spec().timing.boot, subject.policy().warn_disk);
     let row = |member: &'a Member| TopRow {
         member,
         sample: timeline.sample(&member.droplet).cloned(),
-        anomalies: anomalies.iter().filter(|(id, _)| *id == member.droplet.id).map(|(_, it)| it.clone()).collect(),
+        anomalies: anomalies
+            .iter()
+            .filter(|(id, _)| *id == member.droplet.id)
+            .map(|(_, it)| it.clone())
+            .collect(),
     };
     observation.members.iter().map(row).collect()
 }
@@ -134,8 +150,9 @@ fn document(rows: &[TopRow], second: i64) -> Value {
         }
         document["disks"] = json!(sample.map(|sample| &*sample.disks));
         let scanned = sample.filter(|sample| sample.scan.is_some());
-        document["programs"] =
-            json!(scanned.map(|it| it.programs().take(MAX_PROGRAMS).map(program).collect::<Vec<_>>()));
+        document["programs"] = json!(
+            scanned.map(|it| it.programs().take(MAX_PROGRAMS).map(program).collect::<Vec<_>>())
+        );
         document
     };
     json!({ "at": Timestamp::from_second(second).ok(), "droplets": rows.iter().map(droplet).collect::<Vec<_>>() })
@@ -145,10 +162,15 @@ fn table(rows: &[TopRow], style: Style) -> String {
     let mut table = TextTable::new(&["DROPLET", "CPU", "MEM", "DISK", "OUT", "BUSIEST", "NOTE"]);
     for row in rows {
         let sample = row.sample.as_ref().ok();
-        let values =
-            [Gauge::Cpu, Gauge::Memory, Gauge::Disk, Gauge::Outbound].map(|it| Some(it.format(sample?.get(it)?)));
+        let values = [Gauge::Cpu, Gauge::Memory, Gauge::Disk, Gauge::Outbound]
+            .map(|it| Some(it.format(sample?.get(it)?)));
         let busiest = sample.and_then(|sample| sample.programs().next()).map(ProgramUsage::summary);
-        let note = row.sample.as_ref().err().map(Silence::to_string).or(row.anomalies.first().map(Anomaly::to_string));
+        let note = row
+            .sample
+            .as_ref()
+            .err()
+            .map(Silence::to_string)
+            .or(row.anomalies.first().map(Anomaly::to_string));
         let cells = [Some(row.member.droplet.name.clone())]
             .into_iter()
             .chain(values)

@@ -1,4 +1,5 @@
-//! `unlock`: releases the lock of an operation that was killed, so that others can start before it expires.
+//! `unlock`: releases the lock of an operation that was killed, so that others can start before it
+//! expires.
 
 use clap::Args;
 
@@ -22,7 +23,8 @@ pub struct UnlockArgs {
     pub yes: bool,
 }
 
-/// Releases the lock after confirmation. A running operation renews its lock, so `--yes` is not enough for a recent one.
+/// Releases the lock after confirmation. A running operation renews its lock, so `--yes` is not
+/// enough for a recent one.
 pub async fn run(
     args: &UnlockArgs,
     session: &Session,
@@ -34,7 +36,8 @@ pub async fn run(
     let Some(lock) = observation.lock() else {
         return report(&format!("{name} is not locked"), console);
     };
-    let tags: Vec<String> = observation.locks.iter().map(|lock| lock.tag(&session.spec().clone_prefix)).collect();
+    let tags: Vec<String> =
+        observation.locks.iter().map(|lock| lock.tag(&session.spec().clone_prefix)).collect();
     if show_dry_run(tags.iter().map(|tag| ApiRequest::delete_tag(tag)), session, console)? {
         return Ok(Exit::Done);
     }
@@ -52,31 +55,47 @@ pub async fn run(
     }
     confirm(args.yes, "Release the lock?", console)?;
     if session.observer().read().await?.lock().is_some_and(|current| current != lock) {
-        return Err(Failure::new(Exit::Refused, "the operation is still running: it has just renewed its lock"));
+        return Err(Failure::new(
+            Exit::Refused,
+            "the operation is still running: it has just renewed its lock",
+        ));
     }
     delete_each_tag(&*session.cloud, &tags).await?;
     let finish = session.command_flags.command("doctor --fix");
-    report(&format!("Released the lock on {name}. `{finish}` finishes the interrupted operation"), console)
+    report(
+        &format!("Released the lock on {name}. `{finish}` finishes the interrupted operation"),
+        console,
+    )
 }
 
 /// Describes who holds a lock, for how long, and whether the operation may still be running.
 fn describe(lock: &Lock, observation: &Observation, environment: &Environment) -> String {
-    let journal = environment.state_folder().and_then(|folder| journal::read(&folder).ok()).unwrap_or_default();
+    let journal = environment
+        .state_folder()
+        .and_then(|folder| journal::read(&folder).ok())
+        .unwrap_or_default();
     let is_holder = |record: &&Record| record.operation.as_ref() == Some(&lock.nonce.to_string());
     let age = |at| format_duration(elapsed(at, observation.at));
     let holder = match journal.records.iter().find(is_holder) {
-        Some(record) => format!("{}, which started an operation {} ago", record.who, age(record.at)),
+        Some(record) => {
+            format!("{}, which started an operation {} ago", record.who, age(record.at))
+        }
         None => format!("an operation on {}", lock.host.as_deref().unwrap_or("an unknown machine")),
     };
-    let work: Vec<String> =
-        observation.unfinished().map(|member| format!("{} is {}", member.droplet.name, member.stage_word())).collect();
+    let work: Vec<String> = observation
+        .unfinished()
+        .map(|member| format!("{} is {}", member.droplet.name, member.stage_word()))
+        .collect();
     let work = if work.is_empty() { String::new() } else { format!(" ({})", work.join(", ")) };
     let renewed = age(lock.at);
     if elapsed(lock.at, observation.at) < LOCK_USABLE_FOR {
         return format!(
-            "{holder}{work}. It renewed the lock {renewed} ago and may still be running. Two operations at once can create or \
-             remove too many droplets"
+            "{holder}{work}. It renewed the lock {renewed} ago and may still be running. Two \
+             operations at once can create or remove too many droplets"
         );
     }
-    format!("{holder}{work}. It has not renewed the lock for {renewed}, so it no longer changes anything")
+    format!(
+        "{holder}{work}. It has not renewed the lock for {renewed}, so it no longer changes \
+         anything"
+    )
 }

@@ -22,7 +22,8 @@ pub enum AutoResult {
 }
 
 impl AutoResult {
-    /// Plans the change that autoscaling recommends but may not make. Only a dry run shows the plan.
+    /// Plans the change that autoscaling recommends but may not make. Only a dry run shows the
+    /// plan.
     pub fn plan(evaluation: &Evaluation, spec: &ClusterSpec, refusal: Refusal) -> Self {
         if refusal == Refusal::ReadOnly {
             return evaluation.change().map_or(Self::NoChange, |_| Self::Refused(refusal));

@@ -13,9 +13,13 @@ use crate::util::text::add_flags;
 pub struct ClusterFlags(Vec<String>);
 
 impl ClusterFlags {
-    /// The flags that this command was called with, and the name of the cluster if there are several.
+    /// The flags that this command was called with, and the name of the cluster if there are
+    /// several.
     pub fn new(global: &Global, config: &Config) -> Self {
-        Self::with_cluster(global, (config.clusters.len() > 1).then(|| config.cluster().spec.name.clone()))
+        Self::with_cluster(
+            global,
+            (config.clusters.len() > 1).then(|| config.cluster().spec.name.clone()),
+        )
     }
 
     /// The flags that this command was called with, but for this cluster.
@@ -55,20 +59,25 @@ mod tests {
     use super::*;
     use crate::config::{Environment, Flags, load, parse_str};
 
-    const ONE: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\n\
-                       load_balancer = 'lb'\n";
+    const ONE: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = \
+                       'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
 
     #[test]
     fn a_suggested_command_selects_the_same_cluster() {
         let one = parse_str(ONE, "config.toml").unwrap();
-        assert_eq!(ClusterFlags::new(&Global::default(), &one).command("down web001"), "dropscale down web001");
+        assert_eq!(
+            ClusterFlags::new(&Global::default(), &one).command("down web001"),
+            "dropscale down web001"
+        );
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("it's mine.toml");
         let other = ONE.replace("web'", "www'").replace("clusters.web", "clusters.staging");
         std::fs::write(&file, format!("{ONE}{other}")).unwrap();
         let cluster = Some("staging".to_owned());
-        let global =
-            Global { flags: Flags { config: Some(file.clone()), cluster, ..Flags::default() }, ..Global::default() };
+        let global = Global {
+            flags: Flags { config: Some(file.clone()), cluster, ..Flags::default() },
+            ..Global::default()
+        };
         let two = load(&global.flags, &Environment::default()).unwrap();
         let file = file.display().to_string().replace('\'', r"'\''");
         assert_eq!(
@@ -80,8 +89,10 @@ mod tests {
     #[test]
     fn a_suggested_command_selects_the_same_account() {
         let config = parse_str(ONE, "config.toml").unwrap();
-        let global =
-            Global { flags: Flags { context: Some("staging".to_owned()), ..Flags::default() }, ..Global::default() };
+        let global = Global {
+            flags: Flags { context: Some("staging".to_owned()), ..Flags::default() },
+            ..Global::default()
+        };
         let command = ClusterFlags::new(&global, &config).command("down web001");
         assert_eq!(command, "dropscale down web001 --context staging");
     }

@@ -10,13 +10,15 @@ use tokio::time::Instant;
 use crate::config::{Config, ConfigErrors, Environment, Flags, ProgramConfig};
 use crate::util::hang::{FILE_LIMIT, unless_hanging};
 
-/// A changed file is read after this time without further changes, because editors and deployments write in several steps.
+/// A changed file is read after this time without further changes, because editors and deployments
+/// write in several steps.
 const CALM: Duration = Duration::from_secs(5);
 
 /// The version of a file: when it was modified, its size and its number.
 type FileVersion = (SystemTime, u64, u64);
 
-/// Watches the configuration file, and reads it again. A file that hangs delays neither for more than a few seconds.
+/// Watches the configuration file, and reads it again. A file that hangs delays neither for more
+/// than a few seconds.
 pub struct ConfigWatch {
     path: Option<PathBuf>,
     version: Option<FileVersion>,
@@ -34,7 +36,9 @@ impl ConfigWatch {
     /// Returns true once after each change. Call it every second.
     pub async fn is_changed(&mut self) -> bool {
         let Some(path) = self.path.clone() else { return false };
-        let Some(version) = self.run(format!("the version of {}", path.display()), move || read_version(&path)).await
+        let Some(version) = self
+            .run(format!("the version of {}", path.display()), move || read_version(&path))
+            .await
         else {
             return false;
         };
@@ -44,7 +48,8 @@ impl ConfigWatch {
         self.changed_at.take_if(|at| at.elapsed() >= CALM).is_some()
     }
 
-    /// Reads the configuration with the files that it names. If one hangs, it counts as changed again.
+    /// Reads the configuration with the files that it names. If one hangs, it counts as changed
+    /// again.
     pub async fn load(
         &mut self,
         flags: &Flags,
@@ -58,7 +63,11 @@ impl ConfigWatch {
         loaded
     }
 
-    async fn run<T: Send + 'static>(&mut self, name: String, call: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    async fn run<T: Send + 'static>(
+        &mut self,
+        name: String,
+        call: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
         let error = match unless_hanging(name, FILE_LIMIT, call).await {
             Ok(result) => return Some(result),
             Err(error) => error,
@@ -76,8 +85,8 @@ fn read_version(path: &Path) -> Option<FileVersion> {
     Some((about.modified().ok()?, about.len(), about.ino()))
 }
 
-/// Restores the settings that decide which account and which droplets are managed: a mistake in them should not take effect by itself.
-/// Returns the names of those that differ.
+/// Restores the settings that decide which account and which droplets are managed: a mistake in
+/// them should not take effect by itself. Returns the names of those that differ.
 pub fn keep_identity(new: &mut Config, current: &Config) -> Vec<String> {
     let mut kept = Vec::new();
     if new.api_url != current.api_url {
@@ -86,7 +95,11 @@ pub fn keep_identity(new: &mut Config, current: &Config) -> Vec<String> {
     }
     for cluster in &mut new.clusters {
         let same = current.clusters.iter().find(|other| other.spec.name == cluster.spec.name);
-        let (Some(old), spec) = (same.map(|cluster| &cluster.spec), Arc::make_mut(&mut cluster.spec)) else { continue };
+        let (Some(old), spec) =
+            (same.map(|cluster| &cluster.spec), Arc::make_mut(&mut cluster.spec))
+        else {
+            continue;
+        };
         for (name, value, old) in [
             ("tag", &mut spec.tag, &old.tag),
             ("clone_prefix", &mut spec.clone_prefix, &old.clone_prefix),
@@ -109,7 +122,8 @@ mod tests {
     use super::*;
     use crate::config::parse_str;
 
-    const CONFIG: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
+    const CONFIG: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = \
+                          'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
 
     #[tokio::test(start_paused = true)]
     async fn a_change_is_reported_when_the_file_has_been_left_alone() {

@@ -1,4 +1,5 @@
-//! Prints results to standard output, and everything else to standard error, so that scripts get only the result.
+//! Prints results to standard output, and everything else to standard error, so that scripts get
+//! only the result.
 
 use std::future::pending;
 use std::io::{self, BufRead, IsTerminal};
@@ -106,7 +107,8 @@ impl Console {
     /// The console of this process, set up by flags and environment.
     pub fn new(global: &Global, environment: &Environment) -> Self {
         let out_is_terminal = io::stdout().is_terminal();
-        let output = global.output.unwrap_or(if out_is_terminal { Output::Text } else { Output::Json });
+        let output =
+            global.output.unwrap_or(if out_is_terminal { Output::Text } else { Output::Json });
         let format = match output {
             Output::Text | Output::Wide => OutputFormat::Text,
             Output::Json | Output::Yaml => OutputFormat::Json,
@@ -118,7 +120,8 @@ impl Console {
         };
         // Wide tables are always complete.
         let size = (out_is_terminal && output != Output::Wide).then(crossterm::terminal::size);
-        let width = size.and_then(Result::ok).map(|(columns, _)| columns.into()).filter(|width| *width > 0);
+        let width =
+            size.and_then(Result::ok).map(|(columns, _)| columns.into()).filter(|width| *width > 0);
         let ascii = global.ascii || !is_utf8(|name| environment.variable(name).map(str::to_owned));
         let err_is_terminal = io::stderr().is_terminal();
         Self {
@@ -176,7 +179,8 @@ impl Console {
         Ok(())
     }
 
-    /// Prints text. A closed output (`| head`) is no error, since it must neither prevent a change nor hide that it failed.
+    /// Prints text. A closed output (`| head`) is no error, since it must neither prevent a change
+    /// nor hide that it failed.
     pub fn print(self, text: &str) -> Result<(), Failure> {
         self.print_to(Stream::Out, text)
     }
@@ -199,7 +203,11 @@ impl Console {
 
     /// Prints one of several documents: JSON on one line, YAML after a line that separates them.
     pub fn document_line(self, document: &Value) -> Result<(), Failure> {
-        let text = if self.is_yaml { format!("---\n{}", to_yaml(document)) } else { format!("{document}\n") };
+        let text = if self.is_yaml {
+            format!("---\n{}", to_yaml(document))
+        } else {
+            format!("{document}\n")
+        };
         self.print_next(&self.encode(text))
     }
 
@@ -208,14 +216,19 @@ impl Console {
     }
 
     /// Prints a document or its text, depending on the format.
-    pub fn show(self, document: impl FnOnce() -> Value, text: impl FnOnce() -> String) -> Result<(), Failure> {
+    pub fn show(
+        self,
+        document: impl FnOnce() -> Value,
+        text: impl FnOnce() -> String,
+    ) -> Result<(), Failure> {
         match self.format {
             OutputFormat::Json => self.document(&document()),
             OutputFormat::Text => self.print(&text()),
         }
     }
 
-    /// Replaces the contents of the terminal. Without a terminal, prints the text below the last one.
+    /// Replaces the contents of the terminal. Without a terminal, prints the text below the last
+    /// one.
     pub fn redraw(self, text: &str) -> Result<(), Failure> {
         let clear = if self.out_is_terminal { "\x1b[H\x1b[2J" } else { "" };
         self.print_next(&format!("{clear}{text}\n"))
@@ -255,7 +268,10 @@ impl Console {
             }
         }
         let priority = Stream::Err.priority(Level::ERROR);
-        self.error(&format!("{priority}error: {}", message.replace('\n', &format!("\n{priority}"))));
+        self.error(&format!(
+            "{priority}error: {}",
+            message.replace('\n', &format!("\n{priority}"))
+        ));
         failure.exit
     }
 
@@ -299,7 +315,10 @@ mod tests {
     #[test]
     fn documents_are_indented_by_one_space_and_keep_the_order_of_their_keys() {
         let document = json!({ "b": { "a": [1] }, "a": true });
-        assert_eq!(pretty(&document), "{\n \"b\": {\n  \"a\": [\n   1\n  ]\n },\n \"a\": true\n}\n");
+        assert_eq!(
+            pretty(&document),
+            "{\n \"b\": {\n  \"a\": [\n   1\n  ]\n },\n \"a\": true\n}\n"
+        );
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! The log: one line per event, with time, level and cluster, as text or JSON. It goes to a file or to standard error. As text, the
-//! log of `auto --watch` goes to standard output.
+//! The log: one line per event, with time, level and cluster, as text or JSON. It goes to a file or
+//! to standard error. As text, the log of `auto --watch` goes to standard output.
 
 use std::fmt;
 use std::fs::OpenOptions;
@@ -26,7 +26,11 @@ use crate::util::text::clean;
 /// Starts the log of a command to standard error, if `-v` asks for it.
 pub fn start(global: &Global, console: Console) {
     if global.verbose > 0 {
-        start_to(LogWriter { console, stream: Stream::Err }, global.verbose, Lines::on(Stream::Err, console.format));
+        start_to(
+            LogWriter { console, stream: Stream::Err },
+            global.verbose,
+            Lines::on(Stream::Err, console.format),
+        );
     }
 }
 
@@ -36,7 +40,8 @@ pub fn start_service(global: &Global, console: Console) {
     start_to(LogWriter { console, stream }, global.verbose, Lines::on(stream, console.format));
 }
 
-/// Starts a log that is appended to a file. The file is opened for each line, so that it can be renamed at any time.
+/// Starts a log that is appended to a file. The file is opened for each line, so that it can be
+/// renamed at any time.
 pub fn start_file(path: &Path, global: &Global, console: Console) -> Result<Console, Failure> {
     let path = path.to_owned();
     let open = move || OpenOptions::new().create(true).append(true).open(&path);
@@ -44,9 +49,14 @@ pub fn start_file(path: &Path, global: &Global, console: Console) -> Result<Cons
     if let Err(error) = open() {
         console.warn(&format!("cannot write the log file: {error}. Trying again for each line"));
     }
-    let file = console.with_printer(Printer::start(move |_, text| open()?.write_all(text.as_bytes()))?);
+    let file =
+        console.with_printer(Printer::start(move |_, text| open()?.write_all(text.as_bytes()))?);
     let format = if global.output.is_some() { console.format } else { OutputFormat::Text };
-    start_to(LogWriter { console: file, stream: Stream::Out }, global.verbose, Lines { format, journal: None });
+    start_to(
+        LogWriter { console: file, stream: Stream::Out },
+        global.verbose,
+        Lines { format, journal: None },
+    );
     Ok(file)
 }
 
@@ -58,7 +68,9 @@ fn start_to(writer: LogWriter, verbose: u8, lines: Lines) {
         _ => LevelFilter::TRACE,
     };
     let lines = tracing_subscriber::fmt::layer().event_format(lines).with_writer(move || writer);
-    let subscriber = tracing_subscriber::registry().with(lines).with(Targets::new().with_target("dropscale", level));
+    let subscriber = tracing_subscriber::registry()
+        .with(lines)
+        .with(Targets::new().with_target("dropscale", level));
     // Fails if a log has already been started, such as the one to a file.
     let _ = subscriber.try_init();
 }
@@ -97,22 +109,34 @@ where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
 {
-    fn format_event(&self, _: &FmtContext<'_, S, N>, mut writer: Writer<'_>, event: &Event<'_>) -> fmt::Result {
+    fn format_event(
+        &self,
+        _: &FmtContext<'_, S, N>,
+        mut writer: Writer<'_>,
+        event: &Event<'_>,
+    ) -> fmt::Result {
         let mut fields = Fields::default();
         event.record(&mut fields);
         let level = *event.metadata().level();
         let priority = self.journal.map_or("", |stream| stream.priority(level));
         // The journal shows its own time.
-        let now = Some(Timestamp::now()).filter(|_| self.journal.is_none() || self.format == OutputFormat::Json);
+        let now = Some(Timestamp::now())
+            .filter(|_| self.journal.is_none() || self.format == OutputFormat::Json);
         writeln!(writer, "{priority}{}", line(self.format, now, level.as_str(), fields.0))
     }
 }
 
-fn line(format: OutputFormat, now: Option<Timestamp>, level: &str, mut fields: Map<String, Value>) -> String {
+fn line(
+    format: OutputFormat,
+    now: Option<Timestamp>,
+    level: &str,
+    mut fields: Map<String, Value>,
+) -> String {
     let (cluster, message) = (fields.shift_remove("cluster"), fields.shift_remove("message"));
     if format == OutputFormat::Json {
         let level = level.to_lowercase();
-        let start = [("time", now.map(|now| format!("{now:.3}").into())), ("level", Some(level.into()))];
+        let start =
+            [("time", now.map(|now| format!("{now:.3}").into())), ("level", Some(level.into()))];
         let known = start.into_iter().chain([("cluster", cluster), ("message", message)]);
         let known = known.filter_map(|(name, value)| Some((name.to_owned(), value?)));
         return Value::Object(known.chain(fields).collect()).to_string();
@@ -157,7 +181,10 @@ mod tests {
         let now = Timestamp::from_second(1_763_985_600).unwrap();
         let fields = json!({ "message": "Cannot\nread it", "cluster": "web", "status": 503 });
         let line = |format| line(format, Some(now), "WARN", fields.as_object().unwrap().clone());
-        assert_eq!(line(OutputFormat::Text), "2025-11-24T12:00:00Z WARN  web: Cannot read it status=503");
+        assert_eq!(
+            line(OutputFormat::Text),
+            "2025-11-24T12:00:00Z WARN  web: Cannot read it status=503"
+        );
         let json = r#"{"time":"2025-11-24T12:00:00.000Z","level":"warn","cluster":"web","message":"Cannot\nread it","status":503}"#;
         assert_eq!(line(OutputFormat::Json), json);
     }

@@ -8,7 +8,8 @@ use tracing::Level;
 use super::printer::Stream;
 
 impl Stream {
-    /// Returns true if it leads to the journal. The variable alone proves nothing, since a shell in a unit can redirect its output.
+    /// Returns true if it leads to the journal. The variable alone proves nothing, since a shell in
+    /// a unit can redirect its output.
     pub fn is_journal(self) -> bool {
         let Ok(journal) = std::env::var("JOURNAL_STREAM") else { return false };
         let about = match self {
@@ -18,7 +19,8 @@ impl Stream {
         about.is_ok_and(|about| journal == format!("{}:{}", about.st_dev, about.st_ino))
     }
 
-    /// Returns the start of a line of this level. It is empty unless the stream leads to the journal.
+    /// Returns the start of a line of this level. It is empty unless the stream leads to the
+    /// journal.
     pub fn priority(self, level: Level) -> &'static str {
         match level {
             _ if !self.is_journal() => "",

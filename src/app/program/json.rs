@@ -1,5 +1,6 @@
-//! The documents that commands print. They start with the keys of `scale.go`, the function that this program replaces, in its
-//! order. There, unknown numbers are 0, `valid` is false, and `unknown` names them.
+//! The documents that commands print. They start with the keys of `scale.go`, the function that
+//! this program replaces, in its order. There, unknown numbers are 0, `valid` is false, and
+//! `unknown` names them.
 
 use std::collections::BTreeMap;
 
@@ -17,8 +18,11 @@ use crate::model::policy::{Policy, ScalingAction, Thresholds};
 use crate::model::release::ReleaseProgress;
 
 /// The metrics of `scale.go`, with its names.
-pub const SCALE_GO_METRICS: [(Metric, &str); 3] =
-    [(Metric::Load, "load"), (Metric::FreeMemory, "freeMemory"), (Metric::OutboundBandwidth, "outboundBandwidth")];
+pub const SCALE_GO_METRICS: [(Metric, &str); 3] = [
+    (Metric::Load, "load"),
+    (Metric::FreeMemory, "freeMemory"),
+    (Metric::OutboundBandwidth, "outboundBandwidth"),
+];
 
 /// Stands for a threshold that is off, as in `scale.go`.
 const OFF: f64 = -1.0;
@@ -35,7 +39,8 @@ fn number(value: f64) -> Value {
 /// The metrics object of `scale.go`. It is valid if `is_valid` is true and all metrics are known.
 fn metrics(id: &str, is_valid: bool, value: impl Fn(Metric) -> Option<f64>) -> Map<String, Value> {
     let known = SCALE_GO_METRICS.map(|(metric, name)| (name, value(metric)));
-    let unknown: Vec<&str> = known.iter().filter(|(_, value)| value.is_none()).map(|(name, _)| *name).collect();
+    let unknown: Vec<&str> =
+        known.iter().filter(|(_, value)| value.is_none()).map(|(name, _)| *name).collect();
     let mut map = Map::new();
     map.insert("ID".to_owned(), id.into());
     map.insert("valid".to_owned(), (is_valid && unknown.is_empty()).into());
@@ -50,7 +55,10 @@ fn metrics(id: &str, is_valid: bool, value: impl Fn(Metric) -> Option<f64>) -> M
 
 fn thresholds(thresholds: &Thresholds) -> Map<String, Value> {
     let mut map = metrics("", true, |metric| Some(thresholds.get(&metric).copied().unwrap_or(OFF)));
-    map.insert("thresholds".to_owned(), named(thresholds.iter().map(|(metric, value)| (*metric, number(*value)))));
+    map.insert(
+        "thresholds".to_owned(),
+        named(thresholds.iter().map(|(metric, value)| (*metric, number(*value)))),
+    );
     map
 }
 
@@ -59,7 +67,9 @@ fn named(values: impl Iterator<Item = (Metric, Value)>) -> Value {
 }
 
 fn readings<'a>(readings: impl Iterator<Item = (Metric, &'a Reading)>) -> Value {
-    named(readings.map(|(metric, reading)| (metric, json!({ "value": number(reading.value), "at": reading.at }))))
+    named(readings.map(|(metric, reading)| {
+        (metric, json!({ "value": number(reading.value), "at": reading.at }))
+    }))
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -81,12 +91,17 @@ pub fn status(
 ) -> Value {
     let Evaluation { observation, decision, findings, .. } = evaluation;
     let droplet = |member: &Member| {
-        let mut map = metrics(&member.droplet.name, true, |metric| member.readings.get(&metric).map(|r| r.value));
+        let mut map = metrics(&member.droplet.name, true, |metric| {
+            member.readings.get(&metric).map(|r| r.value)
+        });
         map.insert("dropletID".to_owned(), member.droplet.id.0.into());
         map.insert("role".to_owned(), json!(member.role));
         map.insert("serves".to_owned(), member.serves().into());
         map.insert("health".to_owned(), json!(member.health));
-        map.insert("metrics".to_owned(), readings(member.readings.iter().map(|(metric, r)| (*metric, r))));
+        map.insert(
+            "metrics".to_owned(),
+            readings(member.readings.iter().map(|(metric, r)| (*metric, r))),
+        );
         Value::from(map)
     };
     let finding = |finding: &Finding| {
@@ -107,16 +122,26 @@ pub fn status(
     }
     let means: BTreeMap<Metric, (Reading, usize)> = Metric::ALL
         .into_iter()
-        .chain(observation.cluster_readings.keys().copied().filter(|metric| metric.own_kind().is_some()))
+        .chain(
+            observation
+                .cluster_readings
+                .keys()
+                .copied()
+                .filter(|metric| metric.own_kind().is_some()),
+        )
         .filter_map(|metric| Some((metric, observation.cluster_reading(metric)?)))
         .collect();
     // As in `scale.go`: valid if all droplets are, and the cluster is not cooling down.
     let serving = observation.serving().count();
-    let is_complete = SCALE_GO_METRICS.iter().all(|(metric, _)| means.get(metric).is_none_or(|(_, n)| *n == serving));
+    let is_complete = SCALE_GO_METRICS
+        .iter()
+        .all(|(metric, _)| means.get(metric).is_none_or(|(_, n)| *n == serving));
     let cooldown = observation.cooldown(policy.scaling_interval);
     let is_valid = is_complete && serving > 0 && cooldown.is_none();
-    let mut cluster = metrics("", is_valid, |metric| means.get(&metric).map(|(reading, _)| reading.value));
-    cluster.insert("metrics".to_owned(), readings(means.iter().map(|(metric, (r, _))| (*metric, r))));
+    let mut cluster =
+        metrics("", is_valid, |metric| means.get(&metric).map(|(reading, _)| reading.value));
+    cluster
+        .insert("metrics".to_owned(), readings(means.iter().map(|(metric, (r, _))| (*metric, r))));
     let situation = evaluation.situation(spec);
     let next = outlook(decision, situation);
     // Scripts may look for the action at its start, where it has always been.
@@ -145,15 +170,24 @@ pub fn status(
 
 pub fn next_limits(policy: &Policy, observation: &Observation) -> Value {
     let next = policy.next_limits(observation);
-    next.map_or(Value::Null, |(at, limits)| json!({ "at": at.timestamp(), "min": limits.min, "max": limits.max }))
+    next.map_or(
+        Value::Null,
+        |(at, limits)| json!({ "at": at.timestamp(), "min": limits.min, "max": limits.max }),
+    )
 }
 
 /// The document of `info`, with the droplets as the API returns them.
-pub fn info(config: &Config, token_origin: &str, observation: &Observation, droplets: &[Value]) -> Value {
+pub fn info(
+    config: &Config,
+    token_origin: &str,
+    observation: &Observation,
+    droplets: &[Value],
+) -> Value {
     let cluster = config.cluster();
     let (spec, policy) = (&cluster.spec, &cluster.policy);
     let base = observation.base_member().map(|member| &member.droplet);
-    let is_base = |droplet: &&Value| base.is_some_and(|base| droplet["id"].as_u64() == Some(base.id.0));
+    let is_base =
+        |droplet: &&Value| base.is_some_and(|base| droplet["id"].as_u64() == Some(base.id.0));
     json!({
         "config": {
             "tag": spec.tag,
@@ -199,8 +233,8 @@ pub fn operation(state: &OperationState) -> Value {
     })
 }
 
-/// The progress of an operation. Its first clone is also described by the fields that were there before an operation could
-/// work on several.
+/// The progress of an operation. Its first clone is also described by the fields that were there
+/// before an operation could work on several.
 pub fn progress(state: &OperationState) -> Value {
     let mut document = json!(state);
     if let Some(clone) = state.clones.first() {
@@ -211,7 +245,8 @@ pub fn progress(state: &OperationState) -> Value {
     document
 }
 
-/// The document of a dry run. The first clone is also described by the fields that were there before a plan could have several.
+/// The document of a dry run. The first clone is also described by the fields that were there
+/// before a plan could have several.
 pub fn planned(plan: &impl serde::Serialize) -> Value {
     let mut plan = json!(plan);
     if let Some(name) = plan["names"].get(0).cloned() {

@@ -1,4 +1,5 @@
-//! Finds what a command is about: the configured cluster, or a droplet, a group or all of the account.
+//! Finds what a command is about: the configured cluster, or a droplet, a group or all of the
+//! account.
 
 use super::console::Console;
 use super::exit::{Exit, Failure};
@@ -12,7 +13,8 @@ use crate::model::cluster::{Droplet, Group, GroupId, LogSource, Resources, short
 use crate::util::sort::Sort;
 use crate::util::suggest::did_you_mean;
 
-/// What a command line asks for. Without a configuration, `--cluster` takes the place of the cluster.
+/// What a command line asks for. Without a configuration, `--cluster` takes the place of the
+/// cluster.
 #[derive(Debug, Clone, Copy)]
 pub enum Lookup<'a> {
     /// The cluster. Commands that log in to droplets never choose the whole account.
@@ -53,7 +55,9 @@ impl Opened {
         console: Console,
     ) -> Result<Self, Failure> {
         let group = match (Unconfigured::open(global, environment, console)?, wanted) {
-            (Some(account), _) => find_in_account(account, wanted, global.flags.cluster.as_deref(), console).await?,
+            (Some(account), _) => {
+                find_in_account(account, wanted, global.flags.cluster.as_deref(), console).await?
+            }
             (None, Lookup::Account) => {
                 let account = Unconfigured::ignoring_clusters(global, environment, console)?;
                 find_in_account(account, wanted, global.flags.cluster.as_deref(), console).await?
@@ -62,7 +66,13 @@ impl Opened {
                 return Ok(Self::Cluster(Box::new(Session::open(global, environment, console)?)));
             }
             (None, Lookup::Droplet(name) | Lookup::DropletOrGroup(name)) => {
-                find_beside_clusters(&Session::open_all(global, environment, console)?, name, wanted, console).await?
+                find_beside_clusters(
+                    &Session::open_all(global, environment, console)?,
+                    name,
+                    wanted,
+                    console,
+                )
+                .await?
             }
         };
         Ok(Self::Group(Box::new(group)))
@@ -84,7 +94,8 @@ async fn find_in_account(
 ) -> Result<WatchedGroup, Failure> {
     if let (Lookup::Cluster, None) = (wanted, cluster) {
         return Err(usage(
-            "no configuration found. Name a droplet or a group: `dropscale status` lists them. `dropscale init` sets up a cluster",
+            "no configuration found. Name a droplet or a group: `dropscale status` lists them. \
+             `dropscale init` sets up a cluster",
         ));
     }
     let listing = account.list(console).await?;
@@ -95,7 +106,8 @@ async fn find_in_account(
         }
         Lookup::Droplet(name) | Lookup::DropletOrGroup(name) => {
             let members = chosen.iter().flat_map(|group| &group.members);
-            match choose_droplet(members.filter_map(|id| listing.resources.droplets.get(id)), name)? {
+            match choose_droplet(members.filter_map(|id| listing.resources.droplets.get(id)), name)?
+            {
                 Some(droplet) => listing.resources.group(&GroupId::Droplet(droplet.id)),
                 None => listing.find(name, wanted)?,
             }
@@ -113,26 +125,47 @@ async fn find_beside_clusters(
 ) -> Result<WatchedGroup, Failure> {
     let (config, account) = (&session.config, Unconfigured::beside(session));
     let mut members: Vec<(Droplet, &LogSource)> = Vec::new();
-    for (_, cluster) in
-        config.clusters.iter().enumerate().filter(|(index, _)| config.chosen.is_none_or(|it| it == *index))
+    for (_, cluster) in config
+        .clusters
+        .iter()
+        .enumerate()
+        .filter(|(index, _)| config.chosen.is_none_or(|it| it == *index))
     {
         let mut observer = session.observer_of(&cluster.spec, MetricSelection::default());
-        members.extend(observer.read().await?.members.into_iter().map(|member| (member.droplet, &cluster.spec.logs)));
+        members.extend(
+            observer
+                .read()
+                .await?
+                .members
+                .into_iter()
+                .map(|member| (member.droplet, &cluster.spec.logs)),
+        );
     }
-    let found = choose_droplet(members.iter().map(|(droplet, _)| droplet), name)?.map(|droplet| droplet.id);
-    if let Some((droplet, logs)) = members.into_iter().find(|(droplet, _)| Some(droplet.id) == found) {
+    let found =
+        choose_droplet(members.iter().map(|(droplet, _)| droplet), name)?.map(|droplet| droplet.id);
+    if let Some((droplet, logs)) =
+        members.into_iter().find(|(droplet, _)| Some(droplet.id) == found)
+    {
         let (id, at) = (droplet.id, session.client.clock().now());
         let resources = Resources { at, droplets: [(id, droplet)].into(), ..Resources::default() };
         let group = resources.group(&GroupId::Droplet(id));
-        return Ok(
-            WatchedGroup::new(account, group, AccountListing { resources, gaps: Vec::new() }, console).with_logs(logs)
-        );
+        return Ok(WatchedGroup::new(
+            account,
+            group,
+            AccountListing { resources, gaps: Vec::new() },
+            console,
+        )
+        .with_logs(logs));
     }
     let listing = account.list(console).await?;
     let is_droplet = listing.resources.droplets.values().any(|droplet| droplet.name == name);
     // Its tag would bypass the cluster's settings, and its rules for guests.
-    if !is_droplet && config.clusters.iter().any(|cluster| cluster.spec.name.eq_ignore_ascii_case(name)) {
-        return Err(usage(format!("{name:?} is a cluster of the configuration. Select it with --cluster")));
+    if !is_droplet
+        && config.clusters.iter().any(|cluster| cluster.spec.name.eq_ignore_ascii_case(name))
+    {
+        return Err(usage(format!(
+            "{name:?} is a cluster of the configuration. Select it with --cluster"
+        )));
     }
     let group = listing.find(name, wanted)?;
     Ok(WatchedGroup::new(account, group, listing, console))
@@ -154,7 +187,11 @@ pub fn choose_droplet<'a>(
         return Ok(named.pop());
     }
     let ids: Vec<String> = named.iter().map(|droplet| droplet.id.to_string()).collect();
-    Err(usage(format!("{} droplets are named {wanted:?}. Pass an ID instead: {}", ids.len(), ids.join(", "))))
+    Err(usage(format!(
+        "{} droplets are named {wanted:?}. Pass an ID instead: {}",
+        ids.len(),
+        ids.join(", ")
+    )))
 }
 
 /// What an account contains, and what could not be read.
@@ -166,7 +203,8 @@ pub struct AccountListing {
 impl AccountListing {
     /// Finds what `--cluster` names. A group wins over a droplet.
     pub fn find_group(&self, name: &str) -> Result<Group, Failure> {
-        let found = self.group_named(name).transpose().or_else(|| self.droplet_named(name).transpose());
+        let found =
+            self.group_named(name).transpose().or_else(|| self.droplet_named(name).transpose());
         found.unwrap_or_else(|| Err(self.missing(name, true)))
     }
 
@@ -174,7 +212,10 @@ impl AccountListing {
     fn find(&self, name: &str, wanted: Lookup<'_>) -> Result<Group, Failure> {
         let takes_groups = matches!(wanted, Lookup::DropletOrGroup(_));
         let group = || takes_groups.then(|| self.group_named(name).transpose()).flatten();
-        self.droplet_named(name).transpose().or_else(group).unwrap_or_else(|| Err(self.missing(name, takes_groups)))
+        self.droplet_named(name)
+            .transpose()
+            .or_else(group)
+            .unwrap_or_else(|| Err(self.missing(name, takes_groups)))
     }
 
     fn droplet_named(&self, name: &str) -> Result<Option<Group>, Failure> {
@@ -183,7 +224,11 @@ impl AccountListing {
     }
 
     fn group_named(&self, name: &str) -> Result<Option<Group>, Failure> {
-        let balancers = self.resources.balancers.iter().filter(|balancer| balancer.name.eq_ignore_ascii_case(name));
+        let balancers = self
+            .resources
+            .balancers
+            .iter()
+            .filter(|balancer| balancer.name.eq_ignore_ascii_case(name));
         match balancers.map(|balancer| balancer.id.0.as_str()).collect::<Vec<_>>() {
             ids if ids.len() > 1 => Err(usage(format!(
                 "{} load balancers are named {name:?}. Pass an ID instead: {}",
@@ -197,14 +242,19 @@ impl AccountListing {
     fn missing(&self, name: &str, takes_groups: bool) -> Failure {
         let groups = if takes_groups { self.resources.groups() } else { Vec::new() };
         let droplets = self.resources.droplets.values().map(|droplet| droplet.name.as_str());
-        let hint = match did_you_mean(name, groups.iter().map(|group| group.name.as_str()).chain(droplets)) {
+        let hint = match did_you_mean(
+            name,
+            groups.iter().map(|group| group.name.as_str()).chain(droplets),
+        ) {
             hint if hint.is_empty() && !groups.is_empty() => {
                 format!(". Its groups are {}", short_list(&groups, |it| it.name.clone()))
             }
             hint => hint,
         };
-        let account = if self.gaps.is_empty() { "the account" } else { "the readable part of the account" };
-        let kinds = if takes_groups { "droplet, load balancer, Autoscale Pool or tag" } else { "droplet" };
+        let account =
+            if self.gaps.is_empty() { "the account" } else { "the readable part of the account" };
+        let kinds =
+            if takes_groups { "droplet, load balancer, Autoscale Pool or tag" } else { "droplet" };
         usage(format!("{account} has no {kinds} {name:?}{hint}"))
     }
 }

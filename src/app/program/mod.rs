@@ -1,5 +1,6 @@
-//! What all commands and the service need: the global options, the configured cluster (`session`) and changes of its file, the standard
-//! streams (`console`), exit codes, signals, the program's own log (`diagnostics`), and the documents for other programs (`json`).
+//! What all commands and the service need: the global options, the configured cluster (`session`)
+//! and changes of its file, the standard streams (`console`), exit codes, signals, the program's
+//! own log (`diagnostics`), and the documents for other programs (`json`).
 
 pub mod auto;
 pub mod cluster_flags;

@@ -1,4 +1,5 @@
-//! The limit of open files. Each SSH connection takes three or four, and macOS only allows 256 unless a program asks for more.
+//! The limit of open files. Each SSH connection takes three or four, and macOS only allows 256
+//! unless a program asks for more.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 

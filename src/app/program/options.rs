@@ -22,7 +22,13 @@ pub struct Global {
     #[arg(short, long, global = true, value_name = "FORMAT", hide_possible_values = true)]
     pub output: Option<Output>,
     /// Use colours: auto, always or never
-    #[arg(long, global = true, value_name = "WHEN", default_value = "auto", hide_possible_values = true)]
+    #[arg(
+        long,
+        global = true,
+        value_name = "WHEN",
+        default_value = "auto",
+        hide_possible_values = true
+    )]
     #[arg(hide_short_help = true)]
     pub color: ColorChoice,
     /// Only print ASCII characters
@@ -79,6 +85,7 @@ pub fn interval(text: &str) -> Result<Duration, String> {
 /// Parses a duration within limits.
 pub fn duration_within(text: &str, min: Duration, max: Duration) -> Result<Duration, String> {
     let duration = parse_duration(text)?;
-    let advice = || format!("choose a duration from {} to {}", format_duration(min), format_duration(max));
+    let advice =
+        || format!("choose a duration from {} to {}", format_duration(min), format_duration(max));
     if (min..=max).contains(&duration) { Ok(duration) } else { Err(advice()) }
 }

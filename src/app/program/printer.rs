@@ -1,5 +1,5 @@
-//! Writes to the standard streams. For `auto --watch` a thread does it: a terminal that was stopped with Ctrl-S, or a
-//! full pipe, must not stop scaling.
+//! Writes to the standard streams. For `auto --watch` a thread does it: a terminal that was stopped
+//! with Ctrl-S, or a full pipe, must not stop scaling.
 
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -26,7 +26,9 @@ pub enum Stream {
 impl Stream {
     /// Writes text, and waits for as long as that takes.
     pub fn write(self, text: &str) -> io::Result<()> {
-        let write = |stream: &mut dyn Write| stream.write_all(text.as_bytes()).and_then(|()| stream.flush());
+        let write = |stream: &mut dyn Write| {
+            stream.write_all(text.as_bytes()).and_then(|()| stream.flush())
+        };
         match self {
             Self::Out => write(&mut io::stdout().lock()),
             Self::Err => write(&mut io::stderr().lock()),
@@ -51,15 +53,25 @@ pub struct Printer {
 }
 
 impl Printer {
-    /// Starts the thread, which runs until the process ends. Outside tests `write` is [`Stream::write`].
-    pub fn start(write: impl Fn(Stream, &str) -> io::Result<()> + Send + 'static) -> io::Result<&'static Self> {
+    /// Starts the thread, which runs until the process ends. Outside tests `write` is
+    /// [`Stream::write`].
+    pub fn start(
+        write: impl Fn(Stream, &str) -> io::Result<()> + Send + 'static,
+    ) -> io::Result<&'static Self> {
         let (queue, messages) = sync_channel(MAX_WAITING);
-        let printer: &Self = Box::leak(Box::new(Self { queue, lost: AtomicUsize::new(0), closed: Notify::new() }));
-        thread::Builder::new().name("printer".to_owned()).spawn(move || printer.work(messages, write))?;
+        let printer: &Self =
+            Box::leak(Box::new(Self { queue, lost: AtomicUsize::new(0), closed: Notify::new() }));
+        thread::Builder::new()
+            .name("printer".to_owned())
+            .spawn(move || printer.work(messages, write))?;
         Ok(printer)
     }
 
-    fn work(&self, messages: Receiver<PrinterMessage>, write: impl Fn(Stream, &str) -> io::Result<()>) {
+    fn work(
+        &self,
+        messages: Receiver<PrinterMessage>,
+        write: impl Fn(Stream, &str) -> io::Result<()>,
+    ) {
         for message in messages {
             let (stream, text) = match message {
                 PrinterMessage::Text(stream, text) => (stream, text),
@@ -70,14 +82,19 @@ impl Printer {
             };
             let lost = self.lost.swap(0, Ordering::Relaxed);
             let report = || {
-                format!("warning: skipped {}: the output is blocked or cannot be written\n", plural(lost, "message"))
+                format!(
+                    "warning: skipped {}: the output is blocked or cannot be written\n",
+                    plural(lost, "message")
+                )
             };
             if lost > 0 && write(Stream::Err, &report()).is_err() {
                 self.lost.fetch_add(lost, Ordering::Relaxed);
             }
             match write(stream, &text) {
                 Ok(()) => {}
-                Err(error) if stream == Stream::Out && error.kind() == io::ErrorKind::BrokenPipe => {
+                Err(error)
+                    if stream == Stream::Out && error.kind() == io::ErrorKind::BrokenPipe =>
+                {
                     self.closed.notify_one();
                 }
                 Err(_) => self.lose(),
@@ -132,7 +149,11 @@ mod tests {
         let written: Vec<String> = written.iter().take(MAX_WAITING + 2).collect();
         assert_eq!(
             written[..3],
-            ["first", "warning: skipped 10 messages: the output is blocked or cannot be written\n", "0"]
+            [
+                "first",
+                "warning: skipped 10 messages: the output is blocked or cannot be written\n",
+                "0"
+            ]
         );
         assert_eq!(written.last(), Some(&(MAX_WAITING - 1).to_string()));
     }
@@ -149,11 +170,14 @@ mod tests {
             }
         });
         let printer = printer.unwrap();
-        for (stream, text) in [(Stream::Err, "closed"), (Stream::Out, "full"), (Stream::Out, "fine")] {
+        for (stream, text) in
+            [(Stream::Err, "closed"), (Stream::Out, "full"), (Stream::Out, "fine")]
+        {
             printer.print(stream, text.to_owned());
         }
         printer.drain();
-        let reports = written.try_iter().filter(|(_, text)| text.starts_with("warning: skipped 1 message:"));
+        let reports =
+            written.try_iter().filter(|(_, text)| text.starts_with("warning: skipped 1 message:"));
         assert_eq!(reports.count(), 2);
         assert!(futures::FutureExt::now_or_never(printer.closed.notified()).is_none());
         printer.print(Stream::Out, "closed".to_owned());

@@ -15,7 +15,8 @@ use crate::control::observe::{CachedMetrics, CachedSeries};
 use crate::model::cluster::{ClusterSpec, DropletId, Metric, Sample, Series, elapsed};
 use crate::util::hang::{FILE_LIMIT, block_unless_hanging};
 
-/// The file is written again after this time. Until then, the newest samples are read from the API, which costs nothing extra.
+/// The file is written again after this time. Until then, the newest samples are read from the API,
+/// which costs nothing extra.
 const MAX_AGE: Duration = Duration::from_secs(30 * 60);
 
 /// A longer file is damaged.
@@ -48,7 +49,12 @@ impl StoredSeries {
             droplet: cached.droplet,
             metric: cached.metric.key().to_owned(),
             fetched_at: cached.fetched_at,
-            samples: cached.series.samples().iter().map(|sample| (sample.at.as_second(), sample.value)).collect(),
+            samples: cached
+                .series
+                .samples()
+                .iter()
+                .map(|sample| (sample.at.as_second(), sample.value))
+                .collect(),
         }
     }
 
@@ -90,19 +96,24 @@ impl RequestCache {
         self.unless_hanging(Self::read).flatten().unwrap_or_default()
     }
 
-    /// Writes the samples, unless the file is new enough. Without the file, the next command only sends more requests.
+    /// Writes the samples, unless the file is new enough. Without the file, the next command only
+    /// sends more requests.
     pub fn save(&self, metrics: CachedMetrics) {
         self.unless_hanging(move |cache| cache.update(&metrics));
     }
 
-    fn unless_hanging<T: Send + 'static>(&self, call: impl FnOnce(&Self) -> T + Send + 'static) -> Option<T> {
+    fn unless_hanging<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> Option<T> {
         let cache = self.clone();
         block_unless_hanging(self.path.display().to_string(), FILE_LIMIT, move || call(&cache)).ok()
     }
 
     fn read(&self) -> Option<CachedMetrics> {
         let file = fs::File::open(&self.path).ok()?;
-        let cached: CachedRequests = serde_json::from_reader(BufReader::new(file.take(MAX_BYTES))).ok()?;
+        let cached: CachedRequests =
+            serde_json::from_reader(BufReader::new(file.take(MAX_BYTES))).ok()?;
         if cached.source != self.source {
             return None;
         }
@@ -117,7 +128,8 @@ impl RequestCache {
         if !is_worth_writing(metrics, &self.read().unwrap_or_default()) {
             return;
         }
-        let round = |sample: &Sample| (sample.at.as_second(), (sample.value * 100.0).round() / 100.0);
+        let round =
+            |sample: &Sample| (sample.at.as_second(), (sample.value * 100.0).round() / 100.0);
         let cached = CachedRequests {
             source: self.source.clone(),
             samples: metrics.requests.samples().iter().map(round).collect(),
@@ -135,8 +147,11 @@ impl RequestCache {
             fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
         }
         let temporary = self.path.with_extension(format!("{}.tmp", std::process::id()));
-        let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
-        let written = file.write_all(&serde_json::to_vec(cached)?).and_then(|()| fs::rename(&temporary, &self.path));
+        let mut file =
+            fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
+        let written = file
+            .write_all(&serde_json::to_vec(cached)?)
+            .and_then(|()| fs::rename(&temporary, &self.path));
         if written.is_err() {
             let _ = fs::remove_file(&temporary);
         }
@@ -146,12 +161,14 @@ impl RequestCache {
 
 fn is_worth_writing(new: &CachedMetrics, stored: &CachedMetrics) -> bool {
     if let Some(until) = new.complete_until {
-        let last_fetch = |metrics: &CachedMetrics| metrics.shown.iter().map(|series| series.fetched_at).max();
+        let last_fetch =
+            |metrics: &CachedMetrics| metrics.shown.iter().map(|series| series.fetched_at).max();
         return last_fetch(new) > last_fetch(stored)
             || stored.complete_until.is_none_or(|stored| elapsed(stored, until) >= MAX_AGE);
     }
     let Some(newest) = new.requests.last() else { return false };
-    let is_outdated = stored.requests.last().is_none_or(|stored| elapsed(stored.at, newest.at) >= MAX_AGE);
+    let is_outdated =
+        stored.requests.last().is_none_or(|stored| elapsed(stored.at, newest.at) >= MAX_AGE);
     is_outdated && stored.complete_until.is_none()
 }
 
@@ -164,7 +181,10 @@ mod tests {
     fn the_cache_of_a_released_version_is_read() {
         let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/released/7f3c787");
         let requests = RequestCache::new(&folder, "https://api", &spec()).load().requests;
-        assert_eq!(requests.samples().iter().map(|sample| sample.value).collect::<Vec<_>>(), [80.0, 81.25]);
+        assert_eq!(
+            requests.samples().iter().map(|sample| sample.value).collect::<Vec<_>>(),
+            [80.0, 81.25]
+        );
     }
 
     #[test]
@@ -172,8 +192,12 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let cache = RequestCache::new(&folder.path().join("new"), "https://api", &spec());
         let series = |minutes: i64| {
-            let sample = |minute| Sample { at: Timestamp::from_second(minute * 60).unwrap(), value: 1.25 };
-            CachedMetrics { requests: Arc::new(Series::new((0..minutes).map(sample))), ..CachedMetrics::default() }
+            let sample =
+                |minute| Sample { at: Timestamp::from_second(minute * 60).unwrap(), value: 1.25 };
+            CachedMetrics {
+                requests: Arc::new(Series::new((0..minutes).map(sample))),
+                ..CachedMetrics::default()
+            }
         };
         assert!(cache.load().requests.is_empty());
         cache.save(series(100));
@@ -181,7 +205,12 @@ mod tests {
         assert_eq!(cache.load(), series(100));
         cache.save(series(140));
         assert_eq!(cache.load(), series(140));
-        assert!(RequestCache::new(&folder.path().join("new"), "https://other", &spec()).load().requests.is_empty());
+        assert!(
+            RequestCache::new(&folder.path().join("new"), "https://other", &spec())
+                .load()
+                .requests
+                .is_empty()
+        );
         fs::write(&cache.path, "{\"source\":").unwrap();
         assert!(cache.load().requests.is_empty());
         assert_eq!(fs::read_dir(folder.path().join("new")).unwrap().count(), 1);

@@ -56,29 +56,51 @@ pub struct Session {
 
 impl Session {
     /// Opens the selected cluster.
-    pub fn open(global: &Global, environment: &Environment, console: Console) -> Result<Self, Failure> {
+    pub fn open(
+        global: &Global,
+        environment: &Environment,
+        console: Console,
+    ) -> Result<Self, Failure> {
         Self::open_with(&global.flags, global, environment, console)
     }
 
     /// Like [`Self::open`], but does not require a selected cluster.
-    pub fn open_all(global: &Global, environment: &Environment, console: Console) -> Result<Self, Failure> {
-        Self::open_with(&Flags { any_cluster: true, ..global.flags.clone() }, global, environment, console)
+    pub fn open_all(
+        global: &Global,
+        environment: &Environment,
+        console: Console,
+    ) -> Result<Self, Failure> {
+        Self::open_with(
+            &Flags { any_cluster: true, ..global.flags.clone() },
+            global,
+            environment,
+            console,
+        )
     }
 
     /// `flags` replace those in `global`.
-    fn open_with(flags: &Flags, global: &Global, environment: &Environment, console: Console) -> Result<Self, Failure> {
+    fn open_with(
+        flags: &Flags,
+        global: &Global,
+        environment: &Environment,
+        console: Console,
+    ) -> Result<Self, Failure> {
         let ProgramConfig { config, hooks: of_clusters, retention, subscriptions } =
             ProgramConfig::load(flags, environment)?;
-        let (client, token_origin) = connect(&config, config::token(flags, environment)?, flags, environment, console)?;
+        let (client, token_origin) =
+            connect(&config, config::token(flags, environment)?, flags, environment, console)?;
         let hooks = Arc::new(ConfiguredHooks::default());
         hooks.configure(&config.ssh, &of_clusters);
         let state_folder = environment.state_folder();
-        let cache = |folder| RequestCache::new(folder, &config.api_url.to_string(), &config.cluster().spec);
+        let cache =
+            |folder| RequestCache::new(folder, &config.api_url.to_string(), &config.cluster().spec);
         let request_cache = state_folder.as_deref().map(cache);
         let folder = state_folder.filter(|_| config.journal);
         let author = author(environment);
         let limits = RecordingLimits::new(retention.days, retention.megabytes);
-        let recorder = |folder| Arc::new(Recorder::new(folder, &config.api_url.to_string(), &author.run, limits));
+        let recorder = |folder| {
+            Arc::new(Recorder::new(folder, &config.api_url.to_string(), &author.run, limits))
+        };
         let recorder = folder.as_deref().map(recorder);
         let final_logs = Arc::new(FinalLogsHooks::new(Arc::clone(&hooks), recorder.clone()));
         let journal_writer = folder.map(|folder| Arc::new(JournalWriter::new(&folder, author)));
@@ -117,17 +139,30 @@ impl Session {
 
     /// Returns an observer of the selected cluster that reads no metrics.
     pub fn observer(&self) -> ClusterObserver {
-        self.observer_of(self.spec(), MetricSelection::default()).with_writes_of(Arc::clone(&self.cloud))
+        self.observer_of(self.spec(), MetricSelection::default())
+            .with_writes_of(Arc::clone(&self.cloud))
     }
 
-    pub fn observer_of(&self, spec: &Arc<ClusterSpec>, selection: MetricSelection) -> ClusterObserver {
-        ClusterObserver::new(self.client.clone(), self.final_logs.clone(), Arc::clone(spec), selection)
+    pub fn observer_of(
+        &self,
+        spec: &Arc<ClusterSpec>,
+        selection: MetricSelection,
+    ) -> ClusterObserver {
+        ClusterObserver::new(
+            self.client.clone(),
+            self.final_logs.clone(),
+            Arc::clone(spec),
+            selection,
+        )
     }
 
     /// Reads the selected cluster with what tells sick droplets from others.
     pub async fn observe_symptoms(&self) -> Result<Observation, Failure> {
-        let selection =
-            MetricSelection { essential: vec![Metric::Cpu], shown: vec![Metric::Memory], ..MetricSelection::default() };
+        let selection = MetricSelection {
+            essential: vec![Metric::Cpu],
+            shown: vec![Metric::Memory],
+            ..MetricSelection::default()
+        };
         Ok(self.observer_of(self.spec(), selection).observe().await?)
     }
 
@@ -147,7 +182,9 @@ impl Session {
         .with_writes_of(Arc::clone(&self.cloud))
         .with_journal(self.journal_writer());
         match self.request_cache.clone().filter(|_| has_forecast) {
-            Some(cache) => controller.with_cache(cache.load(), Arc::new(move |metrics| cache.save(metrics))),
+            Some(cache) => {
+                controller.with_cache(cache.load(), Arc::new(move |metrics| cache.save(metrics)))
+            }
             None => controller,
         }
     }
@@ -155,7 +192,10 @@ impl Session {
     /// Returns a controller that also reads what can be a problem.
     pub fn status_controller(&self) -> ClusterController {
         let mut controller = self.controller();
-        controller.show(&[&SCALE_GO_METRICS.map(|(metric, _)| metric)[..], &Metric::WATCHED].concat(), Duration::ZERO);
+        controller.show(
+            &[&SCALE_GO_METRICS.map(|(metric, _)| metric)[..], &Metric::WATCHED].concat(),
+            Duration::ZERO,
+        );
         controller
     }
 
@@ -201,13 +241,19 @@ pub(super) fn connect(
     for warning in config.warnings.iter().chain(&token.warnings) {
         console.warn(warning);
     }
-    // Another context may be current when the token is read again, but its account is not the one that is managed.
+    // Another context may be current when the token is read again, but its account is not the one
+    // that is managed.
     let same_flags = Flags { context: token.context.clone(), ..flags.clone() };
     let same_environment = environment.clone();
-    let token_source: TokenSource =
-        Arc::new(move || config::token(&same_flags, &same_environment).ok().map(|token| token.secret));
+    let token_source: TokenSource = Arc::new(move || {
+        config::token(&same_flags, &same_environment).ok().map(|token| token.secret)
+    });
     let options = ClientOptions::new(config.api_url.clone(), token.secret);
-    let options = ClientOptions { token_source: Some(token_source), only_reads: config.clusters.is_empty(), ..options };
+    let options = ClientOptions {
+        token_source: Some(token_source),
+        only_reads: config.clusters.is_empty(),
+        ..options
+    };
     Ok((Arc::new(patient_client(options, console)?), token.origin))
 }
 
@@ -221,7 +267,8 @@ pub fn patient_client(options: ClientOptions, console: Console) -> Result<Client
 }
 
 fn author(environment: &Environment) -> Author {
-    let user = ["USER", "LOGNAME", "USERNAME"].into_iter().find_map(|name| environment.variable(name));
+    let user =
+        ["USER", "LOGNAME", "USERNAME"].into_iter().find_map(|name| environment.variable(name));
     Author::for_this_process(user, Nonce::new(fastrand::u64(..)).to_string())
 }
 
@@ -235,8 +282,9 @@ pub fn block_on<T>(future: impl Future<Output = Result<T, Failure>>) -> Result<T
     // Otherwise the runtime's loop is compiled for each command.
     let future: LocalBoxFuture<'_, _> = Box::pin(future);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime =
-        runtime.map_err(|error| Failure::new(Exit::Failed, format!("cannot start the async runtime: {error}")))?;
+    let runtime = runtime.map_err(|error| {
+        Failure::new(Exit::Failed, format!("cannot start the async runtime: {error}"))
+    })?;
     let result = runtime.block_on(future);
     shut_down(runtime);
     result

@@ -19,7 +19,11 @@ pub fn change(
 }
 
 /// Like [`change`], within a runtime.
-pub async fn settling<T>(command: impl Future<Output = T>, session: &Session, console: Console) -> T {
+pub async fn settling<T>(
+    command: impl Future<Output = T>,
+    session: &Session,
+    console: Console,
+) -> T {
     let result = noting_delay(command, &session.cloud, LATE, console).await;
     settle(&session.cloud, session.spec(), console).await;
     result
@@ -46,7 +50,12 @@ pub async fn settle(cloud: &ConsistentCloud, spec: &ClusterSpec, console: Consol
 }
 
 /// Prints a note once if `work` has to wait for a late response.
-async fn noting_delay<T>(work: impl Future<Output = T>, cloud: &ConsistentCloud, note: &str, console: Console) -> T {
+async fn noting_delay<T>(
+    work: impl Future<Output = T>,
+    cloud: &ConsistentCloud,
+    note: &str,
+    console: Console,
+) -> T {
     let mut work = pin!(work);
     tokio::select! {
         biased;
@@ -68,12 +77,18 @@ mod tests {
     use crate::io::cloud::DynCloud;
     use crate::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock};
 
-    /// Writes a tag and settles. Returns how long that took, and whether another client's next list has the tag.
+    /// Writes a tag and settles. Returns how long that took, and whether another client's next list
+    /// has the tag.
     async fn write(consistency: &str, seed: u64) -> (Duration, bool) {
-        let text = format!("description = ''\nconsistency = {{ {consistency} }}\nworkload.base = 1.0");
+        let text =
+            format!("description = ''\nconsistency = {{ {consistency} }}\nworkload.base = 1.0");
         let scenario = Scenario::parse(&text, "late").unwrap();
-        let clock = Arc::new(TokioClock::starting_at(Timestamp::from_second(1_780_000_000).unwrap()));
-        let client = Arc::new(SimulatedCloud::new(SharedWorld::new(&scenario, seed, clock.clone()).unwrap(), clock));
+        let clock =
+            Arc::new(TokioClock::starting_at(Timestamp::from_second(1_780_000_000).unwrap()));
+        let client = Arc::new(SimulatedCloud::new(
+            SharedWorld::new(&scenario, seed, clock.clone()).unwrap(),
+            clock,
+        ));
         let (spec, base) = (scenario.cluster_spec(), client.droplets("web").await.unwrap()[0].id);
         sleep(Duration::from_secs(60)).await;
         let (cloud, started) = (ConsistentCloud::new(client.clone(), &spec.timing), Instant::now());
@@ -86,7 +101,10 @@ mod tests {
     async fn the_wait_is_about_as_long_as_the_lag() {
         for lag in [0, 1, 20, 60].map(Duration::from_secs) {
             let (time, is_shown) = write(&format!("lag = '{}s'", lag.as_secs()), 1).await;
-            assert!(is_shown && time <= lag * 2 && time <= lag + Duration::from_secs(8), "{lag:?}: {time:?}");
+            assert!(
+                is_shown && time <= lag * 2 && time <= lag + Duration::from_secs(8),
+                "{lag:?}: {time:?}"
+            );
         }
     }
 

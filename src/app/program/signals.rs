@@ -1,5 +1,5 @@
-//! Ctrl-C, SIGTERM, and the SIGHUP of a lost connection. They end the program immediately, unless a command listens to them.
-//! Commands only listen while they may change something.
+//! Ctrl-C, SIGTERM, and the SIGHUP of a lost connection. They end the program immediately, unless a
+//! command listens to them. Commands only listen while they may change something.
 
 use std::process::{Command, Stdio};
 use std::sync::LazyLock;
@@ -13,16 +13,22 @@ use super::console::Console;
 use super::exit::{Exit, Failure};
 
 /// The failure of a program that has not waited for the end of an interrupted operation.
-pub const ABANDONED: &str = "exited before the operation finished. Run `dropscale doctor --fix` to finish or undo it";
+pub const ABANDONED: &str =
+    "exited before the operation finished. Run `dropscale doctor --fix` to finish or undo it";
 
 /// Whether any listener of this process has received a signal.
 static IS_STOPPING: AtomicBool = AtomicBool::new(false);
 
-/// Whether the program was started with SIGHUP ignored, as under `nohup`. Reading that takes `unsafe` or Linux's `/proc`. But a child
-/// inherits it, so a shell tries it on itself.
+/// Whether the program was started with SIGHUP ignored, as under `nohup`. Reading that takes
+/// `unsafe` or Linux's `/proc`. But a child inherits it, so a shell tries it on itself.
 static IS_HANGUP_IGNORED: LazyLock<bool> = LazyLock::new(|| {
     let mut shell = Command::new("/bin/sh");
-    shell.args(["-c", "kill -HUP $$"]).env_clear().stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    shell
+        .args(["-c", "kill -HUP $$"])
+        .env_clear()
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
     shell.status().is_ok_and(|status| status.success())
 });
 
@@ -42,9 +48,11 @@ pub struct Signals {
 
 impl Signals {
     pub fn listen() -> Result<Self, Failure> {
-        let failed = |error| Failure::new(Exit::Failed, format!("cannot listen to signals: {error}"));
+        let failed =
+            |error| Failure::new(Exit::Failed, format!("cannot listen to signals: {error}"));
         let listen = |kind| signal(kind).map_err(failed);
-        let (interrupt, terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+        let (interrupt, terminate) =
+            (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
         let hangup = (!*IS_HANGUP_IGNORED).then(|| listen(SignalKind::hangup())).transpose()?;
         Ok(Self { interrupt, terminate, hangup, was_received: false })
     }
@@ -61,7 +69,8 @@ impl Signals {
         IS_STOPPING.store(true, Ordering::Relaxed);
     }
 
-    /// Runs `work`. The first signal cancels `stop`, so that the work can end early. The second signal abandons it.
+    /// Runs `work`. The first signal cancels `stop`, so that the work can end early. The second
+    /// signal abandons it.
     pub async fn guard<T>(
         &mut self,
         work: impl Future<Output = T>,

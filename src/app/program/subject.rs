@@ -1,5 +1,5 @@
-//! What the commands that change nothing in the cloud work on: a configured cluster, or a group of the account. A group has no
-//! [`Session`], which every operation needs.
+//! What the commands that change nothing in the cloud work on: a configured cluster, or a group of
+//! the account. A group has no [`Session`], which every operation needs.
 
 use std::sync::Arc;
 
@@ -11,17 +11,22 @@ use super::lookup::AccountListing;
 use super::session::{Session, connect};
 use crate::app::program::options::Global;
 use crate::config::{self, Config, Environment, Flags, TokenError};
-use crate::control::observe::{Allowance, Gap, Interest, WatchedMetrics, listing_requests, read_account};
+use crate::control::observe::{
+    Allowance, Gap, Interest, WatchedMetrics, listing_requests, read_account,
+};
 use crate::io::cloud::digitalocean::Client;
 use crate::io::cloud::{CloudError, DynCloud};
-use crate::model::cluster::{ClusterSpec, Group, GroupId, LogSource, Metric, Observation, Resources, Timing};
+use crate::model::cluster::{
+    ClusterSpec, Group, GroupId, LogSource, Metric, Observation, Resources, Timing,
+};
 use crate::model::policy::Policy;
 
 /// What watching needs. Pools are part of `droplet:read`.
 const READ_SCOPES: &str = "droplet:read, load_balancer:read and monitoring:read";
 
-const YIELDING: &str = "the metrics are unknown, because half of the token's requests for this minute are used. The rest is left \
-                        for logins and autoscaling. Try again in a minute";
+const YIELDING: &str = "the metrics are unknown, because half of the token's requests for this \
+                        minute are used. The rest is left for logins and autoscaling. Try again \
+                        in a minute";
 
 /// An account for which no cluster is configured.
 pub struct Unconfigured {
@@ -33,17 +38,23 @@ pub struct Unconfigured {
 
 impl Unconfigured {
     /// Returns `None` if a cluster is configured, or if the configuration has a mistake.
-    pub fn open(global: &Global, environment: &Environment, console: Console) -> Result<Option<Self>, Failure> {
-        let Some(config) = config::load_without_cluster(&global.flags, environment) else { return Ok(None) };
+    pub fn open(
+        global: &Global,
+        environment: &Environment,
+        console: Console,
+    ) -> Result<Option<Self>, Failure> {
+        let Some(config) = config::load_without_cluster(&global.flags, environment) else {
+            return Ok(None);
+        };
         let token = config::token(&global.flags, environment).map_err(|error| match error {
             TokenError::Missing { .. } => Failure::new(
                 Exit::Usage,
                 format!(
-                    "no configuration found, and no API token.\n\
-                     To try it without an account:  dropscale demo\n\
-                     To see your droplets:          set DIGITALOCEAN_ACCESS_TOKEN, or run `doctl auth init`\n\
-                     To set up autoscaling:         dropscale init\n\
-                     A token for looking needs {READ_SCOPES}"
+                    "no configuration found, and no API token.\nTo try it without an \
+                             account:  dropscale demo\nTo see your droplets:          set \
+                             DIGITALOCEAN_ACCESS_TOKEN, or run `doctl auth init`\nTo set up \
+                             autoscaling:         dropscale init\nA token for looking needs \
+                             {READ_SCOPES}"
                 ),
             ),
             error => error.into(),
@@ -53,13 +64,18 @@ impl Unconfigured {
     }
 
     /// Opens the account without its clusters, whether or not any are configured.
-    pub fn ignoring_clusters(global: &Global, environment: &Environment, console: Console) -> Result<Self, Failure> {
+    pub fn ignoring_clusters(
+        global: &Global,
+        environment: &Environment,
+        console: Console,
+    ) -> Result<Self, Failure> {
         let flags = &Flags { cluster: None, any_cluster: true, ..global.flags.clone() };
         let config = config::load_without_cluster(flags, environment)
             .map_or_else(|| config::load_ignoring_hooks(flags, environment), Ok)?;
         let hides_clusters = !config.clusters.is_empty();
         let config = Config { clusters: Vec::new(), chosen: None, ..config };
-        let (client, _) = connect(&config, config::token(flags, environment)?, flags, environment, console)?;
+        let (client, _) =
+            connect(&config, config::token(flags, environment)?, flags, environment, console)?;
         Ok(Self { config, client, hides_clusters })
     }
 
@@ -103,10 +119,16 @@ struct KnownAccount {
 }
 
 impl WatchedGroup {
-    pub fn new(account: Unconfigured, group: Group, listing: AccountListing, console: Console) -> Self {
+    pub fn new(
+        account: Unconfigured,
+        group: Group,
+        listing: AccountListing,
+        console: Console,
+    ) -> Self {
         let (AccountListing { resources, gaps }, timing) = (listing, Timing::default());
         let may_lack_droplets = !group.id.is_droplet() && gaps.iter().any(Gap::hides_droplets);
-        let (spec, policy) = (ClusterSpec::watched(&group.name, timing.clone()), Policy::watched(&group, &timing));
+        let (spec, policy) =
+            (ClusterSpec::watched(&group.name, timing.clone()), Policy::watched(&group, &timing));
         let metrics = WatchedMetrics::new(timing);
         let known = KnownAccount {
             resources,
@@ -133,19 +155,24 @@ impl WatchedGroup {
         self.known.lock().await.resources.clone()
     }
 
-    /// Returns each group of the account as it was last read, with the droplets that are listed under it.
+    /// Returns each group of the account as it was last read, with the droplets that are listed
+    /// under it.
     pub async fn parts(&self) -> Vec<(Group, Observation)> {
         let KnownAccount { resources, metrics, .. } = &*self.known.lock().await;
         let health = metrics.health(resources);
         let observe = |group: Group| {
-            let observation =
-                metrics.observation(&Group { members: group.listed.clone(), ..group.clone() }, resources, &health);
+            let observation = metrics.observation(
+                &Group { members: group.listed.clone(), ..group.clone() },
+                resources,
+                &health,
+            );
             (group, observation)
         };
         resources.groups().into_iter().map(observe).collect()
     }
 
-    /// Reads the group with these metrics, as far as the allowance goes. `None` also leaves out the health checks.
+    /// Reads the group with these metrics, as far as the allowance goes. `None` also leaves out the
+    /// health checks.
     pub async fn read(&self, metrics: Option<&[Metric]>) -> Result<Observation, CloudError> {
         let (client, known) = (&*self.account.client, &mut *self.known.lock().await);
         if !std::mem::take(&mut known.is_fresh) {
@@ -153,15 +180,23 @@ impl WatchedGroup {
         }
         known.allowance.spend(listing_requests(&known.resources).into(), client.usage());
         let (resources, group) = (&known.resources, known.resources.group(&self.group.id));
-        let observe = |metrics: &WatchedMetrics| metrics.observation(&group, resources, &metrics.health(resources));
-        let is_yielding = metrics.is_some_and(|metrics| !metrics.is_empty()) && client.is_minute_half_used();
+        let observe = |metrics: &WatchedMetrics| {
+            metrics.observation(&group, resources, &metrics.health(resources))
+        };
+        let is_yielding =
+            metrics.is_some_and(|metrics| !metrics.is_empty()) && client.is_minute_half_used();
         if !std::mem::replace(&mut known.is_yielding, is_yielding) && is_yielding {
             self.console.warn(YIELDING);
         }
         if let Some(metrics) = metrics.map(|metrics| if is_yielding { &[] } else { metrics }) {
             let mut interest = Interest::default();
-            let shares_droplets = |other: &Group| other.members.iter().any(|id| group.members.contains(id));
-            let around = if self.is_account() || group.id.is_droplet() { resources.groups() } else { Vec::new() };
+            let shares_droplets =
+                |other: &Group| other.members.iter().any(|id| group.members.contains(id));
+            let around = if self.is_account() || group.id.is_droplet() {
+                resources.groups()
+            } else {
+                Vec::new()
+            };
             for group in around.iter().filter(|other| shares_droplets(other)).chain([&group]) {
                 interest.add_balancer(group, metrics);
             }

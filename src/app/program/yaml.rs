@@ -72,8 +72,8 @@ mod tests {
             "a1": { "b1": [1, -2.5, "web001"], "c1": {}, "d1": [] },
             "list": [{ "name": "x y", "on": null }, [true, [{ "z": "" }]]],
         });
-        let yaml = "a1:\n  b1:\n    - 1\n    - -2.5\n    - web001\n  c1: {}\n  d1: []\nlist:\n  - name: \"x y\"\n    \
-                    \"on\": null\n  - - true\n    - - \"z\": \"\"\n";
+        let yaml = "a1:\n  b1:\n    - 1\n    - -2.5\n    - web001\n  c1: {}\n  d1: []\nlist:\n  - \
+                    name: \"x y\"\n    \"on\": null\n  - - true\n    - - \"z\": \"\"\n";
         assert_eq!(to_yaml(&document), yaml);
         assert_eq!(to_yaml(&json!("web: 1")), "\"web: 1\"\n");
     }
@@ -83,7 +83,21 @@ mod tests {
         for word in ["web-001", "s-1vcpu-1gb", "nyc3", "dropscale/config.toml"] {
             assert_eq!(text(word), word);
         }
-        for quoted in ["", "y", "No", "1e3", "0x1f", "~", "- a", "a: b", "a #b", "2026-12-17", ".5", "a\nb", "é"] {
+        for quoted in [
+            "",
+            "y",
+            "No",
+            "1e3",
+            "0x1f",
+            "~",
+            "- a",
+            "a: b",
+            "a #b",
+            "2026-12-17",
+            ".5",
+            "a\nb",
+            "é",
+        ] {
             assert_eq!(text(quoted), json!(quoted).to_string());
         }
     }

@@ -19,7 +19,8 @@ pub struct AutoArgs {
     /// Scale all configured clusters, with --watch
     #[arg(long, requires = "watch")]
     pub all: bool,
-    /// Serve metrics, health and the URL of scale.go on this address, with --watch, such as localhost:9184
+    /// Serve metrics, health and the URL of scale.go on this address, with --watch, such as
+    /// localhost:9184
     #[arg(long, value_name = "ADDRESS", requires = "watch", value_parser = listen_address)]
     pub listen: Option<SocketAddr>,
     /// File with the secret that requests to --listen must send to scale the cluster
@@ -30,7 +31,9 @@ pub struct AutoArgs {
 /// Parses the address of a server, such as `localhost:9184`.
 pub fn listen_address(text: &str) -> Result<SocketAddr, String> {
     if let Some(port) = text.strip_prefix(':') {
-        return Err(format!("write 127.0.0.1:{port} for this machine only, or 0.0.0.0:{port} for all"));
+        return Err(format!(
+            "write 127.0.0.1:{port} for this machine only, or 0.0.0.0:{port} for all"
+        ));
     }
     // A name can have an IPv6 address too, which fewer programs try first.
     let address = text.to_socket_addrs().ok().and_then(Iterator::min);

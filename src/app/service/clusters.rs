@@ -1,4 +1,5 @@
-//! The clusters that are served. Each has a worker of its own, so that a new configuration only restarts what it changes.
+//! The clusters that are served. Each has a worker of its own, so that a new configuration only
+//! restarts what it changes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,8 @@ use crate::app::program::unfinished::unfinished;
 use crate::config::Config;
 use crate::control::recording::{RecentAnomalies, record_live, record_state};
 use crate::control::worker::{
-    self, AppState, ClusterSetup, ClusterState, ConnectionState, Handle, Reviews, Setup, start_reviews,
+    self, AppState, ClusterSetup, ClusterState, ConnectionState, Handle, Reviews, Setup,
+    start_reviews,
 };
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{ClusterSpec, elapsed};
@@ -53,7 +55,11 @@ impl Running {
     }
 
     pub fn certificate_problems(&self) -> Vec<CertificateProblem> {
-        self.reviews.borrow().get(self.name()).map(|review| review.certificates.clone()).unwrap_or_default()
+        self.reviews
+            .borrow()
+            .get(self.name())
+            .map(|review| review.certificates.clone())
+            .unwrap_or_default()
     }
 
     /// Returns true if the last successful refresh is recent.
@@ -99,16 +105,23 @@ pub struct Clusters<'a> {
 
 impl<'a> Clusters<'a> {
     pub fn start(session: &'a Session, args: &'a AutoArgs, console: Console) -> Self {
-        let mut clusters = Self { session, args, console, wanted: Vec::new(), running: watch::Sender::default() };
+        let mut clusters =
+            Self { session, args, console, wanted: Vec::new(), running: watch::Sender::default() };
         clusters.configure(&session.config);
-        clusters.running.send_replace(clusters.wanted.iter().map(|config| clusters.start_one(config)).collect());
+        clusters.running.send_replace(
+            clusters.wanted.iter().map(|config| clusters.start_one(config)).collect(),
+        );
         clusters
     }
 
     /// Sets the configuration that [`Self::apply_configuration`] applies.
     pub fn configure(&mut self, config: &Config) {
         let select = |index| Arc::new(Config { chosen: Some(index), ..config.clone() });
-        let all = if self.args.all { 0..config.clusters.len() } else { config.selected()..config.selected() + 1 };
+        let all = if self.args.all {
+            0..config.clusters.len()
+        } else {
+            config.selected()..config.selected() + 1
+        };
         self.wanted = all.map(select).collect();
     }
 
@@ -118,16 +131,23 @@ impl<'a> Clusters<'a> {
     }
 
     pub fn names(&self) -> String {
-        self.wanted.iter().map(|config| config.cluster().spec.name.as_str()).collect::<Vec<_>>().join(", ")
+        self.wanted
+            .iter()
+            .map(|config| config.cluster().spec.name.as_str())
+            .collect::<Vec<_>>()
+            .join(", ")
     }
 
-    /// Stops and starts workers as the configuration requires. A cluster that is being scaled continues until that is finished.
+    /// Stops and starts workers as the configuration requires. A cluster that is being scaled
+    /// continues until that is finished.
     pub async fn apply_configuration(&self) {
         let running = self.running.borrow().clone();
-        let is_wanted = |cluster: &Arc<Running>| self.wanted.iter().any(|config| cluster.has(config));
+        let is_wanted =
+            |cluster: &Arc<Running>| self.wanted.iter().any(|config| cluster.has(config));
         let (mut kept, ended): (Vec<_>, Vec<_>) =
             running.into_iter().partition(|cluster| is_wanted(cluster) || cluster.is_operating());
-        let is_missing = |config: &&Arc<Config>| !kept.iter().any(|c| c.name() == config.cluster().spec.name);
+        let is_missing =
+            |config: &&Arc<Config>| !kept.iter().any(|c| c.name() == config.cluster().spec.name);
         let missing: Vec<_> = self.wanted.iter().filter(is_missing).collect();
         if missing.is_empty() && ended.is_empty() {
             return;
@@ -141,9 +161,10 @@ impl<'a> Clusters<'a> {
         let (session, cluster, every) = (self.session, config.cluster(), self.args.every);
         let mut spec = ClusterSpec::clone(&cluster.spec);
         spec.timing.poll = every;
-        let setup = ClusterSetup { spec: Arc::new(spec), policy: Arc::clone(&cluster.policy), auto: true };
-        // Metrics that no decision needs are only fetched if someone can see them. Without changes, only a focused cluster is
-        // refreshed at the full rate.
+        let setup =
+            ClusterSetup { spec: Arc::new(spec), policy: Arc::clone(&cluster.policy), auto: true };
+        // Metrics that no decision needs are only fetched if someone can see them. Without changes,
+        // only a focused cluster is refreshed at the full rate.
         let is_focused = self.args.listen.is_some() || config.read_only || session.dry_run;
         let setup = Setup {
             focus: is_focused.then_some(0),

@@ -1,5 +1,6 @@
-//! Tells `info --check` which file the service reads. `systemctl reload` runs that first with the default file, but an override of the
-//! unit may name another one, and the service hides its command line from other processes.
+//! Tells `info --check` which file the service reads. `systemctl reload` runs that first with the
+//! default file, but an override of the unit may name another one, and the service hides its
+//! command line from other processes.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -11,15 +12,21 @@ use crate::util::hang::{FILE_LIMIT, block_unless_hanging};
 
 /// It has the ID of the service's process, a space, and the path.
 fn file(environment: &Environment) -> Option<PathBuf> {
-    Some(Path::new(environment.variable("STATE_DIRECTORY")?.split(':').next()?).join("config-in-use"))
+    Some(
+        Path::new(environment.variable("STATE_DIRECTORY")?.split(':').next()?)
+            .join("config-in-use"),
+    )
 }
 
 /// Does nothing without systemd. If it fails, a reload checks the file that the unit names.
 pub fn publish(config: &Config, environment: &Environment) {
     let path = config.file.as_ref().and_then(|path| std::path::absolute(path).ok());
     if let Some((file, path)) = file(environment).zip(path) {
-        let content = [format!("{} ", std::process::id()).as_bytes(), path.as_os_str().as_bytes()].concat();
-        let _ = block_unless_hanging(file.display().to_string(), FILE_LIMIT, move || fs::write(file, content));
+        let content =
+            [format!("{} ", std::process::id()).as_bytes(), path.as_os_str().as_bytes()].concat();
+        let _ = block_unless_hanging(file.display().to_string(), FILE_LIMIT, move || {
+            fs::write(file, content)
+        });
     }
 }
 

@@ -1,4 +1,5 @@
-//! The documents of `auto` and `status` for the last evaluation of a service. Scripts get one for each evaluation.
+//! The documents of `auto` and `status` for the last evaluation of a service. Scripts get one for
+//! each evaluation.
 
 use std::sync::Arc;
 
@@ -18,7 +19,11 @@ pub const NOT_READ: &str = "the cluster was not read yet. Try again in a few sec
 pub const STOPPED: &str = "dropscale was stopped. The next run finishes the operation";
 
 /// Prints one line for each evaluation until the worker ends.
-pub async fn print(config: Arc<Config>, mut states: watch::Receiver<Arc<AppState>>, console: Console) {
+pub async fn print(
+    config: Arc<Config>,
+    mut states: watch::Receiver<Arc<AppState>>,
+    console: Console,
+) {
     let mut printed = None;
     while states.wait_for(|state| refreshed_at(&state.clusters[0]) != printed).await.is_ok() {
         let connection = states.borrow().clusters[0].connection.clone();
@@ -43,7 +48,11 @@ fn refreshed_at(cluster: &ClusterState) -> Option<Timestamp> {
 }
 
 /// Returns the document of `status` for the last evaluation.
-pub fn status(config: &Config, state: &AppState, certificates: &[CertificateProblem]) -> Result<Value, String> {
+pub fn status(
+    config: &Config,
+    state: &AppState,
+    certificates: &[CertificateProblem],
+) -> Result<Value, String> {
     let evaluation = &evaluation(&state.clusters[0])?;
     let (policy, command_flags) = (&config.cluster().policy, &ClusterFlags::default());
     Ok(json::status(StatusValues {
@@ -56,13 +65,20 @@ pub fn status(config: &Config, state: &AppState, certificates: &[CertificateProb
     }))
 }
 
-/// Returns the document of `auto` for the last evaluation. Waits until the operation that it started has ended.
-pub async fn auto(config: &Config, states: &mut watch::Receiver<Arc<AppState>>) -> Result<Value, String> {
+/// Returns the document of `auto` for the last evaluation. Waits until the operation that it
+/// started has ended.
+pub async fn auto(
+    config: &Config,
+    states: &mut watch::Receiver<Arc<AppState>>,
+) -> Result<Value, String> {
     let state = Arc::clone(&states.borrow());
     let (document, evaluation) = (status(config, &state, &[])?, evaluation(&state.clusters[0])?);
     let result = if is_scaling(&state.clusters[0]) {
-        let ended = states.wait_for(|state| !is_scaling(&state.clusters[0])).await.map_err(|_| STOPPED)?;
-        AutoResult::Operation(Box::new(ended.clusters[0].operation.as_deref().ok_or(STOPPED)?.clone()))
+        let ended =
+            states.wait_for(|state| !is_scaling(&state.clusters[0])).await.map_err(|_| STOPPED)?;
+        AutoResult::Operation(Box::new(
+            ended.clusters[0].operation.as_deref().ok_or(STOPPED)?.clone(),
+        ))
     } else if let Some(refusal) = state.refusal() {
         AutoResult::plan(&evaluation, &config.cluster().spec, refusal)
     } else {
@@ -72,16 +88,20 @@ pub async fn auto(config: &Config, states: &mut watch::Receiver<Arc<AppState>>) 
 }
 
 fn evaluation(cluster: &ClusterState) -> Result<Evaluation, String> {
-    let (observation, decision) = cluster.observation.clone().zip(cluster.decision.clone()).ok_or(NOT_READ)?;
+    let (observation, decision) =
+        cluster.observation.clone().zip(cluster.decision.clone()).ok_or(NOT_READ)?;
     let (findings, policy) = (Arc::clone(&cluster.findings), Arc::clone(&cluster.policy));
     Ok(Evaluation { observation, decision, findings, policy })
 }
 
-/// Returns true from the start of an operation until its end. `is_operating` is only true after its first step.
+/// Returns true from the start of an operation until its end. `is_operating` is only true after its
+/// first step.
 fn is_scaling(cluster: &ClusterState) -> bool {
     let last = cluster.events.iter().rev().find_map(|event| match event.kind {
         EventKind::OperationStarted { .. } => Some(true),
-        EventKind::OperationEnded { .. } | EventKind::OperationCrashed(_) | EventKind::TaskCrashed(_) => Some(false),
+        EventKind::OperationEnded { .. }
+        | EventKind::OperationCrashed(_)
+        | EventKind::TaskCrashed(_) => Some(false),
         _ => None,
     });
     last == Some(true)

@@ -1,5 +1,5 @@
-//! The operations of the function `scale.go`, called like a web function: `/?op=status`, or with `op` in the body. The documents
-//! are the same.
+//! The operations of the function `scale.go`, called like a web function: `/?op=status`, or with
+//! `op` in the body. The documents are the same.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -18,7 +18,8 @@ use crate::io::cloud::DynCloud;
 use crate::io::cloud::digitalocean::Client;
 use crate::model::policy::Refusal;
 
-/// How long the API's own description of the droplets is kept, so that no client can use up the API requests.
+/// How long the API's own description of the droplets is kept, so that no client can use up the API
+/// requests.
 const CACHE_TIME: Duration = Duration::from_secs(60);
 
 /// The API's droplets of a cluster, or why they could not be read.
@@ -26,14 +27,19 @@ type DropletDocuments = Result<Vec<Value>, String>;
 
 pub type Parameters = BTreeMap<String, String>;
 
-/// Reads the parameters in a query and in a body, which is a JSON object or a form. Those in the body take precedence, as they did for
-/// the function. The content type does not matter, since timers often send none.
+/// Reads the parameters in a query and in a body, which is a JSON object or a form. Those in the
+/// body take precedence, as they did for the function. The content type does not matter, since
+/// timers often send none.
 pub fn parameters(query: &str, body: &[u8]) -> Parameters {
     let form = |text| form_urlencoded::parse(text).into_owned();
     let mut parameters: Parameters = form(query.as_bytes()).collect();
     match serde_json::from_slice::<Map<String, Value>>(body) {
         Ok(object) => {
-            parameters.extend(object.into_iter().filter_map(|(name, value)| Some((name, value.as_str()?.to_owned()))));
+            parameters.extend(
+                object
+                    .into_iter()
+                    .filter_map(|(name, value)| Some((name, value.as_str()?.to_owned()))),
+            );
         }
         Err(_) => parameters.extend(form(body)),
     }
@@ -54,8 +60,15 @@ impl Function {
     }
 
     /// Returns the document of an operation. Only trusted clients can change anything.
-    pub async fn run(&self, parameters: &Parameters, clusters: &[Arc<Running>], is_trusted: bool) -> Value {
-        self.answer(parameters, clusters, is_trusted).await.unwrap_or_else(|error| json!({ "error": error }))
+    pub async fn run(
+        &self,
+        parameters: &Parameters,
+        clusters: &[Arc<Running>],
+        is_trusted: bool,
+    ) -> Value {
+        self.answer(parameters, clusters, is_trusted)
+            .await
+            .unwrap_or_else(|error| json!({ "error": error }))
     }
 
     async fn answer(
@@ -66,17 +79,23 @@ impl Function {
     ) -> Result<Value, String> {
         let operation = parameters.get("op").map_or("", String::as_str);
         if !["info", "status", "up", "down", "auto"].contains(&operation) {
-            return Err("unknown operation. Add ?op=info, status, up, down or auto to the URL".to_owned());
+            return Err(
+                "unknown operation. Add ?op=info, status, up, down or auto to the URL".to_owned()
+            );
         }
         let cluster = find(clusters, parameters.get("cluster").map(String::as_str))?;
         if !is_trusted && !["info", "status"].contains(&operation) {
-            return Err("send the secret of --secret-file in the header X-Require-Whisk-Auth".to_owned());
+            return Err(
+                "send the secret of --secret-file in the header X-Require-Whisk-Auth".to_owned()
+            );
         }
         match operation {
             "info" => self.info(cluster).await,
-            "status" => {
-                documents::status(&cluster.config, &*self.current_state(cluster)?, &cluster.certificate_problems())
-            }
+            "status" => documents::status(
+                &cluster.config,
+                &*self.current_state(cluster)?,
+                &cluster.certificate_problems(),
+            ),
             "auto" => {
                 self.current_state(cluster)?;
                 // The service scales automatically.
@@ -97,10 +116,13 @@ impl Function {
     async fn droplets(&self, running: &Running) -> DropletDocuments {
         let spec = &running.config.cluster().spec;
         let mut cache = self.droplets.lock().await;
-        if let Some((_, droplets)) = cache.get(&spec.name).filter(|(at, _)| at.elapsed() < CACHE_TIME) {
+        if let Some((_, droplets)) =
+            cache.get(&spec.name).filter(|(at, _)| at.elapsed() < CACHE_TIME)
+        {
             return droplets.clone();
         }
-        let droplets = self.client.droplet_documents(&spec.tag).await.map_err(|error| error.explain());
+        let droplets =
+            self.client.droplet_documents(&spec.tag).await.map_err(|error| error.explain());
         cache.insert(spec.name.clone(), (Instant::now(), droplets.clone()));
         droplets
     }
@@ -110,7 +132,9 @@ impl Function {
         let state = running.state();
         match &state.clusters[0] {
             cluster if running.is_current(cluster, self.client.clock().now()) => Ok(state),
-            ClusterState { connection: ConnectionState::Failing { error, .. }, .. } => Err(error.clone()),
+            ClusterState { connection: ConnectionState::Failing { error, .. }, .. } => {
+                Err(error.clone())
+            }
             _ => Err(documents::NOT_READ.to_owned()),
         }
     }
@@ -121,10 +145,15 @@ fn find<'a>(clusters: &'a [Arc<Running>], name: Option<&str>) -> Result<&'a Runn
     let names = || clusters.iter().map(|cluster| cluster.name()).collect::<Vec<_>>().join(", ");
     match (name, clusters) {
         (None, [only]) => Ok(only),
-        (None, _) => Err(format!("several clusters are configured. Add &cluster=NAME to the URL: {}", names())),
+        (None, _) => Err(format!(
+            "several clusters are configured. Add &cluster=NAME to the URL: {}",
+            names()
+        )),
         (Some(name), _) => {
             let cluster = clusters.iter().find(|cluster| cluster.name() == name);
-            cluster.map(AsRef::as_ref).ok_or_else(|| format!("unknown cluster (configured: {})", names()))
+            cluster
+                .map(AsRef::as_ref)
+                .ok_or_else(|| format!("unknown cluster (configured: {})", names()))
         }
     }
 }
@@ -150,7 +179,9 @@ async fn scale(running: &Running, kind: &OperationKind) -> Value {
     let Ok(state) = result.map(|state| Arc::clone(&state)) else { return refused(STOPPED) };
     let cluster = &state.clusters[0];
     match (ending(cluster, kind, before), &cluster.operation) {
-        (Some(Event { kind: EventKind::OperationEnded { .. }, .. }), Some(ended)) => operation(ended),
+        (Some(Event { kind: EventKind::OperationEnded { .. }, .. }), Some(ended)) => {
+            operation(ended)
+        }
         (event, _) => refused(&event.map_or_else(String::new, Event::text)),
     }
 }
@@ -161,12 +192,18 @@ fn plan(state: &AppState, kind: &OperationKind) -> Result<Operation, String> {
     if let Some(refusal) = state.refusal() {
         return Err(refusal.to_string());
     }
-    let plan = Change::of_key(kind.key, None).and_then(|change| cluster.plan_change(&change)).ok_or_else(unknown)?;
+    let plan = Change::of_key(kind.key, None)
+        .and_then(|change| cluster.plan_change(&change))
+        .ok_or_else(unknown)?;
     Ok(Operation::requested(plan.map_err(|refusal| cluster.explain(&refusal))?.change))
 }
 
 /// Returns the event that ends an operation, if it is newer than `before`, an event's id and count.
-fn ending<'a>(cluster: &'a ClusterState, wanted: &OperationKind, before: Option<(u64, u32)>) -> Option<&'a Event> {
+fn ending<'a>(
+    cluster: &'a ClusterState,
+    wanted: &OperationKind,
+    before: Option<(u64, u32)>,
+) -> Option<&'a Event> {
     let is_ending = |event: &&Event| match &event.kind {
         EventKind::OperationEnded { kind, .. }
         | EventKind::OperationRefused { kind, .. }
@@ -174,5 +211,10 @@ fn ending<'a>(cluster: &'a ClusterState, wanted: &OperationKind, before: Option<
         EventKind::OperationCrashed(_) => true,
         _ => false,
     };
-    cluster.events.iter().rev().take_while(|event| Some((event.id, event.count)) > before).find(is_ending)
+    cluster
+        .events
+        .iter()
+        .rev()
+        .take_while(|event| Some((event.id, event.count)) > before)
+        .find(is_ending)
 }

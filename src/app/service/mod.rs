@@ -1,8 +1,9 @@
 //! `auto --watch`: scales clusters until it is stopped, without a terminal. What happens is logged.
 //!
-//! `clusters` runs the workers, and `documents` prints their evaluations for programs. `alerts` finds events that users should
-//! know about, `incident` sums them up at their end, `notify` queues them, and `send` sends one.
-//! `server` answers HTTP requests with the page of `metrics` and the operations of `function`.
+//! `clusters` runs the workers, and `documents` prints their evaluations for programs. `alerts`
+//! finds events that users should know about, `incident` sums them up at their end, `notify` queues
+//! them, and `send` sends one. `server` answers HTTP requests with the page of `metrics` and the
+//! operations of `function`.
 
 mod alerts;
 mod args;
@@ -75,13 +76,16 @@ pub async fn run(
     if let Some((listener, secret)) = listener {
         let address = listener.local_addr()?;
         let (client, origin) = (session.client.clone(), session.token_origin.clone());
-        tokio::spawn(Server::new(clusters.running(), client, origin, secret, address).serve(listener));
+        tokio::spawn(
+            Server::new(clusters.running(), client, origin, secret, address).serve(listener),
+        );
         tracing::info!("Listening on http://{address}");
     }
     let mut notifier = Notifier::start(&session.subscriptions);
     tracing::info!("Started dropscale {} for {}", env!("CARGO_PKG_VERSION"), clusters.names());
     let (mut alerts, mut heartbeat) = (HashMap::new(), Heartbeat::default());
-    let mut file = ConfigFile { args, global, environment, session: &session, watch, is_invalid: false };
+    let mut file =
+        ConfigFile { args, global, environment, session: &session, watch, is_invalid: false };
     let mut checks = interval(CHECK_INTERVAL);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -138,7 +142,8 @@ async fn send_notifications(
 ) {
     let running = clusters.running().borrow().clone();
     for cluster in running {
-        let (alerts, state) = (alerts.entry(cluster.name().to_owned()).or_default(), cluster.state());
+        let (alerts, state) =
+            (alerts.entry(cluster.name().to_owned()).or_default(), cluster.state());
         alerts.set_certificates(cluster.certificate_problems());
         for mut notification in alerts.update(&state.clusters[0], clusters.now()) {
             // No event of the worker reports it.
@@ -146,12 +151,19 @@ async fn send_notifications(
                 tracing::warn!(cluster = cluster.name(), "{}", notification.text);
             }
             if let Some((recorder, since)) = recorder.zip(notification.ends_incident)
-                && let Some(headline) = incident::headline(recorder, &state.clusters[0], since).await
+                && let Some(headline) =
+                    incident::headline(recorder, &state.clusters[0], since).await
             {
                 notification.text = format!("{RESOLVED}: {headline}");
             }
-            let odd = cluster.anomalies.as_ref().map(|odd| odd.borrow().clone()).unwrap_or_default();
-            if !odd.is_empty() && matches!(notification.event, AlertEvent::ServerErrors | AlertEvent::DropletFailing) {
+            let odd =
+                cluster.anomalies.as_ref().map(|odd| odd.borrow().clone()).unwrap_or_default();
+            if !odd.is_empty()
+                && matches!(
+                    notification.event,
+                    AlertEvent::ServerErrors | AlertEvent::DropletFailing
+                )
+            {
                 notification.text = format!(
                     "{}. Anomalies: {}",
                     notification.text,
@@ -181,8 +193,8 @@ struct ConfigFile<'a> {
 impl ConfigFile<'_> {
     /// Reads it again. An invalid one changes nothing.
     async fn read(&mut self, clusters: &Clusters<'_>, notifier: &mut Notifier) -> Option<Config> {
-        const PROBLEM: &str =
-            "the configuration is invalid. dropscale goes on with the old one, but cannot be restarted";
+        const PROBLEM: &str = "the configuration is invalid. dropscale goes on with the old one, \
+                               but cannot be restarted";
         let flags = Flags { any_cluster: self.args.all, ..self.global.flags.clone() };
         let loaded = self.watch.load(&flags, self.environment).await?;
         if std::mem::replace(&mut self.is_invalid, loaded.is_err()) != self.is_invalid {
@@ -190,15 +202,27 @@ impl ConfigFile<'_> {
             let (event, resolved, text) = if self.is_invalid {
                 (AlertEvent::CannotScale, None, format!("{PROBLEM}. See its log"))
             } else {
-                (AlertEvent::Recovered, Some(AlertEvent::CannotScale), "The configuration is valid again".to_owned())
+                (
+                    AlertEvent::Recovered,
+                    Some(AlertEvent::CannotScale),
+                    "The configuration is valid again".to_owned(),
+                )
             };
             for cluster in clusters.running().borrow().iter() {
-                notifier.send(&Notification::new(cluster.name(), event, resolved, &text, clusters.now()));
+                notifier.send(&Notification::new(
+                    cluster.name(),
+                    event,
+                    resolved,
+                    &text,
+                    clusters.now(),
+                ));
             }
         }
         let ProgramConfig { config, hooks, subscriptions, .. } = loaded
             .inspect_err(|errors| {
-                tracing::error!("Keeping the old configuration, because the new one is invalid: {errors}");
+                tracing::error!(
+                    "Keeping the old configuration, because the new one is invalid: {errors}"
+                );
             })
             .ok()?;
         config.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));

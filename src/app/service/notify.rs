@@ -1,4 +1,5 @@
-//! Sends notifications. Each receiver has a queue and a task of its own, so that a slow one delays nothing else.
+//! Sends notifications. Each receiver has a queue and a task of its own, so that a slow one delays
+//! nothing else.
 
 use std::time::Duration;
 
@@ -35,7 +36,8 @@ pub struct Notifier {
 impl Notifier {
     /// Starts a task for each receiver on the current runtime. They end with this value.
     pub fn start(config: &[Subscription]) -> Self {
-        let mut notifier = Self { receivers: Vec::new(), last_heartbeat: None, heartbeats: Vec::new() };
+        let mut notifier =
+            Self { receivers: Vec::new(), last_heartbeat: None, heartbeats: Vec::new() };
         notifier.configure(config);
         notifier
     }
@@ -44,7 +46,8 @@ impl Notifier {
     pub fn configure(&mut self, config: &[Subscription]) {
         let mut old = std::mem::take(&mut self.receivers);
         let keep_or_start = |notify: &Subscription| {
-            if let Some(index) = old.iter().position(|(known, _)| known.receiver == notify.receiver) {
+            if let Some(index) = old.iter().position(|(known, _)| known.receiver == notify.receiver)
+            {
                 return (notify.clone(), old.swap_remove(index).1);
             }
             let (sender, queue) = mpsc::channel(MAX_WAITING);
@@ -58,7 +61,8 @@ impl Notifier {
         self.receivers = config.iter().map(keep_or_start).collect();
     }
 
-    /// Sends a heartbeat each minute, so that an outside service notices when this one dies. Call it more often.
+    /// Sends a heartbeat each minute, so that an outside service notices when this one dies. Call
+    /// it more often.
     pub fn send_heartbeat(&mut self) {
         if self.last_heartbeat.is_some_and(|at| at.elapsed() < HEARTBEAT_INTERVAL) {
             return;
@@ -66,7 +70,9 @@ impl Notifier {
         self.last_heartbeat = Some(Instant::now());
         self.heartbeats.retain(|(_, task)| !task.is_finished());
         for (Subscription { receiver, .. }, _) in &self.receivers {
-            if matches!(receiver, Receiver::Heartbeat(_)) && self.heartbeats.iter().all(|(busy, _)| busy != receiver) {
+            if matches!(receiver, Receiver::Heartbeat(_))
+                && self.heartbeats.iter().all(|(busy, _)| busy != receiver)
+            {
                 self.heartbeats.push((receiver.clone(), tokio::spawn(beat(receiver.clone()))));
             }
         }
@@ -74,10 +80,16 @@ impl Notifier {
 
     /// Queues a notification for everyone who wants it.
     pub fn send(&self, notification: &Notification) {
-        for (notify, queue) in self.receivers.iter().filter(|(notify, _)| notify.events.contains(&notification.event)) {
+        for (notify, queue) in
+            self.receivers.iter().filter(|(notify, _)| notify.events.contains(&notification.event))
+        {
             if queue.try_send((Instant::now(), notification.clone())).is_err() {
                 let cluster = notification.cluster.as_str();
-                tracing::error!(cluster, "Dropped a notification: {} does not accept any", notify.receiver);
+                tracing::error!(
+                    cluster,
+                    "Dropped a notification: {} does not accept any",
+                    notify.receiver
+                );
             }
         }
     }
@@ -91,8 +103,9 @@ async fn beat(receiver: Receiver) {
     }
 }
 
-/// Sends each notification until the receiver accepts it, or rejects it for good. One that fails is sent again together with the
-/// next ones, in their order, so that it does not hold them up. Only a receiver that asks for a pause holds them all up.
+/// Sends each notification until the receiver accepts it, or rejects it for good. One that fails is
+/// sent again together with the next ones, in their order, so that it does not hold them up. Only a
+/// receiver that asks for a pause holds them all up.
 async fn deliver(
     receiver: String,
     mut queue: mpsc::Receiver<(Instant, Notification)>,
@@ -116,7 +129,10 @@ async fn deliver(
         while let Some((index, (created_at, notification))) = due.next() {
             let Err(error) = send(&notification).await else { continue };
             let cluster = notification.cluster.as_str();
-            if matches!(error, SendError::Rejected(_)) || created_at.elapsed() > MAX_AGE || queue.is_closed() {
+            if matches!(error, SendError::Rejected(_))
+                || created_at.elapsed() > MAX_AGE
+                || queue.is_closed()
+            {
                 tracing::error!(cluster, "Dropped a notification: {receiver} failed ({error})");
                 continue;
             }
@@ -157,7 +173,8 @@ mod tests {
         }
     }
 
-    /// Delivers notifications until the time is over. Returns the ids of all attempts, and when they were made.
+    /// Delivers notifications until the time is over. Returns the ids of all attempts, and when
+    /// they were made.
     async fn attempts(
         notifications: &[(u64, &str)],
         seconds: u64,
@@ -166,11 +183,12 @@ mod tests {
         let (sender, queue) = mpsc::channel(MAX_WAITING);
         let (started_at, sent) = (Instant::now(), Mutex::new(Vec::new()));
         let at = |second| started_at + Duration::from_secs(second);
-        let deliver = deliver("the receiver".to_owned(), queue, async |notification: &Notification| {
-            let now = started_at.elapsed().as_secs();
-            sent.lock().unwrap().push((now, notification.id.clone()));
-            result(now, &notification.id)
-        });
+        let deliver =
+            deliver("the receiver".to_owned(), queue, async |notification: &Notification| {
+                let now = started_at.elapsed().as_secs();
+                sent.lock().unwrap().push((now, notification.id.clone()));
+                result(now, &notification.id)
+            });
         let create = async {
             for (second, id) in notifications {
                 tokio::time::sleep_until(at(*second)).await;
@@ -191,7 +209,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_notification_that_fails_does_not_hold_up_the_next_one() {
-        let result = |_, id: &str| if id == "bad" { Err(http_error(StatusCode::BAD_GATEWAY, None)) } else { Ok(()) };
+        let result = |_, id: &str| {
+            if id == "bad" { Err(http_error(StatusCode::BAD_GATEWAY, None)) } else { Ok(()) }
+        };
         let attempts = attempts(&[(0, "bad"), (1000, "good")], 2000, result).await;
         assert!(attempts.contains(&attempt(1000, "good")), "{attempts:?}");
         assert!(attempts.iter().any(|(second, id)| id == "bad" && *second > 1000), "{attempts:?}");
@@ -199,10 +219,16 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn notifications_arrive_in_their_order_after_an_outage() {
-        let result = |now, _: &str| if now < 100 { Err(http_error(StatusCode::BAD_GATEWAY, None)) } else { Ok(()) };
-        let mut attempts = attempts(&[(0, "first"), (10, "second"), (20, "third")], 1000, result).await;
+        let result = |now, _: &str| {
+            if now < 100 { Err(http_error(StatusCode::BAD_GATEWAY, None)) } else { Ok(()) }
+        };
+        let mut attempts =
+            attempts(&[(0, "first"), (10, "second"), (20, "third")], 1000, result).await;
         attempts.retain(|(second, _)| *second >= 100);
-        assert_eq!(attempts.iter().map(|(_, id)| id.as_str()).collect::<Vec<_>>(), ["first", "second", "third"]);
+        assert_eq!(
+            attempts.iter().map(|(_, id)| id.as_str()).collect::<Vec<_>>(),
+            ["first", "second", "third"]
+        );
     }
 
     #[tokio::test(start_paused = true)]
@@ -210,15 +236,32 @@ mod tests {
         let busy = || http_error(StatusCode::TOO_MANY_REQUESTS, Some(Duration::from_secs(90)));
         let result = |now, _: &str| if now < 90 { Err(busy()) } else { Ok(()) };
         let attempts = attempts(&[(0, "first"), (0, "second"), (30, "third")], 1000, result).await;
-        assert_eq!(attempts, [attempt(0, "first"), attempt(90, "first"), attempt(90, "second"), attempt(90, "third")]);
+        assert_eq!(
+            attempts,
+            [
+                attempt(0, "first"),
+                attempt(90, "first"),
+                attempt(90, "second"),
+                attempt(90, "third")
+            ]
+        );
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_notification_is_retried_for_a_day_unless_it_is_rejected() {
-        let last = async |status| attempts(&[(0, "only")], 200_000, |_, _| Err(http_error(status, None))).await.pop();
-        for status in [StatusCode::INTERNAL_SERVER_ERROR, StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS] {
+        let last = async |status| {
+            attempts(&[(0, "only")], 200_000, |_, _| Err(http_error(status, None))).await.pop()
+        };
+        for status in [
+            StatusCode::INTERNAL_SERVER_ERROR,
+            StatusCode::REQUEST_TIMEOUT,
+            StatusCode::TOO_MANY_REQUESTS,
+        ] {
             let (second, _) = last(status).await.unwrap();
-            assert!((86_400..86_400 + MAX_DELAY.as_secs() + 1).contains(&second), "{status}: {second}");
+            assert!(
+                (86_400..86_400 + MAX_DELAY.as_secs() + 1).contains(&second),
+                "{status}: {second}"
+            );
         }
         assert_eq!(last(StatusCode::BAD_REQUEST).await, Some(attempt(0, "only")));
     }

@@ -63,8 +63,11 @@ pub(super) async fn send(receiver: &Receiver, notification: &Value) -> Result<()
             request(url, Some(slack_message(&text).to_string())).await
         }
         Receiver::Command(words) => {
-            let (words, variables) = (words.clone(), VARIABLES.map(|(variable, name)| (variable, field(name))).into());
-            let result = Processes.run(HookCall { words, variables, limit: TIMEOUT, has_output: true }).await;
+            let (words, variables) =
+                (words.clone(), VARIABLES.map(|(variable, name)| (variable, field(name))).into());
+            let result = Processes
+                .run(HookCall { words, variables, limit: TIMEOUT, has_output: true })
+                .await;
             result.map(drop).map_err(|error| SendError::Temporary(error.to_string()))
         }
     }
@@ -93,10 +96,12 @@ fn slack_message(text: &str) -> Value {
 /// Posts a JSON document, or only gets the URL.
 async fn request(url: &SecretUrl, body: Option<String>) -> Result<(), SendError> {
     let url = url.expose().clone();
-    let (is_local, is_encrypted) = (url.host_str().is_some_and(is_loopback), url.scheme() == "https");
+    let (is_local, is_encrypted) =
+        (url.host_str().is_some_and(is_loopback), url.scheme() == "https");
     let build = move || careful_client(is_local, is_encrypted).timeout(TIMEOUT).build();
     let client = unless_hanging("the certificates".to_owned(), TIMEOUT, build).await;
-    let client = client.map_err(|error| SendError::Temporary(format!("cannot read the certificates: {error}")))?;
+    let client = client
+        .map_err(|error| SendError::Temporary(format!("cannot read the certificates: {error}")))?;
     let client = client.map_err(no_response)?;
     let request = match body {
         Some(body) => client.post(url).header("content-type", "application/json").body(body),
@@ -132,7 +137,11 @@ fn no_response(error: reqwest::Error) -> SendError {
 }
 
 pub(super) fn http_error(status: StatusCode, retry_after: Option<Duration>) -> SendError {
-    let redirect = if status.is_redirection() { ". Redirects are not followed, so correct the URL" } else { "" };
+    let redirect = if status.is_redirection() {
+        ". Redirects are not followed, so correct the URL"
+    } else {
+        ""
+    };
     let text = format!("HTTP {}{redirect}", status.as_u16());
     // Timeout, too early, and too many requests.
     let is_rejected = status.is_client_error() && ![408, 425, 429].contains(&status.as_u16());

@@ -1,4 +1,5 @@
-//! The HTTP server of `--listen`. Clients can read on this machine; everything else needs the secret.
+//! The HTTP server of `--listen`. Clients can read on this machine; everything else needs the
+//! secret.
 //!
 //! `/metrics` and `/healthz` are for monitoring. Every other path is the function's URL.
 
@@ -58,15 +59,21 @@ pub struct Server {
 }
 
 /// Opens the address, if there is one. Other machines may only connect if there is a secret.
-pub async fn listen(args: &AutoArgs, console: Console) -> Result<Option<(TcpListener, Option<SecretString>)>, Failure> {
+pub async fn listen(
+    args: &AutoArgs,
+    console: Console,
+) -> Result<Option<(TcpListener, Option<SecretString>)>, Failure> {
     let Some(address) = args.listen else { return Ok(None) };
     let secret = args.secret_file.as_deref().map(|path| {
-        let failed = |error| Failure::new(Exit::Usage, format!("--secret-file {}: {error}", path.display()));
+        let failed =
+            |error| Failure::new(Exit::Usage, format!("--secret-file {}: {error}", path.display()));
         read_secret(path, console).map_err(failed)
     });
     let secret = secret.transpose()?;
     if !address.ip().is_loopback() && secret.is_none() {
-        let text = format!("other machines can reach {address}. Pass --secret-file, or listen on 127.0.0.1");
+        let text = format!(
+            "other machines can reach {address}. Pass --secret-file, or listen on 127.0.0.1"
+        );
         return Err(Failure::new(Exit::Usage, text));
     }
     let failed = |error| Failure::new(Exit::Failed, format!("cannot listen on {address}: {error}"));
@@ -80,7 +87,9 @@ fn read_secret(path: &Path, console: Console) -> Result<SecretString, String> {
     }
     let text = text.trim();
     if text.len() < MIN_SECRET_LENGTH || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return Err(format!("the secret must have at least {MIN_SECRET_LENGTH} characters and no spaces"));
+        return Err(format!(
+            "the secret must have at least {MIN_SECRET_LENGTH} characters and no spaces"
+        ));
     }
     Ok(text.into())
 }
@@ -111,7 +120,9 @@ impl Server {
             connections.push(Arc::clone(&server).connect(stream));
             if connections.len() > MAX_CONNECTIONS {
                 // Clients with the secret may be waiting for the end of an operation.
-                let oldest = connections.iter().position(|connection| !connection.is_trusted.load(Ordering::Relaxed));
+                let oldest = connections
+                    .iter()
+                    .position(|connection| !connection.is_trusted.load(Ordering::Relaxed));
                 connections.remove(oldest.unwrap_or_default()).task.abort();
             }
         }
@@ -132,8 +143,13 @@ impl Server {
         HttpConnection { task, is_trusted }
     }
 
-    /// Responds to a request with any method, as the function did. Sets `proven` if the client knows the secret.
-    async fn respond(&self, request: Request<Incoming>, proven: &AtomicBool) -> Response<Full<Bytes>> {
+    /// Responds to a request with any method, as the function did. Sets `proven` if the client
+    /// knows the secret.
+    async fn respond(
+        &self,
+        request: Request<Incoming>,
+        proven: &AtomicBool,
+    ) -> Response<Full<Bytes>> {
         let (request, body) = request.into_parts();
         let secret = self.check_secret(&request);
         let is_trusted = secret == Some(true);
@@ -164,7 +180,8 @@ impl Server {
 
     /// Returns the response to a client that may not even read.
     fn refuse(&self, request: &Parts, secret: Option<bool>) -> Option<Response<Full<Bytes>>> {
-        // The health reveals no more than the names of clusters, and load balancers ask for it by any name.
+        // The health reveals no more than the names of clusters, and load balancers ask for it by
+        // any name.
         if secret == Some(true) || request.uri.path() == "/healthz" {
             return None;
         }
@@ -178,19 +195,28 @@ impl Server {
 
     fn health(&self, clusters: &[Arc<Running>]) -> Response<Full<Bytes>> {
         let now = self.client.clock().now();
-        let outdated = clusters.iter().filter(|cluster| !cluster.is_current(&cluster.state().clusters[0], now));
+        let outdated = clusters
+            .iter()
+            .filter(|cluster| !cluster.is_current(&cluster.state().clusters[0], now));
         let outdated: Vec<&str> = outdated.map(|cluster| cluster.name()).collect();
         if outdated.is_empty() {
             return text(StatusCode::OK, "ok\n");
         }
-        text(StatusCode::SERVICE_UNAVAILABLE, &format!("no current data: {}\n", outdated.join(", ")))
+        text(
+            StatusCode::SERVICE_UNAVAILABLE,
+            &format!("no current data: {}\n", outdated.join(", ")),
+        )
     }
 
-    /// Returns whether the client has sent the right secret, or `None` if it has sent none or none is configured.
+    /// Returns whether the client has sent the right secret, or `None` if it has sent none or none
+    /// is configured.
     fn check_secret(&self, request: &Parts) -> Option<bool> {
         let secret = self.secret.as_ref()?.expose_secret().as_bytes();
         let header = request.headers.get("x-require-whisk-auth").map(HeaderValue::as_bytes);
-        let bearer = request.headers.get(AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
+        let bearer = request
+            .headers
+            .get(AUTHORIZATION)
+            .and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
         header.or(bearer).map(|sent| sent.ct_eq(secret).into())
     }
 }
@@ -201,23 +227,31 @@ struct HttpConnection {
     is_trusted: Arc<AtomicBool>,
 }
 
-/// Returns true if a proxy has passed the request on: the client can be on any machine, although the connection is local.
+/// Returns true if a proxy has passed the request on: the client can be on any machine, although
+/// the connection is local.
 fn is_forwarded(request: &Parts) -> bool {
     let mut names = request.headers.keys().map(HeaderName::as_str);
-    names.any(|name| ["forwarded", "via", "x-real-ip"].contains(&name) || name.starts_with("x-forwarded-"))
+    names.any(|name| {
+        ["forwarded", "via", "x-real-ip"].contains(&name) || name.starts_with("x-forwarded-")
+    })
 }
 
 /// Returns true if the request was sent to an IP address or to localhost.
 fn has_local_host(request: &Parts) -> bool {
     let host = request.headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    let name = host.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()).map_or(host, |(name, _)| name);
+    let name = host
+        .rsplit_once(':')
+        .filter(|(_, port)| port.parse::<u16>().is_ok())
+        .map_or(host, |(name, _)| name);
     let bare = name.strip_prefix('[').and_then(|name| name.strip_suffix(']')).unwrap_or(name);
     name.eq_ignore_ascii_case("localhost") || bare.parse::<IpAddr>().is_ok()
 }
 
 fn unauthorized() -> Response<Full<Bytes>> {
-    let error = "wrong or missing secret. Send the one in --secret-file as a bearer token or in X-Require-Whisk-Auth";
-    let mut response = response(StatusCode::UNAUTHORIZED, "application/json", pretty(&json!({ "error": error })));
+    let error = "wrong or missing secret. Send the one in --secret-file as a bearer token or in \
+                 X-Require-Whisk-Auth";
+    let mut response =
+        response(StatusCode::UNAUTHORIZED, "application/json", pretty(&json!({ "error": error })));
     response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
     response
 }
@@ -239,12 +273,21 @@ mod tests {
 
     #[test]
     fn only_ip_addresses_and_localhost_are_local_hosts() {
-        let is_local =
-            |host: &str| has_local_host(&Request::builder().header(HOST, host).body(()).unwrap().into_parts().0);
-        for host in ["localhost", "localhost:9184", "127.0.0.1:9184", "10.0.0.4", "[::1]:9184", "[::1]"] {
+        let is_local = |host: &str| {
+            has_local_host(&Request::builder().header(HOST, host).body(()).unwrap().into_parts().0)
+        };
+        for host in
+            ["localhost", "localhost:9184", "127.0.0.1:9184", "10.0.0.4", "[::1]:9184", "[::1]"]
+        {
             assert!(is_local(host), "{host}");
         }
-        for host in ["", "evil.example", "evil.example:9184", "localhost.evil.example", "127.0.0.1.evil.example:80"] {
+        for host in [
+            "",
+            "evil.example",
+            "evil.example:9184",
+            "localhost.evil.example",
+            "127.0.0.1.evil.example:80",
+        ] {
             assert!(!is_local(host), "{host}");
         }
     }

@@ -16,7 +16,8 @@ const HEARTBEAT: Duration = Duration::from_secs(10);
 
 const SOCKET: &str = "NOTIFY_SOCKET";
 
-/// Requests to read the configuration again. On a terminal, SIGHUP stops the service, because it says that the terminal is gone.
+/// Requests to read the configuration again. On a terminal, SIGHUP stops the service, because it
+/// says that the terminal is gone.
 pub struct ReloadRequests(Option<Signal>);
 
 impl ReloadRequests {
@@ -26,7 +27,8 @@ impl ReloadRequests {
             return Ok(Self(None));
         }
         signals.hangup = None;
-        let failed = |error| Failure::new(Exit::Failed, format!("cannot listen to signals: {error}"));
+        let failed =
+            |error| Failure::new(Exit::Failed, format!("cannot listen to signals: {error}"));
         signal(SignalKind::hangup()).map(|signal| Self(Some(signal))).map_err(failed)
     }
 
@@ -49,7 +51,8 @@ impl Heartbeat {
     pub fn send(&mut self, status: &str, is_healthy: bool) {
         let watchdog = if is_healthy { "WATCHDOG=1\n" } else { "" };
         let message = format!("READY=1\n{watchdog}STATUS={status}");
-        if self.last.as_ref().is_none_or(|(at, last)| *last != message || at.elapsed() >= HEARTBEAT) {
+        if self.last.as_ref().is_none_or(|(at, last)| *last != message || at.elapsed() >= HEARTBEAT)
+        {
             notify(&message);
             self.last = Some((Instant::now(), message));
         }

@@ -13,8 +13,9 @@ use crate::app::service::listen_address;
 use crate::config::{Moment, When};
 use crate::io::trace::TraceOptions;
 
-/// Defines released structs with their conversions. Each starts from the shortest arguments that the program accepts, which are in
-/// brackets. So a later flag gets its default, and needs no change here.
+/// Defines released structs with their conversions. Each starts from the shortest arguments that
+/// the program accepts, which are in brackets. So a later flag gets its default, and needs no
+/// change here.
 macro_rules! released {
     ($($(#[$meta:meta])* $name:ident($($required:literal),*) { $($(#[$arg:meta])* $field:ident: $type:ty,)* })*) => {$(
         #[derive(Debug, Clone, Args)]
@@ -59,7 +60,9 @@ impl Upgrade<Option<When>> for Option<Moment> {
 }
 
 fn pause_time(text: &str) -> Result<Moment, String> {
-    parse_pause_time(text)?.duration().map_or_else(|| Moment::parse(text), |time| Ok(Moment::After(time)))
+    parse_pause_time(text)?
+        .duration()
+        .map_or_else(|| Moment::parse(text), |time| Ok(Moment::After(time)))
 }
 
 released! {

@@ -1,4 +1,5 @@
-//! The command line of 0.2.0. [`Cli`] refuses the commands and flags that came later, since it cannot hold them.
+//! The command line of 0.2.0. [`Cli`] refuses the commands and flags that came later, since it
+//! cannot hold them.
 
 mod args;
 
@@ -7,8 +8,8 @@ use clap::{Parser, Subcommand};
 
 use crate::app::commands::{self as program, CliCommand as New, accept_yes, help};
 pub use crate::app::commands::{
-    ColorChoice, Console, DropletCount, EXAMPLES, EXIT_CODES, Exit, Failure, Global, Output, OutputFormat, Style,
-    complete,
+    ColorChoice, Console, DropletCount, EXAMPLES, EXIT_CODES, Exit, Failure, Global, Output,
+    OutputFormat, Style, complete,
 };
 #[doc(hidden)]
 pub use crate::app::commands::{command_line, run_process};
@@ -17,7 +18,9 @@ pub use crate::app::commands::{command_line, run_process};
 pub fn run(cli: &Cli) -> Exit {
     match cli.command.clone().map(CliCommand::upgrade).transpose() {
         Ok(command) => program::run(&program::Cli { command, global: cli.global.clone() }),
-        Err(error) => unreachable!("the program refuses the arguments of a released command: {error}"),
+        Err(error) => {
+            unreachable!("the program refuses the arguments of a released command: {error}")
+        }
     }
 }
 
@@ -110,7 +113,10 @@ fn add_help(command: clap::Command) -> clap::Command {
     let all = New::augment_subcommands(clap::Command::new("dropscale"));
     let Some(own) = all.find_subcommand(command.get_name()) else { return command };
     let add = |arg: clap::Arg| {
-        let help = own.get_arguments().find(|it| it.get_id() == arg.get_id()).and_then(clap::Arg::get_help);
+        let help = own
+            .get_arguments()
+            .find(|it| it.get_id() == arg.get_id())
+            .and_then(clap::Arg::get_help);
         arg.help(help.cloned().unwrap_or_default())
     };
     accept_yes(command.about(own.get_about().cloned().unwrap_or_default()).mut_args(add))
@@ -124,22 +130,31 @@ mod tests {
 
     #[test]
     fn each_released_command_means_the_same_as_in_the_program() {
-        let lines = "info|status -w|top|up -y|down web001|scale +2|detach a|attach --all|power-on a -y|deploy snap --retire-base|\
-                     auto --watch --every 9s|limits --max 4 --until 2h|pause 2h -y|resume|unlock|backtest --days 2|adopt a b|doctor --fix|\
-                     ssh a|run --rolling -- ls -l|logs --since 1h|cost|history --since 2d|demo --seed 2|simulate|init --undo|\
-                     completions zsh|man|version";
+        let lines = "info|status -w|top|up -y|down web001|scale +2|detach a|attach --all|power-on \
+                     a -y|deploy snap --retire-base|auto --watch --every 9s|limits --max 4 \
+                     --until 2h|pause 2h -y|resume|unlock|backtest --days 2|adopt a b|doctor \
+                     --fix|ssh a|run --rolling -- ls -l|logs --since 1h|cost|history --since \
+                     2d|demo --seed 2|simulate|init --undo|completions zsh|man|version";
         assert_eq!(lines.split('|').count(), Cli::command().get_subcommands().count());
         for line in lines.split('|') {
             let words = || ["dropscale"].into_iter().chain(line.split(' '));
-            let (old, new) = (Cli::parse_from(words()).command, program::Cli::parse_from(words()).command);
-            assert_eq!(format!("{:?}", old.unwrap().upgrade().unwrap()), format!("{:?}", new.unwrap()));
+            let (old, new) =
+                (Cli::parse_from(words()).command, program::Cli::parse_from(words()).command);
+            assert_eq!(
+                format!("{:?}", old.unwrap().upgrade().unwrap()),
+                format!("{:?}", new.unwrap())
+            );
         }
     }
 
     #[test]
     fn it_has_help_and_refuses_what_it_would_lose() {
         let help = Cli::command().find_subcommand_mut("down").unwrap().render_help().to_string();
-        assert!(help.starts_with("Drain and remove a clone") && help.contains("Do not ask for confirmation"), "{help}");
+        assert!(
+            help.starts_with("Drain and remove a clone")
+                && help.contains("Do not ask for confirmation"),
+            "{help}"
+        );
         for line in [["deploy", "--renew"], ["reboot", "web001"], ["pause", "tomorrow"]] {
             assert!(Cli::try_parse_from(["dropscale", line[0], line[1]]).is_err(), "{line:?}");
         }

@@ -1,4 +1,5 @@
-//! Adds and removes clones, and finishes operations that were interrupted. A [`Scaler`] runs an [`Operation`].
+//! Adds and removes clones, and finishes operations that were interrupted. A [`Scaler`] runs an
+//! [`Operation`].
 
 mod operation;
 mod scaler;
@@ -11,5 +12,6 @@ pub use scaler::{Scaler, delete_tags};
 pub use crate::control::scaling::*;
 #[doc(hidden)]
 pub use crate::model::findings::{
-    Finding, FindingGroup, FindingKey, FindingKind, Level, ReleaseFinding, findings, group_findings, other_limits,
+    Finding, FindingGroup, FindingKey, FindingKind, Level, ReleaseFinding, findings,
+    group_findings, other_limits,
 };

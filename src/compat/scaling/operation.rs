@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use crate::control::journal::Journal;
 use crate::control::scaling::{
-    self as program, Change as New, OperationKind, PlanOptions, PlannedDroplet, PlannedDroplets, Reporter, RollingTask,
-    Selection,
+    self as program, Change as New, OperationKind, PlanOptions, PlannedDroplet, PlannedDroplets,
+    Reporter, RollingTask, Selection,
 };
 use crate::io::cloud::{ApiRequest, RecentRequests};
 use crate::model::cluster::{ClusterSpec, DropletId, Observation, TemporaryLimits};
@@ -59,7 +59,8 @@ impl From<Change> for New {
 }
 
 impl Change {
-    /// Describes a change of the program for a released output. Returns `None` for those that came later.
+    /// Describes a change of the program for a released output. Returns `None` for those that came
+    /// later.
     pub(crate) fn describing(change: New) -> Option<Self> {
         Some(match change {
             New::Up(count) => Self::Up(count),
@@ -89,7 +90,9 @@ impl Change {
         policy: &Policy,
         options: PlanOptions<'_>,
     ) -> Result<Plan, Refusal> {
-        New::from(self.clone()).plan(observation, spec, policy, options).map(|plan| Plan::describing(plan, self))
+        New::from(self.clone())
+            .plan(observation, spec, policy, options)
+            .map(|plan| Plan::describing(plan, self))
     }
 
     /// The droplet that it is about, if exactly one was named.
@@ -99,7 +102,11 @@ impl Change {
 }
 
 /// Returns the change after which this many droplets serve, or `None` if they do already.
-pub fn change_to_count(observation: &Observation, spec: &ClusterSpec, wanted: usize) -> Option<Change> {
+pub fn change_to_count(
+    observation: &Observation,
+    spec: &ClusterSpec,
+    wanted: usize,
+) -> Option<Change> {
     Change::describing(program::change_to_count(observation, spec, wanted)?)
 }
 
@@ -140,8 +147,14 @@ impl Operation {
 }
 
 impl Journal {
-    /// Returns a reporter that records each step of an operation, with its recent requests. `report` receives the steps as well.
-    pub fn record(&self, operation: &Operation, recent: RecentRequests, report: Reporter) -> Reporter {
+    /// Returns a reporter that records each step of an operation, with its recent requests.
+    /// `report` receives the steps as well.
+    pub fn record(
+        &self,
+        operation: &Operation,
+        recent: RecentRequests,
+        report: Reporter,
+    ) -> Reporter {
         self.record_operation(&operation.clone().into(), recent, report)
     }
 }

@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use super::Operation;
 use crate::compat::observe::Observer;
-use crate::control::scaling::{self as program, ClusterScaler, Nonces, OperationState, Reporter, delete_each_tag};
+use crate::control::scaling::{
+    self as program, ClusterScaler, Nonces, OperationState, Reporter, delete_each_tag,
+};
 use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::ClusterSpec;
 use crate::model::policy::Policy;
@@ -25,7 +27,12 @@ impl<C: Cloud> Scaler<C> {
     }
 
     /// Runs an operation until it ends.
-    pub async fn run(&self, observer: Observer<C>, operation: Operation, report: Reporter) -> OperationState {
+    pub async fn run(
+        &self,
+        observer: Observer<C>,
+        operation: Operation,
+        report: Reporter,
+    ) -> OperationState {
         self.run_any(observer, operation.into(), report).await
     }
 
@@ -39,7 +46,8 @@ impl<C: Cloud> Scaler<C> {
         self.0.run(observer.0, operation, report).await
     }
 
-    /// Interrupts the running operation. It releases its lock and leaves its tags, so that any controller can finish it.
+    /// Interrupts the running operation. It releases its lock and leaves its tags, so that any
+    /// controller can finish it.
     pub fn stop(&self) {
         self.0.stop();
     }

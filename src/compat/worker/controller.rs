@@ -21,7 +21,8 @@ use crate::model::release::Deployment;
 pub struct Controller<C>(ClusterController, PhantomData<Arc<C>>);
 
 impl<C: Cloud> Controller<C> {
-    /// Returns a controller that also reads the metrics in `shown`. `range` is the period that the history covers.
+    /// Returns a controller that also reads the metrics in `shown`. `range` is the period that the
+    /// history covers.
     pub fn new(
         cloud: Arc<C>,
         spec: Arc<ClusterSpec>,
@@ -40,20 +41,27 @@ impl<C: Cloud> Controller<C> {
         Self(self.0.with_journal(journal_writer), PhantomData)
     }
 
-    /// Starts with the requests that the forecast needs, and gives the current ones to `save` after each evaluation.
+    /// Starts with the requests that the forecast needs, and gives the current ones to `save` after
+    /// each evaluation.
     #[must_use]
-    pub fn with_requests(self, requests: Series, save: impl Fn(&Series) + Send + Sync + 'static) -> Self {
+    pub fn with_requests(
+        self,
+        requests: Series,
+        save: impl Fn(&Series) + Send + Sync + 'static,
+    ) -> Self {
         let known = CachedMetrics { requests: Arc::new(requests), ..CachedMetrics::default() };
         Self(self.0.with_cache(known, Arc::new(move |known| save(&known.requests))), PhantomData)
     }
 
-    /// Adopts the clones of version `2f7c62e` in the next evaluation, unless the policy only gives advice.
+    /// Adopts the clones of version `2f7c62e` in the next evaluation, unless the policy only gives
+    /// advice.
     #[must_use]
     pub fn with_upgrade(self, is_allowed: bool) -> Self {
         Self(self.0.with_upgrade(is_allowed), PhantomData)
     }
 
-    /// Sets the metrics to read in addition to those of the policy, and the period that their history covers.
+    /// Sets the metrics to read in addition to those of the policy, and the period that their
+    /// history covers.
     pub fn show(&mut self, metrics: &[Metric], range: Duration) {
         self.0.show(metrics, range);
     }
@@ -68,12 +76,14 @@ impl<C: Cloud> Controller<C> {
         self.0.history()
     }
 
-    /// Reads the cluster and decides. Changes nothing but the tags of clones that [`Self::with_upgrade`] adopts.
+    /// Reads the cluster and decides. Changes nothing but the tags of clones that
+    /// [`Self::with_upgrade`] adopts.
     pub async fn evaluate(&mut self) -> Result<Evaluation, CloudError> {
         self.0.evaluate().await
     }
 
-    /// Reads what the start of a release is checked against. Like [`Self::evaluate`], but without metrics.
+    /// Reads what the start of a release is checked against. Like [`Self::evaluate`], but without
+    /// metrics.
     pub async fn read_for_release(&mut self) -> Result<Observation, CloudError> {
         self.0.read_for_release().await
     }
@@ -83,14 +93,20 @@ impl<C: Cloud> Controller<C> {
         self.0.clean_up(observation).await;
     }
 
-    /// Runs an operation until it ends. When `stop` resolves, it releases its lock and ends early. Any
-    /// controller can continue it.
-    pub async fn run(&self, operation: Operation, report: Reporter, stop: impl Future<Output = ()>) -> OperationState {
+    /// Runs an operation until it ends. When `stop` resolves, it releases its lock and ends early.
+    /// Any controller can continue it.
+    pub async fn run(
+        &self,
+        operation: Operation,
+        report: Reporter,
+        stop: impl Future<Output = ()>,
+    ) -> OperationState {
         cancelled_by(stop, |stop| self.0.runner().run(operation.into(), report, stop)).await
     }
 
-    /// Does what autoscaling does after an evaluation: tells other machines about it, deletes expired tags, and runs the operation that
-    /// is due. Changes nothing if the policy only gives advice.
+    /// Does what autoscaling does after an evaluation: tells other machines about it, deletes
+    /// expired tags, and runs the operation that is due. Changes nothing if the policy only gives
+    /// advice.
     pub async fn act(
         &mut self,
         evaluation: &Evaluation,
@@ -100,7 +116,12 @@ impl<C: Cloud> Controller<C> {
         self.0.start_round(&evaluation.observation).await;
         let act = async |stop| {
             let driver = Driver::new(&mut self.0, &|_| {}, report, stop);
-            driver.with_observation(Some(Arc::clone(&evaluation.observation))).pursue(&evaluation.goal()).await.1.pop()
+            driver
+                .with_observation(Some(Arc::clone(&evaluation.observation)))
+                .pursue(&evaluation.goal())
+                .await
+                .1
+                .pop()
         };
         cancelled_by(stop, act).await
     }
@@ -117,7 +138,8 @@ impl<C: Cloud> Controller<C> {
         Ok(Box::pin(driver.reboot_series(series, method)).await?)
     }
 
-    /// Starts a release, or continues it, and makes its steps until it has ended or `stop` resolves. `say` gets what happens.
+    /// Starts a release, or continues it, and makes its steps until it has ended or `stop`
+    /// resolves. `say` gets what happens.
     pub async fn release(
         &mut self,
         deployment: &Deployment,
@@ -125,7 +147,8 @@ impl<C: Cloud> Controller<C> {
         report: Reporter,
         stop: impl Future<Output = ()>,
     ) -> ReleaseEnd {
-        let confirmed = ConfirmedRelease { deployment: deployment.clone(), approved_snapshots: Vec::new() };
+        let confirmed =
+            ConfirmedRelease { deployment: deployment.clone(), approved_snapshots: Vec::new() };
         cancelled_by(stop, |stop| self.0.release(&confirmed, say, report, stop)).await
     }
 

@@ -1,5 +1,5 @@
-//! Watches clusters and scales them. [`start`] runs the loop of the service and the terminal interface, and a [`Controller`] makes
-//! single steps.
+//! Watches clusters and scales them. [`start`] runs the loop of the service and the terminal
+//! interface, and a [`Controller`] makes single steps.
 
 mod controller;
 mod start;
@@ -9,7 +9,9 @@ pub(super) use start::convert;
 pub use start::{Command, Handle, start};
 
 use super::scaling::{Change, Operation, Plan};
-use crate::control::next::{Attempts, Goal, Next, decided_change, due_operation, next, release_operation};
+use crate::control::next::{
+    Attempts, Goal, Next, decided_change, due_operation, next, release_operation,
+};
 pub use crate::control::worker::*;
 #[doc(hidden)]
 pub use crate::control::{next::allows_next, worker::PastMetrics as History};
@@ -29,20 +31,25 @@ impl Evaluation {
         Change::describing(decided_change(&self.decision)?)
     }
 
-    /// Returns the operation that autoscaling runs now. Unfinished operations come first, but not during a pause or backoff.
+    /// Returns the operation that autoscaling runs now. Unfinished operations come first, but not
+    /// during a pause or backoff.
     pub fn due_operation(&self, spec: &ClusterSpec) -> Option<Operation> {
         Operation::describing(due_operation(&self.decision, self.situation(spec))?)
     }
 
-    /// Returns the next step of the running release for autoscaling. Old droplets stay while more are about to be added.
+    /// Returns the next step of the running release for autoscaling. Old droplets stay while more
+    /// are about to be added.
     pub fn release_step(&self, spec: &ClusterSpec) -> Option<Change> {
         Change::describing(release_operation(&self.decision, self.situation(spec))?.change)
     }
 
-    /// Plans the next step of the running release for the one who requested it, without autoscaling.
+    /// Plans the next step of the running release for the one who requested it, without
+    /// autoscaling.
     pub fn plan_requested_release(&self, spec: &ClusterSpec) -> Option<Plan> {
         let situation = self.situation(spec);
-        let Next::Do(step) = next(&Goal::Release(None), situation, &Attempts::default()) else { return None };
+        let Next::Do(step) = next(&Goal::Release(None), situation, &Attempts::default()) else {
+            return None;
+        };
         Some(Plan::describing(situation.plan(&step.operation).ok()?, &Change::Replace))
     }
 }

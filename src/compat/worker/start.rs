@@ -6,7 +6,9 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
 use crate::compat::scaling::Operation;
-use crate::control::worker::{self as program, AppState, ClusterSetup, Command as New, DemoCommand, Setup};
+use crate::control::worker::{
+    self as program, AppState, ClusterSetup, Command as New, DemoCommand, Setup,
+};
 use crate::io::cloud::Cloud;
 use crate::model::cluster::DropletId;
 
@@ -21,7 +23,8 @@ pub enum Command {
     Run { cluster: usize, operation: Operation },
     /// Refreshes this cluster at the full rate, and the others less often.
     Focus { cluster: usize },
-    /// Says what is on the screen while the account or one of its groups has the focus. Only this gets metrics.
+    /// Says what is on the screen while the account or one of its groups has the focus. Only this
+    /// gets metrics.
     Show {
         droplets: Vec<DropletId>,
         /// The groups, the selected one first.
@@ -56,27 +59,34 @@ impl From<Command> for New {
         match command {
             Command::Refresh { cluster } => Self::Refresh { cluster },
             Command::Auto { cluster, on } => Self::Auto { cluster, on },
-            Command::Run { cluster, operation } => Self::Run { cluster, operation: operation.into() },
+            Command::Run { cluster, operation } => {
+                Self::Run { cluster, operation: operation.into() }
+            }
             Command::Focus { cluster } => Self::Focus { cluster },
             Command::Show { droplets, groups } => Self::Show { droplets, groups },
             Command::Range { cluster, range } => Self::Range { cluster, range },
             Command::Inspect { cluster, droplet } => Self::Inspect { cluster, droplet },
             Command::Configure { cluster, setup } => Self::Configure { cluster, setup },
-            Command::ReportConfiguration { cluster, problem } => Self::ReportConfiguration { cluster, problem },
+            Command::ReportConfiguration { cluster, problem } => {
+                Self::ReportConfiguration { cluster, problem }
+            }
             Command::Demo(command) => Self::Demo(command),
         }
     }
 }
 
 impl Command {
-    /// Describes a command of the interface. One that came later becomes the report that it is not available.
+    /// Describes a command of the interface. One that came later becomes the report that it is not
+    /// available.
     pub(crate) fn describing(command: New) -> Self {
         match command {
             New::Refresh { cluster } => Self::Refresh { cluster },
             New::Auto { cluster, on } => Self::Auto { cluster, on },
             New::Run { cluster, operation } => {
-                let problem = format!("{} is not available here. Nothing was changed", operation.kind().name);
-                let run = Operation::describing(operation).map(|operation| Self::Run { cluster, operation });
+                let problem =
+                    format!("{} is not available here. Nothing was changed", operation.kind().name);
+                let run = Operation::describing(operation)
+                    .map(|operation| Self::Run { cluster, operation });
                 run.unwrap_or(Self::ReportConfiguration { cluster, problem })
             }
             New::Focus { cluster } => Self::Focus { cluster },
@@ -84,7 +94,9 @@ impl Command {
             New::Range { cluster, range } => Self::Range { cluster, range },
             New::Inspect { cluster, droplet } => Self::Inspect { cluster, droplet },
             New::Configure { cluster, setup } => Self::Configure { cluster, setup },
-            New::ReportConfiguration { cluster, problem } => Self::ReportConfiguration { cluster, problem },
+            New::ReportConfiguration { cluster, problem } => {
+                Self::ReportConfiguration { cluster, problem }
+            }
             New::Demo(command) => Self::Demo(command),
         }
     }
@@ -114,7 +126,11 @@ pub fn start<C: Cloud>(cloud: Arc<C>, setup: Setup) -> Handle {
 }
 
 /// Passes commands on until either side has ended.
-pub(crate) async fn convert<A, B>(mut from: mpsc::Receiver<A>, to: mpsc::Sender<B>, convert: fn(A) -> B) {
+pub(crate) async fn convert<A, B>(
+    mut from: mpsc::Receiver<A>,
+    to: mpsc::Sender<B>,
+    convert: fn(A) -> B,
+) {
     let pass = async {
         while let Some(command) = from.recv().await
             && to.send(convert(command)).await.is_ok()

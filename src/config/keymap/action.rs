@@ -79,7 +79,10 @@ impl KeyAction {
     /// Returns true for actions that mean nothing in a group that is only watched.
     pub(crate) fn needs_configuration(self) -> bool {
         self.needs_confirmation()
-            || matches!(self, Self::NewRelease | Self::Release { .. } | Self::Page("release" | "why"))
+            || matches!(
+                self,
+                Self::NewRelease | Self::Release { .. } | Self::Page("release" | "why")
+            )
     }
 
     /// Returns true for actions that move a selection, a cursor or a text.

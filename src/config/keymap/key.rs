@@ -1,4 +1,5 @@
-//! Keys as they are written in the configuration and on the screen: `u`, `G`, `space`, `f5`, `ctrl-u`, `alt-x`.
+//! Keys as they are written in the configuration and on the screen: `u`, `G`, `space`, `f5`,
+//! `ctrl-u`, `alt-x`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -61,7 +62,11 @@ impl Key {
         match code {
             // Terminals report ctrl-h, ctrl-i and ctrl-m as backspace, tab and enter.
             KeyCode::Char(c) => c == ' ' || (c.is_ascii_alphabetic() && !"him".contains(c)),
-            KeyCode::Enter | KeyCode::Esc | KeyCode::Tab | KeyCode::BackTab | KeyCode::Backspace => false,
+            KeyCode::Enter
+            | KeyCode::Esc
+            | KeyCode::Tab
+            | KeyCode::BackTab
+            | KeyCode::Backspace => false,
             _ => true,
         }
     }
@@ -127,7 +132,8 @@ fn parse_code(text: &str) -> Option<KeyCode> {
         return (!c.is_control()).then_some(KeyCode::Char(c));
     }
     let name = text.to_lowercase();
-    let function_key = || name.strip_prefix('f')?.parse().ok().filter(|n| (1..=12).contains(n)).map(KeyCode::F);
+    let function_key =
+        || name.strip_prefix('f')?.parse().ok().filter(|n| (1..=12).contains(n)).map(KeyCode::F);
     NAMES.iter().find(|(known, _)| *known == name).map(|(_, code)| *code).or_else(function_key)
 }
 
@@ -157,7 +163,11 @@ mod tests {
             ("ctrl-space", "ctrl-space"),
             ("ctrl-left", "ctrl-left"),
         ] {
-            assert_eq!(text.parse::<Key>().map(|key| key.to_string()), Ok(shown.to_owned()), "{text}");
+            assert_eq!(
+                text.parse::<Key>().map(|key| key.to_string()),
+                Ok(shown.to_owned()),
+                "{text}"
+            );
         }
     }
 

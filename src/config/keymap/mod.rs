@@ -1,5 +1,6 @@
-//! Key bindings. The table in `table` is the source for key handling, the help, the footer, the command palette, the
-//! configuration and the documentation. `overrides` applies the key bindings from the configuration.
+//! Key bindings. The table in `table` is the source for key handling, the help, the footer, the
+//! command palette, the configuration and the documentation. `overrides` applies the key bindings
+//! from the configuration.
 
 mod action;
 mod key;
@@ -45,7 +46,8 @@ pub struct Binding {
     /// The name of the action in the configuration and the command palette.
     pub name: &'static str,
     pub action: KeyAction,
-    /// The keys. The footer shows the first one. Without any, the action is only available in the command palette.
+    /// The keys. The footer shows the first one. Without any, the action is only available in the
+    /// command palette.
     pub keys: Cow<'static, [Key]>,
     pub contexts: &'static [KeyContext],
     /// The heading in the help.
@@ -90,7 +92,11 @@ impl Keymap {
         let pressed = Key::from(event);
         let binding = self.find(context, demo, pressed)?;
         let index = binding.keys.iter().position(|key| *key == pressed)?;
-        Some(if let KeyAction::Cluster(_) = binding.action { KeyAction::Cluster(index) } else { binding.action })
+        Some(if let KeyAction::Cluster(_) = binding.action {
+            KeyAction::Cluster(index)
+        } else {
+            binding.action
+        })
     }
 
     /// Returns the binding of a key in this context. The user's own comes first.
@@ -98,8 +104,11 @@ impl Keymap {
         if context == KeyContext::Text && key.is_text() {
             return None;
         }
-        let is_active = |binding: &&Binding| binding.contexts.contains(&context) && (demo || !binding.is_demo());
-        let bindings = || self.bindings.iter().filter(is_active).filter(|binding| binding.keys.contains(&key));
+        let is_active = |binding: &&Binding| {
+            binding.contexts.contains(&context) && (demo || !binding.is_demo())
+        };
+        let bindings =
+            || self.bindings.iter().filter(is_active).filter(|binding| binding.keys.contains(&key));
         bindings().find(|binding| binding.is_custom).or_else(|| bindings().next())
     }
 
@@ -119,9 +128,15 @@ impl Keymap {
     }
 
     /// Returns the keys of some bindings, without those that have another action in this context.
-    fn active_keys(&self, context: KeyContext, is_wanted: impl Fn(&Binding) -> bool) -> impl Iterator<Item = &Key> {
-        let bindings = self.bindings.iter().filter(move |b| b.contexts.contains(&context) && is_wanted(b));
-        let keys = bindings.flat_map(|binding| binding.keys.iter().map(move |key| (binding.action, key)));
+    fn active_keys(
+        &self,
+        context: KeyContext,
+        is_wanted: impl Fn(&Binding) -> bool,
+    ) -> impl Iterator<Item = &Key> {
+        let bindings =
+            self.bindings.iter().filter(move |b| b.contexts.contains(&context) && is_wanted(b));
+        let keys =
+            bindings.flat_map(|binding| binding.keys.iter().map(move |key| (binding.action, key)));
         let is_active = move |(action, key): &(KeyAction, &Key)| {
             self.find(context, true, **key).is_some_and(|found| found.action == *action)
         };
@@ -141,7 +156,13 @@ impl Keymap {
                 "" => vec![format!("`:{}`", binding.name)],
                 keys => keys.split(" / ").map(|key| format!("`{key}`")).collect(),
             };
-            let _ = writeln!(text, "| {} | {} | `{}` |", keys.join(" "), binding.description, binding.name);
+            let _ = writeln!(
+                text,
+                "| {} | {} | `{}` |",
+                keys.join(" "),
+                binding.description,
+                binding.name
+            );
         }
         let _ = write!(text, "\n### {MOUSE_TITLE}\n\n| mouse | action |\n|---|---|\n");
         for (input, action) in MOUSE {
@@ -170,8 +191,14 @@ mod tests {
                 let reserved = matches!(key.code, KeyCode::Char('a' | 'b' | 'h' | 'q' | 's'));
                 assert!(!(key.control && reserved), "{key} is reserved");
                 for other in &table::BINDINGS[index + 1..] {
-                    let share_context = other.contexts.iter().any(|context| binding.contexts.contains(context));
-                    assert!(!(share_context && other.keys.contains(key)), "{key}: {} and {}", binding.name, other.name);
+                    let share_context =
+                        other.contexts.iter().any(|context| binding.contexts.contains(context));
+                    assert!(
+                        !(share_context && other.keys.contains(key)),
+                        "{key}: {} and {}",
+                        binding.name,
+                        other.name
+                    );
                 }
             }
         }
@@ -179,7 +206,8 @@ mod tests {
 
     #[test]
     fn action_names_are_unique() {
-        let names: std::collections::BTreeSet<&str> = table::BINDINGS.iter().map(|binding| binding.name).collect();
+        let names: std::collections::BTreeSet<&str> =
+            table::BINDINGS.iter().map(|binding| binding.name).collect();
         assert_eq!(names.len(), table::BINDINGS.len());
     }
 
@@ -192,7 +220,10 @@ mod tests {
         assert_eq!(press(KeyContext::Dialog, ch('y')), Some(KeyAction::Accept));
         assert_eq!(press(KeyContext::Page, ch('3')), Some(KeyAction::Cluster(2)));
         let shifted = KeyEvent::new(KeyCode::Char('G'), KeyModifiers::SHIFT);
-        assert_eq!(Keymap::default().action(KeyContext::Page, false, &shifted), Some(KeyAction::Last));
+        assert_eq!(
+            Keymap::default().action(KeyContext::Page, false, &shifted),
+            Some(KeyAction::Last)
+        );
         for context in table::EVERYWHERE {
             assert_eq!(press(*context, ctrl('c')), Some(KeyAction::QuitNow));
             assert_eq!(press(*context, super::key::key(KeyCode::Esc)), Some(KeyAction::Back));
@@ -202,7 +233,10 @@ mod tests {
     #[test]
     fn keys_of_the_demo_do_nothing_on_a_real_cloud() {
         let event = KeyEvent::new(KeyCode::Char('!'), KeyModifiers::NONE);
-        assert_eq!(Keymap::default().action(KeyContext::Page, true, &event), Some(KeyAction::ToggleOutage));
+        assert_eq!(
+            Keymap::default().action(KeyContext::Page, true, &event),
+            Some(KeyAction::ToggleOutage)
+        );
         assert_eq!(Keymap::default().action(KeyContext::Page, false, &event), None);
     }
 }

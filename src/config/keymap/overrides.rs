@@ -1,5 +1,5 @@
-//! Key bindings from the configuration. They take precedence over the default ones. Ctrl-C always quits and Esc always closes what
-//! is open, whatever is configured.
+//! Key bindings from the configuration. They take precedence over the default ones. Ctrl-C always
+//! quits and Esc always closes what is open, whatever is configured.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -9,8 +9,8 @@ use crossterm::event::KeyCode;
 use super::key::{ctrl, key};
 use super::{Binding, Key, KeyAction, KeyContext, Keymap};
 
-/// The actions that have always opened a confirmation. The default keys of later ones give way to the user's key that confirms, so that
-/// old configurations keep working.
+/// The actions that have always opened a confirmation. The default keys of later ones give way to
+/// the user's key that confirms, so that old configurations keep working.
 const FIRST_CONFIRMED: [&str; 3] = ["scale_up", "scale_down", "auto"];
 
 #[derive(Debug, Clone, PartialEq)]
@@ -43,14 +43,22 @@ impl fmt::Display for KeyConflict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let key = self.key.to_string();
         match &self.reason {
-            ConflictReason::BoundTo(other) => write!(f, "{key:?} is already bound to {other}. Choose another key"),
-            ConflictReason::AlwaysBoundTo(other) => write!(f, "{key:?} is always bound to {other}. Choose another key"),
+            ConflictReason::BoundTo(other) => {
+                write!(f, "{key:?} is already bound to {other}. Choose another key")
+            }
+            ConflictReason::AlwaysBoundTo(other) => {
+                write!(f, "{key:?} is always bound to {other}. Choose another key")
+            }
             ConflictReason::TypesText => {
-                write!(f, "{key:?} types text here. Choose a key with ctrl or alt, or a function key")
+                write!(
+                    f,
+                    "{key:?} types text here. Choose a key with ctrl or alt, or a function key"
+                )
             }
             ConflictReason::OpensConfirmationOf(other) => write!(
                 f,
-                "{key:?} is bound to {other}. Holding it down would confirm the action immediately. Choose another key"
+                "{key:?} is bound to {other}. Holding it down would confirm the action \
+                 immediately. Choose another key"
             ),
         }
     }
@@ -76,8 +84,14 @@ impl Keymap {
     pub fn with_overrides(&self, overrides: &[KeyOverride]) -> (Self, Vec<KeyConflict>) {
         let mut bindings = self.bindings.clone();
         for KeyOverride { name, keys, contexts } in overrides {
-            let Some(index) = bindings.iter().position(|binding| binding.name == *name) else { continue };
-            let custom = Binding { keys: Cow::Owned(keys.clone()), is_custom: true, ..bindings[index].clone() };
+            let Some(index) = bindings.iter().position(|binding| binding.name == *name) else {
+                continue;
+            };
+            let custom = Binding {
+                keys: Cow::Owned(keys.clone()),
+                is_custom: true,
+                ..bindings[index].clone()
+            };
             if contexts.is_empty() {
                 bindings[index] = custom;
             } else {
@@ -94,7 +108,9 @@ impl Keymap {
             .flat_map(|binding| binding.keys.to_vec())
             .collect();
         let is_later = |binding: &&mut Binding| {
-            !binding.is_custom && binding.action.needs_confirmation() && !FIRST_CONFIRMED.contains(&binding.name)
+            !binding.is_custom
+                && binding.action.needs_confirmation()
+                && !FIRST_CONFIRMED.contains(&binding.name)
         };
         for binding in bindings.iter_mut().filter(is_later) {
             binding.keys.to_mut().retain(|key| !custom_yes.contains(key));
@@ -117,7 +133,9 @@ impl Keymap {
 /// Returns why the binding with this index cannot have this key.
 fn conflict(bindings: &[Binding], index: usize, key: Key) -> Option<ConflictReason> {
     let binding = &bindings[index];
-    let others = || bindings.iter().filter(|other| other.action != binding.action && other.keys.contains(&key));
+    let others = || {
+        bindings.iter().filter(|other| other.action != binding.action && other.keys.contains(&key))
+    };
     if binding.action == KeyAction::Accept
         && let Some(other) = others().find(|other| other.action.needs_confirmation())
     {
@@ -146,7 +164,11 @@ mod tests {
     fn new_keys(name: &str, keys: &[&str]) -> KeyOverride {
         let keymap = Keymap::default();
         let name = keymap.bindings.iter().find(|binding| binding.name == name).unwrap().name;
-        KeyOverride { name, keys: keys.iter().map(|key| key.parse().unwrap()).collect(), contexts: &[] }
+        KeyOverride {
+            name,
+            keys: keys.iter().map(|key| key.parse().unwrap()).collect(),
+            contexts: &[],
+        }
     }
 
     /// Returns the keymap if there are no conflicts.
@@ -175,7 +197,10 @@ mod tests {
             let keymap = keymap(&[new_keys("yes", &[key])]);
             assert_eq!(press(&keymap, KeyContext::Dialog, true, key), Some(KeyAction::Accept));
             let on_page = press(&keymap, KeyContext::Page, true, key);
-            assert!(on_page.is_none_or(|action| !action.needs_confirmation()), "{key}: {on_page:?}");
+            assert!(
+                on_page.is_none_or(|action| !action.needs_confirmation()),
+                "{key}: {on_page:?}"
+            );
         }
         assert_eq!(conflicts(&[new_keys("yes", &["u"])]).len(), 1);
     }
@@ -191,8 +216,12 @@ mod tests {
     #[test]
     fn an_override_replaces_the_default_keys() {
         let keymap_with = keymap;
-        let keymap = keymap_with(&[new_keys("scale_up", &["ctrl-u", "f2"]), new_keys("refresh", &["u"])]);
-        assert_eq!(press(&keymap, KeyContext::Page, false, "ctrl-u"), Some(KeyAction::Operate("up")));
+        let keymap =
+            keymap_with(&[new_keys("scale_up", &["ctrl-u", "f2"]), new_keys("refresh", &["u"])]);
+        assert_eq!(
+            press(&keymap, KeyContext::Page, false, "ctrl-u"),
+            Some(KeyAction::Operate("up"))
+        );
         assert_eq!(press(&keymap, KeyContext::Page, false, "f2"), Some(KeyAction::Operate("up")));
         assert_eq!(press(&keymap, KeyContext::Page, false, "u"), Some(KeyAction::Refresh));
         assert_eq!(press(&keymap, KeyContext::Page, false, "r"), None);
@@ -213,13 +242,18 @@ mod tests {
             Some(KeyAction::Up),
             "only there it has no other action"
         );
-        let keys = |name: &str| keymap.keys(keymap.bindings.iter().find(|binding| binding.name == name).unwrap());
+        let keys = |name: &str| {
+            keymap.keys(keymap.bindings.iter().find(|binding| binding.name == name).unwrap())
+        };
         assert_eq!([keys("refresh"), keys("chart"), keys("move_up")], ["c / k / !", "", "up"]);
     }
 
     #[test]
     fn a_key_can_be_added_in_one_context() {
-        let keymap = keymap(&[KeyOverride { contexts: &[KeyContext::Dialog], ..new_keys("open", &["space"]) }]);
+        let keymap = keymap(&[KeyOverride {
+            contexts: &[KeyContext::Dialog],
+            ..new_keys("open", &["space"])
+        }]);
         assert_eq!(press(&keymap, KeyContext::Dialog, false, "space"), Some(KeyAction::Open));
         assert_eq!(press(&keymap, KeyContext::Dialog, false, "enter"), Some(KeyAction::Open));
         assert_eq!(press(&keymap, KeyContext::Page, false, "space"), Some(KeyAction::Pause));
@@ -227,10 +261,13 @@ mod tests {
 
     #[test]
     fn all_conflicts_are_reported_and_the_first_action_keeps_the_key() {
-        let overrides = [new_keys("refresh", &["F"]), new_keys("pause", &["F", "d"]), new_keys("sort", &["d"])];
+        let overrides =
+            [new_keys("refresh", &["F"]), new_keys("pause", &["F", "d"]), new_keys("sort", &["d"])];
         let conflicts = conflicts(&overrides);
         assert_eq!(conflicts.len(), 2, "{conflicts:?}");
-        for expected in ["refresh: \"F\" is already bound to pause", "pause: \"d\" is already bound to sort"] {
+        for expected in
+            ["refresh: \"F\" is already bound to pause", "pause: \"d\" is already bound to sort"]
+        {
             assert!(conflicts.iter().any(|conflict| conflict.contains(expected)), "{conflicts:?}");
         }
         let (keymap, _) = Keymap::default().with_overrides(&overrides);
@@ -247,7 +284,8 @@ mod tests {
 
     #[test]
     fn ctrl_c_and_esc_always_work() {
-        let conflicts = conflicts(&[new_keys("refresh", &["ctrl-c"]), new_keys("yes", &["esc"])]).join("\n");
+        let conflicts =
+            conflicts(&[new_keys("refresh", &["ctrl-c"]), new_keys("yes", &["esc"])]).join("\n");
         assert!(conflicts.contains("\"ctrl-c\" is always bound to quit_now"), "{conflicts:?}");
         assert!(conflicts.contains("\"esc\" is always bound to back"), "{conflicts:?}");
         let keymap = keymap(&[new_keys("quit_now", &["ctrl-x"]), new_keys("back", &["f9"])]);

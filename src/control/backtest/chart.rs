@@ -24,7 +24,12 @@ pub struct ChartColumn {
 }
 
 /// Divides the time into equal parts.
-pub fn columns(traffic: &Traffic, capacity: f64, serving: &[Option<usize>], count: usize) -> Vec<Option<ChartColumn>> {
+pub fn columns(
+    traffic: &Traffic,
+    capacity: f64,
+    serving: &[Option<usize>],
+    count: usize,
+) -> Vec<Option<ChartColumn>> {
     let ticks: Vec<Option<(f64, f64)>> = traffic
         .rates
         .iter()
@@ -44,9 +49,20 @@ pub fn columns(traffic: &Traffic, capacity: f64, serving: &[Option<usize>], coun
     (0..count).map(column).collect()
 }
 
-/// Draws columns, with a scale in droplets and times in UTC. Each line is at most 79 characters wide.
-pub fn draw(columns: &[Option<ChartColumn>], start: Timestamp, end: Timestamp, ascii: bool) -> String {
-    let highest = columns.iter().flatten().map(|column| column.serving.max(column.busy)).fold(1.0, f64::max).ceil();
+/// Draws columns, with a scale in droplets and times in UTC. Each line is at most 79 characters
+/// wide.
+pub fn draw(
+    columns: &[Option<ChartColumn>],
+    start: Timestamp,
+    end: Timestamp,
+    ascii: bool,
+) -> String {
+    let highest = columns
+        .iter()
+        .flatten()
+        .map(|column| column.serving.max(column.busy))
+        .fold(1.0, f64::max)
+        .ceil();
     // The number of droplets in a row.
     let unit = match highest {
         ..=2.0 => 0.25,
@@ -58,8 +74,10 @@ pub fn draw(columns: &[Option<ChartColumn>], start: Timestamp, end: Timestamp, a
     let mut top = (highest / unit).ceil() * unit;
     while top > 0.0 {
         let label = if top.fract() == 0.0 { format!("{top}") } else { String::new() };
-        let cells: String =
-            columns.iter().map(|column| column.map_or(' ', |column| cell(column, top - unit, unit, ascii))).collect();
+        let cells: String = columns
+            .iter()
+            .map(|column| column.map_or(' ', |column| cell(column, top - unit, unit, ascii)))
+            .collect();
         let _ = writeln!(text, "{}", format!("{label:>5} {side}{cells}").trim_end());
         top -= unit;
     }
@@ -108,7 +126,8 @@ fn time_labels(start: Timestamp, end: Timestamp, width: usize) -> String {
     let width = i64::try_from(width).unwrap_or(i64::MAX);
     let (start, seconds) = (start.as_second(), (end.as_second() - start.as_second()).max(1));
     let steps = [HOUR, 3 * HOUR, 6 * HOUR, 12 * HOUR, DAY, 2 * DAY, 7 * DAY, 14 * DAY];
-    let step = steps.into_iter().find(|step| step * width / seconds >= LABEL_WIDTH).unwrap_or(30 * DAY);
+    let step =
+        steps.into_iter().find(|step| step * width / seconds >= LABEL_WIDTH).unwrap_or(30 * DAY);
     let format = if step < DAY { "%H:%M" } else { "%b %-d" };
     let mut line = String::new();
     let mut at = (start + step - 1).div_euclid(step) * step;
@@ -118,7 +137,12 @@ fn time_labels(start: Timestamp, end: Timestamp, width: usize) -> String {
             break;
         }
         let column = usize::try_from(column).unwrap_or_default();
-        let _ = write!(line, "{}{}", " ".repeat(column.saturating_sub(line.len())), time.strftime(format));
+        let _ = write!(
+            line,
+            "{}{}",
+            " ".repeat(column.saturating_sub(line.len())),
+            time.strftime(format)
+        );
         at += step;
     }
     line

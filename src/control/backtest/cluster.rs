@@ -3,12 +3,17 @@
 use jiff::Timestamp;
 
 use crate::model::cluster::{
-    ClusterSpec, Droplet, DropletId, DropletStatus, Health, Image, LoadBalancer, LoadBalancerId, Member, Membership,
-    Observation, Price, Role, Size,
+    ClusterSpec, Droplet, DropletId, DropletStatus, Health, Image, LoadBalancer, LoadBalancerId,
+    Member, Membership, Observation, Price, Role, Size,
 };
 
 /// Returns an observation of a base droplet and its clones, all of them healthy.
-pub fn observe(spec: &ClusterSpec, at: Timestamp, count: usize, price: Option<Price>) -> Observation {
+pub fn observe(
+    spec: &ClusterSpec,
+    at: Timestamp,
+    count: usize,
+    price: Option<Price>,
+) -> Observation {
     let load_balancer = LoadBalancer {
         id: LoadBalancerId(spec.load_balancer.clone()),
         name: spec.load_balancer.clone(),
@@ -47,7 +52,11 @@ pub fn member(spec: &ClusterSpec, id: u64, created_at: Timestamp, price: Option<
     let role = if id == 0 { Role::Base } else { Role::Clone };
     let droplet = Droplet {
         id: DropletId(id),
-        name: if id == 0 { spec.base_droplet.clone() } else { format!("{}{id:03}", spec.clone_prefix) },
+        name: if id == 0 {
+            spec.base_droplet.clone()
+        } else {
+            format!("{}{id:03}", spec.clone_prefix)
+        },
         status: DropletStatus::Active,
         locked: false,
         created_at,

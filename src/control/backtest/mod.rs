@@ -1,5 +1,6 @@
-//! Replays past traffic to show what a policy would have done and what it would have cost. The decisions come from the same
-//! code as those of `auto`. How droplets behave is a model: see [`replay`]. Pure functions without I/O or clock.
+//! Replays past traffic to show what a policy would have done and what it would have cost. The
+//! decisions come from the same code as those of `auto`. How droplets behave is a model: see
+//! [`replay`]. Pure functions without I/O or clock.
 
 pub mod chart;
 pub mod cluster;

@@ -38,25 +38,43 @@ fn in_seconds<S: serde::Serializer>(duration: &Duration, serializer: S) -> Resul
 
 impl ReplayOutcome {
     /// Adds up the ticks.
-    pub fn new(traffic: &Traffic, droplets: Droplets, ticks: &[Count], changes: Option<usize>) -> Self {
-        let known = || traffic.rates.iter().zip(ticks).filter_map(|(rate, count)| Some(((*rate)?, count)));
-        let is_overloaded = |(rate, count): &(f64, &Count)| *rate > OVERLOAD * droplets.capacity * count.serving as f64;
+    pub fn new(
+        traffic: &Traffic,
+        droplets: Droplets,
+        ticks: &[Count],
+        changes: Option<usize>,
+    ) -> Self {
+        let known =
+            || traffic.rates.iter().zip(ticks).filter_map(|(rate, count)| Some(((*rate)?, count)));
+        let is_overloaded = |(rate, count): &(f64, &Count)| {
+            *rate > OVERLOAD * droplets.capacity * count.serving as f64
+        };
         let hours = |ticks: usize| ticks as f64 * TICK.as_secs_f64() / 3600.0;
-        // How long the first droplet existed, the second, and so on. Each costs at most its monthly price.
+        // How long the first droplet existed, the second, and so on. Each costs at most its monthly
+        // price.
         let most = known().map(|(_, count)| count.billed).max().unwrap_or_default();
         let existed = (1..=most).map(|n| known().filter(|(_, count)| count.billed >= n).count());
         let total = known().count().max(1) as f64;
         let monthly_cost = droplets.price.map(|price| {
-            let cost = |ticks: usize| (ticks as f64 / total * HOURS_PER_MONTH * price.hourly).min(price.monthly);
+            let cost = |ticks: usize| {
+                (ticks as f64 / total * HOURS_PER_MONTH * price.hourly).min(price.monthly)
+            };
             existed.map(cost).sum()
         });
         Self {
             overloaded: duration(known().filter(is_overloaded).count()),
-            overloaded_at_maximum: duration(known().filter(is_overloaded).filter(|(_, c)| c.is_at_maximum).count()),
+            overloaded_at_maximum: duration(
+                known().filter(is_overloaded).filter(|(_, c)| c.is_at_maximum).count(),
+            ),
             droplet_hours: hours(known().map(|(_, count)| count.billed).sum()),
             monthly_cost,
             changes,
-            serving: traffic.rates.iter().zip(ticks).map(|(rate, count)| rate.map(|_| count.serving)).collect(),
+            serving: traffic
+                .rates
+                .iter()
+                .zip(ticks)
+                .map(|(rate, count)| rate.map(|_| count.serving))
+                .collect(),
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Lets a policy scale a modelled cluster through past traffic.
 //!
-//! All droplets are alike and share the requests evenly. CPU usage grows with the requests until a droplet is fully busy, and
-//! the requests beyond that are lost. Nothing fails. The constants below are the rest of the model.
+//! All droplets are alike and share the requests evenly. CPU usage grows with the requests until a
+//! droplet is fully busy, and the requests beyond that are lost. Nothing fails. The constants below
+//! are the rest of the model.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,15 +13,16 @@ use jiff::Timestamp;
 use super::traffic::{TICK, Traffic, duration};
 use super::{ReplayOutcome, cluster};
 use crate::model::cluster::{
-    CloneSpec, ClusterSpec, Estimate, LoadSample, Marker, Member, Metric, Observation, Price, Reading, Sample, Scope,
-    Series,
+    CloneSpec, ClusterSpec, Estimate, LoadSample, Marker, Member, Metric, Observation, Price,
+    Reading, Sample, Scope, Series,
 };
 use crate::model::policy::{ForecastMode, Policy, ScalingAction, ScalingMode, Thresholds, decide};
 
 /// The time from the request for a droplet until it serves. Several start at the same time.
 pub const START_TIME: Duration = Duration::from_secs(90);
 
-/// The time from when a droplet leaves the load balancer until it is deleted. Several are removed one after another.
+/// The time from when a droplet leaves the load balancer until it is deleted. Several are removed
+/// one after another.
 pub const REMOVAL_TIME: Duration = Duration::from_secs(60);
 
 /// The time between two samples of the metrics.
@@ -35,7 +37,8 @@ pub const DECISION_INTERVAL: Duration = Duration::from_secs(60);
 /// The metrics that the model has.
 pub const METRICS: [Metric; 3] = [Metric::Cpu, Metric::Load, Metric::Requests];
 
-/// Each replay starts with this much constant traffic, so that the number of droplets at the start fits the policy.
+/// Each replay starts with this much constant traffic, so that the number of droplets at the start
+/// fits the policy.
 const WARM_UP_TICKS: usize = 240;
 
 const TICKS_PER_STEP: usize = 4;
@@ -49,8 +52,8 @@ pub struct Droplets {
     pub price: Option<Price>,
 }
 
-/// Returns the part of a policy that can be replayed, or `None` if there is none. It acts where the configured one only
-/// advises.
+/// Returns the part of a policy that can be replayed, or `None` if there is none. It acts where the
+/// configured one only advises.
 pub fn replayable(policy: &Policy) -> Option<Policy> {
     let has_targets = !policy.targets.is_empty();
     let known = |thresholds: &Thresholds| -> Thresholds {
@@ -67,7 +70,11 @@ pub fn replayable(policy: &Policy) -> Option<Policy> {
         own_metrics: [].into(),
         fast_path: false,
         mode: if policy.mode == ScalingMode::Advise { ScalingMode::Auto } else { policy.mode },
-        forecast: if policy.forecast == ForecastMode::Advise { ForecastMode::Off } else { policy.forecast },
+        forecast: if policy.forecast == ForecastMode::Advise {
+            ForecastMode::Off
+        } else {
+            policy.forecast
+        },
         // The configured cluster may be a simulation with a faster clock.
         metrics_step: METRICS_STEP,
         stale_after: policy.stale_after.max(METRICS_STEP * 5),
@@ -77,7 +84,8 @@ pub fn replayable(policy: &Policy) -> Option<Policy> {
     has_metrics.then_some(policy)
 }
 
-/// Lets a policy scale a cluster through this traffic. Forecasts also use the `earlier` requests per second.
+/// Lets a policy scale a cluster through this traffic. Forecasts also use the `earlier` requests
+/// per second.
 pub fn replay(
     traffic: &Traffic,
     earlier: &[Sample],
@@ -149,7 +157,11 @@ impl<'a> Replay<'a> {
     fn new(traffic: &Traffic, droplets: Droplets, spec: &ClusterSpec, policy: &'a Policy) -> Self {
         // All droplets are alike.
         // The model has a load balancer, whatever the cluster has.
-        let spec = ClusterSpec { clone: CloneSpec::default(), load_balancer: "model".to_owned(), ..spec.clone() };
+        let spec = ClusterSpec {
+            clone: CloneSpec::default(),
+            load_balancer: "model".to_owned(),
+            ..spec.clone()
+        };
         let start = traffic.start.checked_sub(duration(WARM_UP_TICKS)).unwrap_or(traffic.start);
         let first = traffic.rates.iter().flatten().next().copied().unwrap_or_default();
         let count = busy_droplets(first, droplets).clamp(policy.min, policy.max.max(policy.min));
@@ -200,11 +212,15 @@ impl<'a> Replay<'a> {
         match self.operation {
             Some(ReplayedOperation::Start { count, until }) if until <= now => {
                 let first = self.observation.members.len() as u64;
-                let new = (first..).take(count).map(|id| cluster::member(&self.spec, id, now, self.droplets.price));
+                let new = (first..)
+                    .take(count)
+                    .map(|id| cluster::member(&self.spec, id, now, self.droplets.price));
                 self.observation.members.extend(new);
                 self.operation = None;
             }
-            Some(ReplayedOperation::Remove { left, until }) if until <= now => self.remove(left, now),
+            Some(ReplayedOperation::Remove { left, until }) if until <= now => {
+                self.remove(left, now)
+            }
             _ => {}
         }
     }
@@ -228,7 +244,10 @@ impl<'a> Replay<'a> {
         match decision.action {
             ScalingAction::NoChange => return false,
             ScalingAction::Up => {
-                self.operation = Some(ReplayedOperation::Start { count: decision.change(), until: now + START_TIME });
+                self.operation = Some(ReplayedOperation::Start {
+                    count: decision.change(),
+                    until: now + START_TIME,
+                });
             }
             ScalingAction::Down => self.remove(decision.change(), now),
         }
@@ -238,8 +257,10 @@ impl<'a> Replay<'a> {
 
     fn record_readings(&mut self) {
         let Some(sample) = self.observation.history.last() else { return };
-        if let Some(requests) =
-            sample.values.get(&Metric::Requests).filter(|_| self.policy.forecast != ForecastMode::Off)
+        if let Some(requests) = sample
+            .values
+            .get(&Metric::Requests)
+            .filter(|_| self.policy.forecast != ForecastMode::Off)
         {
             let total = Sample { at: sample.at, value: requests.value * sample.serving };
             Arc::make_mut(&mut self.observation.requests).merge([total]);
@@ -250,13 +271,18 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Calculates the means that thresholds are compared with, like the observer: from samples since the last scaling.
+    /// Calculates the means that thresholds are compared with, like the observer: from samples
+    /// since the last scaling.
     fn update_readings(&mut self, policy: &Policy) {
         let window = self.spec.timing.metrics_window.max(METRICS_STEP * 2);
         let since = self.observation.last_scaled_at().unwrap_or_default();
-        let readings = METRICS.iter().zip(&self.series).filter(|(metric, _)| policy.metrics().any(|m| m == **metric));
-        let readings: Vec<(Metric, Reading)> =
-            readings.filter_map(|(metric, series)| Some((*metric, series.recent_mean(since, window)?))).collect();
+        let readings = METRICS
+            .iter()
+            .zip(&self.series)
+            .filter(|(metric, _)| policy.metrics().any(|m| m == **metric));
+        let readings: Vec<(Metric, Reading)> = readings
+            .filter_map(|(metric, series)| Some((*metric, series.recent_mean(since, window)?)))
+            .collect();
         let (of_balancer, of_droplets): (Vec<_>, Vec<_>) =
             readings.into_iter().partition(|(metric, _)| metric.scope() == Scope::LoadBalancer);
         self.observation.cluster_readings = of_balancer.into_iter().collect();
@@ -266,7 +292,11 @@ impl<'a> Replay<'a> {
 }
 
 /// Returns how many droplets this rate keeps fully busy, rounded up.
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "limited by the caller")]
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "limited by the caller"
+)]
 fn busy_droplets(rate: f64, droplets: Droplets) -> usize {
     (rate / droplets.capacity).ceil() as usize
 }

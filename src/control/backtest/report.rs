@@ -84,11 +84,15 @@ impl Report {
             scale_down: Thresholds::new(),
             ..policy.clone()
         };
-        let mut policies: Vec<Policy> = targets.iter().filter_map(|target| replayable(&with_target(target))).collect();
+        let mut policies: Vec<Policy> =
+            targets.iter().filter_map(|target| replayable(&with_target(target))).collect();
         policies.extend(configured.clone().filter(|configured| !policies.contains(configured)));
         let tracked = configured.iter().chain(&policies).find(|policy| !policy.targets.is_empty());
-        let with_forecast = tracked.map(|policy| Policy { forecast: ForecastMode::Full, ..policy.clone() });
-        policies.extend(with_forecast.filter(|policy| input.can_forecast() && !policies.contains(policy)));
+        let with_forecast =
+            tracked.map(|policy| Policy { forecast: ForecastMode::Full, ..policy.clone() });
+        policies.extend(
+            with_forecast.filter(|policy| input.can_forecast() && !policies.contains(policy)),
+        );
         let row = |policy: Policy| ReportRow {
             title: title(&policy),
             is_configured: configured.as_ref() == Some(&policy),
@@ -101,7 +105,10 @@ impl Report {
 
     /// Returns the most interesting row: the configured one, or the one in the middle.
     pub fn main_row(&self) -> Option<&ReportRow> {
-        self.rows.iter().find(|row| row.is_configured).or_else(|| self.rows.get(self.rows.len() / 2))
+        self.rows
+            .iter()
+            .find(|row| row.is_configured)
+            .or_else(|| self.rows.get(self.rows.len() / 2))
     }
 
     /// Returns the report as JSON, with hourly means.
@@ -113,7 +120,8 @@ impl Report {
             CapacityOrigin::Assumed => ("assumed", None),
         };
         let hours = usize::try_from(traffic.duration().as_secs().div_ceil(3600)).unwrap_or(1);
-        let hourly = |outcome: &ReplayOutcome| columns(traffic, droplets.capacity, &outcome.serving, hours);
+        let hourly =
+            |outcome: &ReplayOutcome| columns(traffic, droplets.capacity, &outcome.serving, hours);
         let outcome = |outcome: &ReplayOutcome| {
             let mut document = json!(outcome);
             document["hourly_droplets"] =
@@ -165,14 +173,20 @@ impl Report {
 impl BacktestInput {
     /// Returns true if forecasts know enough earlier traffic.
     pub fn can_forecast(&self) -> bool {
-        self.earlier.first().is_some_and(|first| elapsed(first.at, self.traffic.start) >= LEARNING_PERIOD)
+        self.earlier
+            .first()
+            .is_some_and(|first| elapsed(first.at, self.traffic.start) >= LEARNING_PERIOD)
     }
 
     /// Returns what the cluster really did, if its number of droplets is known.
     fn actual(&self) -> Option<ReplayOutcome> {
         let samples = self.healthy.samples();
         let first = samples.first()?;
-        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a count of droplets")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            clippy::cast_sign_loss,
+            reason = "a count of droplets"
+        )]
         let count = |tick: usize| {
             let end = samples.partition_point(|sample| sample.at <= self.traffic.time(tick));
             let serving = samples.get(end.saturating_sub(1)).unwrap_or(first).value as usize;

@@ -7,10 +7,13 @@ use super::replay::Droplets;
 use super::report::{BacktestInput, CapacityOrigin, Report};
 use super::{ReplayOutcome, Traffic};
 use crate::control::observe::PastTraffic;
-use crate::model::cluster::{ClusterSpec, Cost, Metric, Observation, Price, Timing, dollars, format_duration};
+use crate::model::cluster::{
+    ClusterSpec, Cost, Metric, Observation, Price, Timing, dollars, format_duration,
+};
 use crate::model::policy::Policy;
 
-/// The period that is replayed, and the least of it that must be known. A shorter one would lack the night or the peak.
+/// The period that is replayed, and the least of it that must be known. A shorter one would lack
+/// the night or the peak.
 pub const SAVINGS_PERIOD: Duration = Duration::from_secs(7 * 86_400);
 const MIN_KNOWN: Duration = Duration::from_secs(86_400);
 
@@ -39,7 +42,8 @@ pub enum NoEstimate {
     Unread(String),
 }
 
-/// Returns the settings that a watched group is replayed with. Like a person would, it keeps two droplets if it has them.
+/// Returns the settings that a watched group is replayed with. Like a person would, it keeps two
+/// droplets if it has them.
 pub fn assumed_policy(observation: &Observation) -> Policy {
     let count = observation.serving().count();
     Policy {
@@ -52,15 +56,19 @@ pub fn assumed_policy(observation: &Observation) -> Policy {
 
 /// Returns the mean price of the serving droplets, if all are known.
 pub fn mean_price(observation: &Observation) -> Option<Price> {
-    let (cost, count) =
-        (Cost::sum(observation.serving().map(|it| it.droplet.size.price)), observation.serving().count() as f64);
-    (cost.unknown == 0 && count > 0.0).then(|| Price { hourly: cost.hourly / count, monthly: cost.monthly / count })
+    let (cost, count) = (
+        Cost::sum(observation.serving().map(|it| it.droplet.size.price)),
+        observation.serving().count() as f64,
+    );
+    (cost.unknown == 0 && count > 0.0)
+        .then(|| Price { hourly: cost.hourly / count, monthly: cost.monthly / count })
 }
 
 impl Savings {
     /// Replays the traffic of a group.
     pub fn estimate(observation: &Observation, past: PastTraffic) -> Result<Self, NoEstimate> {
-        let traffic = Traffic::new(past.requests.samples()).filter(|it| it.known() >= MIN_KNOWN && it.peak() > 0.0);
+        let traffic = Traffic::new(past.requests.samples())
+            .filter(|it| it.known() >= MIN_KNOWN && it.peak() > 0.0);
         let traffic = traffic.ok_or(NoEstimate::TooShort)?;
         let (capacity, known) = (past.capacity.ok_or(NoEstimate::NoCapacity)?, traffic.known());
         let price = mean_price(observation).ok_or(NoEstimate::NoPrice)?;
@@ -72,12 +80,22 @@ impl Savings {
             capacity_origin: CapacityOrigin::Measured(capacity.measured_at),
             healthy: past.healthy,
         };
-        let mut report =
-            Report::new(input, &[], &ClusterSpec::watched("", Timing::default()), &assumed_policy(observation));
+        let mut report = Report::new(
+            input,
+            &[],
+            &ClusterSpec::watched("", Timing::default()),
+            &assumed_policy(observation),
+        );
         let outcome = report.rows.pop().ok_or(NoEstimate::NoCapacity)?.outcome;
         let current = price.monthly * observation.serving().count() as f64;
-        let actual_monthly = report.actual.and_then(|actual| actual.monthly_cost).unwrap_or(current);
-        Ok(Self { known, monthly: outcome.monthly_cost.ok_or(NoEstimate::NoPrice)?, outcome, actual_monthly })
+        let actual_monthly =
+            report.actual.and_then(|actual| actual.monthly_cost).unwrap_or(current);
+        Ok(Self {
+            known,
+            monthly: outcome.monthly_cost.ok_or(NoEstimate::NoPrice)?,
+            outcome,
+            actual_monthly,
+        })
     }
 
     /// Returns the period in words: `7d`.
@@ -95,11 +113,15 @@ impl fmt::Display for Savings {
             (least, most) => format!("{least} to {most} droplets"),
         };
         let (monthly, actual) = (self.monthly.round(), self.actual_monthly.round());
-        let saved =
-            if monthly < actual { format!("about {}/mo", dollars(actual - monthly)) } else { "nothing".to_owned() };
+        let saved = if monthly < actual {
+            format!("about {}/mo", dollars(actual - monthly))
+        } else {
+            "nothing".to_owned()
+        };
         write!(
             f,
-            "Autoscaling would have saved {saved}: {droplets} at {TARGET_PERCENT}% CPU, for {} instead of {}",
+            "Autoscaling would have saved {saved}: {droplets} at {TARGET_PERCENT}% CPU, for {} \
+             instead of {}",
             dollars(monthly),
             dollars(actual)
         )

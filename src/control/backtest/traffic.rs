@@ -24,8 +24,8 @@ pub struct Traffic {
 }
 
 impl Traffic {
-    /// Converts samples, oldest first, with any time between them. A sample is the mean since the previous one. Returns
-    /// `None` if there are fewer than two.
+    /// Converts samples, oldest first, with any time between them. A sample is the mean since the
+    /// previous one. Returns `None` if there are fewer than two.
     pub fn new(samples: &[Sample]) -> Option<Self> {
         let step = i64::try_from(usual_step(samples)?.as_millis()).ok()?;
         // After a gap, a sample only covers its own step.
@@ -37,7 +37,9 @@ impl Traffic {
         let end = (ms(samples.last()?.at) + TICK_MS - 1).div_euclid(TICK_MS);
         let mut ticks = vec![(0.0, 0); usize::try_from(end - start).ok()?];
         let first = std::iter::once((samples[0], step));
-        for (sample, covered) in first.chain(samples.windows(2).map(|pair| (pair[1], covered(pair)))) {
+        for (sample, covered) in
+            first.chain(samples.windows(2).map(|pair| (pair[1], covered(pair))))
+        {
             let end = ms(sample.at);
             let mut from = end - covered;
             while from < end {
@@ -107,7 +109,10 @@ mod tests {
     use super::*;
 
     fn traffic(samples: &[(i64, f64)]) -> Vec<Option<f64>> {
-        let sample = |(at, value): &(i64, f64)| Sample { at: Timestamp::from_second(*at).unwrap(), value: *value };
+        let sample = |(at, value): &(i64, f64)| Sample {
+            at: Timestamp::from_second(*at).unwrap(),
+            value: *value,
+        };
         Traffic::new(&samples.iter().map(sample).collect::<Vec<_>>()).unwrap().rates
     }
 
@@ -122,8 +127,12 @@ mod tests {
 
     #[test]
     fn samples_can_be_finer_or_coarser_than_a_tick() {
-        let fine: Vec<(i64, f64)> = (1..=60).map(|at| (at, if at <= 30 { 1.0 } else { 3.0 })).collect();
+        let fine: Vec<(i64, f64)> =
+            (1..=60).map(|at| (at, if at <= 30 { 1.0 } else { 3.0 })).collect();
         assert_eq!(traffic(&fine)[..2], [Some(1.0), Some(3.0)]);
-        assert_eq!(traffic(&[(600, 1.0), (1200, 2.0)])[..40], [[Some(1.0); 20], [Some(2.0); 20]].concat());
+        assert_eq!(
+            traffic(&[(600, 1.0), (1200, 2.0)])[..40],
+            [[Some(1.0); 20], [Some(2.0); 20]].concat()
+        );
     }
 }

@@ -8,12 +8,13 @@ use crate::control::scaling::first_tags;
 use crate::io::cloud::CloudError;
 use crate::io::cloud::digitalocean::Client;
 use crate::model::cluster::{
-    AllowList, ClusterSpec, Database, Droplet, FirewallRules, Membership, Observation, TrustedSource,
+    AllowList, ClusterSpec, Database, Droplet, FirewallRules, Membership, Observation,
+    TrustedSource,
 };
 use crate::model::findings::Level;
 
-pub(super) const ADMITTED_LATE: &str =
-    "Their application cannot connect when it starts, nor during `clone.prepare` and `clone.check`.";
+pub(super) const ADMITTED_LATE: &str = "Their application cannot connect when it starts, nor \
+                                        during `clone.prepare` and `clone.check`.";
 
 /// What a rule can recognise clones by.
 #[derive(Debug, Clone)]
@@ -30,10 +31,11 @@ pub(crate) struct CloneIdentity {
 
 impl CloneIdentity {
     pub fn of_cluster(base: &Droplet, observation: &Observation, spec: &ClusterSpec) -> Self {
-        let balancer_tag = match observation.load_balancer.as_ref().map(|balancer| &balancer.membership) {
-            Some(Membership::ByTag(tag)) => Some(tag.clone()),
-            _ => None,
-        };
+        let balancer_tag =
+            match observation.load_balancer.as_ref().map(|balancer| &balancer.membership) {
+                Some(Membership::ByTag(tag)) => Some(tag.clone()),
+                _ => None,
+            };
         Self {
             cluster_tag: spec.tag.clone(),
             tags: first_tags(observation, spec),
@@ -89,17 +91,25 @@ pub(crate) async fn check_access(
     if rules.depend_on_reserved_addresses(&peers) {
         match client.reserved_addresses(base.id).await {
             Ok(addresses) => peers.reserved_addresses = addresses,
-            Err(error) => unchecked_addresses = Some(Unchecked { part: AccountPart::ReservedAddresses, error }),
+            Err(error) => {
+                unchecked_addresses =
+                    Some(Unchecked { part: AccountPart::ReservedAddresses, error })
+            }
         }
     }
 
     let firewalls = rules.firewalls.map(|all| firewalls::check(&all, &peers, observed_firewalls));
-    let databases = rules.databases.map(|all| all.iter().filter_map(|it| databases::check(it, &peers)).collect());
-    let balancers = rules.allow_lists.map(|all| all.iter().filter_map(|it| check_allow_list(it, &peers)).collect());
+    let databases = rules
+        .databases
+        .map(|all| all.iter().filter_map(|it| databases::check(it, &peers)).collect());
+    let balancers = rules
+        .allow_lists
+        .map(|all| all.iter().filter_map(|it| check_allow_list(it, &peers)).collect());
     Access {
         firewalls: firewalls.map_err(|error| Unchecked { part: AccountPart::Firewalls, error }),
         databases: databases.map_err(|error| Unchecked { part: AccountPart::Databases, error }),
-        load_balancers: balancers.map_err(|error| Unchecked { part: AccountPart::LoadBalancers, error }),
+        load_balancers: balancers
+            .map_err(|error| Unchecked { part: AccountPart::LoadBalancers, error }),
         unchecked_addresses,
     }
 }
@@ -112,15 +122,21 @@ struct AccountRules {
 
 impl AccountRules {
     async fn read(client: &Client) -> Self {
-        let reads = future::join3(client.firewall_rules(), client.list_databases(), client.allow_lists());
+        let reads =
+            future::join3(client.firewall_rules(), client.list_databases(), client.allow_lists());
         let (firewalls, databases, allow_lists) = Box::pin(reads).await;
         Self { firewalls, databases, allow_lists }
     }
 
     /// Reserved IPs need a scope of their own, so they are only read if they can make a difference.
     fn depend_on_reserved_addresses(&self, peers: &Peers<'_>) -> bool {
-        let firewalls = self.firewalls.iter().flatten().filter(|it| firewalls::protects_others(&it.firewall, peers));
-        let mut lists: Vec<_> = firewalls.flat_map(|it| &it.rules).map(|rule| &rule.peers).collect();
+        let firewalls = self
+            .firewalls
+            .iter()
+            .flatten()
+            .filter(|it| firewalls::protects_others(&it.firewall, peers));
+        let mut lists: Vec<_> =
+            firewalls.flat_map(|it| &it.rules).map(|rule| &rule.peers).collect();
         lists.extend(self.databases.iter().flatten().map(|database| &database.sources));
         lists.extend(self.allow_lists.iter().flatten().map(|list| &list.sources));
 
@@ -140,7 +156,8 @@ impl Peers<'_> {
     /// Returns the source that names the base droplet.
     pub fn find_base<'s>(&self, sources: &'s [TrustedSource]) -> Option<&'s TrustedSource> {
         sources.iter().find(|source| {
-            source.names(self.base) || self.reserved_addresses.iter().any(|address| source.names_address(address))
+            source.names(self.base)
+                || self.reserved_addresses.iter().any(|address| source.names_address(address))
         })
     }
 
@@ -155,7 +172,10 @@ impl Peers<'_> {
 
     /// Returns the load balancer's tag, if it is among the sources.
     pub fn find_balancer_tag(&self, sources: &[TrustedSource]) -> Option<&String> {
-        self.clones.balancer_tag.as_ref().filter(|tag| sources.iter().any(|source| source.is_tag(tag)))
+        self.clones
+            .balancer_tag
+            .as_ref()
+            .filter(|tag| sources.iter().any(|source| source.is_tag(tag)))
     }
 
     /// Returns the tag that a new rule should admit.
@@ -190,11 +210,13 @@ fn check_allow_list(list: &AllowList, peers: &Peers<'_>) -> Option<Diagnosis> {
         return None;
     }
 
-    let problem = format!("the load balancer {:?} admits {base}, but not its clones", list.balancer_name);
+    let problem =
+        format!("the load balancer {:?} admits {base}, but not its clones", list.balancer_name);
     let solution = if list.is_internal {
         "Add the range of their VPC to its allow list. `doctl vpcs list` shows the range"
     } else {
-        "Let them connect through an internal load balancer, or through a NAT gateway whose address you allow"
+        "Let them connect through an internal load balancer, or through a NAT gateway whose \
+         address you allow"
     };
     let consequence = "Each clone has a new address, and cannot connect to it.";
     Some(Diagnosis::new(Level::Info, Topic::BaseDroplet, problem, consequence, solution.to_owned()))

@@ -10,7 +10,9 @@ impl Diagnosis {
     pub(crate) fn of_account_status(status: &AccountStatus) -> Option<Self> {
         let (state, reason, consequence) = match status {
             AccountStatus::Active => return None,
-            AccountStatus::Warning { reason } => ("has a warning", reason, "DigitalOcean may refuse new droplets."),
+            AccountStatus::Warning { reason } => {
+                ("has a warning", reason, "DigitalOcean may refuse new droplets.")
+            }
             AccountStatus::Locked { reason } => ("is locked", reason, "No droplets can be added."),
         };
         let problem = match reason.trim_end_matches('.') {
@@ -23,7 +25,8 @@ impl Diagnosis {
     }
 
     pub(crate) fn of_refused_change(error: &CloudError) -> Self {
-        let problem = format!("DigitalOcean refuses changes: {}", error.message.trim_end_matches('.'));
+        let problem =
+            format!("DigitalOcean refuses changes: {}", error.message.trim_end_matches('.'));
         // The exit code for a token that may not scale goes with the status 403.
         let level = if error.status == Some(403) { Level::Error } else { Level::Info };
         Self::new(level, Topic::Token, problem, "Scaling will fail.", error.advice())

@@ -10,21 +10,33 @@ const OVERLOADED_CPU_PERCENT: f64 = 90.0;
 /// `policy` has the limits that are in force now.
 pub(crate) fn check_capacity(observation: &Observation, policy: &Policy) -> Vec<Diagnosis> {
     let note = |problem, consequence| {
-        Diagnosis::new(Level::Info, Topic::Cluster, problem, consequence, how_to_grow(observation, policy))
+        Diagnosis::new(
+            Level::Info,
+            Topic::Cluster,
+            problem,
+            consequence,
+            how_to_grow(observation, policy),
+        )
     };
     let mut notes = Vec::new();
 
     if let Some(cpu) = mean_cpu(observation)
         && cpu >= OVERLOADED_CPU_PERCENT
     {
-        notes.push(note(format!("the cluster is overloaded, at {cpu:.0}% CPU"), "Work has to wait, and can fail."));
+        notes.push(note(
+            format!("the cluster is overloaded, at {cpu:.0}% CPU"),
+            "Work has to wait, and can fail.",
+        ));
     }
 
     // If nothing serves, another check names the cause, which more droplets rarely cure.
     let serving = observation.serving().count();
     if (1..policy.min).contains(&serving) {
-        let problem =
-            format!("the cluster has {}, but its minimum is {}", plural(serving, "serving droplet"), policy.min);
+        let problem = format!(
+            "the cluster has {}, but its minimum is {}",
+            plural(serving, "serving droplet"),
+            policy.min
+        );
         notes.push(note(problem, "It has less reserve than you asked for."));
     }
     notes
@@ -37,7 +49,10 @@ fn mean_cpu(observation: &Observation) -> Option<f64> {
 
 fn how_to_grow(observation: &Observation, policy: &Policy) -> String {
     if observation.count() >= policy.max {
-        return format!("The maximum of {} is reached. Raise `max`, or use `dropscale limits`", policy.max);
+        return format!(
+            "The maximum of {} is reached. Raise `max`, or use `dropscale limits`",
+            policy.max
+        );
     }
     "Run `dropscale up`. If autoscaling runs, `dropscale status` says what it waits for".to_owned()
 }

@@ -1,4 +1,5 @@
-//! The clock of this machine. dropscale follows the server's clock, but logs and schedules of other programs do not.
+//! The clock of this machine. dropscale follows the server's clock, but logs and schedules of other
+//! programs do not.
 
 use super::{Diagnosis, Facts, Topic};
 use crate::io::cloud::WrongClock;

@@ -69,7 +69,8 @@ impl<'a> Facts<'a> {
         findings: &'a [Finding],
         program: Program,
     ) -> (Self, Vec<Unchecked>) {
-        let is_detached = spec.has_load_balancer() && !observation.members.iter().any(|member| member.attached);
+        let is_detached =
+            spec.has_load_balancer() && !observation.members.iter().any(|member| member.attached);
         let (account, base_actions, sizes, load_balancers) = future::join4(
             cloud.all_droplets(),
             OptionFuture::from(observation.base.map(|base| cloud.actions(base))),
@@ -104,10 +105,12 @@ impl<'a> Facts<'a> {
         member.or_else(|| self.account.iter().find(|droplet| self.spec.is_base(droplet)))
     }
 
-    /// Returns the load balancer that the cluster's droplets are behind, if it is not the configured one.
+    /// Returns the load balancer that the cluster's droplets are behind, if it is not the
+    /// configured one.
     pub fn other_load_balancer(&self) -> Option<&LoadBalancer> {
         let configured = self.observation.load_balancer.as_ref().map(|balancer| &balancer.id);
-        let mut others = self.load_balancers.iter().filter(|balancer| Some(&balancer.id) != configured);
+        let mut others =
+            self.load_balancers.iter().filter(|balancer| Some(&balancer.id) != configured);
         let members = &self.observation.members;
         others.find(|balancer| members.iter().any(|member| balancer.sends_to(&member.droplet)))
     }

@@ -3,12 +3,16 @@
 use super::load_balancer::foreign_tag;
 use super::{Diagnosis, Facts, Fix, Topic, missing};
 use crate::model::cluster::{Problem, Stage};
-use crate::model::findings::{Finding, FindingGroup, FindingKind, ReleaseFinding, SetupMistake, group_findings};
+use crate::model::findings::{
+    Finding, FindingGroup, FindingKind, ReleaseFinding, SetupMistake, group_findings,
+};
 use crate::model::policy::decide;
 use crate::util::text::capitalize;
 
 pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
-    let is_real = |finding: &&Finding| !is_normal_or_explained(&finding.kind, facts) && !is_outdated(finding, facts);
+    let is_real = |finding: &&Finding| {
+        !is_normal_or_explained(&finding.kind, facts) && !is_outdated(finding, facts)
+    };
     let groups = group_findings(facts.findings.iter().filter(is_real));
     groups.iter().map(|group| explain(group, facts)).chain(explain_mistake(facts)).collect()
 }
@@ -21,14 +25,24 @@ fn explain_mistake(facts: &Facts<'_>) -> Option<Diagnosis> {
     let solution = capitalize(&mistake.solution);
     Some(Diagnosis {
         droplets: mistake.droplet.into_iter().collect(),
-        ..Diagnosis::new(SetupMistake::LEVEL, Topic::LoadBalancer, mistake.what, mistake.consequence, solution)
+        ..Diagnosis::new(
+            SetupMistake::LEVEL,
+            Topic::LoadBalancer,
+            mistake.what,
+            mistake.consequence,
+            solution,
+        )
     })
 }
 
 /// Explains the same finding on one or more droplets.
 fn explain(group: &FindingGroup<'_>, facts: &Facts<'_>) -> Diagnosis {
     let (findings, first) = (group.findings(), group.findings()[0]);
-    let found = if let FindingKind::Problem(problem) = &first.kind { missing::find(problem, facts) } else { None };
+    let found = if let FindingKind::Problem(problem) = &first.kind {
+        missing::find(problem, facts)
+    } else {
+        None
+    };
     let solution = found.unwrap_or_else(|| capitalize(&group.solution()));
     let wasted = findings.iter().filter(|finding| finding.is_wasted());
     let prices: Vec<f64> = wasted.clone().filter_map(|finding| finding.price).collect();
@@ -43,7 +57,9 @@ fn explain(group: &FindingGroup<'_>, facts: &Facts<'_>) -> Diagnosis {
             | FindingKind::Drained
             | FindingKind::LeftOut
             | FindingKind::Release(ReleaseFinding::TagsLost) => Some(Fix::Recover),
-            FindingKind::FutureMarker { .. } | FindingKind::InvalidBackoff { .. } => Some(Fix::DeleteTag),
+            FindingKind::FutureMarker { .. } | FindingKind::InvalidBackoff { .. } => {
+                Some(Fix::DeleteTag)
+            }
             _ => None,
         },
         ..Diagnosis::new(group.level(), topic(first), group.what(), group.consequence(), solution)
@@ -52,22 +68,33 @@ fn explain(group: &FindingGroup<'_>, facts: &Facts<'_>) -> Diagnosis {
 
 fn topic(finding: &Finding) -> Topic {
     match &finding.kind {
-        FindingKind::Problem(Problem::UnusedTag { .. } | Problem::NoBaseDroplet { .. }) => Topic::BaseDroplet,
-        FindingKind::Problem(Problem::NoSnapshot { .. } | Problem::SeveralSnapshots { .. }) => Topic::Snapshot,
-        FindingKind::Problem(Problem::NoLoadBalancer { .. } | Problem::SeveralLoadBalancers { .. })
+        FindingKind::Problem(Problem::UnusedTag { .. } | Problem::NoBaseDroplet { .. }) => {
+            Topic::BaseDroplet
+        }
+        FindingKind::Problem(Problem::NoSnapshot { .. } | Problem::SeveralSnapshots { .. }) => {
+            Topic::Snapshot
+        }
+        FindingKind::Problem(
+            Problem::NoLoadBalancer { .. } | Problem::SeveralLoadBalancers { .. },
+        )
         | FindingKind::MassFailure(_) => Topic::LoadBalancer,
-        FindingKind::Problem(Problem::NoHttpMetrics { .. } | Problem::OwnMetric { .. }) => Topic::Targets,
+        FindingKind::Problem(Problem::NoHttpMetrics { .. } | Problem::OwnMetric { .. }) => {
+            Topic::Targets
+        }
         _ if finding.droplet.is_some() => Topic::Droplet,
         _ => Topic::Cluster,
     }
 }
 
-/// Returns true for findings that are normal during scaling, and for those that other checks explain better.
+/// Returns true for findings that are normal during scaling, and for those that other checks
+/// explain better.
 fn is_normal_or_explained(kind: &FindingKind, facts: &Facts<'_>) -> bool {
     match kind {
         // Controllers or people act at the same time.
         FindingKind::SeveralLocks { .. } | FindingKind::ScaledRepeatedly { .. } => true,
-        FindingKind::Unhealthy | FindingKind::FailsCheck => facts.observation.mass_failure().is_some(),
+        FindingKind::Unhealthy | FindingKind::FailsCheck => {
+            facts.observation.mass_failure().is_some()
+        }
         FindingKind::ServerErrors { .. } => facts.observation.serving().next().is_none(),
         FindingKind::Detached | FindingKind::DetachedTogether => {
             facts.other_load_balancer().is_some() || foreign_tag(facts).is_some()
@@ -80,17 +107,19 @@ fn is_normal_or_explained(kind: &FindingKind, facts: &Facts<'_>) -> bool {
     }
 }
 
-/// Returns true if the account shows that a finding was only due to an old list. Lists by tag are a little late.
+/// Returns true if the account shows that a finding was only due to an old list. Lists by tag are a
+/// little late.
 fn is_outdated(finding: &Finding, facts: &Facts<'_>) -> bool {
     let find = |id| facts.account.iter().find(|droplet| droplet.id == id);
-    let needs_operation = |droplet| Stage::of_operation(droplet).is_some_and(Stage::needs_operation);
+    let needs_operation =
+        |droplet| Stage::of_operation(droplet).is_some_and(Stage::needs_operation);
     if facts.account.is_empty() {
         return false;
     }
     match (&finding.kind, finding.droplet) {
-        (FindingKind::DropletsOutsideCluster { droplets }, _) => {
-            droplets.iter().all(|id| find(*id).is_none_or(|droplet| droplet.has_tag(&facts.spec.tag)))
-        }
+        (FindingKind::DropletsOutsideCluster { droplets }, _) => droplets
+            .iter()
+            .all(|id| find(*id).is_none_or(|droplet| droplet.has_tag(&facts.spec.tag))),
         (
             FindingKind::BeingCreated { .. }
             | FindingKind::PartlyCreated

@@ -6,8 +6,15 @@ use crate::model::findings::Level;
 pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
     let spec = facts.spec;
     let missing = |level, setting: &str, consequence| {
-        let solution = format!("Set it in [clusters.{}]. docs/workers.md has an example", spec.name);
-        Diagnosis::new(level, Topic::Configuration, format!("`{setting}` is not set"), consequence, solution)
+        let solution =
+            format!("Set it in [clusters.{}]. docs/workers.md has an example", spec.name);
+        Diagnosis::new(
+            level,
+            Topic::Configuration,
+            format!("`{setting}` is not set"),
+            consequence,
+            solution,
+        )
     };
     let mut found = Vec::new();
     if spec.lacks_drain() {

@@ -30,7 +30,8 @@ fn check_droplets(facts: &Facts<'_>) -> Option<LimitFault> {
 }
 
 fn check_requests(facts: &Facts<'_>) -> Option<LimitFault> {
-    let (limit, droplets) = (facts.program.usage.hour_limit, facts.max().max(facts.observation.count()));
+    let (limit, droplets) =
+        (facts.program.usage.hour_limit, facts.max().max(facts.observation.count()));
     let metrics: Vec<_> = facts.policy.metrics().collect();
     let steps = steps_per_reading(droplets, &metrics, &facts.spec.timing, limit);
     (steps > 1).then_some(LimitFault::Requests { limit, droplets, steps })
@@ -38,7 +39,9 @@ fn check_requests(facts: &Facts<'_>) -> Option<LimitFault> {
 
 fn check_used_requests(facts: &Facts<'_>) -> Option<LimitFault> {
     let usage = &facts.program.usage;
-    usage.is_scarce().then_some(LimitFault::RequestsUsed { limit: usage.hour_limit, left: usage.hour_left })
+    usage
+        .is_scarce()
+        .then_some(LimitFault::RequestsUsed { limit: usage.hour_limit, left: usage.hour_left })
 }
 
 impl LimitFault {
@@ -49,13 +52,17 @@ impl LimitFault {
                 Level::Warning,
                 Topic::Limits,
                 match others {
-                    0 => format!("the account may have {limit} droplets, but the cluster's maximum is {max}"),
+                    0 => format!(
+                        "the account may have {limit} droplets, but the cluster's maximum is {max}"
+                    ),
                     _ => format!(
                         "the account may have {limit} droplets, and {others} are outside the cluster, whose maximum is {max}"
                     ),
                 },
                 &if others + facts.observation.count() >= *limit {
-                    format!("The account's limit of {limit} droplets is reached, so the cluster cannot grow.")
+                    format!(
+                        "The account's limit of {limit} droplets is reached, so the cluster cannot grow."
+                    )
                 } else {
                     format!("The cluster cannot grow beyond {}.", plural(limit - others, "droplet"))
                 },
@@ -71,7 +78,9 @@ impl LimitFault {
                     "{limit} API requests per hour are too few for the metrics of {}",
                     plural(*droplets, "droplet")
                 ),
-                &format!("Metrics are {steps} times older than usual, so autoscaling reacts later."),
+                &format!(
+                    "Metrics are {steps} times older than usual, so autoscaling reacts later."
+                ),
                 format!(
                     "Use a target that takes one request for all droplets: `target.requests` instead of others, in \
                      [clusters.{cluster}]. Or lower `max`"

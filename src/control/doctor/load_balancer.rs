@@ -23,7 +23,10 @@ enum BalancerFault {
 pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
     let mut faults = Vec::new();
     if let Some(balancer) = &facts.observation.load_balancer {
-        faults.extend((balancer.status == "errored").then(|| BalancerFault::Broken { name: balancer.name.clone() }));
+        faults.extend(
+            (balancer.status == "errored")
+                .then(|| BalancerFault::Broken { name: balancer.name.clone() }),
+        );
         faults.extend(check_network(balancer, facts));
         faults.extend(check_membership(balancer, facts));
     }
@@ -49,10 +52,13 @@ fn check_network(balancer: &LoadBalancer, facts: &Facts<'_>) -> Option<BalancerF
     })
 }
 
-/// Returns the tag by which the load balancer selects droplets, if no droplet of the cluster has it.
+/// Returns the tag by which the load balancer selects droplets, if no droplet of the cluster has
+/// it.
 pub fn foreign_tag<'a>(facts: &Facts<'a>) -> Option<&'a String> {
     match &facts.observation.load_balancer.as_ref()?.membership {
-        Membership::ByTag(tag) if facts.observation.members.iter().all(|member| !member.droplet.has_tag(tag)) => {
+        Membership::ByTag(tag)
+            if facts.observation.members.iter().all(|member| !member.droplet.has_tag(tag)) =>
+        {
             Some(tag)
         }
         _ => None,
@@ -61,18 +67,23 @@ pub fn foreign_tag<'a>(facts: &Facts<'a>) -> Option<&'a String> {
 
 fn check_membership(balancer: &LoadBalancer, facts: &Facts<'_>) -> Option<BalancerFault> {
     if let Some(other) = facts.other_load_balancer() {
-        return Some(BalancerFault::Other { name: balancer.name.clone(), other: other.name.clone() });
+        return Some(BalancerFault::Other {
+            name: balancer.name.clone(),
+            other: other.name.clone(),
+        });
     }
     if let Some(tag) = foreign_tag(facts).filter(|_| !facts.observation.members.is_empty()) {
         let (name, tag, settings) = (balancer.name.clone(), tag.clone(), page(balancer));
         return Some(BalancerFault::OtherTag { name, tag, settings });
     }
     let max = facts.max();
-    (balancer.membership == Membership::ById && max > MAX_MEMBERS_BY_ID).then(|| BalancerFault::ListsTooFew {
-        name: balancer.name.clone(),
-        max,
-        tag: facts.spec.tag.clone(),
-        settings: page(balancer),
+    (balancer.membership == Membership::ById && max > MAX_MEMBERS_BY_ID).then(|| {
+        BalancerFault::ListsTooFew {
+            name: balancer.name.clone(),
+            max,
+            tag: facts.spec.tag.clone(),
+            settings: page(balancer),
+        }
     })
 }
 
@@ -86,22 +97,29 @@ impl BalancerFault {
                 "Ask DigitalOcean's support: https://cloudsupport.digitalocean.com".to_owned(),
             ),
             Self::Other { name, other } => (
-                format!("the cluster's droplets are behind the load balancer {other:?}, not {name:?}"),
+                format!(
+                    "the cluster's droplets are behind the load balancer {other:?}, not {name:?}"
+                ),
                 "New droplets get the requests of another application.",
                 format!("Set `load_balancer = \"{other}\"` in [clusters.{cluster}]"),
             ),
             Self::OtherTag { name, tag, settings } => (
                 format!(
-                    "the load balancer {name:?} selects droplets by the tag {tag:?}, which no droplet of the cluster has"
+                    "the load balancer {name:?} selects droplets by the tag {tag:?}, which no \
+                     droplet of the cluster has"
                 ),
                 "They get no requests.",
                 format!("At {settings}/droplets, select the tag {:?} instead", facts.spec.tag),
             ),
             Self::Unreachable { name, vpc, is_configured } => (
-                format!("the load balancer {name:?} is not in the same region and VPC as new droplets"),
+                format!(
+                    "the load balancer {name:?} is not in the same region and VPC as new droplets"
+                ),
                 "It cannot reach them.",
                 match vpc {
-                    Some(vpc) if *is_configured => format!("Set `vpc = \"{vpc}\"` in [clusters.{cluster}.clone]"),
+                    Some(vpc) if *is_configured => {
+                        format!("Set `vpc = \"{vpc}\"` in [clusters.{cluster}.clone]")
+                    }
                     _ => format!(
                         "Create one beside the droplets: {}. Then point your domain to it",
                         create(&format!("{name}-2"), facts)
@@ -109,10 +127,14 @@ impl BalancerFault {
                 },
             ),
             Self::ListsTooFew { name, max, tag, settings } => (
-                format!("the load balancer {name:?} lists its droplets by ID, and can list only {MAX_MEMBERS_BY_ID}"),
+                format!(
+                    "the load balancer {name:?} lists its droplets by ID, and can list only \
+                     {MAX_MEMBERS_BY_ID}"
+                ),
                 "The cluster cannot grow to its maximum.",
                 format!(
-                    "At {settings}/droplets, select the tag {tag:?} instead. Or lower `max` from {max} to {MAX_MEMBERS_BY_ID}"
+                    "At {settings}/droplets, select the tag {tag:?} instead. Or lower `max` from \
+                     {max} to {MAX_MEMBERS_BY_ID}"
                 ),
             ),
         };
@@ -124,12 +146,19 @@ impl BalancerFault {
 pub fn create(name: &str, facts: &Facts<'_>) -> String {
     let base = facts.base();
     let region = base.map_or("nyc3", |base| &base.region);
-    let vpc = base.and_then(|base| base.vpc.as_ref()).map_or_else(String::new, |vpc| format!(" --vpc-uuid {vpc}"));
+    let vpc = base
+        .and_then(|base| base.vpc.as_ref())
+        .map_or_else(String::new, |vpc| format!(" --vpc-uuid {vpc}"));
     let rule = "entry_protocol:http,entry_port:80,target_protocol:http,target_port:80";
     let command = format!(
-        "`doctl compute load-balancer create --name {} --region {region}{vpc} --tag-name {} --forwarding-rules {rule}`",
+        "`doctl compute load-balancer create --name {} --region {region}{vpc} --tag-name {} \
+         --forwarding-rules {rule}`",
         quote(name),
         facts.spec.tag
     );
-    if name == facts.spec.load_balancer { command } else { format!("{command}, and set `load_balancer = \"{name}\"`") }
+    if name == facts.spec.load_balancer {
+        command
+    } else {
+        format!("{command}, and set `load_balancer = \"{name}\"`")
+    }
 }

@@ -28,14 +28,21 @@ pub(crate) async fn check_by_login(
     hooks: &CloneHooks,
     has_fast_path: bool,
 ) -> LoginChecks {
-    let Some(base) = observation.base_member().map(|base| &base.droplet) else { return LoginChecks::default() };
+    let Some(base) = observation.base_member().map(|base| &base.droplet) else {
+        return LoginChecks::default();
+    };
     let name = &base.name;
 
     // After a failed login, further attempts could get this machine banned.
     let probe = try_probe(ssh, base).await;
     if let Err(ProbeFailure::Login(error)) = &probe {
         let problem = format!("cannot log in to {name}: {error}");
-        let failure = about_base(Level::Warning, problem, "Nothing was checked there.", "Try `dropscale ssh`");
+        let failure = about_base(
+            Level::Warning,
+            problem,
+            "Nothing was checked there.",
+            "Try `dropscale ssh`",
+        );
         return LoginChecks { diagnoses: vec![failure], surveys: Vec::new() };
     }
 
@@ -81,7 +88,8 @@ fn about_base(level: Level, problem: String, consequence: &str, solution: &str) 
 /// The oldest clone has had the most time to collect data.
 async fn survey_oldest_clone(ssh: &Ssh, observation: &Observation) -> Option<Survey> {
     let clones = observation.members.iter().filter(|member| member.role == Role::Clone);
-    let running = clones.map(|clone| &clone.droplet).filter(|clone| clone.status == DropletStatus::Active);
+    let running =
+        clones.map(|clone| &clone.droplet).filter(|clone| clone.status == DropletStatus::Active);
     let oldest = running.min_by_key(|clone| clone.created_at)?;
     Some(Survey::of_clone(ssh, oldest).await)
 }
@@ -98,9 +106,10 @@ fn explain_old_dispatcher(name: &str) -> Diagnosis {
     about_base(
         Level::Warning,
         format!("{name} has the dispatcher of 0.3.0"),
-        "Hooks run, but a queue worker can be deleted with its job: if `clone.prepare` outlasts its \
-         timeout, or if `printenv` fails there. Hooks also do not wait for cloud-init.",
-        "Install assets/dispatch.sh on all droplets again as in docs/hooks.md, and run `dropscale deploy`",
+        "Hooks run, but a queue worker can be deleted with its job: if `clone.prepare` outlasts \
+         its timeout, or if `printenv` fails there. Hooks also do not wait for cloud-init.",
+        "Install assets/dispatch.sh on all droplets again as in docs/hooks.md, and run `dropscale \
+         deploy`",
     )
 }
 
@@ -117,7 +126,8 @@ fn remote_hooks(hooks: &CloneHooks) -> impl Iterator<Item = (&'static str, &Stri
         .filter_map(|(name, line)| Some((name, line?)))
 }
 
-/// Returns what the key does not run, with the reason. No hook is run, since `clone.drain` would stop the worker.
+/// Returns what the key does not run, with the reason. No hook is run, since `clone.drain` would
+/// stop the worker.
 async fn try_keys(ssh: &Ssh, base: &Droplet, hooks: &CloneHooks) -> Vec<(&'static str, String)> {
     let mut failures = Vec::new();
     for (name, line) in remote_hooks(hooks) {

@@ -9,12 +9,19 @@ pub fn find(problem: &Problem, facts: &Facts<'_>) -> Option<String> {
     match problem {
         Problem::UnusedTag { .. } => facts.base().map(|base| choose_tag(base, facts)),
         Problem::NoBaseDroplet { name, tag } => Some(match facts.base() {
-            Some(base) => format!("Tag it: `doctl compute droplet tag {} --tag-name {tag}`", base.id),
+            Some(base) => {
+                format!("Tag it: `doctl compute droplet tag {} --tag-name {tag}`", base.id)
+            }
             None => choose_base(name, facts),
         }),
         Problem::NoLoadBalancer { name, closest } => match facts.other_load_balancer() {
-            Some(other) => Some(format!("Set `load_balancer = \"{}\"` in [clusters.{}]", other.name, facts.spec.name)),
-            None => closest.is_none().then(|| format!("Create it: {}", load_balancer::create(name, facts))),
+            Some(other) => Some(format!(
+                "Set `load_balancer = \"{}\"` in [clusters.{}]",
+                other.name, facts.spec.name
+            )),
+            None => closest
+                .is_none()
+                .then(|| format!("Create it: {}", load_balancer::create(name, facts))),
         },
         Problem::NoSnapshot { name, closest: None } => {
             facts.base().map(|base| format!("Take it: {}", snapshot::take(base.id, name)))
@@ -31,12 +38,17 @@ fn choose_tag(base: &Droplet, facts: &Facts<'_>) -> String {
         Some(own) => format!("Set `tag = \"{own}\"` in [clusters.{cluster}]"),
         // doctl cannot use a tag that does not exist.
         None => {
-            format!("Tag it: `doctl compute tag create {tag}; doctl compute droplet tag {} --tag-name {tag}`", base.id)
+            format!(
+                "Tag it: `doctl compute tag create {tag}; doctl compute droplet tag {} --tag-name \
+                 {tag}`",
+                base.id
+            )
         }
     }
 }
 
-/// Suggests a droplet as the base: a guest with a similar name, or else one that is in service and, if possible, not a clone.
+/// Suggests a droplet as the base: a guest with a similar name, or else one that is in service and,
+/// if possible, not a clone.
 fn choose_base(name: &str, facts: &Facts<'_>) -> String {
     let (members, spec) = (&facts.observation.members, facts.spec);
     let guests = members.iter().filter(|member| member.role == Role::Guest);

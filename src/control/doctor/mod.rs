@@ -1,8 +1,8 @@
-//! Finds what is wrong with a cluster, and what will go wrong when it scales. Each problem comes with its consequence and with the
-//! command or click that solves it.
+//! Finds what is wrong with a cluster, and what will go wrong when it scales. Each problem comes
+//! with its consequence and with the command or click that solves it.
 //!
-//! `facts` reads what the checks need. The checks are pure functions, one file for each topic. Each returns typed values, which
-//! turn into a [`Diagnosis`] in one place.
+//! `facts` reads what the checks need. The checks are pure functions, one file for each topic. Each
+//! returns typed values, which turn into a [`Diagnosis`] in one place.
 
 mod access;
 mod account;
@@ -103,7 +103,12 @@ impl Diagnosis {
 
     pub(crate) fn of_notification(receiver: &str, result: Result<(), String>) -> Self {
         let (level, problem, consequence, solution) = match result {
-            Ok(()) => (Level::Info, format!("sent a test to {receiver}, as you"), "", "Check that it has arrived"),
+            Ok(()) => (
+                Level::Info,
+                format!("sent a test to {receiver}, as you"),
+                "",
+                "Check that it has arrived",
+            ),
             Err(error) => (
                 Level::Error,
                 format!("cannot notify {receiver} ({error})"),
@@ -116,10 +121,22 @@ impl Diagnosis {
 
     /// A note about the base droplet. `problem` follows its name.
     fn of_base_droplet(base: &Droplet, problem: &str, consequence: &str, solution: &str) -> Self {
-        Self::new(Level::Info, Topic::BaseDroplet, format!("{} {problem}", base.name), consequence, solution.to_owned())
+        Self::new(
+            Level::Info,
+            Topic::BaseDroplet,
+            format!("{} {problem}", base.name),
+            consequence,
+            solution.to_owned(),
+        )
     }
 
-    fn new(level: Level, about: Topic, problem: String, consequence: &str, solution: String) -> Self {
+    fn new(
+        level: Level,
+        about: Topic,
+        problem: String,
+        consequence: &str,
+        solution: String,
+    ) -> Self {
         let consequence = consequence.to_owned();
         Self {
             level,

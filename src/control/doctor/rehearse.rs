@@ -1,5 +1,6 @@
-//! Measures how long an account takes for what dropscale can only assume, while a clone is added and removed again, and compares that
-//! with the configured timeouts. Nothing here has names, addresses or ids, so that people can publish it.
+//! Measures how long an account takes for what dropscale can only assume, while a clone is added
+//! and removed again, and compares that with the configured timeouts. Nothing here has names,
+//! addresses or ids, so that people can publish it.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -72,7 +73,12 @@ impl Step {
             Phase::Detach => Some(Self::Detach),
             Phase::Shutdown => Some(Self::Shutdown),
             Phase::Delete => Some(Self::Delete),
-            Phase::Lock | Phase::Create | Phase::Mark | Phase::Drain | Phase::Command | Phase::Cleanup => None,
+            Phase::Lock
+            | Phase::Create
+            | Phase::Mark
+            | Phase::Drain
+            | Phase::Command
+            | Phase::Cleanup => None,
         }
     }
 }
@@ -80,8 +86,8 @@ impl Step {
 /// How long each step took. Steps that were not measured are missing.
 pub type Durations = BTreeMap<Step, Duration>;
 
-/// Measures how soon a new tag on the base droplet is visible. The tag is a lock that has already expired: it blocks no operation, and if
-/// this program is killed, the next one deletes it.
+/// Measures how soon a new tag on the base droplet is visible. The tag is a lock that has already
+/// expired: it blocks no operation, and if this program is killed, the next one deletes it.
 pub async fn measure_tag(
     cloud: &impl Cloud,
     spec: &ClusterSpec,
@@ -95,19 +101,41 @@ pub async fn measure_tag(
     let tag = Lock::new(expired_at, nonce).tag(&spec.clone_prefix);
     if cloud.add_tag(&tag, base).await.is_ok() {
         let has_tag = |droplet: &Droplet| droplet.id == base && droplet.has_tag(&tag);
-        measure_visibility(cloud, spec, base, has_tag, [Step::TagReadable, Step::TagListed], durations).await;
+        measure_visibility(
+            cloud,
+            spec,
+            base,
+            has_tag,
+            [Step::TagReadable, Step::TagListed],
+            durations,
+        )
+        .await;
     }
     // If this fails, the next operation deletes it.
     let _ = cloud.delete_tag(&tag).await;
 }
 
 /// Measures how soon a droplet is visible that was created just now.
-pub async fn measure_droplet(cloud: &impl Cloud, spec: &ClusterSpec, id: DropletId, durations: &RefCell<Durations>) {
+pub async fn measure_droplet(
+    cloud: &impl Cloud,
+    spec: &ClusterSpec,
+    id: DropletId,
+    durations: &RefCell<Durations>,
+) {
     let is_new = |droplet: &Droplet| droplet.id == id;
-    measure_visibility(cloud, spec, id, is_new, [Step::DropletReadable, Step::DropletListed], durations).await;
+    measure_visibility(
+        cloud,
+        spec,
+        id,
+        is_new,
+        [Step::DropletReadable, Step::DropletListed],
+        durations,
+    )
+    .await;
 }
 
-/// Measures when a change of a droplet is visible in the droplet itself, and in the list of the cluster's droplets.
+/// Measures when a change of a droplet is visible in the droplet itself, and in the list of the
+/// cluster's droplets.
 async fn measure_visibility(
     cloud: &dyn DynCloud,
     spec: &ClusterSpec,
@@ -117,7 +145,9 @@ async fn measure_visibility(
     durations: &RefCell<Durations>,
 ) {
     let read = async || cloud.droplet(id).await.is_ok_and(|droplet| is_changed(&droplet));
-    let list = async || cloud.droplets(&spec.tag).await.is_ok_and(|droplets| droplets.iter().any(&is_changed));
+    let list = async || {
+        cloud.droplets(&spec.tag).await.is_ok_and(|droplets| droplets.iter().any(&is_changed))
+    };
     let keep = |step, duration| durations.borrow_mut().insert(step, duration);
     // The rehearsal may end before both are known.
     let read = async { keep(readable, time_until(read).await) };
@@ -125,7 +155,8 @@ async fn measure_visibility(
     futures::join!(read, list);
 }
 
-/// Repeats a request until it returns true, and returns how long that took. It may be a tenth too long.
+/// Repeats a request until it returns true, and returns how long that took. It may be a tenth too
+/// long.
 async fn time_until(is_true: impl AsyncFn() -> bool) -> Duration {
     let started_at = Instant::now();
     while !is_true().await {
@@ -145,7 +176,9 @@ pub fn measure_phases<'a>(
         durations.insert(Step::Restore, elapsed(creation.started_at, created_at));
     }
     for phase in phases {
-        let Some((step, ended_at)) = Step::of_phase(phase.phase).zip(phase.ended_at) else { continue };
+        let Some((step, ended_at)) = Step::of_phase(phase.phase).zip(phase.ended_at) else {
+            continue;
+        };
         let restored_at = created_at.filter(|at| step == Step::Boot && *at > phase.started_at);
         durations.insert(step, elapsed(restored_at.unwrap_or(phase.started_at), ended_at));
     }
@@ -180,16 +213,23 @@ pub fn compare(durations: &Durations, timing: &Timing) -> Vec<Timeout> {
         ("shutdown", timing.shutdown, default.shutdown, HOUR, took(Step::Shutdown)),
         ("delete", timing.delete, default.delete, HOUR, took(Step::Delete)),
     ];
-    let compared = timeouts.into_iter().filter_map(|(setting, configured, default, longest, needed)| {
-        let needed = needed?;
-        let proposed = propose(configured, needed, default, longest);
-        Some(Timeout { setting, configured, needed, proposed })
-    });
+    let compared =
+        timeouts.into_iter().filter_map(|(setting, configured, default, longest, needed)| {
+            let needed = needed?;
+            let proposed = propose(configured, needed, default, longest);
+            Some(Timeout { setting, configured, needed, proposed })
+        });
     compared.collect()
 }
 
-/// Returns a better timeout, unless the configured one fits. One measurement is no reason to go below the default.
-fn propose(configured: Duration, needed: Duration, default: Duration, longest: Duration) -> Option<Duration> {
+/// Returns a better timeout, unless the configured one fits. One measurement is no reason to go
+/// below the default.
+fn propose(
+    configured: Duration,
+    needed: Duration,
+    default: Duration,
+    longest: Duration,
+) -> Option<Duration> {
     let ample = round_up(needed * SAFETY_FACTOR).min(longest);
     let is_short = needed * 3 > configured * 2;
     if is_short {
@@ -241,19 +281,37 @@ mod tests {
 
     #[test]
     fn a_timeout_that_was_almost_reached_is_raised() {
-        let slow =
-            [(Step::TagReadable, 2), (Step::Restore, 200), (Step::Boot, 15), (Step::Attach, 4), (Step::Detach, 90)];
-        let expected = [("lock_settle", seconds(6)), ("boot", seconds(660)), ("attach", seconds(270))];
+        let slow = [
+            (Step::TagReadable, 2),
+            (Step::Restore, 200),
+            (Step::Boot, 15),
+            (Step::Attach, 4),
+            (Step::Detach, 90),
+        ];
+        let expected =
+            [("lock_settle", seconds(6)), ("boot", seconds(660)), ("attach", seconds(270))];
         assert_eq!(proposals(&slow, &Timing::default()), expected);
         let slowest = [(Step::TagReadable, 40), (Step::Delete, 3000)];
-        assert_eq!(proposals(&slowest, &Timing::default()), [("lock_settle", MINUTE), ("delete", HOUR)]);
+        assert_eq!(
+            proposals(&slowest, &Timing::default()),
+            [("lock_settle", MINUTE), ("delete", HOUR)]
+        );
     }
 
     #[test]
     fn a_timeout_that_is_much_too_long_is_lowered_to_the_default_at_most() {
-        let timing = Timing { boot: seconds(3600), delete: seconds(600), shutdown: seconds(90), ..Timing::default() };
-        let measured = [(Step::Restore, 200), (Step::Boot, 10), (Step::Shutdown, 5), (Step::Delete, 5)];
-        assert_eq!(proposals(&measured, &timing), [("boot", seconds(630)), ("delete", seconds(120))]);
+        let timing = Timing {
+            boot: seconds(3600),
+            delete: seconds(600),
+            shutdown: seconds(90),
+            ..Timing::default()
+        };
+        let measured =
+            [(Step::Restore, 200), (Step::Boot, 10), (Step::Shutdown, 5), (Step::Delete, 5)];
+        assert_eq!(
+            proposals(&measured, &timing),
+            [("boot", seconds(630)), ("delete", seconds(120))]
+        );
     }
 
     #[test]
@@ -264,8 +322,12 @@ mod tests {
     #[test]
     fn booting_starts_when_the_snapshot_is_restored() {
         let at = |second: i64| Timestamp::from_second(1_780_000_000 + second).unwrap();
-        let phase =
-            |phase, start, end| PhaseState { phase, started_at: at(start), ended_at: Some(at(end)), note: None };
+        let phase = |phase, start, end| PhaseState {
+            phase,
+            started_at: at(start),
+            ended_at: Some(at(end)),
+            note: None,
+        };
         let creation = DropletAction {
             id: ActionId(1),
             droplet: Some(DropletId(1)),
@@ -274,8 +336,10 @@ mod tests {
             started_at: at(1),
             completed_at: Some(at(50)),
         };
-        let phases = [phase(Phase::Lock, 0, 1), phase(Phase::Boot, 2, 54), phase(Phase::Attach, 54, 58)];
-        let expected = [(Step::Restore, seconds(49)), (Step::Boot, seconds(4)), (Step::Attach, seconds(4))];
+        let phases =
+            [phase(Phase::Lock, 0, 1), phase(Phase::Boot, 2, 54), phase(Phase::Attach, 54, 58)];
+        let expected =
+            [(Step::Restore, seconds(49)), (Step::Boot, seconds(4)), (Step::Attach, seconds(4))];
         assert_eq!(measure_phases(&phases, Some(&creation)), expected.into());
     }
 }

@@ -63,8 +63,10 @@ fn check_disk(snapshot: &Image, facts: &Facts<'_>) -> Option<SnapshotFault> {
     let needs_gib = snapshot.min_disk_gib;
     let sizes = facts.clone_sizes();
     let small = sizes.iter().find(|size| size.disk_gib < needs_gib)?;
-    let monthly = |price: Option<crate::model::cluster::Price>| price.map_or(f64::MAX, |price| price.monthly);
-    let larger = facts.sizes.iter().filter(|size| size.disk_gib >= needs_gib && size.vcpus >= small.vcpus);
+    let monthly =
+        |price: Option<crate::model::cluster::Price>| price.map_or(f64::MAX, |price| price.monthly);
+    let larger =
+        facts.sizes.iter().filter(|size| size.disk_gib >= needs_gib && size.vcpus >= small.vcpus);
     let cheapest = larger.min_by(|a, b| monthly(a.price).total_cmp(&monthly(b.price)));
     Some(SnapshotFault::TooLarge {
         name: snapshot.name.clone(),
@@ -80,7 +82,8 @@ fn check_age(snapshot: &Image, facts: &Facts<'_>) -> Option<SnapshotFault> {
     let taken_at = snapshot.created_at?;
     let base = &facts.observation.base_member()?.droplet;
     let is_from_snapshot = base.image.as_ref().is_some_and(|image| image.id == snapshot.id);
-    let last_change = facts.base_actions.iter().find(|action| CHANGING_ACTIONS.contains(&action.kind.as_str()));
+    let last_change =
+        facts.base_actions.iter().find(|action| CHANGING_ACTIONS.contains(&action.kind.as_str()));
     let change = match last_change.filter(|action| action.started_at > taken_at) {
         Some(action) => BaseChange::Action(action.kind.clone()),
         None if base.created_at > taken_at && !is_from_snapshot => BaseChange::Created,
@@ -93,7 +96,8 @@ fn check_age(snapshot: &Image, facts: &Facts<'_>) -> Option<SnapshotFault> {
 }
 
 fn check_clones(snapshot: &Image, facts: &Facts<'_>) -> Option<SnapshotFault> {
-    let clones = facts.observation.members.iter().filter(|m| m.role == Role::Clone && !m.is_unfinished());
+    let clones =
+        facts.observation.members.iter().filter(|m| m.role == Role::Clone && !m.is_unfinished());
     let is_old = |image: &Image| image.id != snapshot.id;
     let old = clones.filter(|member| member.droplet.image.as_ref().is_some_and(is_old));
     let removal = facts.observation.command_for("down", &old.clone().next()?.droplet);
@@ -111,17 +115,31 @@ impl SnapshotFault {
         let (level, problem, consequence, solution) = match self {
             Self::Elsewhere { id, name, region, available } => (
                 Level::Error,
-                format!("the snapshot {name:?} is not available in {region}, only in {}", available.join(", ")),
+                format!(
+                    "the snapshot {name:?} is not available in {region}, only in {}",
+                    available.join(", ")
+                ),
                 "No droplets can be added.",
-                format!("Copy it there: `doctl compute image-action transfer {id} --region {region} --wait`"),
+                format!(
+                    "Copy it there: `doctl compute image-action transfer {id} --region {region} \
+                     --wait`"
+                ),
             ),
             Self::TooLarge { name, needs_gib, size, disk_gib, larger } => {
-                let larger = larger.as_ref().map_or_else(String::new, |size| format!(", such as `size = \"{size}\"`"));
+                let larger = larger
+                    .as_ref()
+                    .map_or_else(String::new, |size| format!(", such as `size = \"{size}\"`"));
                 (
                     Level::Error,
-                    format!("the snapshot {name:?} needs a disk of {needs_gib} GB, but {size} has {disk_gib} GB"),
+                    format!(
+                        "the snapshot {name:?} needs a disk of {needs_gib} GB, but {size} has \
+                         {disk_gib} GB"
+                    ),
                     "No droplets of this size can be added.",
-                    format!("Set a size with a larger disk in [clusters.{}.clone]{larger}", facts.spec.name),
+                    format!(
+                        "Set a size with a larger disk in [clusters.{}.clone]{larger}",
+                        facts.spec.name
+                    ),
                 )
             }
             Self::Outdated { name, taken_at, base, change } => {
@@ -132,7 +150,10 @@ impl SnapshotFault {
                 let taken_on = taken_at.strftime("%Y-%m-%d");
                 (
                     Level::Warning,
-                    format!("the base droplet {change} after the snapshot {name:?} was taken on {taken_on}"),
+                    format!(
+                        "the base droplet {change} after the snapshot {name:?} was taken on \
+                         {taken_on}"
+                    ),
                     "New droplets run an older version than the base droplet.",
                     format!("Take a new one: {}", take(*base, name)),
                 )
@@ -148,7 +169,10 @@ impl SnapshotFault {
                 let were = if clones.len() == 1 { "was" } else { "were" };
                 (
                     Level::Warning,
-                    format!("{names} {were} not created from the snapshot {name:?}, but from another one"),
+                    format!(
+                        "{names} {were} not created from the snapshot {name:?}, but from another \
+                         one"
+                    ),
                     "Droplets may run different versions.",
                     format!("Replace them one by one: `dropscale up`, then `{removal}`"),
                 )

@@ -9,8 +9,9 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
         return vec![explain_missing(facts)];
     }
     let Some(known) = &facts.program.ssh_keys else { return Vec::new() };
-    let is_known =
-        |key: &&String| known.iter().any(|known| known.id.to_string() == **key || known.fingerprint == **key);
+    let is_known = |key: &&String| {
+        known.iter().any(|known| known.id.to_string() == **key || known.fingerprint == **key)
+    };
     configured.iter().filter(|key| !is_known(key)).map(|key| explain_unknown(key, facts)).collect()
 }
 
@@ -19,7 +20,8 @@ fn explain_missing(facts: &Facts<'_>) -> Diagnosis {
         Level::Info,
         Topic::Configuration,
         "new droplets are created without SSH keys".to_owned(),
-        "DigitalOcean emails an expired root password for each of them, and `run` and `logs` can fail there.",
+        "DigitalOcean emails an expired root password for each of them, and `run` and `logs` can \
+         fail there.",
         choose_key(facts),
     )
 }
@@ -33,12 +35,19 @@ fn explain_unknown(key: &str, facts: &Facts<'_>) -> Diagnosis {
         ),
         None => (format!("the account has no SSH key {key:?}"), choose_key(facts)),
     };
-    Diagnosis::new(Level::Error, Topic::Configuration, problem, "No droplets can be added.", solution)
+    Diagnosis::new(
+        Level::Error,
+        Topic::Configuration,
+        problem,
+        "No droplets can be added.",
+        solution,
+    )
 }
 
 fn choose_key(facts: &Facts<'_>) -> String {
     let cluster = &facts.spec.name;
     format!(
-        "List your keys with `doctl compute ssh-key list`, and set `ssh_keys = [\"ID\"]` in [clusters.{cluster}.clone]"
+        "List your keys with `doctl compute ssh-key list`, and set `ssh_keys = [\"ID\"]` in \
+         [clusters.{cluster}.clone]"
     )
 }

@@ -52,7 +52,8 @@ impl Survey {
             Balancer::Existing(balancer) => match client.forwarding(balancer).await {
                 Ok(forwarding) => Some(forwarding),
                 Err(error) => {
-                    unread_rules = Some(format!("cannot read the rules of {}: {error}", balancer.name));
+                    unread_rules =
+                        Some(format!("cannot read the rules of {}: {error}", balancer.name));
                     Some(Forwarding {
                         health_check: balancer.health_check.as_deref().cloned(),
                         ..Forwarding::default()
@@ -80,7 +81,9 @@ impl Survey {
     pub async fn of_clone(ssh: &Ssh, clone: &Droplet) -> Self {
         let arguments = script_arguments(clone, clone.created_at, &Forwarding::default());
         match run_script(ssh, clone, arguments).await {
-            Ok(facts) => Self { droplet: clone.clone(), report: judge_clone(&facts), facts: Some(facts) },
+            Ok(facts) => {
+                Self { droplet: clone.clone(), report: judge_clone(&facts), facts: Some(facts) }
+            }
             Err(error) => Self::failed(clone, &error),
         }
     }
@@ -104,10 +107,22 @@ impl Survey {
         let mut notes = Vec::new();
         for finding in &self.report.findings {
             let problem = format!("{name}: {}", finding.evidence);
-            notes.push(Diagnosis::new(Level::Info, about, problem, &finding.consequence, finding.linked_remedy()));
+            notes.push(Diagnosis::new(
+                Level::Info,
+                about,
+                problem,
+                &finding.consequence,
+                finding.linked_remedy(),
+            ));
         }
         for gap in &self.report.gaps {
-            notes.push(Diagnosis::new(Level::Info, about, gap.describe(name), "", gap.remedy.clone()));
+            notes.push(Diagnosis::new(
+                Level::Info,
+                about,
+                gap.describe(name),
+                "",
+                gap.remedy.clone(),
+            ));
         }
         notes
     }
@@ -129,20 +144,36 @@ fn script_arguments(droplet: &Droplet, since: Timestamp, forwarding: &Forwarding
         None => "-".to_owned(),
     };
     let (health, path) = match &forwarding.health_check {
-        Some(check) if check.protocol != "tcp" => (format!("{}:{}", check.protocol, check.port), check.path.as_str()),
+        Some(check) if check.protocol != "tcp" => {
+            (format!("{}:{}", check.protocol, check.port), check.path.as_str())
+        }
         _ => ("-".to_owned(), "/"),
     };
     let protocol = if forwarding.uses_proxy_protocol { "proxy" } else { "plain" };
 
-    vec![since.as_second().to_string(), address.to_owned(), site, health, path.to_owned(), protocol.to_owned()]
+    vec![
+        since.as_second().to_string(),
+        address.to_owned(),
+        site,
+        health,
+        path.to_owned(),
+        protocol.to_owned(),
+    ]
 }
 
 /// A script that was cut short still has results, which show what it has finished.
-async fn run_script(ssh: &Ssh, droplet: &Droplet, arguments: Vec<String>) -> Result<Facts, SshError> {
+async fn run_script(
+    ssh: &Ssh,
+    droplet: &Droplet,
+    arguments: Vec<String>,
+) -> Result<Facts, SshError> {
     let mut words = LAUNCHER.map(str::to_owned).to_vec();
     words.extend(arguments);
-    let command =
-        RemoteCommand { line: join_for_any_shell(&words), input: SCRIPT.as_bytes().into(), limit: TIME_LIMIT };
+    let command = RemoteCommand {
+        line: join_for_any_shell(&words),
+        input: SCRIPT.as_bytes().into(),
+        limit: TIME_LIMIT,
+    };
 
     let result = ssh.run_until(droplet, &command, pending()).await;
     let facts = Facts::parse(result.stdout.lines().iter().map(String::as_str));

@@ -33,10 +33,17 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
         let up = check_section("scale_up", &policy.scale_up, facts);
         let mut down = check_section("scale_down", &policy.scale_down, facts);
         // Such a metric is ignored, so it does not prevent scaling down either.
-        down.retain(|fault| fault.metric != Metric::FreeMemory || up.iter().all(|other| other.metric != fault.metric));
+        down.retain(|fault| {
+            fault.metric != Metric::FreeMemory
+                || up.iter().all(|other| other.metric != fault.metric)
+        });
         [up, down].concat()
     };
-    faults.iter().map(|fault| fault.explain(facts)).chain(policy.own_metrics.iter().filter_map(check_query)).collect()
+    faults
+        .iter()
+        .map(|fault| fault.explain(facts))
+        .chain(policy.own_metrics.iter().filter_map(check_query))
+        .collect()
 }
 
 /// Finds a query that turns missing data into zero.
@@ -45,16 +52,27 @@ fn check_query((metric, origin): (&Metric, &MetricOrigin)) -> Option<Diagnosis> 
     query.split_whitespace().collect::<String>().to_lowercase().contains("vector(0)").then(|| {
         let problem = format!("the query of the metric {} falls back to vector(0)", metric.key());
         let consequence = "If the exporter fails, the metric is 0 and droplets are removed.";
-        Diagnosis::new(Level::Warning, Topic::Targets, problem, consequence, "Remove `or vector(0)`".to_owned())
+        Diagnosis::new(
+            Level::Warning,
+            Topic::Targets,
+            problem,
+            consequence,
+            "Remove `or vector(0)`".to_owned(),
+        )
     })
 }
 
-fn check_section(section: &'static str, values: &Thresholds, facts: &Facts<'_>) -> Vec<TargetFault> {
+fn check_section(
+    section: &'static str,
+    values: &Thresholds,
+    facts: &Facts<'_>,
+) -> Vec<TargetFault> {
     let check = |(metric, value): (&Metric, &f64)| {
         let idle = idle_value(*metric, facts).filter(|idle| !metric.is_calmer(*idle, *value));
         let is_full = matches!(metric, Metric::Cpu | Metric::Memory) && *value >= 100.0;
         // The load of a saturated CPU is estimated to be above 100%, so a target can be exceeded.
-        let is_impossible = is_full && section != "scale_down" && (section, *metric) != ("target", Metric::Cpu);
+        let is_impossible =
+            is_full && section != "scale_down" && (section, *metric) != ("target", Metric::Cpu);
         let fault = match idle {
             Some(idle) => Fault::AlwaysExceeded { idle },
             None if is_impossible => Fault::NeverExceeded,
@@ -73,7 +91,11 @@ fn idle_value(metric: Metric, facts: &Facts<'_>) -> Option<f64> {
         Metric::Memory => Some(100.0 * (1.0 - IDLE_FREE_MEMORY)),
         Metric::FreeMemory => Some(facts.clone_sizes().first()?.idle_free_memory_mb()),
         Metric::ResponseTime => Some(1.0),
-        Metric::OutboundBandwidth | Metric::Requests | Metric::Errors | Metric::Disk | Metric::Own(_) => None,
+        Metric::OutboundBandwidth
+        | Metric::Requests
+        | Metric::Errors
+        | Metric::Disk
+        | Metric::Own(_) => None,
     }
 }
 
@@ -96,7 +118,8 @@ impl TargetFault {
                     (_, Metric::FreeMemory) => "The metric is ignored.",
                     _ => "No number of droplets can reach it.",
                 };
-                let problem = format!("{key} is {value}, but even an idle droplet has about {idle}");
+                let problem =
+                    format!("{key} is {value}, but even an idle droplet has about {idle}");
                 (problem, consequence, format!("Set it to a value {side} {idle} {place}"))
             }
         };

@@ -75,7 +75,8 @@ impl Unchecked {
 
     /// Returns a note for each failure, and one for all missing scopes, which one new token solves.
     pub fn notes(all: &[Self]) -> Vec<Diagnosis> {
-        let (forbidden, failed): (Vec<_>, Vec<_>) = all.iter().partition(|gap| gap.missing_scope().is_some());
+        let (forbidden, failed): (Vec<_>, Vec<_>) =
+            all.iter().partition(|gap| gap.missing_scope().is_some());
         let mut notes: Vec<Diagnosis> = failed.into_iter().map(explain_failure).collect();
         if !forbidden.is_empty() {
             notes.push(explain_missing_scopes(&forbidden));
@@ -95,7 +96,8 @@ fn explain_missing_scopes(gaps: &[&Unchecked]) -> Diagnosis {
     let scopes: Vec<&str> = gaps.iter().filter_map(|gap| gap.missing_scope()).collect();
 
     let problem = format!("not checked, because the token may not read them: {}", names.join(", "));
-    let solution = format!("Run `dropscale doctor` once with a token that also has {}", scopes.join(", "));
+    let solution =
+        format!("Run `dropscale doctor` once with a token that also has {}", scopes.join(", "));
     Diagnosis::new(Level::Info, Topic::Token, problem, &risks.join(" "), solution)
 }
 
@@ -103,7 +105,9 @@ fn explain_missing_scopes(gaps: &[&Unchecked]) -> Diagnosis {
 pub(super) fn how_to_read(error: &CloudError) -> String {
     match error.kind {
         CloudErrorKind::MissingScope { scope } => format!("Create a token that also has {scope}"),
-        _ if error.is_transient() || error.is_not_found() => "Run `dropscale doctor` later".to_owned(),
+        _ if error.is_transient() || error.is_not_found() => {
+            "Run `dropscale doctor` later".to_owned()
+        }
         _ => error.advice(),
     }
 }

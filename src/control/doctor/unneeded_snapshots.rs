@@ -26,8 +26,12 @@ pub(crate) fn check_unneeded_snapshots(
         }
     };
     let problem = |all: &[UnneededSnapshot]| {
-        let (names, cost) = (short_list(all, |it| it.image.name.clone()), UnneededSnapshot::describe_cost(all));
-        format!("you pay {cost} for {} that this cluster does not need: {names}", plural(all.len(), "snapshot"))
+        let (names, cost) =
+            (short_list(all, |it| it.image.name.clone()), UnneededSnapshot::describe_cost(all));
+        format!(
+            "you pay {cost} for {} that this cluster does not need: {names}",
+            plural(all.len(), "snapshot")
+        )
     };
     let of_deploy = (!ours.is_empty()).then(|| {
         let solution = match retention.keep {
@@ -38,7 +42,8 @@ pub(crate) fn check_unneeded_snapshots(
     });
     let by_hand = (!others.is_empty()).then(|| {
         let command = UnneededSnapshot::delete_command(&others);
-        let solution = format!("Unless they are backups or wait for their release, delete them: `{command}`");
+        let solution =
+            format!("Unless they are backups or wait for their release, delete them: `{command}`");
         note(
             problem(&others),
             "dropscale never deletes these, because it has no proof that `deploy` took them.",
@@ -50,8 +55,15 @@ pub(crate) fn check_unneeded_snapshots(
 
 impl Diagnosis {
     pub(crate) fn of_missing_deletion_scopes() -> Self {
-        let problem = "`release.keep_snapshots` is set, but the token may not delete snapshots".to_owned();
+        let problem =
+            "`release.keep_snapshots` is set, but the token may not delete snapshots".to_owned();
         let solution = "Create a token that also has snapshot:delete and image:delete".to_owned();
-        Self::new(Level::Warning, Topic::Snapshot, problem, "Releases work, but their snapshots pile up.", solution)
+        Self::new(
+            Level::Warning,
+            Topic::Snapshot,
+            problem,
+            "Releases work, but their snapshots pile up.",
+            solution,
+        )
     }
 }

@@ -19,7 +19,8 @@ pub struct Author {
 impl Author {
     pub fn for_this_process(user: Option<&str>, run: String) -> Self {
         // The name is unknown in a systemd timer, for example.
-        let user = user.map_or_else(|| format!("uid{}", rustix::process::getuid().as_raw()), str::to_owned);
+        let user = user
+            .map_or_else(|| format!("uid{}", rustix::process::getuid().as_raw()), str::to_owned);
         Self { user: Some(user), host: Some(host_name()), pid: std::process::id(), run }
     }
 }
@@ -27,7 +28,8 @@ impl Author {
 impl std::fmt::Display for Author {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let unknown = "?".to_owned();
-        let (user, host) = (self.user.as_ref().unwrap_or(&unknown), self.host.as_ref().unwrap_or(&unknown));
+        let (user, host) =
+            (self.user.as_ref().unwrap_or(&unknown), self.host.as_ref().unwrap_or(&unknown));
         write!(f, "{user}@{host}[{}]", self.pid)
     }
 }

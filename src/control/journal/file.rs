@@ -1,5 +1,5 @@
-//! The journal file and its rotated predecessors. Each line is written with one call to a file opened for appending, so that
-//! several processes can write simultaneously.
+//! The journal file and its rotated predecessors. Each line is written with one call to a file
+//! opened for appending, so that several processes can write simultaneously.
 
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions, TryLockError};
@@ -74,7 +74,8 @@ fn ends_with_newline(file: &mut File) -> io::Result<bool> {
     Ok(last == *b"\n")
 }
 
-/// Renames the file and deletes the oldest one. Only one process does this at a time; the others keep writing.
+/// Renames the file and deletes the oldest one. Only one process does this at a time; the others
+/// keep writing.
 fn rotate(path: &Path) -> io::Result<()> {
     let lock = open(&path.with_extension("lock"))?;
     // Some network drives cannot lock files. Rotate without a lock there.
@@ -104,11 +105,16 @@ fn rotate_locked(path: &Path) -> io::Result<()> {
     missing_is_fine(fs::rename(path, old(path, 1)))
 }
 
-/// Opens a file that only its owner can read, and creates it if necessary. Through a symbolic link, records and the new mode would reach
-/// any file.
+/// Opens a file that only its owner can read, and creates it if necessary. Through a symbolic link,
+/// records and the new mode would reach any file.
 fn open(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
-    options.read(true).append(true).create(true).mode(0o600).custom_flags(OFlags::NOFOLLOW.bits().cast_signed());
+    options
+        .read(true)
+        .append(true)
+        .create(true)
+        .mode(0o600)
+        .custom_flags(OFlags::NOFOLLOW.bits().cast_signed());
     let file = options.open(path).map_err(|error| match Errno::from_io_error(&error) {
         Some(Errno::LOOP) => io::Error::other("it is a symbolic link"),
         _ => error,
@@ -124,10 +130,13 @@ fn make_folder(path: &Path) -> io::Result<()> {
     fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)
 }
 
-/// Makes the journal's folder private, unless it is a link: systemd links to the folder of a service.
+/// Makes the journal's folder private, unless it is a link: systemd links to the folder of a
+/// service.
 pub fn make_folder_private(path: &Path) {
     let Some(folder) = path.parent() else { return };
-    if fs::symlink_metadata(folder).is_ok_and(|about| about.is_dir() && about.permissions().mode() & 0o077 != 0) {
+    if fs::symlink_metadata(folder)
+        .is_ok_and(|about| about.is_dir() && about.permissions().mode() & 0o077 != 0)
+    {
         // If the folder belongs to another user, the file is still private.
         let _ = fs::set_permissions(folder, fs::Permissions::from_mode(0o700));
     }
@@ -219,7 +228,8 @@ mod tests {
                 });
             }
         });
-        let all: Vec<String> = all(&path).filter(|path| path.exists()).flat_map(|path| lines(&path)).collect();
+        let all: Vec<String> =
+            all(&path).filter(|path| path.exists()).flat_map(|path| lines(&path)).collect();
         let all: Vec<String> = all.into_iter().filter(|line| !line.is_empty()).collect();
         let whole = |line: &&String| line.matches('y').count() == 4000 && line.ends_with('y');
         assert_eq!((all.len(), all.iter().filter(whole).count()), (400, 400));

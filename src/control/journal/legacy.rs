@@ -1,4 +1,5 @@
-//! Finds the clones of version `2f7c62e`. It recognised them by their names, so only its journal tells them from the droplets of others.
+//! Finds the clones of version `2f7c62e`. It recognised them by their names, so only its journal
+//! tells them from the droplets of others.
 
 use std::collections::BTreeSet;
 
@@ -16,11 +17,19 @@ const ITS_PHASES: [&str; 2] = ["claim", "settle"];
 /// Returns the droplets that version `2f7c62e` created, except those that were adopted before.
 pub(super) fn clones(records: &[Record]) -> BTreeSet<DropletId> {
     let droplets = |is_wanted: &dyn Fn(&&Record) -> bool| -> BTreeSet<DropletId> {
-        records.iter().filter(is_wanted).filter_map(|record| record.droplet).map(DropletId).collect()
+        records
+            .iter()
+            .filter(is_wanted)
+            .filter_map(|record| record.droplet)
+            .map(DropletId)
+            .collect()
     };
-    let has_phase = |record: &&Record| record.phase.as_deref().is_some_and(|phase| ITS_PHASES.contains(&phase));
-    let is_addition = |record: &&Record| record.kind.as_deref() == Some("up") && record.operation.is_some();
-    let additions: BTreeSet<_> = records.iter().filter(is_addition).filter(has_phase).map(|r| &r.operation).collect();
+    let has_phase =
+        |record: &&Record| record.phase.as_deref().is_some_and(|phase| ITS_PHASES.contains(&phase));
+    let is_addition =
+        |record: &&Record| record.kind.as_deref() == Some("up") && record.operation.is_some();
+    let additions: BTreeSet<_> =
+        records.iter().filter(is_addition).filter(has_phase).map(|r| &r.operation).collect();
     let adopted = droplets(&|record| record.kind.as_deref() == Some(ADOPT));
     &droplets(&|record| additions.contains(&record.operation)) - &adopted
 }

@@ -1,8 +1,10 @@
-//! The journal: a local file that records what was done to a cluster, by whom and why. It has one line of JSON
-//! per step of an operation. No decision reads it, and scaling continues if it cannot be written.
+//! The journal: a local file that records what was done to a cluster, by whom and why. It has one
+//! line of JSON per step of an operation. No decision reads it, and scaling continues if it cannot
+//! be written.
 //!
-//! [`Journal`] records operations, `steps` finds out what is new in an operation, [`Record`] is a line, [`JournalWriter`] writes
-//! lines from its own thread, `file` rotates the files, and [`read`] reads them.
+//! [`Journal`] records operations, `steps` finds out what is new in an operation, [`Record`] is a
+//! line, [`JournalWriter`] writes lines from its own thread, `file` rotates the files, and [`read`]
+//! reads them.
 
 mod author;
 mod file;
@@ -51,7 +53,8 @@ impl Journal {
         self.account = account.or_else(|| self.account.take());
     }
 
-    /// Returns the clones that version `2f7c62e` created, as far as the journal names them and they were not adopted since.
+    /// Returns the clones that version `2f7c62e` created, as far as the journal names them and they
+    /// were not adopted since.
     pub fn clones_of_first_release(&self) -> BTreeSet<DropletId> {
         let contents = self.writer.as_ref().and_then(|writer| writer.read().ok());
         contents.map_or_else(BTreeSet::new, |contents| legacy::clones(&contents.records))
@@ -63,7 +66,10 @@ impl Journal {
             return Ok(BTreeSet::new());
         }
         let journal = self.clone();
-        unless_hanging("the history file".to_owned(), FILE_LIMIT, move || journal.clones_of_first_release()).await
+        unless_hanging("the history file".to_owned(), FILE_LIMIT, move || {
+            journal.clones_of_first_release()
+        })
+        .await
     }
 
     /// Records that a clone of version `2f7c62e` was adopted.
@@ -79,18 +85,29 @@ impl Journal {
         let Self { cluster, account, clock, writer } = self.clone();
         let writer = writer?;
         Some(Arc::new(move |state, clone, output| {
-            let note =
-                Record::from_operation(&cluster, state, std::slice::from_ref(clone), clock.now(), RecordKind::Note);
+            let note = Record::from_operation(
+                &cluster,
+                state,
+                std::slice::from_ref(clone),
+                clock.now(),
+                RecordKind::Note,
+            );
             let (phase, text) = (Some(OUTPUT_PHASE.to_owned()), Some(output.to_owned()));
             writer.write(Record { account: account.clone(), phase, text, ..note });
         }))
     }
 
-    /// Returns a reporter that records each step of an operation, with its recent requests. First it records the decision that led
-    /// to the operation. `report` receives the steps as well.
-    pub(crate) fn record_operation(&self, operation: &Operation, recent: RecentRequests, report: Reporter) -> Reporter {
+    /// Returns a reporter that records each step of an operation, with its recent requests. First
+    /// it records the decision that led to the operation. `report` receives the steps as well.
+    pub(crate) fn record_operation(
+        &self,
+        operation: &Operation,
+        recent: RecentRequests,
+        report: Reporter,
+    ) -> Reporter {
         let Some(writer) = self.writer.clone() else { return report };
-        let (cluster, account, clock) = (self.cluster.clone(), self.account.clone(), self.clock.clone());
+        let (cluster, account, clock) =
+            (self.cluster.clone(), self.account.clone(), self.clock.clone());
         if let Some((decision, why)) = operation.decision.as_ref().zip(operation.explanation()) {
             let record = Record::from_decision(&cluster, decision, why, operation.kind());
             writer.write(Record { account: account.clone(), ..record });
@@ -101,7 +118,9 @@ impl Journal {
             for record in steps.new_records(&cluster, state, clock.now(), &recent) {
                 let outcome = state.outcome.as_ref().filter(|_| record.event == RecordKind::Ended);
                 let record = match outcome {
-                    Some(outcome) => record.outcome(&outcome.clone().short_of(shortfall.as_deref())),
+                    Some(outcome) => {
+                        record.outcome(&outcome.clone().short_of(shortfall.as_deref()))
+                    }
                     None => record,
                 };
                 writer.write(Record { account: account.clone(), ..record });

@@ -1,4 +1,5 @@
-//! Reads the journal files. Damaged lines, which a crash or a full disk cut off, are skipped and counted.
+//! Reads the journal files. Damaged lines, which a crash or a full disk cut off, are skipped and
+//! counted.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -81,8 +82,10 @@ impl Contents {
             }
             self.damaged += 1;
             // Another process may have appended a complete line to the damaged one.
-            let complete =
-                line.match_indices(LINE_START).skip(1).find_map(|(at, _)| serde_json::from_str(&line[at..]).ok());
+            let complete = line
+                .match_indices(LINE_START)
+                .skip(1)
+                .find_map(|(at, _)| serde_json::from_str(&line[at..]).ok());
             self.records.extend(complete);
         }
     }
@@ -93,7 +96,8 @@ mod tests {
     use super::*;
     use crate::control::journal::RecordKind;
 
-    const LINE: &str = r#"{"journal":1,"at":"2025-11-24T12:00:00Z","cluster":"web","event":"note"}"#;
+    const LINE: &str =
+        r#"{"journal":1,"at":"2025-11-24T12:00:00Z","cluster":"web","event":"note"}"#;
 
     #[test]
     fn appended_lines_are_read_once_even_from_a_new_file() {
@@ -114,8 +118,15 @@ mod tests {
     fn damaged_lines_are_counted_and_unknown_values_are_accepted() {
         let newer = r#"{"journal":9,"at":"2025-11-24T12:00:01Z","cluster":"web","event":"moon","phase":"x","new":[1]}"#;
         let mut contents = Contents::default();
-        contents.add(&format!("{LINE}\n{}\n\nnot at all\n{newer}\n{}{LINE}\n", &LINE[..30], &LINE[..20]));
+        contents.add(&format!(
+            "{LINE}\n{}\n\nnot at all\n{newer}\n{}{LINE}\n",
+            &LINE[..30],
+            &LINE[..20]
+        ));
         let events: Vec<RecordKind> = contents.records.iter().map(|record| record.event).collect();
-        assert_eq!((events, contents.damaged), (vec![RecordKind::Note, RecordKind::Unknown, RecordKind::Note], 3));
+        assert_eq!(
+            (events, contents.damaged),
+            (vec![RecordKind::Note, RecordKind::Unknown, RecordKind::Note], 3)
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! A line of the journal. Other versions of dropscale can read it: missing fields are unknown, new ones are ignored.
+//! A line of the journal. Other versions of dropscale can read it: missing fields are unknown, new
+//! ones are ignored.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -106,7 +107,12 @@ impl Record {
     }
 
     /// A decision that leads to an operation of this kind.
-    pub(super) fn from_decision(cluster: &str, decision: &Decision, why: Explanation, kind: &OperationKind) -> Self {
+    pub(super) fn from_decision(
+        cluster: &str,
+        decision: &Decision,
+        why: Explanation,
+        kind: &OperationKind,
+    ) -> Self {
         Self {
             kind: Some(kind.key.to_owned()),
             text: Some(decision.sentence(&why)),

@@ -1,4 +1,5 @@
-//! Finds out what is new in an operation: reports contain its complete state, records only one step.
+//! Finds out what is new in an operation: reports contain its complete state, records only one
+//! step.
 
 use jiff::Timestamp;
 
@@ -40,13 +41,16 @@ impl Steps {
                 let shared = usize::from(index > 0);
                 self.clones.push(Recorded { started: shared, ended: shared, note: None });
             }
-            let record = |at, event| Record::from_operation(cluster, state, std::slice::from_ref(clone), at, event);
+            let record = |at, event| {
+                Record::from_operation(cluster, state, std::slice::from_ref(clone), at, event)
+            };
             self.clones[index].add_records(clone, record, now, &mut records);
         }
         if let Some(outcome) = state.outcome.as_ref().filter(|_| !self.is_finished) {
             let end = state.ended_at.unwrap_or(now);
             let seconds = Some(elapsed(state.started_at, end).as_secs_f64());
-            let record = Record::from_operation(cluster, state, &state.clones, end, RecordKind::Ended);
+            let record =
+                Record::from_operation(cluster, state, &state.clones, end, RecordKind::Ended);
             records.push(Record { seconds, ..record }.outcome(outcome));
             self.is_finished = true;
         }
@@ -73,7 +77,10 @@ impl Recorded {
             }
             if phase.note != self.note {
                 self.note.clone_from(&phase.note);
-                records.push(Record { text: phase.note.clone(), ..named(record(now, RecordKind::Note)) });
+                records.push(Record {
+                    text: phase.note.clone(),
+                    ..named(record(now, RecordKind::Note))
+                });
             }
             if let Some(end) = phase.ended_at {
                 let seconds = Some(elapsed(phase.started_at, end).as_secs_f64());
@@ -95,7 +102,12 @@ mod tests {
     }
 
     fn phase(phase: Phase, from: i64, to: Option<i64>, note: Option<&str>) -> PhaseState {
-        PhaseState { phase, started_at: at(from), ended_at: to.map(at), note: note.map(str::to_owned) }
+        PhaseState {
+            phase,
+            started_at: at(from),
+            ended_at: to.map(at),
+            note: note.map(str::to_owned),
+        }
     }
 
     #[test]
@@ -106,7 +118,10 @@ mod tests {
             kind: OperationKind::UP,
             reason: "by hand".to_owned(),
             started_at: at(0),
-            clones: vec![CloneProgress { phases: vec![phase(Phase::Lock, 0, None, None)], ..CloneProgress::default() }],
+            clones: vec![CloneProgress {
+                phases: vec![phase(Phase::Lock, 0, None, None)],
+                ..CloneProgress::default()
+            }],
             outcome: None,
             ended_at: None,
         };
@@ -116,7 +131,10 @@ mod tests {
                 let phase = record.phase.unwrap_or_default();
                 let text = record.text.unwrap_or_default();
                 recorded.push(format!("{:?} {phase}{text} {:?}", record.event, record.seconds));
-                assert_eq!((record.kind.as_deref(), record.droplet), (Some("up"), state.droplet().map(|id| id.0)));
+                assert_eq!(
+                    (record.kind.as_deref(), record.droplet),
+                    (Some("up"), state.droplet().map(|id| id.0))
+                );
             }
         };
         report(&state);
@@ -129,7 +147,8 @@ mod tests {
         state.clones[0].droplet = Some(DropletId(3));
         report(&state);
         state.clones[0].phases[1].ended_at = Some(at(6));
-        (state.outcome, state.ended_at) = (Some(Outcome::Done("it serves".to_owned())), Some(at(6)));
+        (state.outcome, state.ended_at) =
+            (Some(Outcome::Done("it serves".to_owned())), Some(at(6)));
         report(&state);
         report(&state);
         let expected = [
@@ -159,9 +178,14 @@ mod tests {
             outcome: None,
             ended_at: None,
         };
-        let records = Steps::default().new_records("web", &state, at(9), &RecentRequests::default());
-        let steps: Vec<_> = records.iter().map(|r| (r.droplet_name.as_deref(), r.phase.as_deref())).collect();
+        let records =
+            Steps::default().new_records("web", &state, at(9), &RecentRequests::default());
+        let steps: Vec<_> =
+            records.iter().map(|r| (r.droplet_name.as_deref(), r.phase.as_deref())).collect();
         let lock = (Some("web001"), Some("lock"));
-        assert_eq!(steps, [lock, lock, (Some("web001"), Some("create")), (Some("web002"), Some("create"))]);
+        assert_eq!(
+            steps,
+            [lock, lock, (Some("web001"), Some("create")), (Some("web002"), Some("create"))]
+        );
     }
 }

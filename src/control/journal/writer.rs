@@ -1,5 +1,5 @@
-//! Writes records from its own thread, so that a slow disk does not delay scaling. If the journal cannot be written, records
-//! are lost, which is reported once.
+//! Writes records from its own thread, so that a slow disk does not delay scaling. If the journal
+//! cannot be written, records are lost, which is reported once.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -63,8 +63,15 @@ impl JournalWriter {
 
     /// Queues a record. Never blocks.
     pub fn write(&self, record: Record) {
-        let Ok(line) = serde_json::to_string(&Record { who: self.author.clone(), ..record }) else { return };
-        if self.thread.get_or_init(|| self.start_thread()).as_ref().is_some_and(|thread| !thread.send(line)) {
+        let Ok(line) = serde_json::to_string(&Record { who: self.author.clone(), ..record }) else {
+            return;
+        };
+        if self
+            .thread
+            .get_or_init(|| self.start_thread())
+            .as_ref()
+            .is_some_and(|thread| !thread.send(line))
+        {
             set_error(&self.error, &self.path, &"the disk is too slow");
         }
     }
@@ -90,7 +97,8 @@ fn set_error(error: &Mutex<WriteError>, path: &Path, reason: &impl std::fmt::Dis
     if matches!(*error, WriteError::None) {
         let path = path.display();
         *error = WriteError::New(format!(
-            "cannot write the history file {path}: {reason}. Scaling continues without it. To turn it off, set `journal = false`"
+            "cannot write the history file {path}: {reason}. Scaling continues without it. To \
+             turn it off, set `journal = false`"
         ));
     }
 }
@@ -131,7 +139,10 @@ mod tests {
         writer.flush();
         let journal = read(home.path()).unwrap();
         assert_eq!((journal.records.len(), journal.damaged, writer.take_error()), (20, 0, None));
-        assert_eq!((journal.records[0].event, &journal.records[0].who), (RecordKind::Evaluation, &author));
+        assert_eq!(
+            (journal.records[0].event, &journal.records[0].who),
+            (RecordKind::Evaluation, &author)
+        );
         assert_eq!(journal.records[0], Record { who: author, ..record(0) });
     }
 
@@ -141,7 +152,9 @@ mod tests {
         set_error(&writer.error, &writer.path, &"the disk is too slow");
         let text = writer.take_error().unwrap();
         assert!(
-            text.starts_with("cannot write the history file /state/journal.jsonl: the disk is too slow. "),
+            text.starts_with(
+                "cannot write the history file /state/journal.jsonl: the disk is too slow. "
+            ),
             "{text}"
         );
         assert!(!text.contains("writable"), "{text}");
@@ -155,7 +168,9 @@ mod tests {
         let writer = JournalWriter::new(&home.path().join("file/dropscale"), Author::default());
         writer.write(record(0));
         writer.flush();
-        assert!(writer.take_error().is_some_and(|text| text.contains("cannot write the history file")));
+        assert!(
+            writer.take_error().is_some_and(|text| text.contains("cannot write the history file"))
+        );
         writer.write(record(1));
         writer.flush();
         assert_eq!(writer.take_error(), None);

@@ -45,7 +45,8 @@ pub(crate) enum Delay {
     Autoscaling(Refusal),
     /// DigitalOcean is creating these clones.
     Creation(Vec<DropletId>),
-    /// DigitalOcean has created these clones, and another machine is expected to continue with them.
+    /// DigitalOcean has created these clones, and another machine is expected to continue with
+    /// them.
     Continuation(Vec<DropletId>),
     /// One answer of the drain command for each of these workers.
     DrainCommand(Vec<DropletId>),
@@ -84,7 +85,9 @@ impl fmt::Display for BlockReason {
             Self::NotDrained(finding) => f.write_str(&finding.text()),
             Self::Release(blockage) => blockage.fmt(f),
             Self::Overloaded(overload) => overload.fmt(f),
-            Self::BusyBase => f.write_str("only the base droplet is busy, so more clones would not help"),
+            Self::BusyBase => {
+                f.write_str("only the base droplet is busy, so more clones would not help")
+            }
         }
     }
 }
@@ -100,15 +103,22 @@ impl Next {
         }
     }
 
-    /// Describes an answer for autoscaling, unless its decision, the findings or the progress of a release say the same.
+    /// Describes an answer for autoscaling, unless its decision, the findings or the progress of a
+    /// release say the same.
     pub fn remark(&self, situation: Situation<'_>) -> Option<String> {
         match self {
-            Self::Do(next) => {
-                next.operation.kind().is_recovery().then(|| format!("Next: {}", self.describe(situation)))
-            }
+            Self::Do(next) => next
+                .operation
+                .kind()
+                .is_recovery()
+                .then(|| format!("Next: {}", self.describe(situation))),
             Self::Wait(Delay::HealthChecks(_))
-            | Self::Blocked(BlockReason::Refused(Some(_), _) | BlockReason::BusyBase) => Some(self.describe(situation)),
-            Self::Blocked(BlockReason::Refused(None, refusal)) => refusal.describe_leavers(situation.observation),
+            | Self::Blocked(BlockReason::Refused(Some(_), _) | BlockReason::BusyBase) => {
+                Some(self.describe(situation))
+            }
+            Self::Blocked(BlockReason::Refused(None, refusal)) => {
+                refusal.describe_leavers(situation.observation)
+            }
             Self::Wait(_) | Self::Blocked(_) | Self::Done => None,
         }
     }
@@ -117,20 +127,38 @@ impl Next {
     pub fn describe(&self, Situation { observation, spec, .. }: Situation<'_>) -> String {
         let names = |ids: &[DropletId]| droplet_names(ids, observation);
         match self {
-            Self::Do(NextOperation { step: Some(step), .. }) => NextStep::Do(step.clone()).describe(observation, spec),
+            Self::Do(NextOperation { step: Some(step), .. }) => {
+                NextStep::Do(step.clone()).describe(observation, spec)
+            }
             Self::Do(NextOperation { operation, .. }) => operation.kind().activity.to_owned(),
-            Self::Wait(Delay::Lock(refusal) | Delay::Autoscaling(refusal)) => format!("Waiting: {refusal}"),
-            Self::Wait(Delay::Creation(ids)) => format!("Waiting for DigitalOcean to create {}", names(ids)),
-            Self::Wait(Delay::Continuation(ids)) => format!("Waiting for an operation to continue with {}", names(ids)),
-            Self::Wait(Delay::DrainCommand(ids)) => format!("Waiting for `clone.drain` on {}", names(ids)),
-            Self::Wait(Delay::HealthChecks(ids)) => format!("Waiting for `clone.check` on {}", names(ids)),
+            Self::Wait(Delay::Lock(refusal) | Delay::Autoscaling(refusal)) => {
+                format!("Waiting: {refusal}")
+            }
+            Self::Wait(Delay::Creation(ids)) => {
+                format!("Waiting for DigitalOcean to create {}", names(ids))
+            }
+            Self::Wait(Delay::Continuation(ids)) => {
+                format!("Waiting for an operation to continue with {}", names(ids))
+            }
+            Self::Wait(Delay::DrainCommand(ids)) => {
+                format!("Waiting for `clone.drain` on {}", names(ids))
+            }
+            Self::Wait(Delay::HealthChecks(ids)) => {
+                format!("Waiting for `clone.check` on {}", names(ids))
+            }
             Self::Wait(Delay::Jobs(ids)) => format!("Waiting for the jobs on {}", names(ids)),
-            Self::Wait(Delay::Release(waiting)) => NextStep::Wait(waiting.clone()).describe(observation, spec),
-            Self::Blocked(BlockReason::Release(blockage)) => format!("The release is blocked: {blockage}"),
+            Self::Wait(Delay::Release(waiting)) => {
+                NextStep::Wait(waiting.clone()).describe(observation, spec)
+            }
+            Self::Blocked(BlockReason::Release(blockage)) => {
+                format!("The release is blocked: {blockage}")
+            }
             Self::Blocked(BlockReason::Refused(Some(operation), refusal)) => {
                 format!("{} is refused: {}", operation.kind().name, refusal.explain(observation))
             }
-            Self::Blocked(BlockReason::Refused(None, refusal)) => format!("Blocked: {}", refusal.explain(observation)),
+            Self::Blocked(BlockReason::Refused(None, refusal)) => {
+                format!("Blocked: {}", refusal.explain(observation))
+            }
             Self::Blocked(reason) => format!("Blocked: {reason}"),
             Self::Done => "Nothing to do".to_owned(),
         }

@@ -1,9 +1,11 @@
-//! Waits until nothing works on a cluster. A lock ends at the latest when it expires, and a creation after an hour.
+//! Waits until nothing works on a cluster. A lock ends at the latest when it expires, and a
+//! creation after an hour.
 
 use super::{Attempts, Delay, Next, Situation};
 use crate::model::cluster::{Member, Observation, OperationTag};
 
-/// The machine that is adding a clone resumes that after its creation within this many refreshes, even if reads are late.
+/// The machine that is adding a clone resumes that after its creation within this many refreshes,
+/// even if reads are late.
 const REFRESHES_TO_CONTINUE: u32 = 4;
 
 pub(super) fn next(situation: Situation<'_>, attempts: &Attempts) -> Next {
@@ -21,11 +23,14 @@ pub(super) fn next(situation: Situation<'_>, attempts: &Attempts) -> Next {
     }
 }
 
-/// Returns the pending clones that an operation will resume. It holds no lock during a slow creation.
+/// Returns the pending clones that an operation will resume. It holds no lock during a slow
+/// creation.
 pub(crate) fn awaited_clones(observation: &Observation) -> Vec<&Member> {
     let is_autoscaling = observation.scaled_by().is_some() && observation.pause().is_none();
-    let was_handed_over =
-        |member: &Member| member.droplet.tags.iter().any(|tag| OperationTag::parse_adding(tag).is_some());
-    let new = observation.members.iter().filter(|member| member.is_pending() && !member.is_draining());
+    let was_handed_over = |member: &Member| {
+        member.droplet.tags.iter().any(|tag| OperationTag::parse_adding(tag).is_some())
+    };
+    let new =
+        observation.members.iter().filter(|member| member.is_pending() && !member.is_draining());
     new.filter(|member| is_autoscaling || was_handed_over(member)).collect()
 }

@@ -1,8 +1,9 @@
-//! What comes next for a [`Goal`]: [`next`] answers with do, wait, blocked or done. The driver of the commands and the loop of the service
-//! act on that answer, and dry runs, `status` and notifications show it. This module does no I/O and has no clock.
+//! What comes next for a [`Goal`]: [`next`] answers with do, wait, blocked or done. The driver of
+//! the commands and the loop of the service act on that answer, and dry runs, `status` and
+//! notifications show it. This module does no I/O and has no clock.
 //!
-//! `autoscale`, `finish`, `idle`, `request` and `release` have the goals, and `answer` the answers with their words.
-//! `turn` decides between the steps of a series.
+//! `autoscale`, `finish`, `idle`, `request` and `release` have the goals, and `answer` the answers
+//! with their words. `turn` decides between the steps of a series.
 
 mod answer;
 mod autoscale;
@@ -16,14 +17,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use answer::{BlockReason, Delay, Next, NextOperation};
-pub(crate) use autoscale::{decided_change, due_operation, is_held_by_base, outlook, plan_dry_run, release_operation};
+pub(crate) use autoscale::{
+    decided_change, due_operation, is_held_by_base, outlook, plan_dry_run, release_operation,
+};
 pub(crate) use finish::clones_to_drain;
 pub(crate) use idle::awaited_clones;
 use jiff::Timestamp;
 pub use request::allows_next;
 pub(crate) use turn::{Obstacle, Overload, Turn, turn};
 
-use crate::control::scaling::{ConfirmedRelease, Operation, OperationState, Outcome, Plan, PlanOptions, RollingTask};
+use crate::control::scaling::{
+    ConfirmedRelease, Operation, OperationState, Outcome, Plan, PlanOptions, RollingTask,
+};
 use crate::model::cluster::{ClusterSpec, DropletId, Health, Observation, Problem};
 use crate::model::policy::{Decision, Policy, Refusal, ScalingMode};
 use crate::model::release::Deployment;
@@ -39,7 +44,8 @@ pub(crate) enum Goal {
     Finish(Vec<DropletId>),
     /// The end of everything that was interrupted, as far as one attempt achieves that.
     Repair,
-    /// The removal of a new clone, whatever its stage. If it is not listed by this time, it does not exist.
+    /// The removal of a new clone, whatever its stage. If it is not listed by this time, it does
+    /// not exist.
     Discard(DropletId, Timestamp),
     /// A task on droplets, as soon as no other operation runs.
     Roll(RollingTask),
@@ -87,7 +93,9 @@ pub(crate) fn next(goal: &Goal, situation: Situation<'_>, attempts: &Attempts) -
         Goal::Request(operation) => request::next(operation, situation, attempts),
         Goal::Finish(droplets) => finish::next(droplets, situation),
         Goal::Repair => finish::repair(situation, attempts),
-        Goal::Discard(clone, expected_until) => request::discard(*clone, *expected_until, situation, attempts),
+        Goal::Discard(clone, expected_until) => {
+            request::discard(*clone, *expected_until, situation, attempts)
+        }
         Goal::Roll(task) => request::roll(task, situation),
         Goal::Deploy(confirmed) => release::start(confirmed, situation),
         Goal::Release(deployment) => release::next(deployment.as_ref(), situation),
@@ -96,7 +104,8 @@ pub(crate) fn next(goal: &Goal, situation: Situation<'_>, attempts: &Attempts) -
 }
 
 impl Goal {
-    /// Returns true if nothing more is tried after this operation, whatever the cluster looks like then.
+    /// Returns true if nothing more is tried after this operation, whatever the cluster looks like
+    /// then.
     pub fn is_ended_by(&self, operation: &Operation, state: &OperationState) -> bool {
         let (is_done, is_refused) = match state.outcome {
             Some(Outcome::Done(_)) => (true, false),
@@ -114,11 +123,14 @@ impl Goal {
         }
     }
 
-    /// Returns true if this answer ends it. A round of autoscaling only waits for the drain commands, and leaves the rest to the next one.
+    /// Returns true if this answer ends it. A round of autoscaling only waits for the drain
+    /// commands, and leaves the rest to the next one.
     pub fn is_ended_at(&self, answer: &Next) -> bool {
         match answer {
             Next::Done => true,
-            Next::Do(_) | Next::Wait(Delay::DrainCommand(_)) | Next::Blocked(BlockReason::Refused(Some(_), _)) => false,
+            Next::Do(_)
+            | Next::Wait(Delay::DrainCommand(_))
+            | Next::Blocked(BlockReason::Refused(Some(_), _)) => false,
             Next::Wait(_) | Next::Blocked(_) => matches!(self, Self::Autoscale(_)),
         }
     }
@@ -126,7 +138,9 @@ impl Goal {
     /// Returns true if the drain command runs for finishing workers beside whatever comes next.
     pub fn asks_workers(&self, situation: Situation<'_>, attempts: &Attempts) -> bool {
         match self {
-            Self::Autoscale(_) => situation.policy.mode != ScalingMode::Advise && !attempts.has_asked_workers,
+            Self::Autoscale(_) => {
+                situation.policy.mode != ScalingMode::Advise && !attempts.has_asked_workers
+            }
             Self::Finish(_) | Self::Discard(..) | Self::Release(_) => true,
             Self::Request(_) | Self::Repair | Self::Roll(_) | Self::Deploy(_) | Self::Idle => false,
         }
@@ -151,14 +165,19 @@ impl Situation<'_> {
     /// Waits while a worker has no result of its check. Nothing is removed or judged until then.
     fn wait_for_checks(self) -> Option<Next> {
         let Observation { members, problems, .. } = self.observation;
-        let cannot_run = problems.iter().any(|problem| matches!(problem, Problem::CheckCannotRun { .. }));
-        let unchecked = members.iter().filter(|member| member.is_in_rotation() && member.health == Health::Unknown);
+        let cannot_run =
+            problems.iter().any(|problem| matches!(problem, Problem::CheckCannotRun { .. }));
+        let unchecked = members
+            .iter()
+            .filter(|member| member.is_in_rotation() && member.health == Health::Unknown);
         let unchecked: Vec<DropletId> = unchecked.map(|member| member.droplet.id).collect();
         let will_arrive = self.spec.has_own_checks() && !cannot_run && !unchecked.is_empty();
         will_arrive.then_some(Next::Wait(Delay::HealthChecks(unchecked)))
     }
 
     fn wait_for_lock(self) -> Option<Next> {
-        self.observation.lock().map(|lock| Next::Wait(Delay::Lock(Refusal::in_flight(lock, self.observation.at))))
+        self.observation
+            .lock()
+            .map(|lock| Next::Wait(Delay::Lock(Refusal::in_flight(lock, self.observation.at))))
     }
 }

@@ -1,4 +1,5 @@
-//! Starts a release and follows it. `release::next_step` decides, and this turns its steps into operations.
+//! Starts a release and follows it. `release::next_step` decides, and this turns its steps into
+//! operations.
 
 use super::finish::recovery;
 use super::{BlockReason, Delay, Next, NextOperation, Situation};
@@ -27,7 +28,8 @@ pub(super) fn next(wanted: Option<&Deployment>, situation: Situation<'_>) -> Nex
         NextStep::Do(step) => situation.wait_for_checks().unwrap_or_else(|| {
             Next::Do(NextOperation {
                 operation: operation_for(&step, observation),
-                announcement: is_announced(&step).then(|| NextStep::Do(step.clone()).describe(observation, spec)),
+                announcement: is_announced(&step)
+                    .then(|| NextStep::Do(step.clone()).describe(observation, spec)),
                 step: Some(step),
             })
         }),
@@ -44,7 +46,10 @@ fn operation_for(step: &StepAction, observation: &Observation) -> Operation {
 
 /// Returns false for steps that are quick, so that their result says enough.
 fn is_announced(step: &StepAction) -> bool {
-    !matches!(step, StepAction::Judge(_) | StepAction::Keep(_) | StepAction::Restore | StepAction::Finish)
+    !matches!(
+        step,
+        StepAction::Judge(_) | StepAction::Keep(_) | StepAction::Restore | StepAction::Finish
+    )
 }
 
 impl NextOperation {

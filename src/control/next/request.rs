@@ -4,23 +4,26 @@ use jiff::Timestamp;
 
 use super::finish::{self, recover_first};
 use super::{Attempts, Delay, Next, NextOperation, Situation};
-use crate::control::scaling::{Change, Operation, OperationKind, OperationState, Outcome, RollingTask, Selection};
+use crate::control::scaling::{
+    Change, Operation, OperationKind, OperationState, Outcome, RollingTask, Selection,
+};
 use crate::model::cluster::DropletId;
 
 /// After this many operations, a clone that is to be discarded is left to a person.
 const MAX_DISCARD_OPERATIONS: usize = 5;
 
-/// Returns true if a requested operation may start after this recovery. If the recovery was refused, another controller was
-/// faster, or the next operation is refused for the same reason.
+/// Returns true if a requested operation may start after this recovery. If the recovery was
+/// refused, another controller was faster, or the next operation is refused for the same reason.
 pub fn allows_next(recovery: &OperationState) -> bool {
     recovery.was_refused_at_start() || recovery.outcome.as_ref().is_some_and(Outcome::is_done)
 }
 
 pub(super) fn next(operation: &Operation, situation: Situation<'_>, attempts: &Attempts) -> Next {
     // Other limits, a pause and another version are the way out of a recovery that keeps failing.
-    let is_way_out =
-        [OperationKind::LIMIT, OperationKind::DEPLOY].contains(&operation.kind()) || operation.kind().is_of_pause();
-    let comes_first = attempts.operations.is_empty() && !is_way_out && !operation.kind().is_recovery();
+    let is_way_out = [OperationKind::LIMIT, OperationKind::DEPLOY].contains(&operation.kind())
+        || operation.kind().is_of_pause();
+    let comes_first =
+        attempts.operations.is_empty() && !is_way_out && !operation.kind().is_recovery();
     let recovery = recover_first(situation.observation).filter(|_| comes_first);
     recovery.unwrap_or_else(|| Next::Do(operation.clone().into()))
 }
@@ -32,14 +35,20 @@ pub(super) fn roll(task: &RollingTask, situation: Situation<'_>) -> Next {
     if task.droplets.is_empty() {
         return Next::Done;
     }
-    let operation = finish::recovery(observation, None).unwrap_or_else(|| Operation::requested(Change::Roll(task)));
+    let operation = finish::recovery(observation, None)
+        .unwrap_or_else(|| Operation::requested(Change::Roll(task)));
     situation.wait_for_lock().unwrap_or_else(|| match situation.plan(&operation) {
         Ok(plan) => Next::Do(NextOperation { announcement: Some(plan.text), ..operation.into() }),
         Err(refusal) => Next::Blocked(refusal.into()),
     })
 }
 
-pub(super) fn discard(id: DropletId, expected_until: Timestamp, situation: Situation<'_>, attempts: &Attempts) -> Next {
+pub(super) fn discard(
+    id: DropletId,
+    expected_until: Timestamp,
+    situation: Situation<'_>,
+    attempts: &Attempts,
+) -> Next {
     let observation = situation.observation;
     if attempts.operations.len() >= MAX_DISCARD_OPERATIONS {
         return Next::Done;
@@ -51,7 +60,10 @@ pub(super) fn discard(id: DropletId, expected_until: Timestamp, situation: Situa
     match finish::next(&[id], situation) {
         Next::Done => {
             let removal = Operation::requested(Change::Down(Selection::Droplets(vec![id])));
-            situation.wait_for_lock().or_else(|| recover_first(observation)).unwrap_or(Next::Do(removal.into()))
+            situation
+                .wait_for_lock()
+                .or_else(|| recover_first(observation))
+                .unwrap_or(Next::Do(removal.into()))
         }
         unfinished => unfinished,
     }

@@ -48,13 +48,26 @@ pub(crate) enum Obstacle {
 
 impl fmt::Display for Overload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the cluster is too busy to spare a droplet ({}), and {}", self.load, self.obstacle)
+        write!(
+            f,
+            "the cluster is too busy to spare a droplet ({}), and {}",
+            self.load, self.obstacle
+        )
     }
 }
 
 /// Decides about these droplets. `configured` is the policy before schedule and temporary limits.
-pub(crate) fn turn(droplets: &[DropletId], decision: &Decision, situation: Situation<'_>, configured: &Policy) -> Turn {
-    let leaving = situation.observation.serving().filter(|member| droplets.contains(&member.droplet.id)).count();
+pub(crate) fn turn(
+    droplets: &[DropletId],
+    decision: &Decision,
+    situation: Situation<'_>,
+    configured: &Policy,
+) -> Turn {
+    let leaving = situation
+        .observation
+        .serving()
+        .filter(|member| droplets.contains(&member.droplet.id))
+        .count();
     let is_serving = leaving > 0;
     let load = if is_serving { describe_overload(leaving, decision, situation) } else { None };
     let is_in_vain = is_held_by_base(decision, situation) || decision.is_held_by_health_check();
@@ -68,14 +81,21 @@ pub(crate) fn turn(droplets: &[DropletId], decision: &Decision, situation: Situa
     if !is_serving || load_rules(decision).all(is_measured) {
         return Turn::Go;
     }
-    if matches!(decision.reason, Reason::WaitingForSamples { .. }) { Turn::AwaitSamples } else { Turn::Unmeasured }
+    if matches!(decision.reason, Reason::WaitingForSamples { .. }) {
+        Turn::AwaitSamples
+    } else {
+        Turn::Unmeasured
+    }
 }
 
 /// Returns the rules that can show overload. A restart is the usual remedy for full memory or
 /// disks, and thresholds for bandwidth are far below what a droplet can send.
 fn load_rules(decision: &Decision) -> impl Iterator<Item = &Rule> {
     decision.rules.iter().filter(|rule| {
-        !matches!(rule.metric, Metric::Memory | Metric::FreeMemory | Metric::Disk | Metric::OutboundBandwidth)
+        !matches!(
+            rule.metric,
+            Metric::Memory | Metric::FreeMemory | Metric::Disk | Metric::OutboundBandwidth
+        )
     })
 }
 
@@ -98,8 +118,14 @@ fn is_bearable(rule: &Rule, leaving: usize, decision: &Decision) -> bool {
     }
 }
 
-fn describe_overload(leaving: usize, decision: &Decision, situation: Situation<'_>) -> Option<String> {
-    for rule in load_rules(decision).filter(|rule| rule.vote == Vote::Up && !is_bearable(rule, leaving, decision)) {
+fn describe_overload(
+    leaving: usize,
+    decision: &Decision,
+    situation: Situation<'_>,
+) -> Option<String> {
+    for rule in load_rules(decision)
+        .filter(|rule| rule.vote == Vote::Up && !is_bearable(rule, leaving, decision))
+    {
         let Some(need) = rule.need else { return Some(rule.explain_busy(Metric::format)) };
         // Below the target, only a forecast or the room for peaks asks for more.
         if need.value > need.target {
@@ -129,7 +155,8 @@ fn find_scaler(situation: Situation<'_>, configured: &Policy) -> Result<String, 
     if let Some(remaining) = observation.pause() {
         return Err(Obstacle::Refused(Refusal::Paused { remaining }));
     }
-    let policy = Policy { min: scaler.min, max: scaler.max, ..configured.clone() }.in_force(observation);
+    let policy =
+        Policy { min: scaler.min, max: scaler.max, ..configured.clone() }.in_force(observation);
     let (room, refusal) = policy.room_for_clones(observation, spec);
     if room == 0 {
         return Err(Obstacle::Refused(refusal));

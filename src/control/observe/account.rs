@@ -1,4 +1,5 @@
-//! Lists a whole account. Only the droplets are required: without the rest, they are grouped less well.
+//! Lists a whole account. Only the droplets are required: without the rest, they are grouped less
+//! well.
 
 use std::fmt;
 use std::time::Duration;
@@ -32,7 +33,9 @@ impl Gap {
     }
 
     pub(crate) fn is_forbidden(&self) -> bool {
-        self.error.as_ref().is_some_and(|error| matches!(error.kind, CloudErrorKind::MissingScope { .. }))
+        self.error
+            .as_ref()
+            .is_some_and(|error| matches!(error.kind, CloudErrorKind::MissingScope { .. }))
     }
 }
 
@@ -49,18 +52,30 @@ impl fmt::Display for Gap {
 }
 
 /// Lists the account. A part that fails stays as it is in `previous`.
-pub async fn read_account(cloud: &dyn DynCloud, previous: &Resources) -> Result<(Resources, Vec<Gap>), CloudError> {
+pub async fn read_account(
+    cloud: &dyn DynCloud,
+    previous: &Resources,
+) -> Result<(Resources, Vec<Gap>), CloudError> {
     let balancers = optional("Load balancers", cloud.load_balancers());
-    let (listing, balancers, pools) =
-        future::join3(cloud.readable_droplets(), balancers, optional("Autoscale Pools", cloud.pools())).await;
+    let (listing, balancers, pools) = future::join3(
+        cloud.readable_droplets(),
+        balancers,
+        optional("Autoscale Pools", cloud.pools()),
+    )
+    .await;
     let DropletListing { droplets, gpu_error, hidden_tags, invalid } = listing?;
-    let known_gpus = previous.droplets.values().filter(|it| gpu_error.is_some() && it.size.slug.starts_with("gpu"));
-    let droplets = known_gpus.cloned().chain(droplets).map(|droplet| (droplet.id, droplet)).collect();
-    let gaps = [(Gap::GPU_DROPLETS, gpu_error), (Gap::SOME_DROPLETS, invalid), ("Tags", hidden_tags)]
-        .into_iter()
-        .filter_map(|(part, error)| Some(Gap { part, error: Some(error?) }))
-        .chain([balancers.as_ref().err(), pools.as_ref().err()].into_iter().flatten().cloned())
-        .collect();
+    let known_gpus = previous
+        .droplets
+        .values()
+        .filter(|it| gpu_error.is_some() && it.size.slug.starts_with("gpu"));
+    let droplets =
+        known_gpus.cloned().chain(droplets).map(|droplet| (droplet.id, droplet)).collect();
+    let gaps =
+        [(Gap::GPU_DROPLETS, gpu_error), (Gap::SOME_DROPLETS, invalid), ("Tags", hidden_tags)]
+            .into_iter()
+            .filter_map(|(part, error)| Some(Gap { part, error: Some(error?) }))
+            .chain([balancers.as_ref().err(), pools.as_ref().err()].into_iter().flatten().cloned())
+            .collect();
     let resources = Resources {
         at: cloud.clock().now(),
         droplets,
@@ -70,7 +85,10 @@ pub async fn read_account(cloud: &dyn DynCloud, previous: &Resources) -> Result<
     Ok((resources, gaps))
 }
 
-async fn optional<T>(part: &'static str, list: impl Future<Output = Result<T, CloudError>>) -> Result<T, Gap> {
+async fn optional<T>(
+    part: &'static str,
+    list: impl Future<Output = Result<T, CloudError>>,
+) -> Result<T, Gap> {
     let response = timeout(OPTIONAL_TIMEOUT, list).await.map_err(|_| Gap { part, error: None })?;
     response.map_err(|error| Gap { part, error: Some(error) })
 }
@@ -78,5 +96,6 @@ async fn optional<T>(part: &'static str, list: impl Future<Output = Result<T, Cl
 /// Returns how many requests it takes to list these resources.
 pub fn listing_requests(resources: &Resources) -> u32 {
     let pages = resources.droplets.len().div_ceil(Observation::DROPLETS_PER_REQUEST).max(1);
-    u32::try_from(pages + resources.balancers.len() / 50 + resources.pools.len() + 3).unwrap_or(u32::MAX)
+    u32::try_from(pages + resources.balancers.len() / 50 + resources.pools.len() + 3)
+        .unwrap_or(u32::MAX)
 }

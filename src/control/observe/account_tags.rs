@@ -1,5 +1,5 @@
-//! The account's tags that no droplet has: the history of releases, and what the base droplet has lost. They are read when the state on
-//! the base droplet changes, and otherwise rarely.
+//! The account's tags that no droplet has: the history of releases, and what the base droplet has
+//! lost. They are read when the state on the base droplet changes, and otherwise rarely.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,7 +27,9 @@ pub struct AccountTags {
 
 impl AccountTags {
     pub fn is_due(&self, now: Timestamp) -> bool {
-        self.tried_at.is_none_or(|at| elapsed(at, now) >= if self.is_known { CACHE_DURATION } else { RETRY_INTERVAL })
+        self.tried_at.is_none_or(|at| {
+            elapsed(at, now) >= if self.is_known { CACHE_DURATION } else { RETRY_INTERVAL }
+        })
     }
 
     pub fn expire(&mut self) {
@@ -46,7 +48,11 @@ impl AccountTags {
         }
     }
 
-    pub async fn read(&mut self, cloud: &dyn DynCloud, spec: &ClusterSpec) -> Result<(), CloudError> {
+    pub async fn read(
+        &mut self,
+        cloud: &dyn DynCloud,
+        spec: &ClusterSpec,
+    ) -> Result<(), CloudError> {
         (self.tried_at, self.is_known) = (Some(cloud.clock().now()), false);
         let state = cloud.tags().await?.into_iter().filter(|tag| is_state(&tag.name, spec));
         self.all = Arc::new(state.map(|tag| (tag.name, tag.droplets > 0)).collect());
@@ -56,18 +62,21 @@ impl AccountTags {
 
     /// Remembers the state on these droplets. Returns true if it has changed.
     pub fn compare(&mut self, droplets: &[Droplet], spec: &ClusterSpec) -> bool {
-        let tags = droplets.iter().flat_map(|droplet| &droplet.tags).filter(|tag| is_state(tag, spec));
+        let tags =
+            droplets.iter().flat_map(|droplet| &droplet.tags).filter(|tag| is_state(tag, spec));
         std::mem::replace(&mut self.attached, tags.cloned().collect()) != self.attached
     }
 
-    /// The tags among which the records of earlier releases are. Those don't change, so the last list stands in for one that failed.
+    /// The tags among which the records of earlier releases are. Those don't change, so the last
+    /// list stands in for one that failed.
     pub fn history(&self) -> Vec<String> {
         if self.is_known { self.unused() } else { self.all.keys().cloned().collect() }
     }
 
     /// The tags that no droplet has. Empty if they could not be read.
     pub fn unused(&self) -> Vec<String> {
-        let unused = self.all.iter().filter(|(_, is_used)| self.is_known && !**is_used).map(|(tag, _)| tag);
+        let unused =
+            self.all.iter().filter(|(_, is_used)| self.is_known && !**is_used).map(|(tag, _)| tag);
         unused.filter(|tag| !self.attached.contains(*tag)).cloned().collect()
     }
 

@@ -1,4 +1,5 @@
-//! The requests that watching an account may use. An autoscaler with the same token must never run short of them.
+//! The requests that watching an account may use. An autoscaler with the same token must never run
+//! short of them.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -8,7 +9,8 @@ use tokio::time::Instant;
 use super::schedule::HOUR;
 use crate::io::cloud::Usage;
 
-/// The shares of the hourly limit that can be used at once, and that return each hour. Together they are less than a third.
+/// The shares of the hourly limit that can be used at once, and that return each hour. Together
+/// they are less than a third.
 const BURST: f64 = 0.08;
 const PER_HOUR: f64 = 0.24;
 
@@ -27,7 +29,8 @@ pub struct Allowance {
 }
 
 impl Allowance {
-    /// Returns how many requests may be sent now. Updates leave half of the burst for what was never read, such as the next page.
+    /// Returns how many requests may be sent now. Updates leave half of the burst for what was
+    /// never read, such as the next page.
     pub fn available(&self, usage: Usage, is_update: bool) -> f64 {
         let (hour, minute) = (f64::from(usage.hour_limit), f64::from(usage.minute_limit));
         let burst = hour * if is_update { BURST / 2.0 } else { BURST };
@@ -39,7 +42,11 @@ impl Allowance {
             per_minute - self.sent_within(MINUTE),
             f64::from(usage.hour_left) - hour * RESERVE,
         ];
-        if usage.paused_until.is_some() { 0.0 } else { left.into_iter().fold(f64::MAX, f64::min).max(0.0) }
+        if usage.paused_until.is_some() {
+            0.0
+        } else {
+            left.into_iter().fold(f64::MAX, f64::min).max(0.0)
+        }
     }
 
     pub fn spend(&mut self, requests: f64, usage: Usage) {
@@ -49,7 +56,9 @@ impl Allowance {
     }
 
     fn debt(&self, usage: Usage) -> f64 {
-        let returned = |at: Instant| f64::from(usage.hour_limit) * PER_HOUR * at.elapsed().div_duration_f64(HOUR);
+        let returned = |at: Instant| {
+            f64::from(usage.hour_limit) * PER_HOUR * at.elapsed().div_duration_f64(HOUR)
+        };
         self.debt.map_or(0.0, |(at, debt)| (debt - returned(at)).max(0.0))
     }
 

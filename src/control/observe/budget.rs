@@ -1,4 +1,5 @@
-//! Estimates what the request limits allow: how often metrics are read, and how often the data of an open detail page.
+//! Estimates what the request limits allow: how often metrics are read, and how often the data of
+//! an open detail page.
 
 use std::time::Duration;
 
@@ -21,15 +22,21 @@ pub enum Scarcity {
     Minute,
 }
 
-/// Returns in how many steps of the API the metrics of this many droplets are read once, if no other program uses the requests.
-/// More than one step delays decisions.
-pub fn steps_per_reading(droplets: usize, metrics: &[Metric], timing: &Timing, hour_limit: u32) -> u32 {
-    let per_step = f64::from(hour_limit) * SHARE_OF_HOUR * timing.metrics_step.div_duration_f64(HOUR);
+/// Returns in how many steps of the API the metrics of this many droplets are read once, if no
+/// other program uses the requests. More than one step delays decisions.
+pub fn steps_per_reading(
+    droplets: usize,
+    metrics: &[Metric],
+    timing: &Timing,
+    hour_limit: u32,
+) -> u32 {
+    let per_step =
+        f64::from(hour_limit) * SHARE_OF_HOUR * timing.metrics_step.div_duration_f64(HOUR);
     Sampling::new(droplets, per_step / requests_per_droplet(metrics)).steps
 }
 
-/// Returns how often this many requests may be made for a detail page. They get the same share of the remaining hourly
-/// requests as metrics, so that they never use them up.
+/// Returns how often this many requests may be made for a detail page. They get the same share of
+/// the remaining hourly requests as metrics, so that they never use them up.
 pub fn detail_interval(requests: u32, usage: Usage) -> Result<Duration, Scarcity> {
     let (requests, hour_left) = (f64::from(requests), f64::from(usage.hour_left));
     if usage.paused_until.is_some() {
@@ -60,18 +67,26 @@ mod tests {
     fn details_are_fetched_less_often_when_fewer_requests_are_left() {
         assert_eq!(detail_interval(8, used(0)).map(|interval| interval.as_millis()), Ok(9600));
         assert_eq!(detail_interval(8, used(2500)).map(|interval| interval.as_millis()), Ok(19_200));
-        assert_eq!(detail_interval(8, used(4501)), Err(Scarcity::Hour), "the last tenth is reserved for decisions");
+        assert_eq!(
+            detail_interval(8, used(4501)),
+            Err(Scarcity::Hour),
+            "the last tenth is reserved for decisions"
+        );
         assert_eq!(detail_interval(8, Usage { minute_left: 13, ..used(0) }), Err(Scarcity::Minute));
         let paused = Usage { paused_until: Some(Timestamp::UNIX_EPOCH), ..used(0) };
         assert_eq!(detail_interval(8, paused), Err(Scarcity::Paused));
-        assert_eq!(detail_interval(8, Usage { hour_limit: 0, hour_left: 0, ..used(0) }), Err(Scarcity::Hour));
+        assert_eq!(
+            detail_interval(8, Usage { hour_limit: 0, hour_left: 0, ..used(0) }),
+            Err(Scarcity::Hour)
+        );
     }
 
     /// Fetches details as often as allowed for a day, while metrics use their complete share.
     #[test]
     fn an_open_detail_page_never_uses_up_the_hourly_requests() {
         const METRICS: f64 = 5000.0 * SHARE_OF_HOUR / 3600.0;
-        let (mut sent, mut due, mut next, mut most): (VecDeque<(u32, u32)>, f64, f64, u32) = Default::default();
+        let (mut sent, mut due, mut next, mut most): (VecDeque<(u32, u32)>, f64, f64, u32) =
+            Default::default();
         let (mut of_hour, mut fetches) = (0, 0);
         for second in 0..86_400 {
             due += METRICS;

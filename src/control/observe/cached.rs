@@ -46,7 +46,12 @@ impl ClusterObserver {
                     && let Some(series) = self.samples.droplet(droplet, metric)
                     && !series.is_empty()
                 {
-                    shown.push(CachedSeries { droplet, metric, fetched_at, series: series.clone() });
+                    shown.push(CachedSeries {
+                        droplet,
+                        metric,
+                        fetched_at,
+                        series: series.clone(),
+                    });
                 }
             }
         }
@@ -56,7 +61,9 @@ impl ClusterObserver {
 
     /// Takes over the cached series for which the API has no newer sample yet.
     pub(super) fn restore_cached_series(&mut self, now: Timestamp) {
-        for CachedSeries { droplet, metric, fetched_at, series } in std::mem::take(&mut self.cached_series) {
+        for CachedSeries { droplet, metric, fetched_at, series } in
+            std::mem::take(&mut self.cached_series)
+        {
             if self.is_only_shown(metric) && is_same_step(fetched_at, now, &self.spec.timing) {
                 self.samples.add_droplet(droplet, metric, series.samples().to_vec(), fetched_at);
                 self.schedule.set_droplet_fetched_at(droplet, metric, fetched_at);
@@ -65,7 +72,8 @@ impl ClusterObserver {
     }
 
     fn is_only_shown(&self, metric: Metric) -> bool {
-        let has_source = |metrics: &[Metric]| metrics.iter().any(|other| other.source() == metric.source());
+        let has_source =
+            |metrics: &[Metric]| metrics.iter().any(|other| other.source() == metric.source());
         has_source(&self.selection.shown) && !has_source(&self.selection.essential)
     }
 }

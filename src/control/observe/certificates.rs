@@ -1,4 +1,5 @@
-//! The certificates of a cluster's load balancer. They change rarely, so each is read four times a day.
+//! The certificates of a cluster's load balancer. They change rarely, so each is read four times a
+//! day.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -29,21 +30,34 @@ struct KnownCertificate {
 
 impl CertificateWatch {
     /// Reads what is due. The client has just read the load balancer of the observation.
-    pub async fn check(&mut self, client: &Client, observation: &Observation) -> Vec<CertificateProblem> {
+    pub async fn check(
+        &mut self,
+        client: &Client,
+        observation: &Observation,
+    ) -> Vec<CertificateProblem> {
         let balancer = observation.load_balancer.as_ref();
-        let ids = balancer.map(|balancer| client.balancer_details(&balancer.id).certificate_ids).unwrap_or_default();
+        let ids = balancer
+            .map(|balancer| client.balancer_details(&balancer.id).certificate_ids)
+            .unwrap_or_default();
         self.known.retain(|id, _| ids.contains(id));
         let now = client.clock().now();
         for id in ids {
             let known = self.known.entry(id.clone()).or_default();
             if now >= known.due_at {
-                known.error = client.certificate(&id).await.map(|read| known.certificate = Some(read)).err();
-                let wait =
-                    if known.error.as_ref().is_some_and(CloudError::is_transient) { RETRY_INTERVAL } else { INTERVAL };
+                known.error =
+                    client.certificate(&id).await.map(|read| known.certificate = Some(read)).err();
+                let wait = if known.error.as_ref().is_some_and(CloudError::is_transient) {
+                    RETRY_INTERVAL
+                } else {
+                    INTERVAL
+                };
                 known.due_at = now.checked_add(wait).unwrap_or(now);
             }
         }
-        self.known.values().filter_map(|known| CertificateProblem::find(known.certificate.as_ref()?, now)).collect()
+        self.known
+            .values()
+            .filter_map(|known| CertificateProblem::find(known.certificate.as_ref()?, now))
+            .collect()
     }
 
     /// Returns why a certificate could not be read.

@@ -1,5 +1,6 @@
-//! Reads the load balancer's health checks. The API does not document the label that names the droplet. It has been
-//! `server="node-<id>"`, but any label counts whose values are ids, names or addresses of droplets.
+//! Reads the load balancer's health checks. The API does not document the label that names the
+//! droplet. It has been `server="node-<id>"`, but any label counts whose values are ids, names or
+//! addresses of droplets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,14 +9,15 @@ use jiff::Timestamp;
 
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
-    Droplet, DropletId, Health, LabelledSeries, LoadBalancerId, LoadBalancerSeries, Observation, Sample, Series,
-    elapsed,
+    Droplet, DropletId, Health, LabelledSeries, LoadBalancerId, LoadBalancerSeries, Observation,
+    Sample, Series, elapsed,
 };
 
 /// Older results are ignored.
 const MAX_AGE_STEPS: u32 = 3;
 
-/// How long an error that may pass is waited for, where giving up would end a release or a rolling command.
+/// How long an error that may pass is waited for, where giving up would end a release or a rolling
+/// command.
 pub(crate) const OUTAGE_PATIENCE: Duration = Duration::from_secs(300);
 
 /// The result of a droplet's health check.
@@ -36,18 +38,24 @@ pub struct HealthChecks {
 }
 
 impl HealthChecks {
-    /// Adds a response of the API. Returns false if it has results, but none of them belongs to one of these droplets.
+    /// Adds a response of the API. Returns false if it has results, but none of them belongs to one
+    /// of these droplets.
     pub fn add(&mut self, response: &[LabelledSeries], droplets: &[&Droplet]) -> bool {
         let names: BTreeSet<String> = droplets.iter().flat_map(|droplet| names(droplet)).collect();
         let mut labels = response.iter().flat_map(|series| &series.labels);
-        let Some((label, _)) = labels.find(|(_, value)| names.contains(*value)) else { return response.is_empty() };
+        let Some((label, _)) = labels.find(|(_, value)| names.contains(*value)) else {
+            return response.is_empty();
+        };
         // There is one series per forwarding rule. A droplet that fails any of them is unhealthy.
         let mut results: BTreeMap<&String, BTreeMap<Timestamp, f64>> = BTreeMap::new();
         for series in response {
             let Some(name) = series.labels.get(label) else { continue };
             let result = results.entry(name).or_default();
             for sample in &series.samples {
-                result.entry(sample.at).and_modify(|known| *known = known.min(sample.value)).or_insert(sample.value);
+                result
+                    .entry(sample.at)
+                    .and_modify(|known| *known = known.min(sample.value))
+                    .or_insert(sample.value);
             }
         }
         for (name, result) in results {
@@ -57,7 +65,8 @@ impl HealthChecks {
         true
     }
 
-    /// Records which droplets serve in the current step, where no load balancer does. The past load needs their number.
+    /// Records which droplets serve in the current step, where no load balancer does. The past load
+    /// needs their number.
     pub fn record(&mut self, observation: &Observation, step: Duration) {
         let (now_s, step_s) = (observation.at.as_second(), step.as_secs().cast_signed().max(1));
         let Ok(at) = Timestamp::from_second(now_s - now_s.rem_euclid(step_s)) else { return };
@@ -74,11 +83,18 @@ impl HealthChecks {
     }
 
     /// Returns the newest result for each droplet. Those without a recent result are missing.
-    pub fn latest(&self, droplets: &[&Droplet], now: Timestamp, step: Duration) -> BTreeMap<DropletId, Checked> {
+    pub fn latest(
+        &self,
+        droplets: &[&Droplet],
+        now: Timestamp,
+        step: Duration,
+    ) -> BTreeMap<DropletId, Checked> {
         let latest = |droplet: &&Droplet| {
             let samples = self.results(droplet)?.samples();
-            let at = samples.last().filter(|newest| elapsed(newest.at, now) <= step * MAX_AGE_STEPS)?.at;
-            let failing_since = samples.iter().rev().take_while(|s| s.value <= 0.0).last().map(|s| s.at);
+            let at =
+                samples.last().filter(|newest| elapsed(newest.at, now) <= step * MAX_AGE_STEPS)?.at;
+            let failing_since =
+                samples.iter().rev().take_while(|s| s.value <= 0.0).last().map(|s| s.at);
             let health = if failing_since.is_some() { Health::Unhealthy } else { Health::Healthy };
             Some((droplet.id, Checked { health, at, failing_since }))
         };
@@ -104,11 +120,13 @@ impl HealthChecks {
 /// Returns the values that a label can have for this droplet.
 fn names(droplet: &Droplet) -> impl Iterator<Item = String> {
     let addresses = droplet.addresses.iter().map(|address| address.ip.clone());
-    [format!("node-{}", droplet.id), droplet.id.to_string(), droplet.name.clone()].into_iter().chain(addresses)
+    [format!("node-{}", droplet.id), droplet.id.to_string(), droplet.name.clone()]
+        .into_iter()
+        .chain(addresses)
 }
 
-/// Fetches the health of these droplets at the time of the call: the request may be held back for longer than results stay recent.
-/// Droplets without a recent result are missing.
+/// Fetches the health of these droplets at the time of the call: the request may be held back for
+/// longer than results stay recent. Droplets without a recent result are missing.
 pub async fn fetch(
     cloud: &dyn DynCloud,
     id: &LoadBalancerId,
@@ -156,13 +174,23 @@ mod tests {
             ("name", "web001", true),
             ("server", "node-3164445", false),
         ] {
-            let labels = [("lb_id", "4de7ac8b"), (label, value)].map(|(key, value)| (key.to_owned(), value.to_owned()));
-            let series = LabelledSeries { labels: labels.into(), samples: vec![Sample { at, value: 100.0 }] };
+            let labels = [("lb_id", "4de7ac8b"), (label, value)]
+                .map(|(key, value)| (key.to_owned(), value.to_owned()));
+            let series = LabelledSeries {
+                labels: labels.into(),
+                samples: vec![Sample { at, value: 100.0 }],
+            };
             let mut checks = HealthChecks::default();
             assert_eq!(checks.add(&[series], &[&droplet]), is_found, "{label}={value}");
             let health = checks.latest(&[&droplet], at, Duration::from_secs(120));
-            assert_eq!(health.get(&droplet.id).map(|checked| checked.health), is_found.then_some(Health::Healthy));
+            assert_eq!(
+                health.get(&droplet.id).map(|checked| checked.health),
+                is_found.then_some(Health::Healthy)
+            );
         }
-        assert!(HealthChecks::default().add(&[], &[&droplet]), "without requests there are no results");
+        assert!(
+            HealthChecks::default().add(&[], &[&droplet]),
+            "without requests there are no results"
+        );
     }
 }

@@ -6,7 +6,8 @@ use futures::future;
 
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
-    DropletId, DropletSeries, LabelledSeries, LoadBalancerId, LoadBalancerSeries, Metric, Observation,
+    DropletId, DropletSeries, LabelledSeries, LoadBalancerId, LoadBalancerSeries, Metric,
+    Observation,
 };
 
 /// A request for metrics.
@@ -42,7 +43,8 @@ pub enum Span {
     Recent,
     /// Older, coarser samples, fetched once.
     Past,
-    /// One window of the requests of the last two weeks, for the forecast. All machines use the same windows.
+    /// One window of the requests of the last two weeks, for the forecast. All machines use the
+    /// same windows.
     Window(Reverse<i64>),
 }
 
@@ -73,23 +75,30 @@ impl Fetched {
 pub async fn fetch(cloud: &dyn DynCloud, job: &Job) -> Result<Fetched, CloudError> {
     let (id, series, window) = match job {
         Job::Droplet { id, series, window, .. } => {
-            let parts =
-                series.iter().map(|kind| async move { Ok((*kind, cloud.droplet_series(*id, *kind, *window).await?)) });
-            return Ok(Fetched { droplet: future::try_join_all(parts).await?, ..Fetched::default() });
+            let parts = series.iter().map(|kind| async move {
+                Ok((*kind, cloud.droplet_series(*id, *kind, *window).await?))
+            });
+            return Ok(Fetched {
+                droplet: future::try_join_all(parts).await?,
+                ..Fetched::default()
+            });
         }
         Job::LoadBalancer { id, series, window, .. } => (id, *series, *window),
         Job::Health { id, window, .. } => (id, LoadBalancerSeries::HealthChecks, *window),
     };
-    Ok(Fetched { balancer: cloud.load_balancer_series(id, series, window).await?, ..Fetched::default() })
+    Ok(Fetched {
+        balancer: cloud.load_balancer_series(id, series, window).await?,
+        ..Fetched::default()
+    })
 }
 
 impl Job {
     /// Names the droplet or load balancer that is read.
     pub fn source(&self, observation: &Observation) -> String {
         match self {
-            Self::Droplet { id, .. } => {
-                observation.droplet(*id).map_or_else(|| format!("droplet {id}"), |droplet| droplet.name.clone())
-            }
+            Self::Droplet { id, .. } => observation
+                .droplet(*id)
+                .map_or_else(|| format!("droplet {id}"), |droplet| droplet.name.clone()),
             Self::LoadBalancer { .. } | Self::Health { .. } => "the load balancer".to_owned(),
         }
     }
@@ -97,7 +106,9 @@ impl Job {
     /// Returns the part of the series.
     pub fn span(&self) -> Span {
         match self {
-            Self::Droplet { span, .. } | Self::LoadBalancer { span, .. } | Self::Health { span, .. } => *span,
+            Self::Droplet { span, .. }
+            | Self::LoadBalancer { span, .. }
+            | Self::Health { span, .. } => *span,
         }
     }
 

@@ -1,5 +1,5 @@
-//! Calculates the past load of a cluster. It only depends on what the API returns now, so a new observer gets the same
-//! result as one that has run for an hour.
+//! Calculates the past load of a cluster. It only depends on what the API returns now, so a new
+//! observer gets the same result as one that has run for an hour.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,8 +10,8 @@ use super::Samples;
 use crate::model::cluster::{Estimate, LoadSample, Member, Metric, Observation, Scope, Series};
 use crate::model::policy::target::is_saturated;
 
-/// Returns the load in each step between two times. Droplets that were deleted since count as serving, but their data is
-/// missing.
+/// Returns the load in each step between two times. Droplets that were deleted since count as
+/// serving, but their data is missing.
 pub fn calculate(
     observation: &Observation,
     samples: &Samples,
@@ -19,9 +19,14 @@ pub fn calculate(
     step: Duration,
     (since, until): (Timestamp, Timestamp),
 ) -> Vec<LoadSample> {
-    let members = observation.members.iter().map(|member| (member, samples.checks.results(&member.droplet)));
-    let past =
-        Past { observation, samples, members: members.collect(), healthy_counts: samples.checks.count_healthy() };
+    let members =
+        observation.members.iter().map(|member| (member, samples.checks.results(&member.droplet)));
+    let past = Past {
+        observation,
+        samples,
+        members: members.collect(),
+        healthy_counts: samples.checks.count_healthy(),
+    };
 
     let mut loads = Vec::new();
     for at in samples.times(since, until) {
@@ -48,7 +53,13 @@ struct Past<'a> {
 }
 
 impl Past<'_> {
-    fn load(&self, at: Timestamp, metrics: &[Metric], step: Duration, earlier: &[LoadSample]) -> Option<LoadSample> {
+    fn load(
+        &self,
+        at: Timestamp,
+        metrics: &[Metric],
+        step: Duration,
+        earlier: &[LoadSample],
+    ) -> Option<LoadSample> {
         let start = at.checked_sub(step).ok()?;
         // Without health checks, the number of droplets before the last scaling is unknown.
         if !self.healthy_counts.contains_key(&at)
@@ -57,15 +68,18 @@ impl Past<'_> {
             return None;
         }
         let count = self.count(at);
-        let read: Vec<_> = self.members.iter().filter(|m| m.0.is_sampled && self.served(m, at)).collect();
+        let read: Vec<_> =
+            self.members.iter().filter(|m| m.0.is_sampled && self.served(m, at)).collect();
         // A droplet that joined during the step would lower the mean.
-        let settled: Vec<_> = read.iter().copied().filter(|member| self.served(member, start)).collect();
+        let settled: Vec<_> =
+            read.iter().copied().filter(|member| self.served(member, start)).collect();
         let measured = if settled.is_empty() { &read } else { &settled };
         let is_whole = self.members.iter().all(|(member, _)| member.is_sampled);
         let estimate = |metric: &Metric| {
             let estimate = match metric.scope() {
                 Scope::Droplet => {
-                    let values: Vec<f64> = measured.iter().filter_map(|(m, _)| self.value(m, *metric, at)).collect();
+                    let values: Vec<f64> =
+                        measured.iter().filter_map(|(m, _)| self.value(m, *metric, at)).collect();
                     Estimate::from_sample(&values, if is_whole { 0 } else { count })?
                 }
                 Scope::Own => return None,
@@ -85,15 +99,17 @@ impl Past<'_> {
         let is_known = |member: &Member, metric: &Metric| {
             metric.scope() != Scope::Droplet || self.value(member, *metric, at).is_some()
         };
-        let reporting = read.iter().filter(|(m, _)| metrics.iter().all(|metric| is_known(m, metric))).count();
+        let reporting =
+            read.iter().filter(|(m, _)| metrics.iter().all(|metric| is_known(m, metric))).count();
         let missing = read.len() - reporting;
         (!values.is_empty()).then_some(LoadSample { at, serving, reporting, missing, values })
     }
 
     /// Estimates how many droplets shared the work of a step.
     ///
-    /// Health checks only tell the numbers at both ends. Their middle would turn droplets that joined
-    /// late into work that does not exist, so the number that explains the sample comes first.
+    /// Health checks only tell the numbers at both ends. Their middle would turn droplets that
+    /// joined late into work that does not exist, so the number that explains the sample comes
+    /// first.
     fn mean_count(
         &self,
         start: Timestamp,
@@ -110,7 +126,9 @@ impl Past<'_> {
         let fewest = before.min(after) as f64;
         let most = before.max(after) as f64;
         match self.explaining_count(at, values, earlier) {
-            Some(count) if fewest > 0.0 && (fewest / TOLERANCE..=most * TOLERANCE).contains(&count) => {
+            Some(count)
+                if fewest > 0.0 && (fewest / TOLERANCE..=most * TOLERANCE).contains(&count) =>
+            {
                 count.clamp(fewest, most)
             }
             _ => fewest.midpoint(most),
@@ -124,7 +142,8 @@ impl Past<'_> {
         values: &BTreeMap<Metric, Estimate>,
         earlier: &[LoadSample],
     ) -> Option<f64> {
-        let (&metric, mean) = values.get_key_value(&Metric::Cpu).or(values.get_key_value(&Metric::Load))?;
+        let (&metric, mean) =
+            values.get_key_value(&Metric::Cpu).or(values.get_key_value(&Metric::Load))?;
         if is_saturated(metric, mean.value) {
             return None;
         }
@@ -141,8 +160,10 @@ impl Past<'_> {
         let requests = self.samples.balancer(Metric::Requests)?;
         let rate = |at| requests.at(at).filter(|rate| *rate > 0.0);
 
-        let per_request = |sample: &LoadSample| Some(total_work(sample, Metric::Cpu)? / rate(sample.at)?);
-        let mut ratios: Vec<f64> = earlier.iter().rev().filter_map(per_request).take(REFERENCE_SAMPLES).collect();
+        let per_request =
+            |sample: &LoadSample| Some(total_work(sample, Metric::Cpu)? / rate(sample.at)?);
+        let mut ratios: Vec<f64> =
+            earlier.iter().rev().filter_map(per_request).take(REFERENCE_SAMPLES).collect();
         ratios.sort_by(f64::total_cmp);
         let median = ratios.get(ratios.len() / 2)?;
         Some(median * rate(at)?)
@@ -157,8 +178,8 @@ impl Past<'_> {
         self.healthy_counts.get(&at).copied().unwrap_or_else(count_members)
     }
 
-    /// Returns true if a droplet was serving at a time. If there are no health checks from that time, a droplet that serves now is
-    /// assumed to have served since its creation.
+    /// Returns true if a droplet was serving at a time. If there are no health checks from that
+    /// time, a droplet that serves now is assumed to have served since its creation.
     fn served(&self, (member, checks): &CheckedMember<'_>, at: Timestamp) -> bool {
         if self.healthy_counts.contains_key(&at) {
             checks.and_then(|checks| checks.at(at)).is_some_and(|result| result > 0.0)

@@ -10,10 +10,13 @@ use jiff::Timestamp;
 
 use super::health::HealthChecks;
 use super::job::{Fetched, Job, Span};
-use super::{ClusterObserver, MetricSelection, PARALLEL_REQUESTS, convert, creation, job, load, schedule};
+use super::{
+    ClusterObserver, MetricSelection, PARALLEL_REQUESTS, convert, creation, job, load, schedule,
+};
 use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{
-    Droplet, Health, LoadSample, Member, Metric, Observation, Problem, Reading, Responses, Scope, elapsed,
+    Droplet, Health, LoadSample, Member, Metric, Observation, Problem, Reading, Responses, Scope,
+    elapsed,
 };
 use crate::model::policy::FORECAST_RANGE;
 use crate::model::policy::target::LOOKBACK_STEPS;
@@ -26,14 +29,25 @@ impl ClusterObserver {
         observation: Observation,
         essential: Vec<Metric>,
     ) -> Result<Observation, CloudError> {
-        Self { selection: MetricSelection { essential, ..MetricSelection::default() }, ..self.fork() }
-            .measure(observation)
-            .await
+        Self {
+            selection: MetricSelection { essential, ..MetricSelection::default() },
+            ..self.fork()
+        }
+        .measure(observation)
+        .await
     }
 
-    pub(super) async fn measure(&mut self, mut observation: Observation) -> Result<Observation, CloudError> {
+    pub(super) async fn measure(
+        &mut self,
+        mut observation: Observation,
+    ) -> Result<Observation, CloudError> {
         self.restore_cached_series(observation.at);
-        let mut jobs = self.schedule.due(&mut observation, &self.selection, &self.spec.timing, self.cloud.usage());
+        let mut jobs = self.schedule.due(
+            &mut observation,
+            &self.selection,
+            &self.spec.timing,
+            self.cloud.usage(),
+        );
         self.memory.request(&mut jobs, &observation);
         let now = observation.at;
         let cloud = &*self.cloud;
@@ -64,8 +78,13 @@ impl ClusterObserver {
         // Right after all droplets were replaced, only the results of the old ones are known.
         let is_old = |member: &Member| elapsed(member.droplet.created_at, now) > schedule::HOUR;
         if self.is_health_unknown && observation.serving().any(is_old) {
-            let error = "its health checks name no droplet of the cluster, so their health is unknown".to_owned();
-            observation.problems.push(Problem::MetricsUnread { sources: vec!["the load balancer".to_owned()], error });
+            let error = "its health checks name no droplet of the cluster, so their health is \
+                         unknown"
+                .to_owned();
+            observation.problems.push(Problem::MetricsUnread {
+                sources: vec!["the load balancer".to_owned()],
+                error,
+            });
         }
         let needed = schedule::decision_range(&self.spec.timing);
         let kept = needed.max(self.selection.range).max(self.selection.health_range);
@@ -78,7 +97,9 @@ impl ClusterObserver {
         if is_shown || creation::matters(&observation, &self.spec) {
             observation.creation_time = self.creation_time.read(&*self.cloud, &observation).await;
         }
-        if let Err(unread) = Box::pin(self.trial.fill_in(&*self.cloud, &mut observation, &self.spec)).await {
+        if let Err(unread) =
+            Box::pin(self.trial.fill_in(&*self.cloud, &mut observation, &self.spec)).await
+        {
             observation.problems.push(unread.problem());
         }
         Ok(observation)
@@ -93,22 +114,33 @@ impl ClusterObserver {
                 self.memory.add(&member.droplet.size, series);
                 let size = self.memory.reported(&member.droplet.size);
                 for metric in metrics {
-                    samples.add_droplet(*id, *metric, convert::droplet(*metric, series, &size), now);
+                    samples.add_droplet(
+                        *id,
+                        *metric,
+                        convert::droplet(*metric, series, &size),
+                        now,
+                    );
                 }
             }
             Job::LoadBalancer { metric, span: Span::Window(_), .. } => {
                 Arc::make_mut(&mut self.requests).merge(convert::load_balancer(*metric, series));
             }
             Job::LoadBalancer { metric: Metric::Errors, .. } => {
-                samples.add_responses(Responses::read(series.balancer(), &[], self.spec.timing.metrics_step));
+                samples.add_responses(Responses::read(
+                    series.balancer(),
+                    &[],
+                    self.spec.timing.metrics_step,
+                ));
             }
             Job::LoadBalancer { metric, .. } => {
                 samples.add_balancer(*metric, convert::load_balancer(*metric, series));
             }
             Job::Health { span, .. } => {
-                let droplets: Vec<&Droplet> = observation.members.iter().map(|m| &m.droplet).collect();
+                let droplets: Vec<&Droplet> =
+                    observation.members.iter().map(|m| &m.droplet).collect();
                 if *span == Span::Past {
-                    // Coarse results can miss a recovery. They only tell how many droplets there were.
+                    // Coarse results can miss a recovery. They only tell how many droplets there
+                    // were.
                     let mut past = HealthChecks::default();
                     past.add(series.balancer(), &droplets);
                     samples.add_past_serving_counts(past.count_healthy());
@@ -122,8 +154,8 @@ impl ClusterObserver {
         }
     }
 
-    /// Adds metrics and health to an observation. Samples from before the last scaling say nothing about the cluster as it
-    /// is now, so they are left out.
+    /// Adds metrics and health to an observation. Samples from before the last scaling say nothing
+    /// about the cluster as it is now, so they are left out.
     fn fill_in(&mut self, observation: &mut Observation) {
         let now = observation.at;
         let timing = &self.spec.timing;
@@ -148,9 +180,10 @@ impl ClusterObserver {
         observation.responses.clone_from(&self.samples.responses);
         // Errors matter right after scaling, too.
         if let Some(newest) = observation.recent_responses(timing).and_then(<[_]>::last).copied() {
-            observation
-                .cluster_readings
-                .insert(Metric::Errors, Reading { value: newest.error_share() * 100.0, at: newest.at });
+            observation.cluster_readings.insert(
+                Metric::Errors,
+                Reading { value: newest.error_share() * 100.0, at: newest.at },
+            );
         }
         observation.history = self.calculate_load(observation);
         self.fill_in_custom_metrics(observation);
@@ -165,13 +198,18 @@ impl ClusterObserver {
     fn update_requests(&mut self, now: Timestamp) {
         let needed = schedule::decision_range(&self.spec.timing);
         let before = |time: Duration| now.checked_sub(time).unwrap_or(now);
-        let latest = self.samples.balancer(Metric::Requests).map(|series| series.after(before(needed)));
+        let latest =
+            self.samples.balancer(Metric::Requests).map(|series| series.after(before(needed)));
         // Like in the history, later samples may not have reached another observer.
         let until = before(self.spec.timing.metrics_step / 2);
         let latest = latest.into_iter().flatten().filter(|sample| sample.at <= until);
         let requests = Arc::make_mut(&mut self.requests);
         requests.merge(latest.copied());
-        requests.forget_before(before(if self.selection.has_forecast { FORECAST_RANGE + needed } else { needed }));
+        requests.forget_before(before(if self.selection.has_forecast {
+            FORECAST_RANGE + needed
+        } else {
+            needed
+        }));
     }
 
     fn calculate_load(&self, observation: &Observation) -> Vec<LoadSample> {
@@ -186,7 +224,8 @@ impl ClusterObserver {
 /// Reports the droplets whose metrics could not be read.
 fn metrics_unread(failures: &[(Job, CloudError)], observation: &Observation) -> Option<Problem> {
     let (_, error) = failures.first()?;
-    let mut sources: Vec<String> = failures.iter().map(|(job, _)| job.source(observation)).collect();
+    let mut sources: Vec<String> =
+        failures.iter().map(|(job, _)| job.source(observation)).collect();
     let mut known = BTreeSet::new();
     sources.retain(|source| known.insert(source.clone()));
     Some(Problem::MetricsUnread { sources, error: error.to_string() })
@@ -223,14 +262,23 @@ mod tests {
             status: Some(503),
             message: "busy".to_owned(),
         };
-        let health =
-            Job::Health { id: LoadBalancerId("lb".to_owned()), window, span: Span::Recent, serving: Vec::new() };
+        let health = Job::Health {
+            id: LoadBalancerId("lb".to_owned()),
+            window,
+            span: Span::Recent,
+            serving: Vec::new(),
+        };
         let jobs = [job(7), job(7), health, job(8), job(9), job(10)];
         let failures: Vec<_> = jobs.into_iter().map(|job| (job, error.clone())).collect();
-        let report = |failures| metrics_unread(failures, &Observation::empty(now)).map(|problem| problem.to_string());
+        let report = |failures| {
+            metrics_unread(failures, &Observation::empty(now)).map(|problem| problem.to_string())
+        };
         assert_eq!(report(&[]), None);
         let text = report(&failures).unwrap();
-        assert!(text.starts_with("cannot read metrics of droplet 7, droplet 8 … the load balancer: "), "{text}");
+        assert!(
+            text.starts_with("cannot read metrics of droplet 7, droplet 8 … the load balancer: "),
+            "{text}"
+        );
         assert!(text.contains("busy"), "{text}");
     }
 }

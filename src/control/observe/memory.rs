@@ -1,5 +1,5 @@
-//! The total memory that droplets report. It is a few percent less than their size has, and the same for all droplets of a
-//! size, so one of them is asked once.
+//! The total memory that droplets report. It is a few percent less than their size has, and the
+//! same for all droplets of a size, so one of them is asked once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,8 +37,14 @@ impl MemoryTotals {
     /// Stores the response of a droplet of this size.
     pub fn add(&mut self, size: &Size, response: &Fetched) {
         let series = response.droplet(DropletSeries::MemoryTotal).first();
-        if let Some(total) = series.and_then(|series| series.samples.last()).filter(|total| total.value > 0.0) {
-            #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a positive number of MiB")]
+        if let Some(total) =
+            series.and_then(|series| series.samples.last()).filter(|total| total.value > 0.0)
+        {
+            #[expect(
+                clippy::cast_possible_truncation,
+                clippy::cast_sign_loss,
+                reason = "a positive number of MiB"
+            )]
             self.by_size.insert(size.slug.clone(), (total.value / MIB) as u64);
         }
     }

@@ -1,14 +1,17 @@
-//! Reads a cluster with as few requests as possible. Droplets and load balancer are read at each refresh, metrics only when
-//! the API can have new samples, and names are looked up rarely. Independent requests run in parallel.
+//! Reads a cluster with as few requests as possible. Droplets and load balancer are read at each
+//! refresh, metrics only when the API can have new samples, and names are looked up rarely.
+//! Independent requests run in parallel.
 //!
 //! `read` gets the resources, and `measure` their metrics.
-//! `schedule` decides which metrics are due, and `sampling` for which droplets. `job` fetches them, `convert` turns the API's
-//! series into metrics, and `samples` keeps them. `health` reads the health checks, `load` calculates the past load.
-//! `own` reads the metrics of other sources, and `own_check` the health of droplets without a load balancer.
-//! `resolve` finds the resources that the configuration names, and `budget` limits how often detail pages are updated.
-//! `snapshots` reads what in the account uses them, and `certificates` those of the load balancer.
+//! `schedule` decides which metrics are due, and `sampling` for which droplets. `job` fetches them,
+//! `convert` turns the API's series into metrics, and `samples` keeps them. `health` reads the
+//! health checks, `load` calculates the past load. `own` reads the metrics of other sources, and
+//! `own_check` the health of droplets without a load balancer. `resolve` finds the resources that
+//! the configuration names, and `budget` limits how often detail pages are updated. `snapshots`
+//! reads what in the account uses them, and `certificates` those of the load balancer.
 //!
-//! `account` lists a whole account, `watched` reads the metrics of its groups, and `allowance` limits the requests of both.
+//! `account` lists a whole account, `watched` reads the metrics of its groups, and `allowance`
+//! limits the requests of both.
 
 mod account;
 mod account_tags;
@@ -68,7 +71,8 @@ use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::io::hook::Hooks;
 use crate::model::cluster::{ClusterSpec, DropletId, Metric, Observation, Series};
 
-/// Requests for metrics that run in parallel. With fewer, the first refresh of a cluster would take many round trips.
+/// Requests for metrics that run in parallel. With fewer, the first refresh of a cluster would take
+/// many round trips.
 const PARALLEL_REQUESTS: usize = 48;
 
 #[derive(Debug, Clone, Default)]
@@ -181,7 +185,9 @@ impl ClusterObserver {
     /// Starts with these requests, which an earlier observer has read.
     #[must_use]
     pub fn with_requests(mut self, requests: Series) -> Self {
-        self.schedule.set_known_requests(requests.samples().first().zip(requests.last()).map(|(a, b)| (a.at, b.at)));
+        self.schedule.set_known_requests(
+            requests.samples().first().zip(requests.last()).map(|(a, b)| (a.at, b.at)),
+        );
         Self { requests: Arc::new(requests), ..self }
     }
 

@@ -1,4 +1,5 @@
-//! The account's droplets outside the cluster. They use up its droplet limit, so they are counted while the cluster has to grow.
+//! The account's droplets outside the cluster. They use up its droplet limit, so they are counted
+//! while the cluster has to grow.
 
 use std::time::Duration;
 
@@ -14,13 +15,19 @@ const COUNT_VALID_FOR: Duration = Duration::from_secs(120);
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 impl ClusterObserver {
-    /// Adds the number of other droplets to an observation. If it stays unknown, the API still refuses a droplet too many.
+    /// Adds the number of other droplets to an observation. If it stays unknown, the API still
+    /// refuses a droplet too many.
     pub(crate) async fn count_other_droplets(&mut self, observation: &mut Observation) {
         let Some(limit) = observation.droplet_limit else { return };
-        if self.other_droplets.is_none_or(|(at, _)| elapsed(at, observation.at) >= COUNT_VALID_FOR) {
+        if self.other_droplets.is_none_or(|(at, _)| elapsed(at, observation.at) >= COUNT_VALID_FOR)
+        {
             // The lists can disagree about a clone that was just created or deleted.
-            let is_other = |it: &&Droplet| observation.member(it.id).is_none() && !it.is_owned(&self.spec);
-            let all = timeout(TIMEOUT, self.cloud.client().all_droplets()).await.ok().and_then(Result::ok);
+            let is_other =
+                |it: &&Droplet| observation.member(it.id).is_none() && !it.is_owned(&self.spec);
+            let all = timeout(TIMEOUT, self.cloud.client().all_droplets())
+                .await
+                .ok()
+                .and_then(Result::ok);
             let count = all.map(|all| all.iter().filter(is_other).count());
             self.other_droplets = Some((observation.at, count));
             if (observation.count() + count.unwrap_or_default()) as u64 >= limit {

@@ -14,7 +14,9 @@ use super::ClusterObserver;
 use super::health::Checked;
 use crate::io::cloud::{DynCloud, ServerClock};
 use crate::io::hook::{CloneCall, Contact, HookError, Hooks};
-use crate::model::cluster::{ClusterSpec, Droplet, DropletId, Health, Member, Observation, Problem, elapsed};
+use crate::model::cluster::{
+    ClusterSpec, Droplet, DropletId, Health, Member, Observation, Problem, elapsed,
+};
 
 const PARALLEL_CHECKS: usize = 32;
 
@@ -44,16 +46,23 @@ pub(super) enum OnFault {
 }
 
 /// As with a load balancer, one failure does not make a droplet unhealthy.
-async fn check(hooks: &dyn Hooks, call: CloneCall, contact: &mut Contact, on_fault: OnFault) -> Result<(), HookError> {
+async fn check(
+    hooks: &dyn Hooks,
+    call: CloneCall,
+    contact: &mut Contact,
+    on_fault: OnFault,
+) -> Result<(), HookError> {
     let (waits, mut has_failed) = (on_fault == OnFault::Wait, false);
     loop {
         let result = contact.attempt(async { hooks.run_for(call.clone()).await.result }).await;
         match &result {
-            Err(error) if waits && error.is_of_connection() && contact.lasting_fault().is_none() => {
+            Err(error)
+                if waits && error.is_of_connection() && contact.lasting_fault().is_none() =>
+            {
                 sleep(Contact::PAUSE).await;
             }
-            Err(HookError::NoLogin(_) | HookError::ConnectionLost) if contact.failed_attempts() < FAILURES_IN_A_ROW => {
-            }
+            Err(HookError::NoLogin(_) | HookError::ConnectionLost)
+                if contact.failed_attempts() < FAILURES_IN_A_ROW => {}
             Err(HookError::Failed { .. }) if !has_failed => has_failed = true,
             // A connection that stalls looks the same.
             Err(HookError::TimedOut) if waits && !has_failed => has_failed = true,
@@ -78,7 +87,14 @@ impl Default for OwnChecks {
     fn default() -> Self {
         let places = Arc::new(Semaphore::new(PARALLEL_CHECKS));
         let (tasks, running, contacts) = Default::default();
-        Self { are_beside_refresh: false, tasks, on_fault: OnFault::Report, running, contacts, places }
+        Self {
+            are_beside_refresh: false,
+            tasks,
+            on_fault: OnFault::Report,
+            running,
+            contacts,
+            places,
+        }
     }
 }
 
@@ -129,7 +145,8 @@ impl OwnChecks {
     }
 
     fn accept(&mut self, ended: Result<CheckResult, JoinError>) -> Option<CheckResult> {
-        let result = ended.map_err(|error| error.try_into_panic().map(|panic| resume_unwind(panic))).ok()?;
+        let result =
+            ended.map_err(|error| error.try_into_panic().map(|panic| resume_unwind(panic))).ok()?;
         self.running.remove(&result.droplet);
         self.contacts.insert(result.droplet, result.contact);
         Some(result)
@@ -137,29 +154,38 @@ impl OwnChecks {
 }
 
 impl ClusterObserver {
-    /// Lets refreshes go on without slow checks. Forks still wait for all of theirs, so an operation acts on current results.
+    /// Lets refreshes go on without slow checks. Forks still wait for all of theirs, so an
+    /// operation acts on current results.
     pub(crate) fn with_checks_beside_refresh(mut self) -> Self {
         self.own_checks.are_beside_refresh = true;
         self
     }
 
-    /// Makes the checks of a release's new droplets wait for a connection, so that a passing fault condemns none of them.
+    /// Makes the checks of a release's new droplets wait for a connection, so that a passing fault
+    /// condemns none of them.
     pub(crate) fn wait_for_new_droplets(&mut self) {
         self.own_checks.on_fault = OnFault::Wait;
     }
 
-    /// Checks the droplets that have no recent result. Does nothing if the load balancer checks them.
+    /// Checks the droplets that have no recent result. Does nothing if the load balancer checks
+    /// them.
     pub(super) async fn run_own_checks(&mut self, observation: &mut Observation) {
         if !self.spec.has_own_checks() {
             return;
         }
-        let is_checked = |member: &&Member| member.is_in_rotation() || observation.may_be_frozen(member, &self.spec);
+        let is_checked = |member: &&Member| {
+            member.is_in_rotation() || observation.may_be_frozen(member, &self.spec)
+        };
         let checked: Vec<&Member> = observation.members.iter().filter(is_checked).collect();
         let earlier = self.own_checks.take_results();
         self.record_checks(earlier);
         let is_remote = self.hooks.of_cluster(&self.spec.name).remote_check.is_some();
         for Member { droplet, replaces, .. } in &checked {
-            let on_fault = if is_remote && replaces.is_some() { self.own_checks.on_fault } else { OnFault::Report };
+            let on_fault = if is_remote && replaces.is_some() {
+                self.own_checks.on_fault
+            } else {
+                OnFault::Report
+            };
             let is_due = |last: &Checked| {
                 elapsed(last.at, observation.at) >= self.spec.timing.poll / 2
                     || (on_fault == OnFault::Wait && last.health == Health::Unhealthy)
@@ -173,12 +199,14 @@ impl ClusterObserver {
         let problem = self.record_checks(results);
         let ids: BTreeSet<DropletId> = checked.iter().map(|member| member.droplet.id).collect();
         self.own_checks.contacts.retain(|id, _| ids.contains(id));
-        self.health.retain(|id, last| ids.contains(id) && elapsed(last.at, observation.at) <= MAX_AGE);
+        self.health
+            .retain(|id, last| ids.contains(id) && elapsed(last.at, observation.at) <= MAX_AGE);
         observation.problems.extend(problem);
         self.fill_in_health(observation);
     }
 
-    /// Stores results as the health of their droplets. Returns the problem if a check could not be started.
+    /// Stores results as the health of their droplets. Returns the problem if a check could not be
+    /// started.
     fn record_checks(&mut self, results: Vec<CheckResult>) -> Option<Problem> {
         let mut problem = None;
         for CheckResult { droplet, at, error, contact } in results {
@@ -189,7 +217,10 @@ impl ClusterObserver {
                     problem.get_or_insert(Problem::CheckCannotRun { error });
                     continue;
                 }
-                Some(error) if error.is_of_connection() && contact.failed_attempts() < FAILURES_IN_A_ROW => {
+                Some(error)
+                    if error.is_of_connection()
+                        && contact.failed_attempts() < FAILURES_IN_A_ROW =>
+                {
                     problem.get_or_insert(Problem::CheckCannotRun { error: error.to_string() });
                     continue;
                 }
@@ -197,8 +228,13 @@ impl ClusterObserver {
                     if last.is_none_or(|last| last.health != Health::Unhealthy) {
                         tracing::warn!("`clone.check` fails on droplet {droplet}: {error}");
                     }
-                    // `replace_unhealthy_after` does not count a fault of the connection that may still pass.
-                    let time = if error.is_of_connection() { contact.lasting_fault() } else { Some(Duration::ZERO) };
+                    // `replace_unhealthy_after` does not count a fault of the connection that may
+                    // still pass.
+                    let time = if error.is_of_connection() {
+                        contact.lasting_fault()
+                    } else {
+                        Some(Duration::ZERO)
+                    };
                     let since = time.and_then(|time| at.checked_sub(time).ok());
                     (Health::Unhealthy, last.and_then(|last| last.failing_since).or(since))
                 }

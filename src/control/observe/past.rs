@@ -1,5 +1,5 @@
-//! Reads the traffic of past days for a backtest. The load balancer's series describe the whole cluster, so that the number of
-//! requests does not depend on its size.
+//! Reads the traffic of past days for a backtest. The load balancer's series describe the whole
+//! cluster, so that the number of requests does not depend on its size.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +13,8 @@ use super::schedule::FINE_STEPS;
 use super::{PARALLEL_REQUESTS, convert};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
-    ClusterSpec, Droplet, LoadBalancerId, LoadBalancerSeries, Metric, Observation, Sample, Series, Source,
+    ClusterSpec, Droplet, LoadBalancerId, LoadBalancerSeries, Metric, Observation, Sample, Series,
+    Source,
 };
 use crate::util::sort::Sort;
 
@@ -52,30 +53,36 @@ pub async fn read_traffic(
     let balancer = &observation.require_load_balancer(spec).map(|balancer| balancer.id.clone());
     let Ok(balancer) = balancer else { return Ok(PastTraffic::default()) };
     let windows = windows(observation.at, range, spec.timing.metrics_step);
-    let (Some(first), Some(last)) = (windows.first(), windows.last()) else { return Ok(PastTraffic::default()) };
+    let (Some(first), Some(last)) = (windows.first(), windows.last()) else {
+        return Ok(PastTraffic::default());
+    };
     let jobs: Vec<Job> = windows.iter().map(|window| requests_job(balancer, *window)).collect();
     let responses = stream::iter(jobs).map(|job| async move { fetch(cloud, &job).await });
     let responses: Vec<_> = responses.buffered(PARALLEL_REQUESTS).try_collect().await?;
-    let samples = responses.iter().flat_map(|response| convert::load_balancer(Metric::Requests, response));
+    let samples =
+        responses.iter().flat_map(|response| convert::load_balancer(Metric::Requests, response));
     let requests = Series::new(samples);
 
-    // The number of droplets rarely changes, so that a few old samples are enough. The newest ones are needed to compare
-    // requests and CPU usage.
-    let droplets: Vec<&Droplet> = observation.members.iter().map(|member| &member.droplet).collect();
+    // The number of droplets rarely changes, so that a few old samples are enough. The newest ones
+    // are needed to compare requests and CPU usage.
+    let droplets: Vec<&Droplet> =
+        observation.members.iter().map(|member| &member.droplet).collect();
     let mut checks = HealthChecks::default();
     for window in [Window { end: last.end, ..*first }, *last] {
-        let job = Job::Health { id: balancer.clone(), window, serving: Vec::new(), span: Span::Past };
+        let job =
+            Job::Health { id: balancer.clone(), window, serving: Vec::new(), span: Span::Past };
         checks.add(fetch(cloud, &job).await?.balancer(), &droplets);
     }
     let healthy = checks.count_healthy();
     let cpu = read_cpu(cloud, observation, *last).await?;
-    let capacity = estimate_capacity(&requests, &cpu, |at| count_serving(observation, &healthy, at));
+    let capacity =
+        estimate_capacity(&requests, &cpu, |at| count_serving(observation, &healthy, at));
     let healthy = healthy.into_iter().map(|(at, count)| Sample { at, value: count as f64 });
     Ok(PastTraffic { requests, healthy: Series::new(healthy), capacity })
 }
 
-/// Splits a range into equal windows. They are short enough that the API returns every sample, unless that takes too many
-/// requests.
+/// Splits a range into equal windows. They are short enough that the API returns every sample,
+/// unless that takes too many requests.
 fn windows(now: Timestamp, range: Duration, step: Duration) -> Vec<Window> {
     let step_s = i64::try_from(step.as_secs()).unwrap_or(i64::MAX).max(1);
     let fine_s = step_s * i64::from(FINE_STEPS);
@@ -103,11 +110,24 @@ async fn read_cpu(
     window: Window,
 ) -> Result<BTreeMap<Timestamp, Vec<f64>>, CloudError> {
     let Source::Droplet(series) = Metric::Cpu.source() else { return Ok(BTreeMap::new()) };
-    let droplets: Vec<Droplet> =
-        observation.serving().take(MEASURED_DROPLETS).map(|member| member.droplet.clone()).collect();
+    let droplets: Vec<Droplet> = observation
+        .serving()
+        .take(MEASURED_DROPLETS)
+        .map(|member| member.droplet.clone())
+        .collect();
     let responses = stream::iter(droplets).map(|droplet| async move {
-        let job = Job::Droplet { id: droplet.id, metrics: vec![Metric::Cpu], series, window, span: Span::Past };
-        Ok::<_, CloudError>(convert::droplet(Metric::Cpu, &fetch(cloud, &job).await?, &droplet.size))
+        let job = Job::Droplet {
+            id: droplet.id,
+            metrics: vec![Metric::Cpu],
+            series,
+            window,
+            span: Span::Past,
+        };
+        Ok::<_, CloudError>(convert::droplet(
+            Metric::Cpu,
+            &fetch(cloud, &job).await?,
+            &droplet.size,
+        ))
     });
     let responses: Vec<Vec<Sample>> = responses.buffered(MEASURED_DROPLETS).try_collect().await?;
     let mut cpu: BTreeMap<Timestamp, Vec<f64>> = BTreeMap::new();
@@ -117,14 +137,19 @@ async fn read_cpu(
     Ok(cpu)
 }
 
-/// Returns the number of droplets that served at a time. Without health checks, it is known since the last scaling.
-fn count_serving(observation: &Observation, healthy: &BTreeMap<Timestamp, usize>, at: Timestamp) -> Option<usize> {
+/// Returns the number of droplets that served at a time. Without health checks, it is known since
+/// the last scaling.
+fn count_serving(
+    observation: &Observation,
+    healthy: &BTreeMap<Timestamp, usize>,
+    at: Timestamp,
+) -> Option<usize> {
     let is_unchanged = observation.last_scaled_at().is_none_or(|scaled_at| scaled_at < at);
     healthy.get(&at).copied().or_else(|| is_unchanged.then(|| observation.serving().count()))
 }
 
-/// Estimates what a droplet can handle. Only the busiest quarter of the samples counts: in the others, work that does not come from
-/// requests has too much weight.
+/// Estimates what a droplet can handle. Only the busiest quarter of the samples counts: in the
+/// others, work that does not come from requests has too much weight.
 fn estimate_capacity(
     requests: &Series,
     cpu: &BTreeMap<Timestamp, Vec<f64>>,
@@ -158,7 +183,11 @@ mod tests {
         assert!(all.windows(2).all(|pair| pair[0].end == pair[1].start));
         assert!(all.iter().all(|window| window.start.as_second() % 120 == 0));
         assert!(all[0].start <= now - days(7));
-        assert_eq!(windows(now, days(7), Duration::from_secs(3)).len(), 38, "a fast simulation is read more coarsely");
+        assert_eq!(
+            windows(now, days(7), Duration::from_secs(3)).len(),
+            38,
+            "a fast simulation is read more coarsely"
+        );
     }
 
     #[test]
@@ -167,7 +196,8 @@ mod tests {
         // An idle droplet uses 2% CPU, and 100 more requests per second another 98%.
         let rates = [10.0, 20.0, 30.0, 160.0];
         let requests = Series::new((0..).zip(rates).map(|(i, value)| Sample { at: at(i), value }));
-        let cpu = (0..).zip(rates).map(|(i, rate)| (at(i), vec![2.0 + 0.98 * rate / 2.0; 2])).collect();
+        let cpu =
+            (0..).zip(rates).map(|(i, rate)| (at(i), vec![2.0 + 0.98 * rate / 2.0; 2])).collect();
         let measured = estimate_capacity(&requests, &cpu, |_| Some(2)).unwrap();
         assert!((99.0..=100.0).contains(&measured.requests), "{measured:?}");
         assert_eq!(estimate_capacity(&requests, &cpu, |_| None), None);

@@ -4,14 +4,21 @@ use super::ClusterObserver;
 use crate::model::cluster::{Observation, Problem, preparation_tag};
 
 impl ClusterObserver {
-    /// A machine without the setting stops, like a version that cannot read the tag. For one with the setting, a missing tag counts as
-    /// if it were there, so that its plans are true. Until a preparation has been measured, that tag has the timeout.
+    /// A machine without the setting stops, like a version that cannot read the tag. For one with
+    /// the setting, a missing tag counts as if it were there, so that its plans are true. Until a
+    /// preparation has been measured, that tag has the timeout.
     pub(super) fn compare_preparation(&mut self, observation: &mut Observation) {
         self.missing_preparation_tag = None;
-        match (self.hooks.of_cluster(&self.spec.name).prepare, observation.preparation_tag(&self.spec).cloned()) {
+        match (
+            self.hooks.of_cluster(&self.spec.name).prepare,
+            observation.preparation_tag(&self.spec).cloned(),
+        ) {
             (None, Some(tag)) => observation.problems.push(Problem::UnknownTag { tag }),
             (Some(preparation), None) => {
-                let base = observation.members.iter_mut().find(|member| Some(member.droplet.id) == observation.base);
+                let base = observation
+                    .members
+                    .iter_mut()
+                    .find(|member| Some(member.droplet.id) == observation.base);
                 let tag = preparation_tag(&self.spec.clone_prefix, preparation.timeout);
                 self.missing_preparation_tag = Some(tag.clone());
                 if let Some(base) = base {

@@ -1,5 +1,5 @@
-//! Finds the load balancer and the snapshot that the configuration names. A missing one is a [`Problem`], not an error,
-//! because the rest of the cluster can still be read.
+//! Finds the load balancer and the snapshot that the configuration names. A missing one is a
+//! [`Problem`], not an error, because the rest of the cluster can still be read.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,7 +10,8 @@ use jiff::Timestamp;
 
 use crate::io::cloud::{Account, Cloud, CloudError, CloudErrorKind, DynCloud};
 use crate::model::cluster::{
-    ClusterSpec, Firewall, Image, LoadBalancer, LoadBalancerId, Observation, Problem, Release, Size, elapsed,
+    ClusterSpec, Firewall, Image, LoadBalancer, LoadBalancerId, Observation, Problem, Release,
+    Size, elapsed,
 };
 use crate::util::suggest::nearest;
 
@@ -62,8 +63,8 @@ impl<T> From<Result<T, Problem>> for Found<T> {
 }
 
 impl NameCache {
-    /// Returns a copy for an operation. It looks up the snapshot again, because clones are created from the newest one with
-    /// the configured name.
+    /// Returns a copy for an operation. It looks up the snapshot again, because clones are created
+    /// from the newest one with the configured name.
     pub fn fork(&self) -> Self {
         let images = self.images.clone().map(|(_, images)| (Timestamp::UNIX_EPOCH, images));
         Self { images, ..self.clone() }
@@ -75,19 +76,30 @@ impl NameCache {
     }
 
     /// Finds what the configuration names.
-    pub async fn resolve(&mut self, cloud: &dyn DynCloud, spec: &ClusterSpec) -> Result<Resolved, CloudError> {
+    pub async fn resolve(
+        &mut self,
+        cloud: &dyn DynCloud,
+        spec: &ClusterSpec,
+    ) -> Result<Resolved, CloudError> {
         let now = cloud.clock().now();
         let is_fresh = |at: &Timestamp| elapsed(*at, now) < CACHE_DURATION;
-        let is_usable = |images: &[Image]| !self.released.is_empty() || pick_image(images, &spec.snapshot).is_some();
-        let needs_images = !self.images.as_ref().is_some_and(|(at, images)| is_fresh(at) && is_usable(images));
+        let is_usable = |images: &[Image]| {
+            !self.released.is_empty() || pick_image(images, &spec.snapshot).is_some()
+        };
+        let needs_images =
+            !self.images.as_ref().is_some_and(|(at, images)| is_fresh(at) && is_usable(images));
         let needs_account = !self.account.as_ref().is_some_and(|(at, _)| is_fresh(at));
-        let has_sizes = spec.clone.size.is_some() || !spec.clone.fallback_sizes.is_empty() || !self.released.is_empty();
+        let has_sizes = spec.clone.size.is_some()
+            || !spec.clone.fallback_sizes.is_empty()
+            || !self.released.is_empty();
         let needs_sizes = has_sizes && !self.sizes.as_ref().is_some_and(|(at, _)| is_fresh(at));
         let needs_firewalls = !self.firewalls.as_ref().is_some_and(|(at, _)| is_fresh(at));
         let known = self.load_balancer.clone();
         let (balancer, images, account, sizes, firewalls) = future::join5(
             find_load_balancer(cloud, known.as_ref(), &spec.load_balancer),
-            OptionFuture::from(needs_images.then(|| read_images(cloud, &spec.snapshot, &self.released))),
+            OptionFuture::from(
+                needs_images.then(|| read_images(cloud, &spec.snapshot, &self.released)),
+            ),
             OptionFuture::from(needs_account.then(|| cloud.account())),
             OptionFuture::from(needs_sizes.then(|| cloud.sizes())),
             OptionFuture::from(needs_firewalls.then(|| cloud.firewalls())),
@@ -115,12 +127,17 @@ impl NameCache {
             Some(Err(error)) if !error.is_transient() => self.firewalls = Some((now, Vec::new())),
             _ => {}
         }
-        let snapshots = self.images.as_ref().map(|(_, images)| Arc::clone(images)).unwrap_or_default();
+        let snapshots =
+            self.images.as_ref().map(|(_, images)| Arc::clone(images)).unwrap_or_default();
         Ok(Resolved {
             load_balancer: balancer.value,
             snapshot: find_snapshot(&snapshots, &spec.snapshot).value,
             snapshots,
-            firewalls: self.firewalls.as_ref().map(|(_, firewalls)| firewalls.clone()).unwrap_or_default(),
+            firewalls: self
+                .firewalls
+                .as_ref()
+                .map(|(_, firewalls)| firewalls.clone())
+                .unwrap_or_default(),
             account: self.account.as_ref().and_then(|(_, account)| account.clone()),
             problems,
         })
@@ -150,8 +167,10 @@ impl NameCache {
         let pair = observation.release.iter().flat_map(|release| [&release.in_use, &release.other]);
         let (released, slugs): (Vec<u64>, Vec<String>) =
             pair.chain(&previous).map(|version| (version.image, version.size.clone())).unzip();
-        let is_new = released != self.released && released.iter().any(|id| observation.image(*id).is_none());
-        let is_old = self.images.as_ref().is_some_and(|(at, _)| elapsed(*at, now) >= RELEASE_CACHE_DURATION);
+        let is_new =
+            released != self.released && released.iter().any(|id| observation.image(*id).is_none());
+        let is_old =
+            self.images.as_ref().is_some_and(|(at, _)| elapsed(*at, now) >= RELEASE_CACHE_DURATION);
         if is_new || (is_old && observation.releasing.is_some()) {
             // If this fails, an older list must not make a new snapshot look deleted.
             self.images.take_if(|_| is_new);
@@ -164,7 +183,8 @@ impl NameCache {
         self.released = released;
         let wanted = || slugs.iter().chain(&spec.clone.size).chain(&spec.clone.fallback_sizes);
         let sizes = self.sizes.iter().flat_map(|(_, sizes)| sizes);
-        observation.clone_sizes = sizes.filter(|size| wanted().any(|slug| *slug == size.slug)).cloned().collect();
+        observation.clone_sizes =
+            sizes.filter(|size| wanted().any(|slug| *slug == size.slug)).cloned().collect();
         observation.snapshot = None;
         let Some((_, images)) = &self.images else { return Ok(()) };
         observation.snapshots = Arc::clone(images);
@@ -172,7 +192,13 @@ impl NameCache {
             Some(release) => {
                 observation.other_snapshot = observation.image(release.other.image).cloned();
                 let is_rejected = |id| observation.rejection(id).is_some();
-                find_released(images, release, previous.map(|version| version.image), &spec.snapshot, &is_rejected)
+                find_released(
+                    images,
+                    release,
+                    previous.map(|version| version.image),
+                    &spec.snapshot,
+                    &is_rejected,
+                )
             }
             None => find_snapshot(images, &spec.snapshot),
         };
@@ -192,7 +218,9 @@ async fn find_load_balancer(
     }
     if let Some(id) = known {
         match cloud.load_balancer(id).await {
-            Ok(balancer) if balancer.name == name || balancer.id.0 == name => return Ok(Ok(balancer).into()),
+            Ok(balancer) if balancer.name == name || balancer.id.0 == name => {
+                return Ok(Ok(balancer).into());
+            }
             // Another one may have its name now.
             Ok(_) => {}
             Err(error) if error.is_not_found() => {}
@@ -216,7 +244,10 @@ async fn find_load_balancer(
 }
 
 /// Returns the newest snapshot with this name, or the one with this id.
-pub async fn find_image(cloud: &impl Cloud, name: &str) -> Result<Result<Image, Problem>, CloudError> {
+pub async fn find_image(
+    cloud: &impl Cloud,
+    name: &str,
+) -> Result<Result<Image, Problem>, CloudError> {
     let Found { value, problem } = find_snapshot(&read_images(cloud, name, &[]).await?, name);
     let missing = || Problem::NoSnapshot { name: name.to_owned(), closest: None };
     Ok(value.ok_or_else(|| problem.unwrap_or_else(missing)))
@@ -230,10 +261,17 @@ pub fn or_none<T>(result: Result<Vec<T>, CloudError>) -> Result<Vec<T>, CloudErr
     }
 }
 
-/// Reads the snapshots, and the other private images if one with this name or one of these ids is missing.
-async fn read_images(cloud: &dyn DynCloud, name: &str, ids: &[u64]) -> Result<Arc<[Image]>, CloudError> {
+/// Reads the snapshots, and the other private images if one with this name or one of these ids is
+/// missing.
+async fn read_images(
+    cloud: &dyn DynCloud,
+    name: &str,
+    ids: &[u64],
+) -> Result<Arc<[Image]>, CloudError> {
     let snapshots = or_none(cloud.snapshots().await)?;
-    if pick_image(&snapshots, name).is_some() && ids.iter().all(|id| snapshots.iter().any(|image| image.id == *id)) {
+    if pick_image(&snapshots, name).is_some()
+        && ids.iter().all(|id| snapshots.iter().any(|image| image.id == *id))
+    {
         return Ok(snapshots.into());
     }
     Ok(merge(&snapshots, or_none(cloud.private_images().await)?))
@@ -242,10 +280,15 @@ async fn read_images(cloud: &dyn DynCloud, name: &str, ids: &[u64]) -> Result<Ar
 /// Adds the private images that are not snapshots.
 pub fn merge(snapshots: &[Image], images: Vec<Image>) -> Arc<[Image]> {
     let known: BTreeSet<u64> = snapshots.iter().map(|image| image.id).collect();
-    snapshots.iter().cloned().chain(images.into_iter().filter(|image| !known.contains(&image.id))).collect()
+    snapshots
+        .iter()
+        .cloned()
+        .chain(images.into_iter().filter(|image| !known.contains(&image.id)))
+        .collect()
 }
 
-/// Returns the snapshot in use. If it was deleted, the previous one is used, unless that is rejected.
+/// Returns the snapshot in use. If it was deleted, the previous one is used, unless that is
+/// rejected.
 fn find_released(
     images: &[Image],
     release: &Release,
@@ -263,8 +306,12 @@ fn find_released(
                     && other.id != release.other.image
                     && !is_rejected(other.id)
             };
-            let newest = images.iter().filter(is_newer).max_by_key(|image| (image.created_at, image.id));
-            let problem = newest.map(|newest| Problem::NotReleased { name: newest.name.clone(), newest: newest.id });
+            let newest =
+                images.iter().filter(is_newer).max_by_key(|image| (image.created_at, image.id));
+            let problem = newest.map(|newest| Problem::NotReleased {
+                name: newest.name.clone(),
+                newest: newest.id,
+            });
             Found { value: Some(image), problem }
         }
         (None, Some(earlier)) => {
@@ -277,7 +324,8 @@ fn find_released(
 
 fn find_snapshot(images: &[Image], name: &str) -> Found<Image> {
     pick_image(images, name).unwrap_or_else(|| {
-        let closest = nearest(name, images.iter().map(|image| image.name.as_str())).map(str::to_owned);
+        let closest =
+            nearest(name, images.iter().map(|image| image.name.as_str())).map(str::to_owned);
         Err(Problem::NoSnapshot { name: name.to_owned(), closest }).into()
     })
 }
@@ -290,6 +338,10 @@ fn pick_image(images: &[Image], name: &str) -> Option<Found<Image>> {
     let named = || images.iter().filter(|image| image.name == name);
     let newest = named().max_by_key(|image| (image.created_at, image.id))?;
     let count = named().count();
-    let problem = (count > 1).then(|| Problem::SeveralSnapshots { name: name.to_owned(), count, newest: newest.id });
+    let problem = (count > 1).then(|| Problem::SeveralSnapshots {
+        name: name.to_owned(),
+        count,
+        newest: newest.id,
+    });
     Some(Found { value: Some(newest.clone()), problem })
 }

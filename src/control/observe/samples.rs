@@ -6,7 +6,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::health::HealthChecks;
-use crate::model::cluster::{DropletId, DropletSeries, Metric, Reading, Responses, Sample, Series, Source, last};
+use crate::model::cluster::{
+    DropletId, DropletSeries, Metric, Reading, Responses, Sample, Series, Source, last,
+};
 use crate::util::sort::Sort;
 
 /// Traffic below this can end between two samples. Busier traffic does not.
@@ -33,11 +35,18 @@ pub struct Samples {
 }
 
 impl Samples {
-    pub(super) fn add_droplet(&mut self, id: DropletId, metric: Metric, samples: Vec<Sample>, now: Timestamp) {
+    pub(super) fn add_droplet(
+        &mut self,
+        id: DropletId,
+        metric: Metric,
+        samples: Vec<Sample>,
+        now: Timestamp,
+    ) {
         if is_from_agent(metric) && metric != Metric::Disk {
             self.fetched_at.insert(id, now);
         }
-        let changed = self.droplets.entry(id).or_default().entry(metric).or_default().merge(samples);
+        let changed =
+            self.droplets.entry(id).or_default().entry(metric).or_default().merge(samples);
         self.revision += u64::from(changed);
     }
 
@@ -61,23 +70,36 @@ impl Samples {
     pub(super) fn add_responses(&mut self, new: Vec<Responses>) {
         self.add_balancer(
             Metric::Errors,
-            new.iter().map(|step| Sample { at: step.at, value: step.error_share() * 100.0 }).collect(),
+            new.iter()
+                .map(|step| Sample { at: step.at, value: step.error_share() * 100.0 })
+                .collect(),
         );
-        let all: BTreeMap<Timestamp, Responses> =
-            self.responses.take().into_iter().flatten().chain(new).map(|step| (step.at, step)).collect();
-        self.responses = Some(last(&all.into_values().collect::<Vec<_>>(), KEPT_RESPONSES).to_vec());
+        let all: BTreeMap<Timestamp, Responses> = self
+            .responses
+            .take()
+            .into_iter()
+            .flatten()
+            .chain(new)
+            .map(|step| (step.at, step))
+            .collect();
+        self.responses =
+            Some(last(&all.into_values().collect::<Vec<_>>(), KEPT_RESPONSES).to_vec());
     }
 
-    /// Adds zeros for the times without requests, for which DigitalOcean reports no samples. A gap can also mean that the metrics
-    /// do not work. So it counts only if a droplet was reported as healthy at that time, and if the traffic had faded before.
+    /// Adds zeros for the times without requests, for which DigitalOcean reports no samples. A gap
+    /// can also mean that the metrics do not work. So it counts only if a droplet was reported as
+    /// healthy at that time, and if the traffic had faded before.
     pub(super) fn fill_in_idle_times(&mut self, until: Timestamp) {
         for (at, healthy) in self.checks.count_healthy() {
             let is_missing = self.balancer.values().all(|series| series.at(at).is_none());
-            let requests = self.balancer.get(&Metric::Requests).map(Series::samples).unwrap_or_default();
+            let requests =
+                self.balancer.get(&Metric::Requests).map(Series::samples).unwrap_or_default();
             let before = requests[..requests.partition_point(|sample| sample.at < at)].last();
             let has_faded = before.is_some_and(|sample| sample.value < FADED_REQUESTS_PER_SECOND);
             if at <= until && healthy > 0 && is_missing && has_faded {
-                for (_, series) in self.balancer.iter_mut().filter(|(metric, _)| **metric != Metric::Errors) {
+                for (_, series) in
+                    self.balancer.iter_mut().filter(|(metric, _)| **metric != Metric::Errors)
+                {
                     self.revision += u64::from(series.merge([Sample { at, value: 0.0 }]));
                 }
             }
@@ -87,7 +109,8 @@ impl Samples {
     pub(super) fn record_serving_count(&mut self, at: Timestamp, serving: usize) {
         self.first_refresh.get_or_insert(at);
         let value = serving as f64;
-        let is_new = self.serving_counts.last().is_none_or(|last| last.value.total_cmp(&value).is_ne());
+        let is_new =
+            self.serving_counts.last().is_none_or(|last| last.value.total_cmp(&value).is_ne());
         self.serving_counts.merge([Sample { at, value }]);
         self.revision += u64::from(is_new);
     }
@@ -101,8 +124,10 @@ impl Samples {
 
     pub(super) fn forget_before(&mut self, from: Timestamp) {
         let droplets = self.droplets.values_mut().flat_map(BTreeMap::values_mut);
-        for series in
-            droplets.chain(self.balancer.values_mut()).chain(self.own.values_mut()).chain([&mut self.serving_counts])
+        for series in droplets
+            .chain(self.balancer.values_mut())
+            .chain(self.own.values_mut())
+            .chain([&mut self.serving_counts])
         {
             series.forget_before(from);
         }
@@ -127,11 +152,18 @@ impl Samples {
     }
 
     /// Returns the recent mean of each metric of a droplet.
-    pub(super) fn droplet_means(&self, id: DropletId, since: Timestamp, window: Duration) -> BTreeMap<Metric, Reading> {
+    pub(super) fn droplet_means(
+        &self,
+        id: DropletId,
+        since: Timestamp,
+        window: Duration,
+    ) -> BTreeMap<Metric, Reading> {
         let metrics = self.droplets.get(&id).into_iter().flatten();
         let mean = |(metric, series): (&Metric, &Series)| match metric {
             // It is read rarely, and scaling does not change it.
-            Metric::Disk => series.last().map(|sample| (*metric, Reading { value: sample.value, at: sample.at })),
+            Metric::Disk => series
+                .last()
+                .map(|sample| (*metric, Reading { value: sample.value, at: sample.at })),
             _ => Some((*metric, series.recent_mean(since, window)?)),
         };
         metrics.filter_map(mean).collect()
@@ -148,7 +180,8 @@ impl Samples {
         metrics.filter_map(|(_, series)| series.last()).map(|s| s.at).max()
     }
 
-    /// Returns the recent mean of each metric of the load balancer. Requests are divided by the number of serving droplets.
+    /// Returns the recent mean of each metric of the load balancer. Requests are divided by the
+    /// number of serving droplets.
     pub(super) fn cluster_means(
         &self,
         since: Timestamp,
@@ -177,17 +210,24 @@ impl Samples {
         &self.droplets
     }
 
-    /// The number of serving droplets at each refresh. Before the first one, it comes from the health checks.
+    /// The number of serving droplets at each refresh. Before the first one, it comes from the
+    /// health checks.
     pub fn serving_counts(&self) -> &Series {
         &self.serving_counts
     }
 
-    /// Returns one series per metric: the mean over all droplets with a sample, or the load balancer's value.
+    /// Returns one series per metric: the mean over all droplets with a sample, or the load
+    /// balancer's value.
     pub fn cluster_series(&self) -> BTreeMap<Metric, Series> {
         let mut cluster: BTreeMap<Metric, Series> = BTreeMap::new();
         for metric in Metric::ALL {
-            let mut all: Vec<Sample> =
-                self.droplets.values().filter_map(|m| m.get(&metric)).flat_map(Series::samples).copied().collect();
+            let mut all: Vec<Sample> = self
+                .droplets
+                .values()
+                .filter_map(|m| m.get(&metric))
+                .flat_map(Series::samples)
+                .copied()
+                .collect();
             // Each droplet's samples are already in order, which makes this sort fast.
             all.stable_sort_by_key(|sample| sample.at);
             if !all.is_empty() {
@@ -196,7 +236,8 @@ impl Samples {
         }
         for (metric, series) in self.balancer.iter().chain(&self.own) {
             let per_droplet = |sample: &Sample| {
-                let droplets = if metric.is_total() { self.serving_count_at(sample.at)? } else { 1.0 };
+                let droplets =
+                    if metric.is_total() { self.serving_count_at(sample.at)? } else { 1.0 };
                 Some(Sample { value: sample.value / droplets, ..*sample })
             };
             cluster.insert(*metric, Series::new(series.samples().iter().filter_map(per_droplet)));
@@ -204,14 +245,16 @@ impl Samples {
         cluster
     }
 
-    /// Returns the number of droplets that were serving at a time. For times before the first refresh, counts the droplets
-    /// that have a sample.
+    /// Returns the number of droplets that were serving at a time. For times before the first
+    /// refresh, counts the droplets that have a sample.
     pub(super) fn serving_count_at(&self, at: Timestamp) -> Option<f64> {
         let counts = self.serving_counts.samples();
         let known = match counts.partition_point(|s| s.at <= at) {
             0 => {
                 let has_sample = |metrics: &&BTreeMap<Metric, Series>| {
-                    metrics.values().any(|s| s.samples().binary_search_by_key(&at, |s| s.at).is_ok())
+                    metrics
+                        .values()
+                        .any(|s| s.samples().binary_search_by_key(&at, |s| s.at).is_ok())
                 };
                 self.droplets.values().filter(has_sample).count() as f64
             }
@@ -227,7 +270,8 @@ fn mean(samples: &[Sample]) -> Sample {
     Sample { at: samples[0].at, value: sum / samples.len() as f64 }
 }
 
-/// Returns true if a metric needs the agent on the droplet. DigitalOcean measures bandwidth outside the droplet.
+/// Returns true if a metric needs the agent on the droplet. DigitalOcean measures bandwidth outside
+/// the droplet.
 fn is_from_agent(metric: Metric) -> bool {
     match metric.source() {
         Source::Droplet(series) => !series.contains(&DropletSeries::PublicOutbound),

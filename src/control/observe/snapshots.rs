@@ -1,4 +1,5 @@
-//! Reads everything in the account that can refer to a snapshot. An incomplete list is an error, since the gap may use any of them.
+//! Reads everything in the account that can refer to a snapshot. An incomplete list is an error,
+//! since the gap may use any of them.
 
 use futures::future;
 
@@ -15,10 +16,17 @@ pub(crate) enum SnapshotUsesError {
     UnknownImage(String),
 }
 
-pub(crate) async fn read_snapshot_uses(cloud: &dyn DynCloud) -> Result<SnapshotUses, SnapshotUsesError> {
+pub(crate) async fn read_snapshot_uses(
+    cloud: &dyn DynCloud,
+) -> Result<SnapshotUses, SnapshotUsesError> {
     let (SnapshotListing { images, sizes_gb, protected }, tags, listing, pool_images) =
-        future::try_join4(cloud.billed_snapshots(), cloud.tags(), cloud.readable_droplets(), cloud.pool_images())
-            .await?;
+        future::try_join4(
+            cloud.billed_snapshots(),
+            cloud.tags(),
+            cloud.readable_droplets(),
+            cloud.pool_images(),
+        )
+        .await?;
     let DropletListing { droplets, gpu_error, hidden_tags: _, invalid } = listing;
     gpu_error.or(invalid).map_or(Ok(()), Err)?;
     let image = |Droplet { id, image, name, .. }: Droplet| {
@@ -29,14 +37,16 @@ pub(crate) async fn read_snapshot_uses(cloud: &dyn DynCloud) -> Result<SnapshotU
     Ok(SnapshotUses { snapshots: images, sizes_gb, protected, tags, droplets, pool_images })
 }
 
-/// Returns the snapshots that a cluster no longer needs. It sends no request if there is only the one in use.
+/// Returns the snapshots that a cluster no longer needs. It sends no request if there is only the
+/// one in use.
 pub(crate) async fn read_unneeded_snapshots(
     cloud: &dyn DynCloud,
     observation: &Observation,
     spec: &ClusterSpec,
     retention: &SnapshotRetention,
 ) -> Result<Vec<UnneededSnapshot>, SnapshotUsesError> {
-    let known = SnapshotUses { snapshots: observation.snapshots.to_vec(), ..SnapshotUses::default() };
+    let known =
+        SnapshotUses { snapshots: observation.snapshots.to_vec(), ..SnapshotUses::default() };
     if known.unneeded(observation, spec, retention).is_empty() {
         return Ok(Vec::new());
     }

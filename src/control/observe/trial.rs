@@ -11,8 +11,8 @@ use super::health::{self, HealthChecks, OUTAGE_PATIENCE};
 use super::job::{self, Job, Span};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
-    ClusterSpec, Droplet, DropletId, DropletSeries, Health, LabelledSeries, LoadBalancerSeries, Member, Metric,
-    Observation, Problem, Responses, Role, Series, Trial, elapsed, last,
+    ClusterSpec, Droplet, DropletId, DropletSeries, Health, LabelledSeries, LoadBalancerSeries,
+    Member, Metric, Observation, Problem, Responses, Role, Series, Trial, elapsed, last,
 };
 use crate::model::policy::Policy;
 use crate::model::release::{JUDGED_STEPS, Rollout};
@@ -46,7 +46,8 @@ impl Unread {
         Self { title: "response times", error }
     }
 
-    /// Returns the problem, which has to be the last one of its observation: the release looks for it there.
+    /// Returns the problem, which has to be the last one of its observation: the release looks for
+    /// it there.
     pub fn problem(&self) -> Problem {
         let sources = vec![format!("the load balancer ({})", self.title)];
         Problem::MetricsUnread { sources, error: self.error.to_string() }
@@ -67,8 +68,9 @@ pub struct CanaryReader {
 type Judged = (u32, bool, BTreeSet<DropletId>);
 
 impl CanaryReader {
-    /// Adds the trial to an observation. There is none without a release, and while it adds or removes droplets. Response times
-    /// that lastingly cannot be read are left out, and are added as a problem.
+    /// Adds the trial to an observation. There is none without a release, and while it adds or
+    /// removes droplets. Response times that lastingly cannot be read are left out, and are added
+    /// as a problem.
     pub async fn fill_in(
         &mut self,
         cloud: &dyn DynCloud,
@@ -76,11 +78,14 @@ impl CanaryReader {
         spec: &ClusterSpec,
     ) -> Result<(), Unread> {
         let policy = Policy::default();
-        let rollout =
-            Rollout::running(observation, spec, &policy).filter(|_| observation.unfinished().next().is_none());
+        let rollout = Rollout::running(observation, spec, &policy)
+            .filter(|_| observation.unfinished().next().is_none());
         let Some(rollout) = rollout else { return Ok(()) };
-        let trial =
-            if spec.has_load_balancer() { self.read(cloud, &rollout).await? } else { own_trial(observation, spec) };
+        let trial = if spec.has_load_balancer() {
+            self.read(cloud, &rollout).await?
+        } else {
+            own_trial(observation, spec)
+        };
         observation.trial = Some(trial);
         observation.problems.extend(self.unread_times.as_ref().map(|(_, unread)| unread.problem()));
         Ok(())
@@ -88,8 +93,11 @@ impl CanaryReader {
 
     async fn read(&mut self, cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Result<Trial, Unread> {
         let Rollout { observation, spec, .. } = *rollout;
-        let subject =
-            (rollout.record.id, rollout.is_judged(), observation.replacements().map(|new| new.droplet.id).collect());
+        let subject = (
+            rollout.record.id,
+            rollout.is_judged(),
+            observation.replacements().map(|new| new.droplet.id).collect(),
+        );
         if let Some((at, known, trial)) = &self.last
             && *known == subject
             && elapsed(*at, observation.at) < spec.timing.metrics_step / 2
@@ -123,7 +131,8 @@ impl CanaryReader {
         let (observation, step, started_at) =
             (rollout.observation, rollout.spec.timing.metrics_step, rollout.record.at);
         let is_new = |member: &&Member| member.role == Role::Clone && rollout.has_target(member);
-        let new: Vec<&Droplet> = observation.members.iter().filter(is_new).map(|member| &member.droplet).collect();
+        let new: Vec<&Droplet> =
+            observation.members.iter().filter(is_new).map(|member| &member.droplet).collect();
         let Some(balancer) = observation.load_balancer.as_ref().filter(|_| !new.is_empty()) else {
             return Ok((Trial::default(), None));
         };
@@ -131,14 +140,17 @@ impl CanaryReader {
             start: (observation.at - step * JUDGED_STEPS).max(started_at.min(observation.at)),
             end: observation.at,
         };
-        let checks = cloud.load_balancer_series(&balancer.id, LoadBalancerSeries::HealthChecks, window);
+        let checks =
+            cloud.load_balancer_series(&balancer.id, LoadBalancerSeries::HealthChecks, window);
         let recent = read_timed_responses(cloud, observation, window, step);
-        let (checks, (mut between, recent_error)) = future::try_join(checks.map_err(Unread::health), recent).await?;
+        let (checks, (mut between, recent_error)) =
+            future::try_join(checks.map_err(Unread::health), recent).await?;
         let earlier = Window { start: started_at - step * STEPS_BEFORE, end: started_at };
-        let (mut before, earlier_error) = match self.baseline.take().filter(|(at, _)| *at == started_at) {
-            Some((_, known)) => (known, None),
-            None => read_timed_responses(cloud, observation, earlier, step).await?,
-        };
+        let (mut before, earlier_error) =
+            match self.baseline.take().filter(|(at, _)| *at == started_at) {
+                Some((_, known)) => (known, None),
+                None => read_timed_responses(cloud, observation, earlier, step).await?,
+            };
         // The last samples arrive late. Without requests, they never do.
         let has_last = before.last().is_some_and(|sample| elapsed(sample.at, started_at) < step);
         let wait = if has_last { step } else { step * LATEST_SAMPLE_STEPS };
@@ -155,12 +167,20 @@ impl CanaryReader {
             last(results, results.iter().rev().take_while(|result| result.value > 0.0).count())
         };
         let first_at = new.iter().filter_map(|droplet| Some(passed(droplet).first()?.at)).min();
-        let since = between.split_off(between.partition_point(|step| first_at.is_none_or(|first| step.at < first)));
+        let since = between.split_off(
+            between.partition_point(|step| first_at.is_none_or(|first| step.at < first)),
+        );
         let latest = [last(&before, 3), &between].concat();
         let (earlier, now) = (Responses::sum(last(&latest, 3)), Responses::sum(last(&since, 3)));
         let trial = Trial {
-            passed_checks: observation.replacements().map(|new| (new.droplet.id, passed(&new.droplet).len())).collect(),
-            joined_at: observation.replacements().filter_map(|new| Some(passed(&new.droplet).first()?.at)).max(),
+            passed_checks: observation
+                .replacements()
+                .map(|new| (new.droplet.id, passed(&new.droplet).len()))
+                .collect(),
+            joined_at: observation
+                .replacements()
+                .filter_map(|new| Some(passed(&new.droplet).first()?.at))
+                .max(),
             errors_before: earlier.as_ref().map(Responses::error_share),
             errors_since: now.as_ref().map(Responses::error_share),
             response_time_before: earlier.and_then(|sum| sum.p95_ms),
@@ -174,10 +194,12 @@ impl CanaryReader {
     }
 }
 
-/// Without a load balancer, a new droplet has passed one check for each step since its preparation: the first failure would have rejected it.
+/// Without a load balancer, a new droplet has passed one check for each step since its preparation:
+/// the first failure would have rejected it.
 fn own_trial(observation: &Observation, spec: &ClusterSpec) -> Trial {
     let passed = |new: &Member| {
-        let age = elapsed(observation.booted_at(new), observation.at).saturating_sub(observation.preparation_time());
+        let age = elapsed(observation.booted_at(new), observation.at)
+            .saturating_sub(observation.preparation_time());
         let steps = age.as_millis() / spec.timing.metrics_step.as_millis().max(1);
         (new.droplet.id, usize::try_from(steps).unwrap_or(usize::MAX))
     };
@@ -203,9 +225,19 @@ async fn read_timed_responses(
     step: Duration,
 ) -> Result<(Vec<Responses>, Option<CloudError>), Unread> {
     let read = |series| read_http_series(cloud, observation, series, window);
-    let (rates, times) =
-        future::join(read(LoadBalancerSeries::Responses), read(LoadBalancerSeries::ResponseTimeP95)).await;
-    Ok((Responses::read(&rates.map_err(Unread::counts)?, times.as_deref().unwrap_or_default(), step), times.err()))
+    let (rates, times) = future::join(
+        read(LoadBalancerSeries::Responses),
+        read(LoadBalancerSeries::ResponseTimeP95),
+    )
+    .await;
+    Ok((
+        Responses::read(
+            &rates.map_err(Unread::counts)?,
+            times.as_deref().unwrap_or_default(),
+            step,
+        ),
+        times.err(),
+    ))
 }
 
 /// Returns a series, which is empty unless the load balancer forwards HTTP.
@@ -221,24 +253,30 @@ async fn read_http_series(
     }
 }
 
-/// Reads what the return to an earlier version needs. Fails if the health of a new droplet is unknown because of an error.
+/// Reads what the return to an earlier version needs. Fails if the health of a new droplet is
+/// unknown because of an error.
 async fn read_return(cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Result<Trial, Unread> {
     let Rollout { observation, spec, .. } = *rollout;
     if let Some(balancer) = &observation.load_balancer
         && observation.replacements().any(|new| new.health == Health::Unknown)
     {
-        health::request(cloud, &balancer.id, spec.timing.metrics_step).await.map_err(Unread::health)?;
+        health::request(cloud, &balancer.id, spec.timing.metrics_step)
+            .await
+            .map_err(Unread::health)?;
     }
     Ok(Trial { good_cpu: read_good_cpu(cloud, rollout).await, ..Trial::default() })
 }
 
-/// Returns the highest recent CPU usage of some droplets with the version to go back to. Failing ones do too little to be a measure.
+/// Returns the highest recent CPU usage of some droplets with the version to go back to. Failing
+/// ones do too little to be a measure.
 async fn read_good_cpu(cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Option<f64> {
     let (observation, step) = (rollout.observation, rollout.spec.timing.metrics_step);
     rollout.outdated().first()?;
     let window = Window { start: observation.at - step * 4, end: observation.at };
-    let is_good =
-        |m: &&Member| observation.image_of(m) == Some(rollout.target().image) && m.droplet.created_at < window.start;
+    let is_good = |m: &&Member| {
+        observation.image_of(m) == Some(rollout.target().image)
+            && m.droplet.created_at < window.start
+    };
     let good: Vec<&Member> = observation.serving().filter(is_good).take(CPU_SAMPLE).collect();
     let mut values = Vec::new();
     for Member { droplet, .. } in good {
@@ -249,7 +287,11 @@ async fn read_good_cpu(cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Option<f6
             window,
             span: Span::Recent,
         };
-        values.extend(convert::droplet(Metric::Cpu, &job::fetch(cloud, &job).await.ok()?, &droplet.size));
+        values.extend(convert::droplet(
+            Metric::Cpu,
+            &job::fetch(cloud, &job).await.ok()?,
+            &droplet.size,
+        ));
     }
     values.into_iter().map(|sample| sample.value).max_by(f64::total_cmp)
 }

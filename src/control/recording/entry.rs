@@ -1,5 +1,5 @@
-//! The format: one JSON document on each line, which can be read without the others. Times are seconds since 1970. A reader skips
-//! kinds and fields that it does not know.
+//! The format: one JSON document on each line, which can be read without the others. Times are
+//! seconds since 1970. A reader skips kinds and fields that it does not know.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +11,8 @@ use crate::io::hook::FailedClone;
 use crate::io::live::StoredSample;
 use crate::io::logs::LastLines;
 use crate::model::cluster::{
-    Droplet, DropletId, DropletStatus, Health, Member, Observation, ReleaseKind, ReleaseState, Role, Size, Timing,
-    elapsed,
+    Droplet, DropletId, DropletStatus, Health, Member, Observation, ReleaseKind, ReleaseState,
+    Role, Size, Timing, elapsed,
 };
 use crate::model::findings::Level;
 
@@ -42,7 +42,8 @@ pub struct RecordedDroplet {
 
 impl RecordedDroplet {
     pub(super) fn of(Member { droplet, role, .. }: &Member) -> Self {
-        let (id, name, created_at) = (droplet.id.0, droplet.name.clone(), droplet.created_at.as_second());
+        let (id, name, created_at) =
+            (droplet.id.0, droplet.name.clone(), droplet.created_at.as_second());
         Self {
             id,
             name,
@@ -52,7 +53,8 @@ impl RecordedDroplet {
         }
     }
 
-    /// Returns a stand-in for pages that show droplets. It has no address and no tag, so nothing can be done to it.
+    /// Returns a stand-in for pages that show droplets. It has no address and no tag, so nothing
+    /// can be done to it.
     pub(super) fn to_member(&self) -> Member {
         let droplet = Droplet {
             id: DropletId(self.id),
@@ -85,9 +87,15 @@ pub enum LaneState {
 }
 
 impl LaneState {
-    pub(super) fn of(member: &Member, was_healthy: bool, timing: &Timing, seen: &Observation) -> Self {
+    pub(super) fn of(
+        member: &Member,
+        was_healthy: bool,
+        timing: &Timing,
+        seen: &Observation,
+    ) -> Self {
         // The last known check of a new droplet may be from its boot.
-        let is_new = elapsed(seen.booted_at(member), seen.at) <= timing.boot + timing.health_known();
+        let is_new =
+            elapsed(seen.booted_at(member), seen.at) <= timing.boot + timing.health_known();
         match member.health_now() {
             Health::Unhealthy if was_healthy || !is_new => Self::Failing,
             _ if member.serves() => Self::Serving,
@@ -143,7 +151,9 @@ impl RecordedRelease {
         let result = match (record.kind, release.state) {
             _ if record.has_failed() => ReleaseResult::Rejected,
             (ReleaseKind::Repair, _) => return None,
-            (ReleaseKind::Cancel | ReleaseKind::Undo, _) | (_, ReleaseState::Rejected) => ReleaseResult::RolledBack,
+            (ReleaseKind::Cancel | ReleaseKind::Undo, _) | (_, ReleaseState::Rejected) => {
+                ReleaseResult::RolledBack
+            }
             (ReleaseKind::Release, ReleaseState::Trial) => ReleaseResult::OnTrial,
             (ReleaseKind::Release, ReleaseState::Accepted) => ReleaseResult::Accepted,
         };
@@ -198,15 +208,28 @@ pub struct LastWords {
 }
 
 impl LastWords {
-    pub(crate) fn new(clone: &FailedClone, LastLines { log, cloud_init, problem }: LastLines) -> Self {
+    pub(crate) fn new(
+        clone: &FailedClone,
+        LastLines { log, cloud_init, problem }: LastLines,
+    ) -> Self {
         let (at, base) = (clone.at.as_second(), clone.base.map(|id| id.0));
-        Self { at, droplet: clone.droplet.id.0, name: clone.droplet.name.clone(), log, cloud_init, problem, base }
+        Self {
+            at,
+            droplet: clone.droplet.id.0,
+            name: clone.droplet.name.clone(),
+            log,
+            cloud_init,
+            problem,
+            base,
+        }
     }
 
     /// Says what was kept. It quotes no line, since those can contain secrets.
     pub fn summary(&self) -> String {
         match &self.problem {
-            Some(why) if self.log.is_empty() => format!("The final logs of {} cannot be read: {why}", self.name),
+            Some(why) if self.log.is_empty() => {
+                format!("The final logs of {} cannot be read: {why}", self.name)
+            }
             _ => format!("The final logs of {} were kept", self.name),
         }
     }

@@ -1,5 +1,5 @@
-//! The files of recordings. Each has one writer and one hour of one cluster, so writers never meet, and reading a night opens only
-//! that night.
+//! The files of recordings. Each has one writer and one hour of one cluster, so writers never meet,
+//! and reading a night opens only that night.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -28,7 +28,11 @@ pub struct RecordingLimits {
 impl RecordingLimits {
     pub fn new(days: usize, megabytes: usize) -> Self {
         let hours = i64::try_from(days).unwrap_or(i64::MAX).saturating_mul(24);
-        Self { hours, bytes: (megabytes as u64).saturating_mul(1_000_000), reserve_bytes: RESERVE_BYTES }
+        Self {
+            hours,
+            bytes: (megabytes as u64).saturating_mul(1_000_000),
+            reserve_bytes: RESERVE_BYTES,
+        }
     }
 }
 
@@ -51,7 +55,8 @@ impl RecordingKey {
     }
 
     fn matches(self, other: Self) -> bool {
-        self.cluster == other.cluster && (self.account == other.account || self.account == 0 || other.account == 0)
+        self.cluster == other.cluster
+            && (self.account == other.account || self.account == 0 || other.account == 0)
     }
 }
 
@@ -81,7 +86,9 @@ pub struct RecordedFile {
 pub fn count_accounts(state_folders: &[&Path], key: RecordingKey) -> usize {
     let folders: Vec<PathBuf> = state_folders.iter().map(|state| folder(state)).collect();
     let files = folders.iter().filter_map(|folder| list(folder).ok()).flatten();
-    let keys = files.map(|file| file.key).filter(|other| other.cluster == key.cluster && other.account != 0);
+    let keys = files
+        .map(|file| file.key)
+        .filter(|other| other.cluster == key.cluster && other.account != 0);
     keys.collect::<BTreeSet<_>>().len()
 }
 
@@ -100,7 +107,11 @@ fn list(folder: &Path) -> io::Result<impl Iterator<Item = RecordedFile>> {
 }
 
 /// Returns the files of a cluster that concern a period, the oldest first.
-pub fn find(state_folder: &Path, key: RecordingKey, [from, to]: [i64; 2]) -> io::Result<Vec<RecordedFile>> {
+pub fn find(
+    state_folder: &Path,
+    key: RecordingKey,
+    [from, to]: [i64; 2],
+) -> io::Result<Vec<RecordedFile>> {
     let hours = from.div_euclid(HOUR_S)..=to.div_euclid(HOUR_S);
     let mut files: Vec<RecordedFile> = match list(&folder(state_folder)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -110,8 +121,14 @@ pub fn find(state_folder: &Path, key: RecordingKey, [from, to]: [i64; 2]) -> io:
     Ok(files)
 }
 
-/// Deletes the oldest files until the rest is young enough, and leaves `room_bytes` below the limit.
-pub fn prune(folder: &Path, retention: RecordingLimits, now_hour: i64, room_bytes: u64) -> io::Result<()> {
+/// Deletes the oldest files until the rest is young enough, and leaves `room_bytes` below the
+/// limit.
+pub fn prune(
+    folder: &Path,
+    retention: RecordingLimits,
+    now_hour: i64,
+    room_bytes: u64,
+) -> io::Result<()> {
     let mut files: Vec<RecordedFile> = list(folder)?.collect();
     files.stable_sort_by_key(|file| std::cmp::Reverse(file.hour));
     let mut bytes = room_bytes;

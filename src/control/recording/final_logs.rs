@@ -59,7 +59,11 @@ impl Hooks for FinalLogsHooks {
         CloneHooks { records: is_collecting || (hooks.records && self.recorder.is_some()), ..hooks }
     }
 
-    fn is_running(&self, droplet: &Droplet, mark: &Nonce) -> BoxFuture<'static, Result<bool, HookError>> {
+    fn is_running(
+        &self,
+        droplet: &Droplet,
+        mark: &Nonce,
+    ) -> BoxFuture<'static, Result<bool, HookError>> {
         self.hooks.is_running(droplet, mark)
     }
 
@@ -72,7 +76,8 @@ impl Hooks for FinalLogsHooks {
         let (recorder, collected) = (self.recorder.clone(), Arc::clone(&self.collected));
         async move {
             let lines = read_last_lines(&ssh, &clone.droplet, &spec.logs, READING_TIME);
-            let (lines, sample) = join(lines, timeout(READING_TIME, sample(&ssh, &clone.droplet))).await;
+            let (lines, sample) =
+                join(lines, timeout(READING_TIME, sample(&ssh, &clone.droplet))).await;
             let words = LastWords::new(&clone, lines);
             if let Some(recorder) = recorder {
                 recorder.keep_final_logs(&spec.name, &clone, &words, sample.ok().flatten());
@@ -97,7 +102,9 @@ impl Recorder {
     ) {
         let (at, droplet) = (words.at, RecordedDroplet::of(&as_member(&clone.droplet)));
         // The local clock may differ from the server's.
-        let sample = sample.map(|sample| RecordedEntry::Live(words.droplet, StoredSample::of(&sample, None).at(at)));
+        let sample = sample.map(|sample| {
+            RecordedEntry::Live(words.droplet, StoredSample::of(&sample, None).at(at))
+        });
         let entries = [RecordedEntry::Droplet(droplet), RecordedEntry::LastWords(words.clone())];
         let key = self.key(cluster, clone.account.as_deref());
         self.append(key, at, entries.into_iter().chain(sample).map(|entry| (at, entry)).collect());
@@ -117,7 +124,8 @@ async fn sample(ssh: &Ssh, droplet: &Droplet) -> Option<LiveSample> {
         &Outliers::new(std::slice::from_ref(member), Timestamp::UNIX_EPOCH, Duration::ZERO),
     );
     loop {
-        let mut update = sampler.next().await.updates.pop().filter(|update| update.error.is_none())?;
+        let mut update =
+            sampler.next().await.updates.pop().filter(|update| update.error.is_none())?;
         if let Some(sample) = update.samples.pop() {
             return Some(sample);
         }

@@ -1,5 +1,6 @@
-//! Finds out which account a file belongs to. Clusters of different accounts can have the same name, and the account is missing if the token may not read
-//! it, and in the final logs of 0.3.0. But the ID of a droplet is unique, and a file has the droplets of only one cluster.
+//! Finds out which account a file belongs to. Clusters of different accounts can have the same
+//! name, and the account is missing if the token may not read it, and in the final logs of 0.3.0.
+//! But the ID of a droplet is unique, and a file has the droplets of only one cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -29,8 +30,10 @@ impl OwnDroplets {
     /// Adds what the history file says. Without `account:read`, a record of one of the cluster's
     /// droplets tells the account.
     pub fn add_history(&mut self, records: &[Record], account: Option<&str>) {
-        let mut own_records = records.iter().filter(|record| record.droplet.is_some_and(|id| self.ids.contains(&id)));
-        let own_account = account.or_else(|| own_records.find_map(|record| record.account.as_deref()));
+        let mut own_records =
+            records.iter().filter(|record| record.droplet.is_some_and(|id| self.ids.contains(&id)));
+        let own_account =
+            account.or_else(|| own_records.find_map(|record| record.account.as_deref()));
 
         for record in records {
             match (record.account.as_deref(), own_account) {
@@ -78,7 +81,9 @@ impl OwnDroplets {
     fn search(&mut self, file: &RecordedFile) {
         let (offset, ids) = self.searched.entry(file.path.clone()).or_default();
         *offset = read_lines(&file.path, *offset, |line| {
-            match (line.starts_with(DROPLET) || line.starts_with(FINAL_LOGS)).then(|| serde_json::from_slice(line)) {
+            match (line.starts_with(DROPLET) || line.starts_with(FINAL_LOGS))
+                .then(|| serde_json::from_slice(line))
+            {
                 Some(Ok(RecordedEntry::Droplet(droplet))) => _ = ids.insert(droplet.id),
                 Some(Ok(RecordedEntry::LastWords(words))) => {
                     ids.extend(words.base.into_iter().chain([words.droplet]));

@@ -6,7 +6,10 @@ use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::entry::{LastWords, RecordedDroplet, RecordedEntry, RecordedEvent, RecordedRefresh, RecordedRelease, time};
+use super::entry::{
+    LastWords, RecordedDroplet, RecordedEntry, RecordedEvent, RecordedRefresh, RecordedRelease,
+    time,
+};
 use super::files::{self, RecordingKey};
 use super::owner::OwnDroplets;
 use crate::control::journal::Record;
@@ -17,7 +20,8 @@ use crate::util::sort::Sort;
 /// Longer lines are damaged.
 const MAX_LINE_BYTES: u64 = 1 << 20;
 
-/// A longer file is damaged, and is not read. The busiest hour of a cluster has less than half of that.
+/// A longer file is damaged, and is not read. The busiest hour of a cluster has less than half of
+/// that.
 const MAX_FILE_BYTES: u64 = 200_000_000;
 
 const LIVE: &[u8] = br#"{"live":"#;
@@ -60,7 +64,8 @@ impl RecordedPeriod {
         Self { skips_charts: true, ..Self::default() }
     }
 
-    /// From now on, reads only files of the account, and those that share a droplet with the cluster. These are some of its droplets.
+    /// From now on, reads only files of the account, and those that share a droplet with the
+    /// cluster. These are some of its droplets.
     pub fn identify(&mut self, droplets: impl IntoIterator<Item = u64>) {
         self.own.get_or_insert_default().ids.extend(droplets);
     }
@@ -76,7 +81,12 @@ impl RecordedPeriod {
     }
 
     /// Adds what is new in the hours of a period. Returns true if there was anything.
-    pub fn read(&mut self, state_folder: &Path, key: RecordingKey, period: [i64; 2]) -> io::Result<bool> {
+    pub fn read(
+        &mut self,
+        state_folder: &Path,
+        key: RecordingKey,
+        period: [i64; 2],
+    ) -> io::Result<bool> {
         let (mut has_news, mut samples) = (false, NewSamples::new());
         let mut files = files::find(state_folder, key, period)?;
         if let Some(own) = &mut self.own {
@@ -85,7 +95,8 @@ impl RecordedPeriod {
         }
         for file in files {
             self.oversized.extend(is_oversized(&file.path).then(|| file.path.clone()));
-            let (start, run) = (self.offsets.get(&file.path).copied().unwrap_or(0), Arc::from(file.run));
+            let (start, run) =
+                (self.offsets.get(&file.path).copied().unwrap_or(0), Arc::from(file.run));
             let end = read_lines(&file.path, start, |line| {
                 let is_skipped = self.skips_charts && line.starts_with(FOR_CHARTS);
                 if !is_skipped && !line.starts_with(LIVE) {
@@ -106,14 +117,18 @@ impl RecordedPeriod {
 
     fn add(&mut self, line: &[u8], run: &Arc<str>, samples: &mut NewSamples) {
         let mut add_samples = |droplet, at, values: BTreeMap<String, f64>| {
-            for (metric, value) in values.iter().filter_map(|(key, value)| Some((Metric::from_key(key)?, *value))) {
+            for (metric, value) in
+                values.iter().filter_map(|(key, value)| Some((Metric::from_key(key)?, *value)))
+            {
                 samples.entry((droplet, metric)).or_default().push(Sample { at: time(at), value });
             }
         };
         match serde_json::from_slice(line) {
             Ok(RecordedEntry::Droplet(droplet)) => _ = self.droplets.insert(droplet.id, droplet),
             Ok(RecordedEntry::Seen(refresh)) => _ = self.refreshes.insert(refresh.at, refresh),
-            Ok(RecordedEntry::Metrics { droplet, at, values }) => add_samples(Some(droplet), at, values),
+            Ok(RecordedEntry::Metrics { droplet, at, values }) => {
+                add_samples(Some(droplet), at, values)
+            }
             Ok(RecordedEntry::Traffic { at, values }) => add_samples(None, at, values),
             Ok(RecordedEntry::Release(release)) => self.add_release(release),
             Ok(RecordedEntry::Event(event)) => self.events.push((Arc::clone(run), event)),
@@ -139,16 +154,17 @@ impl RecordedPeriod {
         }
     }
 
-    /// Returns the events without those of one run, the oldest first. Of two processes that report the same, one counts.
+    /// Returns the events without those of one run, the oldest first. Of two processes that report
+    /// the same, one counts.
     pub fn events_without(&self, own_run: &str) -> Vec<RecordedEvent> {
         const SAME_S: i64 = 300;
         let mut all: Vec<&(Arc<str>, RecordedEvent)> = self.events.iter().collect();
         all.stable_sort_by_key(|(_, event)| event.at);
         let mut last = BTreeMap::<&str, (&str, i64)>::new();
         all.retain(|(run, event)| {
-            let is_repeated = last
-                .get(&*event.text)
-                .is_some_and(|(other, at)| *other != &**run && event.at.saturating_sub(*at) < SAME_S);
+            let is_repeated = last.get(&*event.text).is_some_and(|(other, at)| {
+                *other != &**run && event.at.saturating_sub(*at) < SAME_S
+            });
             if !is_repeated {
                 last.insert(&event.text, (run, event.at));
             }
@@ -161,20 +177,27 @@ impl RecordedPeriod {
 /// Returns the live samples of a period, by second.
 pub fn read_live(state_folders: &[PathBuf], key: RecordingKey, period: [i64; 2]) -> Vec<LiveBatch> {
     let (mut members, mut stored) = (BTreeMap::new(), BTreeMap::<(i64, u64), StoredSample>::new());
-    for file in state_folders.iter().flat_map(|folder| files::find(folder, key, period).unwrap_or_default()) {
+    for file in
+        state_folders.iter().flat_map(|folder| files::find(folder, key, period).unwrap_or_default())
+    {
         read_lines(&file.path, 0, |line| {
-            match (line.starts_with(LIVE) || line.starts_with(DROPLET)).then(|| serde_json::from_slice(line)) {
+            match (line.starts_with(LIVE) || line.starts_with(DROPLET))
+                .then(|| serde_json::from_slice(line))
+            {
                 Some(Ok(RecordedEntry::Droplet(droplet))) => {
                     members.insert(droplet.id, Arc::new(droplet.to_member()));
                 }
-                Some(Ok(RecordedEntry::Live(id, sample))) if (period[0]..=period[1]).contains(&sample.second()) => {
+                Some(Ok(RecordedEntry::Live(id, sample)))
+                    if (period[0]..=period[1]).contains(&sample.second()) =>
+                {
                     stored.entry((sample.second(), id)).or_insert(sample);
                 }
                 _ => {}
             }
         });
     }
-    let (mut previous, mut seconds) = (BTreeMap::<u64, LiveSample>::new(), BTreeMap::<i64, Vec<LiveUpdate>>::new());
+    let (mut previous, mut seconds) =
+        (BTreeMap::<u64, LiveSample>::new(), BTreeMap::<i64, Vec<LiveUpdate>>::new());
     for ((second, id), sample) in stored {
         let Some(member) = members.get(&id) else { continue };
         let sample = sample.restore(previous.get(&id));
@@ -192,18 +215,25 @@ fn is_oversized(path: &Path) -> bool {
     path.metadata().is_ok_and(|about| about.len() > MAX_FILE_BYTES)
 }
 
-/// Passes on the whole lines after an offset. Returns the offset after them. A file that was deleted meanwhile has none.
+/// Passes on the whole lines after an offset. Returns the offset after them. A file that was
+/// deleted meanwhile has none.
 pub(super) fn read_lines(path: &Path, mut offset: u64, mut receive: impl FnMut(&[u8])) -> u64 {
     if is_oversized(path) {
         return offset;
     }
-    let open =
-        || File::open(path).and_then(|mut file| file.seek(SeekFrom::Start(offset)).map(|_| BufReader::new(file)));
+    let open = || {
+        File::open(path)
+            .and_then(|mut file| file.seek(SeekFrom::Start(offset)).map(|_| BufReader::new(file)))
+    };
     let Ok(mut file) = open() else { return offset };
     let mut line = Vec::new();
     loop {
         line.clear();
-        let length = file.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut line).map_or(0, |length| length as u64);
+        let length = file
+            .by_ref()
+            .take(MAX_LINE_BYTES)
+            .read_until(b'\n', &mut line)
+            .map_or(0, |length| length as u64);
         // The rest may still be written.
         if !line.ends_with(b"\n") && length < MAX_LINE_BYTES {
             return offset;

@@ -1,4 +1,5 @@
-//! Arranges a recording for the screen: a lane for each droplet, and the means of the cluster with its deleted droplets.
+//! Arranges a recording for the screen: a lane for each droplet, and the means of the cluster with
+//! its deleted droplets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,8 @@ use crate::control::worker::PastMetrics;
 use crate::model::cluster::{DropletId, Metric, Sample, Scope, Series};
 use crate::util::sort::Sort;
 
-/// A recorded sample counts for this long. Charts of long periods have other times than the recording.
+/// A recorded sample counts for this long. Charts of long periods have other times than the
+/// recording.
 const SAMPLE_VALID_S: i64 = 150;
 
 /// The past of a cluster.
@@ -46,7 +48,11 @@ impl Lane {
     /// Returns the worst condition within a period, if it was seen then.
     pub fn condition(&self, from: Timestamp, to: Timestamp) -> Option<LaneState> {
         let later = &self.spans[self.spans.partition_point(|([_, end], _)| *end <= from)..];
-        later.iter().take_while(|([start, _], _)| *start < to).map(|(_, condition)| *condition).max()
+        later
+            .iter()
+            .take_while(|([start, _], _)| *start < to)
+            .map(|(_, condition)| *condition)
+            .max()
     }
 }
 
@@ -57,8 +63,13 @@ impl Playback {
         last_words.stable_sort_by_key(|words| words.at);
         let (lanes, covered) = lanes(recording);
         let has_deleted = lanes.iter().any(|lane| lane.gone_by.is_some());
-        let metrics = history.cluster.iter().filter(|(metric, _)| has_deleted && metric.scope() == Scope::Droplet);
-        let means = metrics.map(|(metric, series)| (*metric, mean(*metric, series, recording, history))).collect();
+        let metrics = history
+            .cluster
+            .iter()
+            .filter(|(metric, _)| has_deleted && metric.scope() == Scope::Droplet);
+        let means = metrics
+            .map(|(metric, series)| (*metric, mean(*metric, series, recording, history)))
+            .collect();
         let traffic = traffic::combine(recording, history);
         Self {
             lanes,
@@ -72,13 +83,19 @@ impl Playback {
     }
 
     pub fn covers(&self, at: Timestamp) -> bool {
-        self.covered.get(self.covered.partition_point(|[_, end]| *end < at)).is_some_and(|[start, _]| *start <= at)
+        self.covered
+            .get(self.covered.partition_point(|[_, end]| *end < at))
+            .is_some_and(|[start, _]| *start <= at)
     }
 
     /// Returns how many seconds of a period no process has recorded.
     pub(crate) fn unrecorded_s(&self, [from, to]: [i64; 2]) -> i64 {
-        let later = &self.covered[self.covered.partition_point(|[_, end]| end.as_second() < from)..];
-        let parts = later.iter().map(|part| part.map(Timestamp::as_second)).take_while(|[start, _]| *start < to);
+        let later =
+            &self.covered[self.covered.partition_point(|[_, end]| end.as_second() < from)..];
+        let parts = later
+            .iter()
+            .map(|part| part.map(Timestamp::as_second))
+            .take_while(|[start, _]| *start < to);
         to - from - parts.map(|[start, end]| end.min(to) - start.max(from)).sum::<i64>()
     }
 
@@ -118,8 +135,10 @@ fn lanes(recording: &RecordedPeriod) -> (Vec<Lane>, Vec<[Timestamp; 2]>) {
             _ => covered.push([start, end]),
         }
         let before = std::mem::take(&mut present);
-        for (condition, id) in
-            refresh.droplets.iter().flat_map(|(condition, ids)| ids.iter().map(move |id| (*condition, *id)))
+        for (condition, id) in refresh
+            .droplets
+            .iter()
+            .flat_map(|(condition, ids)| ids.iter().map(move |id| (*condition, *id)))
         {
             let Some(lane) = lanes.get_mut(&id) else { continue };
             present.insert(id);
@@ -135,9 +154,9 @@ fn lanes(recording: &RecordedPeriod) -> (Vec<Lane>, Vec<[Timestamp; 2]>) {
     }
     // A command records only the final logs of a clone.
     for words in &recording.last_words {
-        lanes
-            .entry(words.droplet)
-            .and_modify(|lane| lane.gone_by = lane.gone_by.or(lane.spans.is_empty().then(|| time(words.at))));
+        lanes.entry(words.droplet).and_modify(|lane| {
+            lane.gone_by = lane.gone_by.or(lane.spans.is_empty().then(|| time(words.at)))
+        });
     }
     let mut lanes: Vec<Lane> = lanes.into_values().collect();
     lanes.stable_sort_by_key(|lane| (!lane.droplet.is_base, lane.droplet.created_at));
@@ -145,24 +164,41 @@ fn lanes(recording: &RecordedPeriod) -> (Vec<Lane>, Vec<[Timestamp; 2]>) {
 }
 
 /// Returns the mean at the times of `known`, with the droplets that only the recording has.
-fn mean(metric: Metric, known: &Series, recording: &RecordedPeriod, history: &PastMetrics) -> Series {
+fn mean(
+    metric: Metric,
+    known: &Series,
+    recording: &RecordedPeriod,
+    history: &PastMetrics,
+) -> Series {
     let times: Vec<Timestamp> = known.samples().iter().map(|sample| sample.at).collect();
     let mut sums = vec![(0.0, 0.0); times.len()];
-    let ids: BTreeSet<u64> = recording.droplets.keys().copied().chain(history.droplets.keys().map(|id| id.0)).collect();
+    let ids: BTreeSet<u64> =
+        recording.droplets.keys().copied().chain(history.droplets.keys().map(|id| id.0)).collect();
     for id in ids {
-        let from_api = history.droplets.get(&DropletId(id)).and_then(|metrics| metrics.get(&metric));
-        let recorded = recording.metrics.get(&(id, metric)).map(Series::samples).unwrap_or_default();
+        let from_api =
+            history.droplets.get(&DropletId(id)).and_then(|metrics| metrics.get(&metric));
+        let recorded =
+            recording.metrics.get(&(id, metric)).map(Series::samples).unwrap_or_default();
         let ends = from_api
             .map(Series::samples)
             .into_iter()
             .chain([recorded])
             .flat_map(|it| it.first().into_iter().chain(it.last()));
-        let Some((first, last)) = ends.clone().map(|it| it.at).min().zip(ends.map(|it| it.at).max()) else { continue };
-        for index in times.partition_point(|at| *at < first)..times.partition_point(|at| *at <= last) {
+        let Some((first, last)) =
+            ends.clone().map(|it| it.at).min().zip(ends.map(|it| it.at).max())
+        else {
+            continue;
+        };
+        for index in
+            times.partition_point(|at| *at < first)..times.partition_point(|at| *at <= last)
+        {
             let at = times[index];
             let before = recorded[..recorded.partition_point(|sample| sample.at <= at)].last();
-            let recent = before.filter(|sample| at.as_second() - sample.at.as_second() < SAMPLE_VALID_S);
-            if let Some(value) = from_api.and_then(|series| series.at(at)).or(recent.map(|sample| sample.value)) {
+            let recent =
+                before.filter(|sample| at.as_second() - sample.at.as_second() < SAMPLE_VALID_S);
+            if let Some(value) =
+                from_api.and_then(|series| series.at(at)).or(recent.map(|sample| sample.value))
+            {
                 sums[index] = (sums[index].0 + value, sums[index].1 + 1.0);
             }
         }

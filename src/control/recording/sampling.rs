@@ -1,4 +1,5 @@
-//! Records live samples for `record = true`: every second around what matters, and rarely in between.
+//! Records live samples for `record = true`: every second around what matters, and rarely in
+//! between.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::future::pending;
@@ -14,7 +15,9 @@ use super::writer::Entries;
 use crate::control::worker::{AppState, ClusterState, Event, EventKind};
 use crate::io::cloud::Clock;
 use crate::io::hook::Hooks;
-use crate::io::live::{Anomaly, LiveBatch, LiveSource, Sampler, StoredSample, Timeline, find_anomalies};
+use crate::io::live::{
+    Anomaly, LiveBatch, LiveSource, Sampler, StoredSample, Timeline, find_anomalies,
+};
 use crate::io::ssh::SshError;
 use crate::model::cluster::{DropletId, Outliers};
 use crate::model::findings::Level;
@@ -29,7 +32,8 @@ const SAME_ANOMALY_S: i64 = 600;
 /// What has been odd lately, such as `web004: convert 71% CPU for 20s`.
 pub type RecentAnomalies = watch::Receiver<Vec<String>>;
 
-/// Reads the only cluster of a worker whenever its configuration asks for that, until the worker ends.
+/// Reads the only cluster of a worker whenever its configuration asks for that, until the worker
+/// ends.
 pub fn record_live(
     recorder: Arc<Recorder>,
     mut states: watch::Receiver<Arc<AppState>>,
@@ -48,7 +52,8 @@ pub fn record_live(
                 batch = next => Some(batch),
             };
             let state = Arc::clone(&states.borrow());
-            let Some((cluster, seen)) = state.clusters.first().and_then(|it| Some((it, it.observation.as_ref()?)))
+            let Some((cluster, seen)) =
+                state.clusters.first().and_then(|it| Some((it, it.observation.as_ref()?)))
             else {
                 continue;
             };
@@ -57,15 +62,25 @@ pub fn record_live(
                 anomalies.send_replace(Vec::new());
                 continue;
             }
-            let start = || (Sampler::new(Arc::clone(&source), Arc::clone(&clock)), LiveRecorder::default());
+            let start =
+                || (Sampler::new(Arc::clone(&source), Arc::clone(&clock)), LiveRecorder::default());
             let (sampler, live) = reading.get_or_insert_with(start);
             if let Some(batch) = batch {
                 live.record(batch, cluster, &recorder);
                 anomalies.send_replace(
-                    live.odd.values().map(|(_, text)| text.clone()).collect::<BTreeSet<_>>().into_iter().collect(),
+                    live.odd
+                        .values()
+                        .map(|(_, text)| text.clone())
+                        .collect::<BTreeSet<_>>()
+                        .into_iter()
+                        .collect(),
                 );
             } else {
-                sampler.set_members(&seen.members, &[], &Outliers::of(seen, cluster.policy.stale_after));
+                sampler.set_members(
+                    &seen.members,
+                    &[],
+                    &Outliers::of(seen, cluster.policy.stale_after),
+                );
             }
         }
     });
@@ -101,7 +116,8 @@ impl LiveRecorder {
                 tracing::warn!(cluster = cluster.spec.name, "{}", event.text);
             }
         }
-        let new_events = &cluster.events[cluster.events.partition_point(|event| event.id < self.next_event)..];
+        let new_events =
+            &cluster.events[cluster.events.partition_point(|event| event.id < self.next_event)..];
         self.next_event = new_events.last().map_or(self.next_event, |event| event.id + 1);
         // What was skipped a moment ago is wanted now.
         let mut reaches_back = false;
@@ -116,24 +132,29 @@ impl LiveRecorder {
 
     /// Reports only the first droplet, since a key that is refused is refused everywhere.
     fn report_unreadable(&mut self, batch: &LiveBatch) -> Option<(i64, RecordedEntry)> {
-        let first = batch
-            .updates
-            .iter()
-            .filter(|it| it.member.serves())
-            .find_map(|it| Some((&it.member.droplet, it.error.as_ref().filter(|error| **error != SshError::New)?)));
+        let first = batch.updates.iter().filter(|it| it.member.serves()).find_map(|it| {
+            Some((&it.member.droplet, it.error.as_ref().filter(|error| **error != SshError::New)?))
+        });
         let was_reported = std::mem::replace(&mut self.has_unreadable_droplet, first.is_some());
         let (droplet, error) = first.filter(|_| !was_reported)?;
         let text = format!("The programs of {} are not recorded: {error}", droplet.name);
         Some((
             batch.second,
-            RecordedEntry::Event(RecordedEvent::new(batch.second, Level::Warning, Some(droplet.id.0), text)),
+            RecordedEntry::Event(RecordedEvent::new(
+                batch.second,
+                Level::Warning,
+                Some(droplet.id.0),
+                text,
+            )),
         ))
     }
 
     fn add_anomalies(&mut self, cluster: &ClusterState, entries: &mut Entries) -> bool {
         let (now, count) = (self.timeline.second, entries.len());
         self.odd.retain(|_, (at, _)| now - *at < SAME_ANOMALY_S);
-        for (id, anomaly) in find_anomalies(&self.timeline, cluster.spec.timing.boot, cluster.policy.warn_disk) {
+        for (id, anomaly) in
+            find_anomalies(&self.timeline, cluster.spec.timing.boot, cluster.policy.warn_disk)
+        {
             let name = self.timeline.tracks.get(&id).map_or("", |track| &track.member.droplet.name);
             let text = format!("{name}: {anomaly}");
             if self.odd.insert((id, discriminant(&anomaly)), (now, text.clone())).is_none() {
@@ -141,7 +162,10 @@ impl LiveRecorder {
                 let event = RecordedEvent::new(now, level, Some(id.0), text);
                 entries.push((
                     now,
-                    RecordedEntry::Event(RecordedEvent { symptom: Symptom::of_anomaly(&anomaly), ..event }),
+                    RecordedEntry::Event(RecordedEvent {
+                        symptom: Symptom::of_anomaly(&anomaly),
+                        ..event
+                    }),
                 ));
             }
         }
@@ -159,11 +183,16 @@ impl LiveRecorder {
                 (false, true) => (now - *kept).min(AROUND_S),
                 (false, false) => is_due.into(),
             };
-            let samples: Vec<_> =
-                track.before(now, seconds).filter(|it| now <= self.dense_until || it.scan.is_some()).collect();
+            let samples: Vec<_> = track
+                .before(now, seconds)
+                .filter(|it| now <= self.dense_until || it.scan.is_some())
+                .collect();
             for sample in samples.into_iter().rev() {
                 let previous = track.before(sample.second - 1, 1).find(|it| it.second == *kept);
-                entries.push((sample.second, RecordedEntry::Live(id.0, StoredSample::of(sample, previous))));
+                entries.push((
+                    sample.second,
+                    RecordedEntry::Live(id.0, StoredSample::of(sample, previous)),
+                ));
                 *kept = sample.second;
             }
         }
@@ -172,5 +201,8 @@ impl LiveRecorder {
 
 fn matters(event: &Event) -> bool {
     event.level() >= Level::Warning
-        || matches!(event.kind, EventKind::OperationStarted { .. } | EventKind::OperationEnded { .. })
+        || matches!(
+            event.kind,
+            EventKind::OperationStarted { .. } | EventKind::OperationEnded { .. }
+        )
 }

@@ -1,4 +1,5 @@
-//! What is wrong with a cluster at a moment, as the recording keeps it. Events only have a text, which no code may interpret.
+//! What is wrong with a cluster at a moment, as the recording keeps it. Events only have a text,
+//! which no code may interpret.
 
 use serde::{Deserialize, Serialize};
 
@@ -50,13 +51,16 @@ impl Symptom {
             Anomaly::DiskFull(_) | Anomaly::InodesUsed { .. } => Self::DiskFull,
             Anomaly::DiskFills { .. } => return None,
             Anomaly::Runaway { program, .. } => Self::Runaway { program: program.name.to_string() },
-            Anomaly::LowMemory { largest, .. } => Self::LowMemory { program: largest.name.to_string() },
+            Anomaly::LowMemory { largest, .. } => {
+                Self::LowMemory { program: largest.name.to_string() }
+            }
             Anomaly::StolenCpu { .. } => Self::StolenCpu,
         })
     }
 }
 
-/// Returns the symptoms of the last refresh. Failed health checks are left to the lanes, which older recordings have, too.
+/// Returns the symptoms of the last refresh. Failed health checks are left to the lanes, which
+/// older recordings have, too.
 pub(super) fn sightings(cluster: &ClusterState) -> Vec<Sighting> {
     let found = cluster.findings.iter().filter_map(|finding| {
         let symptom = match finding.kind {
@@ -67,14 +71,15 @@ pub(super) fn sightings(cluster: &ClusterState) -> Vec<Sighting> {
         };
         Some(Sighting { droplet: finding.droplet.map(|id| id.0), symptom })
     });
-    let limits = cluster.decision.iter().flat_map(|decision| &decision.blocked_by).filter_map(|refusal| {
-        let symptom = match refusal {
-            Refusal::AtMaximum { max, .. } => Symptom::AtMaximum { droplets: *max },
-            Refusal::SpendingLimit { .. } => Symptom::AtSpendingLimit,
-            _ => return None,
-        };
-        Some(Sighting { droplet: None, symptom })
-    });
+    let limits =
+        cluster.decision.iter().flat_map(|decision| &decision.blocked_by).filter_map(|refusal| {
+            let symptom = match refusal {
+                Refusal::AtMaximum { max, .. } => Symptom::AtMaximum { droplets: *max },
+                Refusal::SpendingLimit { .. } => Symptom::AtSpendingLimit,
+                _ => return None,
+            };
+            Some(Sighting { droplet: None, symptom })
+        });
     found.chain(limits).collect()
 }
 
@@ -84,7 +89,8 @@ mod tests {
 
     #[test]
     fn a_symptom_of_a_later_version_does_not_cost_its_line() {
-        let text = r#"[{"droplet":7,"kind":"on_fire","degrees":451},{"kind":"at_maximum","droplets":6}]"#;
+        let text =
+            r#"[{"droplet":7,"kind":"on_fire","degrees":451},{"kind":"at_maximum","droplets":6}]"#;
         let read: Vec<Sighting> = serde_json::from_str(text).unwrap();
         let symptoms: Vec<Symptom> = read.into_iter().map(|it| it.symptom).collect();
         assert_eq!(symptoms, [Symptom::Unknown, Symptom::AtMaximum { droplets: 6 }]);

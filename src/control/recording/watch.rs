@@ -1,4 +1,5 @@
-//! Records what the worker publishes anyway: the droplets, their metrics, the traffic, releases and events.
+//! Records what the worker publishes anyway: the droplets, their metrics, the traffic, releases and
+//! events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,13 +7,17 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use super::Recorder;
-use super::entry::{LaneState, RecordedDroplet, RecordedEntry, RecordedEvent, RecordedRefresh, RecordedRelease};
+use super::entry::{
+    LaneState, RecordedDroplet, RecordedEntry, RecordedEvent, RecordedRefresh, RecordedRelease,
+};
 use super::files::HOUR_S;
 use super::writer::Entries;
 use super::{symptom, traffic};
 use crate::control::scaling::{OperationKind, Outcome};
 use crate::control::worker::{AppState, ClusterState, EventKind, PastMetrics};
-use crate::model::cluster::{DropletId, Health, Member, Metric, Observation, Problem, Sample, Stage, elapsed};
+use crate::model::cluster::{
+    DropletId, Health, Member, Metric, Observation, Problem, Sample, Stage, elapsed,
+};
 
 /// A cluster that has not changed is noted this often.
 const REFRESH_INTERVAL_S: i64 = 120;
@@ -35,7 +40,8 @@ pub async fn record_state(recorder: Arc<Recorder>, mut states: watch::Receiver<A
 pub struct StateRecorder {
     refresh: Option<RecordedRefresh>,
     history: Arc<PastMetrics>,
-    /// The first and the last recorded sample of each series. A longer range of the charts adds older ones.
+    /// The first and the last recorded sample of each series. A longer range of the charts adds
+    /// older ones.
     samples: BTreeMap<(DropletId, Metric), [i64; 2]>,
     /// The last recorded sample of each metric of the load balancer.
     traffic: BTreeMap<Metric, i64>,
@@ -72,7 +78,10 @@ impl StateRecorder {
 
     fn describe(&mut self, id: DropletId, at: i64, seen: &Observation, entries: &mut Entries) {
         if self.described.insert((at.div_euclid(HOUR_S), id.0)) {
-            entries.extend(seen.member(id).map(|member| (at, RecordedEntry::Droplet(RecordedDroplet::of(member)))));
+            entries.extend(
+                seen.member(id)
+                    .map(|member| (at, RecordedEntry::Droplet(RecordedDroplet::of(member)))),
+            );
         }
     }
 
@@ -107,7 +116,11 @@ impl StateRecorder {
                 && last.unchecked == unchecked
                 && last.removing == removing
         };
-        if self.refresh.as_ref().is_some_and(|last| is_same(last) && (at - last.at).abs() < REFRESH_INTERVAL_S) {
+        if self
+            .refresh
+            .as_ref()
+            .is_some_and(|last| is_same(last) && (at - last.at).abs() < REFRESH_INTERVAL_S)
+        {
             return;
         }
         for member in &seen.members {
@@ -132,9 +145,13 @@ impl StateRecorder {
         for (id, metrics) in &history.droplets {
             let mut new = BTreeMap::<i64, BTreeMap<String, f64>>::new();
             for (metric, series) in metrics {
-                let (Some(first), Some(last)) = (series.samples().first(), series.last()) else { continue };
+                let (Some(first), Some(last)) = (series.samples().first(), series.last()) else {
+                    continue;
+                };
                 let [from, to] = self.samples.entry((*id, *metric)).or_insert([i64::MAX, i64::MIN]);
-                for sample in series.samples().iter().filter(|it| !(*from..=*to).contains(&it.at.as_second())) {
+                for sample in
+                    series.samples().iter().filter(|it| !(*from..=*to).contains(&it.at.as_second()))
+                {
                     new.entry(sample.at.as_second())
                         .or_default()
                         .insert(metric.key().to_owned(), rounded(sample.value));
@@ -152,29 +169,45 @@ impl StateRecorder {
         let mut new = BTreeMap::<i64, BTreeMap<String, f64>>::new();
         for (metric, series) in traffic::of_history(&cluster.history) {
             let last = self.traffic.entry(metric).or_insert(i64::MIN);
-            // The samples of a long period are means, which would hide the peaks that another process has recorded.
-            let is_fine = |pair: &&[Sample]| elapsed(pair[0].at, pair[1].at) <= cluster.policy.metrics_step * 2;
+            // The samples of a long period are means, which would hide the peaks that another
+            // process has recorded.
+            let is_fine = |pair: &&[Sample]| {
+                elapsed(pair[0].at, pair[1].at) <= cluster.policy.metrics_step * 2
+            };
             for sample in series.samples().windows(2).filter(is_fine).flatten() {
                 if sample.at.as_second() > *last {
                     *last = sample.at.as_second();
-                    new.entry(*last).or_default().insert(metric.key().to_owned(), rounded(sample.value));
+                    new.entry(*last)
+                        .or_default()
+                        .insert(metric.key().to_owned(), rounded(sample.value));
                 }
             }
         }
-        entries.extend(new.into_iter().map(|(at, values)| (at, RecordedEntry::Traffic { at, values })));
+        entries.extend(
+            new.into_iter().map(|(at, values)| (at, RecordedEntry::Traffic { at, values })),
+        );
     }
 
     fn add_release(&mut self, seen: &Observation, entries: &mut Entries) {
         let Some(release) = RecordedRelease::of(seen) else { return };
-        if self.release.as_ref().is_none_or(|last| (last.at, last.result) != (release.at, release.result)) {
+        if self
+            .release
+            .as_ref()
+            .is_none_or(|last| (last.at, last.result) != (release.at, release.result))
+        {
             // In the file of its own time, an old release expires like everything else.
-            entries.push((release.decided_at.unwrap_or(release.at), RecordedEntry::Release(release.clone())));
+            entries.push((
+                release.decided_at.unwrap_or(release.at),
+                RecordedEntry::Release(release.clone()),
+            ));
             self.release = Some(release);
         }
     }
 
     fn add_events(&mut self, cluster: &ClusterState, entries: &mut Entries) {
-        for event in &cluster.events[cluster.events.partition_point(|event| event.id < self.next_event)..] {
+        for event in
+            &cluster.events[cluster.events.partition_point(|event| event.id < self.next_event)..]
+        {
             self.next_event = event.id + 1;
             let (at, droplet) = (event.at.as_second(), event.kind.droplet().map(|id| id.0));
             let mut recorded = RecordedEvent::new(at, event.level(), droplet, event.text());
@@ -183,7 +216,9 @@ impl StateRecorder {
                     recorded.operation = Some((kind.key.to_owned(), reason.clone()));
                 }
                 // The others have no event for their start.
-                EventKind::OperationEnded { kind, outcome, .. } if !kind.is_of_release() && !kind.is_of_pause() => {
+                EventKind::OperationEnded { kind, outcome, .. }
+                    if !kind.is_of_release() && !kind.is_of_pause() =>
+                {
                     recorded.ended = Some((kind.key.to_owned(), outcome.text().to_owned()));
                 }
                 // These are about the process, not about the cluster.

@@ -1,4 +1,5 @@
-//! Appends entries from its own thread. If the disk is slow, full or missing, they are lost, which is reported once.
+//! Appends entries from its own thread. If the disk is slow, full or missing, they are lost, which
+//! is reported once.
 
 use std::collections::BTreeMap;
 use std::fs::{DirBuilder, OpenOptions};
@@ -53,9 +54,18 @@ pub struct Recorder {
 impl Recorder {
     /// `run` has to be unique, and safe in the name of a file.
     pub fn new(state_folder: &Path, api_url: &str, run: &str, retention: RecordingLimits) -> Self {
-        let (state_folder, api_url, run) = (state_folder.to_owned(), api_url.to_owned(), run.to_owned());
+        let (state_folder, api_url, run) =
+            (state_folder.to_owned(), api_url.to_owned(), run.to_owned());
         let started = (Timestamp::now().as_second(), Instant::now());
-        Self { state_folder, api_url, run, retention, thread: OnceLock::new(), losses: Arc::default(), started }
+        Self {
+            state_folder,
+            api_url,
+            run,
+            retention,
+            thread: OnceLock::new(),
+            losses: Arc::default(),
+            started,
+        }
     }
 
     pub fn key(&self, cluster: &str, account: Option<&str>) -> RecordingKey {
@@ -82,7 +92,8 @@ impl Recorder {
     /// Never blocks. `now` is the server's time.
     pub(super) fn append(&self, key: RecordingKey, now: i64, entries: Entries) {
         // A file is only old if both clocks say so.
-        let now = now.min(self.started.0.saturating_add_unsigned(self.started.1.elapsed().as_secs()));
+        let now =
+            now.min(self.started.0.saturating_add_unsigned(self.started.1.elapsed().as_secs()));
         let thread = || self.thread.get_or_init(|| self.start_thread()).as_ref();
         if !entries.is_empty() && !thread().is_some_and(|thread| thread.send((key, now, entries))) {
             self.losses.report(Some("the disk is too slow".to_owned()));
@@ -95,14 +106,24 @@ impl Recorder {
     }
 
     fn start_thread(&self) -> Option<WriterThread<Batch>> {
-        let (folder, run, losses) = (files::folder(&self.state_folder), self.run.clone(), Arc::clone(&self.losses));
-        let mut appender =
-            Appender { folder, run, retention: self.retention, pruned_in: 0, unchecked_bytes: 0, is_torn: false };
-        let write = move |(key, now, entries): Batch| {
-            let result = appender.append(key, now.div_euclid(HOUR_S), &entries);
-            appender.is_torn |= result.is_err();
-            losses.report(result.err().map(|error| format!("cannot write to {}: {error}", appender.folder.display())));
+        let (folder, run, losses) =
+            (files::folder(&self.state_folder), self.run.clone(), Arc::clone(&self.losses));
+        let mut appender = Appender {
+            folder,
+            run,
+            retention: self.retention,
+            pruned_in: 0,
+            unchecked_bytes: 0,
+            is_torn: false,
         };
+        let write =
+            move |(key, now, entries): Batch| {
+                let result = appender.append(key, now.div_euclid(HOUR_S), &entries);
+                appender.is_torn |= result.is_err();
+                losses.report(result.err().map(|error| {
+                    format!("cannot write to {}: {error}", appender.folder.display())
+                }));
+            };
         WriterThread::start("recording", QUEUE_LENGTH, write).ok()
     }
 }
@@ -110,7 +131,10 @@ impl Recorder {
 impl Losses {
     fn report(&self, new: Option<String>) {
         self.batches.fetch_add(new.is_some().into(), Ordering::Relaxed);
-        let old = std::mem::replace(&mut *self.problem.lock().unwrap_or_else(PoisonError::into_inner), new.clone());
+        let old = std::mem::replace(
+            &mut *self.problem.lock().unwrap_or_else(PoisonError::into_inner),
+            new.clone(),
+        );
         if let (None, Some(why)) = (old, new) {
             tracing::warn!("Nothing is recorded: {why}. Scaling continues");
         }
@@ -131,7 +155,9 @@ struct Appender {
 impl Appender {
     fn append(&mut self, key: RecordingKey, now_hour: i64, entries: &Entries) -> io::Result<()> {
         let mut texts = BTreeMap::<i64, Vec<u8>>::new();
-        for (at, entry) in entries.iter().filter(|(at, _)| at.div_euclid(HOUR_S) > now_hour - self.retention.hours) {
+        for (at, entry) in
+            entries.iter().filter(|(at, _)| at.div_euclid(HOUR_S) > now_hour - self.retention.hours)
+        {
             let start = || if self.is_torn { b"\n".to_vec() } else { Vec::new() };
             let text = texts.entry(at.div_euclid(HOUR_S)).or_insert_with(start);
             serde_json::to_writer(&mut *text, entry)?;
@@ -145,7 +171,9 @@ impl Appender {
             .mode(0o600)
             .custom_flags((OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed());
         for (hour, text) in texts {
-            options.open(self.folder.join(files::file_name(hour, key, &self.run)))?.write_all(&text)?;
+            options
+                .open(self.folder.join(files::file_name(hour, key, &self.run)))?
+                .write_all(&text)?;
         }
         Ok(())
     }
@@ -160,8 +188,13 @@ impl Appender {
             (self.pruned_in, self.unchecked_bytes) = (now_hour, 0);
         }
         let disk = statvfs(&self.folder)?;
-        if disk.f_bavail.saturating_mul(disk.f_frsize) < self.retention.reserve_bytes.saturating_add(bytes) {
-            let text = format!("the disk has less than {} MB left", self.retention.reserve_bytes / 1_000_000);
+        if disk.f_bavail.saturating_mul(disk.f_frsize)
+            < self.retention.reserve_bytes.saturating_add(bytes)
+        {
+            let text = format!(
+                "the disk has less than {} MB left",
+                self.retention.reserve_bytes / 1_000_000
+            );
             return Err(io::Error::new(io::ErrorKind::StorageFull, text));
         }
         Ok(())

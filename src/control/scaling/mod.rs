@@ -1,10 +1,12 @@
-//! Adds and removes clones, and finishes operations that were interrupted. Each step has a deadline and can be undone. It is
-//! recorded as a tag before it starts, so that dropscale can finish it from any machine.
+//! Adds and removes clones, and finishes operations that were interrupted. Each step has a deadline
+//! and can be undone. It is recorded as a tag before it starts, so that dropscale can finish it
+//! from any machine.
 //!
-//! An [`Operation`] is what is wanted, by whom and why. `operations` has a file for each kind, which plans it and composes it of the
-//! steps in `droplet`. `scaler` runs it from start to end, and `run` has what every running operation needs: the lock, and retried
-//! requests. `progress` is what is reported meanwhile, and `result` sums up the results. `adopt` takes over droplets that dropscale did
-//! not create.
+//! An [`Operation`] is what is wanted, by whom and why. `operations` has a file for each kind,
+//! which plans it and composes it of the steps in `droplet`. `scaler` runs it from start to end,
+//! and `run` has what every running operation needs: the lock, and retried requests. `progress` is
+//! what is reported meanwhile, and `result` sums up the results. `adopt` takes over droplets that
+//! dropscale did not create.
 
 mod adopt;
 mod droplet;
@@ -28,7 +30,8 @@ pub use operation::{Operation, OperationKind};
 pub(crate) use operations::deploy::SNAPSHOT_TIME;
 pub(crate) use operations::first_tags;
 pub use operations::{
-    Change, RollingTask, Selection, change_to_count, has_unfinished, new_droplet, removal_requests, unfinished_clones,
+    Change, RollingTask, Selection, change_to_count, has_unfinished, new_droplet, removal_requests,
+    unfinished_clones,
 };
 pub use plan::{Plan, PlanOptions, PlannedDroplet, PlannedDroplets};
 pub use progress::{CloneProgress, OperationState, Outcome, Phase, PhaseState};

@@ -1,5 +1,6 @@
-//! Deletes the older snapshots at the end of a release. The cluster is locked, so the lists are at least as new as the lock.
-//! Only those go that the confirmed plan has named, which the start of the release writes to tags.
+//! Deletes the older snapshots at the end of a release. The cluster is locked, so the lists are at
+//! least as new as the lock. Only those go that the confirmed plan has named, which the start of
+//! the release writes to tags.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,7 +15,8 @@ use crate::model::cluster::{ClusterSpec, Observation};
 use crate::model::policy::Policy;
 use crate::model::release::{SnapshotRetention, SnapshotUses, UnneededSnapshot, has_ended_well};
 
-/// After this time, the account is read again before a deletion, because someone may have started to use the snapshot.
+/// After this time, the account is read again before a deletion, because someone may have started
+/// to use the snapshot.
 const LISTS_VALID_FOR: Duration = Duration::from_secs(30);
 
 /// How many reads in a row may take longer than that.
@@ -22,14 +24,23 @@ const MAX_SLOW_READS: usize = 3;
 
 const TOO_SLOW: &str = "the account was not listed in time";
 
-/// Never fails, since the release has worked. Returns what was deleted and what was not, for its result.
-pub async fn delete_old_snapshots(work: &DropletWork<'_>, observation: &Observation) -> Option<String> {
+/// Never fails, since the release has worked. Returns what was deleted and what was not, for its
+/// result.
+pub async fn delete_old_snapshots(
+    work: &DropletWork<'_>,
+    observation: &Observation,
+) -> Option<String> {
     let retention = work.run.hooks.of_cluster(&work.run.spec.name).snapshots;
     if retention.keep.is_none() || !has_ended_well(observation) {
         return None;
     }
-    let mut deletion =
-        Deletion { work, slow_reads: 0, tried: BTreeSet::new(), deleted: Vec::new(), problems: Vec::new() };
+    let mut deletion = Deletion {
+        work,
+        slow_reads: 0,
+        tried: BTreeSet::new(),
+        deleted: Vec::new(),
+        problems: Vec::new(),
+    };
     while deletion.delete_some(observation, &retention).await {}
     let deleted = UnneededSnapshot::names(&deletion.deleted);
     let deleted = (!deleted.is_empty()).then(|| format!("deleted older snapshots: {deleted}"));
@@ -46,14 +57,21 @@ struct Deletion<'a> {
 
 impl Deletion<'_> {
     /// Returns true if more may be left.
-    async fn delete_some(&mut self, observation: &Observation, retention: &SnapshotRetention) -> bool {
+    async fn delete_some(
+        &mut self,
+        observation: &Observation,
+        retention: &SnapshotRetention,
+    ) -> bool {
         let (cloud, spec) = (&*self.work.run.cloud, &self.work.run.spec);
         let read_at = Instant::now();
-        let uses = match timeout(spec.timing.attach + cloud.longest_wait(), read_snapshot_uses(cloud)).await {
-            Ok(Ok(uses)) => uses,
-            Ok(Err(error)) => return self.give_up(&error.to_string()),
-            Err(_) => return self.give_up(TOO_SLOW),
-        };
+        let uses =
+            match timeout(spec.timing.attach + cloud.longest_wait(), read_snapshot_uses(cloud))
+                .await
+            {
+                Ok(Ok(uses)) => uses,
+                Ok(Err(error)) => return self.give_up(&error.to_string()),
+                Err(_) => return self.give_up(TOO_SLOW),
+            };
         let mut due = uses.deletable(observation, spec, retention);
         self.report_kept(&uses, &due, observation);
         due.retain(|snapshot| !self.tried.contains(&snapshot.image.id));
@@ -70,24 +88,35 @@ impl Deletion<'_> {
             match cloud.delete_snapshot(snapshot.image.id).await {
                 Ok(()) => self.forget(snapshot).await,
                 Err(CloudError { kind: CloudErrorKind::MissingScope { .. }, .. }) => {
-                    return self.give_up("the token needs the scopes snapshot:delete and image:delete");
+                    return self
+                        .give_up("the token needs the scopes snapshot:delete and image:delete");
                 }
                 Err(error) if error.is_transient() || error.is_unauthorized() => {
-                    return self.give_up(&format!("the request for {} failed: {error}", snapshot.image.name));
+                    return self.give_up(&format!(
+                        "the request for {} failed: {error}",
+                        snapshot.image.name
+                    ));
                 }
-                Err(error) => self.warn(format!("cannot delete the snapshot {}: {error}", snapshot.image.name)),
+                Err(error) => self
+                    .warn(format!("cannot delete the snapshot {}: {error}", snapshot.image.name)),
             }
         }
         false
     }
 
     /// Names the snapshots of the plan that stay after all.
-    fn report_kept(&mut self, uses: &SnapshotUses, due: &[UnneededSnapshot], observation: &Observation) {
+    fn report_kept(
+        &mut self,
+        uses: &SnapshotUses,
+        due: &[UnneededSnapshot],
+        observation: &Observation,
+    ) {
         let approved = uses.approved(observation, &self.work.run.spec);
         for image in uses.snapshots.iter().filter(|image| approved.contains(&image.id)) {
             let is_due = due.iter().any(|snapshot| snapshot.image.id == image.id);
             if !is_due && self.tried.insert(image.id) {
-                let why = "it is needed by now, or this machine's `release.keep_snapshots` keeps it";
+                let why =
+                    "it is needed by now, or this machine's `release.keep_snapshots` keeps it";
                 self.problems.push(format!("kept the snapshot {}: {why}", image.name));
             }
         }
@@ -96,7 +125,8 @@ impl Deletion<'_> {
     async fn forget(&mut self, snapshot: UnneededSnapshot) {
         let run = self.work.run;
         // The process may not live to report the result of the release.
-        let text = format!("deleted the snapshot {} (ID {})", snapshot.image.name, snapshot.image.id);
+        let text =
+            format!("deleted the snapshot {} (ID {})", snapshot.image.name, snapshot.image.id);
         tracing::info!(cluster = run.spec.name, "{text}");
         self.work.note(text);
 
@@ -132,7 +162,8 @@ impl Plan {
             }
             (Change::Deploy(deployment), Err(error)) if !deployment.is_undo() => {
                 self.warnings.push(format!(
-                    "cannot tell which older snapshots the release deletes: {error}. This plan allows no deletion"
+                    "cannot tell which older snapshots the release deletes: {error}. This plan \
+                     allows no deletion"
                 ));
                 Vec::new()
             }

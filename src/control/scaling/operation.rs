@@ -1,5 +1,5 @@
-//! An operation: what is wanted, by whom, and why. This one value travels from the key, the command line or the policy through the
-//! confirmation and the worker to the journal.
+//! An operation: what is wanted, by whom, and why. This one value travels from the key, the command
+//! line or the policy through the confirmation and the worker to the journal.
 
 use std::sync::Arc;
 
@@ -47,7 +47,9 @@ impl Operation {
             Change::RemoveIdle => "no jobs are left".to_owned(),
             // The decision only says that scaling can wait.
             Change::Replace => "a new version is being released".to_owned(),
-            _ => self.explanation().map_or_else(|| "requested by hand".to_owned(), |why| why.to_string()),
+            _ => self
+                .explanation()
+                .map_or_else(|| "requested by hand".to_owned(), |why| why.to_string()),
         }
     }
 }
@@ -82,11 +84,13 @@ pub struct OperationKind {
     pub questions: [&'static str; 2],
     /// Whether more or fewer droplets serve afterwards.
     pub direction: ScalingAction,
-    /// Whether it belongs to scaling: then a failure delays automatic operations, and a later one finishes it.
+    /// Whether it belongs to scaling: then a failure delays automatic operations, and a later one
+    /// finishes it.
     pub is_scaling: bool,
     /// Its phases, in order. Those of a recovery depend on what is unfinished.
     pub phases: &'static [Phase],
-    /// Returns the change that a key or a command asks for while this droplet is selected. Only other programs use it.
+    /// Returns the change that a key or a command asks for while this droplet is selected. Only
+    /// other programs use it.
     pub request: fn(Option<DropletId>) -> Option<released::Change>,
 }
 
@@ -127,6 +131,9 @@ mod tests {
 
     #[test]
     fn a_step_of_a_release_does_not_claim_to_scale() {
-        assert_eq!(Operation::requested(Change::Replace).reason(), "a new version is being released");
+        assert_eq!(
+            Operation::requested(Change::Replace).reason(),
+            "a new version is being released"
+        );
     }
 }

@@ -5,12 +5,14 @@ use serde::Serialize;
 use super::Change;
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
-    ClusterSpec, Cost, DropletId, Member, Nonce, Observation, Price, Role, format_duration, plural, short_list,
+    ClusterSpec, Cost, DropletId, Member, Nonce, Observation, Price, Role, format_duration, plural,
+    short_list,
 };
 use crate::model::policy::{NotChanged, Policy, Refusal};
 
 /// The start of a warning about tags that earlier versions cannot read.
-pub(super) const UPGRADE_OTHERS: &str = "upgrade older installations of dropscale that scale this cluster: they";
+pub(super) const UPGRADE_OTHERS: &str =
+    "upgrade older installations of dropscale that scale this cluster: they";
 
 /// The effect of an operation.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -70,19 +72,23 @@ impl PlannedDroplet {
 }
 
 impl Plan {
-    /// Describes two changes of existing droplets as one, for a single confirmation. It only holds the first change.
+    /// Describes two changes of existing droplets as one, for a single confirmation. It only holds
+    /// the first change.
     pub(crate) fn followed_by(mut self, next: Self) -> Self {
-        self.droplets = PlannedDroplets::Existing { clones: [self.existing(), next.existing()].concat() };
+        self.droplets =
+            PlannedDroplets::Existing { clones: [self.existing(), next.existing()].concat() };
         self.add_line(&next.text);
         self.requests.extend(next.requests);
-        let new: Vec<String> = next.warnings.into_iter().filter(|it| !self.warnings.contains(it)).collect();
+        let new: Vec<String> =
+            next.warnings.into_iter().filter(|it| !self.warnings.contains(it)).collect();
         self.warnings.extend(new);
         self
     }
 
     /// Adds a line to what it does, before the remarks that follow as a paragraph of their own.
     pub(crate) fn add_line(&mut self, line: &str) {
-        self.text.insert_str(self.text.find("\n\n").unwrap_or(self.text.len()), &format!("\n{line}"));
+        self.text
+            .insert_str(self.text.find("\n\n").unwrap_or(self.text.len()), &format!("\n{line}"));
     }
 
     pub fn existing(&self) -> &[PlannedDroplet] {
@@ -105,7 +111,8 @@ impl Plan {
 pub struct PlanOptions<'a> {
     /// The operation's own lock, which does not count as another operation.
     pub own: Option<&'a Nonce>,
-    /// Turns the cooldown and a mass failure into warnings, because a person confirms the operation.
+    /// Turns the cooldown and a mass failure into warnings, because a person confirms the
+    /// operation.
     pub force: bool,
 }
 
@@ -119,10 +126,15 @@ pub(super) struct PlanContext<'a> {
 }
 
 impl<'a> PlanContext<'a> {
-    /// Refuses while another controller holds the lock, or may hold one that this version cannot read.
+    /// Refuses while another controller holds the lock, or may hold one that this version cannot
+    /// read.
     pub fn check_unlocked(&self) -> Result<(), Refusal> {
         self.observation.require_known_tags()?;
-        let foreign = self.observation.live_locks().filter(|lock| Some(&lock.nonce) != self.options.own).last();
+        let foreign = self
+            .observation
+            .live_locks()
+            .filter(|lock| Some(&lock.nonce) != self.options.own)
+            .last();
         foreign.map_or(Ok(()), |lock| Err(Refusal::in_flight(lock, self.observation.at)))
     }
 
@@ -131,10 +143,13 @@ impl<'a> PlanContext<'a> {
         let Self { observation, spec, policy, options } = self;
         self.check_unlocked()?;
         let mut warnings = Vec::new();
-        let unfinished: Vec<&str> = observation.unfinished().map(|member| member.droplet.name.as_str()).collect();
+        let unfinished: Vec<&str> =
+            observation.unfinished().map(|member| member.droplet.name.as_str()).collect();
         if !unfinished.is_empty() {
             let names = short_list(&unfinished, |name| *name);
-            warnings.push(format!("an earlier operation is unfinished ({names}) and will be finished first"));
+            warnings.push(format!(
+                "an earlier operation is unfinished ({names}) and will be finished first"
+            ));
         }
         if let Some(remaining) = observation.cooldown(policy.scaling_interval) {
             if !options.force {
@@ -160,12 +175,19 @@ impl<'a> PlanContext<'a> {
         Ok(warnings)
     }
 
-    /// Returns a droplet that a person wants to change. Others than the base droplet and our clones are refused with the command
-    /// that does the same.
-    pub fn find_managed(&self, id: DropletId, command: impl FnOnce(&Member) -> String) -> Result<&'a Member, Refusal> {
+    /// Returns a droplet that a person wants to change. Others than the base droplet and our clones
+    /// are refused with the command that does the same.
+    pub fn find_managed(
+        &self,
+        id: DropletId,
+        command: impl FnOnce(&Member) -> String,
+    ) -> Result<&'a Member, Refusal> {
         self.observation.require_base(self.spec)?;
         let Some(member) = self.observation.member(id) else {
-            return Err(Refusal::NotChanged { name: format!("droplet {id}"), why: NotChanged::Unknown });
+            return Err(Refusal::NotChanged {
+                name: format!("droplet {id}"),
+                why: NotChanged::Unknown,
+            });
         };
         let why = match member.role {
             Role::Guest => NotChanged::Guest { command: command(member) },
@@ -175,7 +197,8 @@ impl<'a> PlanContext<'a> {
         Err(Refusal::NotChanged { name: member.droplet.name.clone(), why })
     }
 
-    /// Refuses for the base droplet if it could only leave the load balancer by losing the cluster's tag.
+    /// Refuses for the base droplet if it could only leave the load balancer by losing the
+    /// cluster's tag.
     pub fn check_may_leave(&self, member: &Member) -> Result<(), Refusal> {
         if member.role == Role::Base && self.observation.leaves_by_tag(self.spec) {
             let why = NotChanged::NeedsTag { tag: self.spec.tag.clone() };
@@ -184,8 +207,15 @@ impl<'a> PlanContext<'a> {
         Ok(())
     }
 
-    /// Returns the plan to change one droplet, which changes neither the number of droplets nor the price.
-    pub fn plan_one(&self, change: Change, member: &Member, text: String, requests: Vec<ApiRequest>) -> Plan {
+    /// Returns the plan to change one droplet, which changes neither the number of droplets nor the
+    /// price.
+    pub fn plan_one(
+        &self,
+        change: Change,
+        member: &Member,
+        text: String,
+        requests: Vec<ApiRequest>,
+    ) -> Plan {
         Plan {
             change,
             text,
@@ -206,14 +236,18 @@ impl<'a> PlanContext<'a> {
         self.staying().count()
     }
 
-    /// Describes the cluster after a change by these prices. Without all prices the total cost is left out.
+    /// Describes the cluster after a change by these prices. Without all prices the total cost is
+    /// left out.
     pub fn describe_total(&self, count_after: usize, sign: f64, change: Cost) -> String {
         let droplets = plural(count_after, "droplet");
         let before = Cost::sum(self.staying().map(|member| member.droplet.size.price));
         if before.unknown + change.unknown > 0 {
             return format!("The cluster will have {droplets}.");
         }
-        format!("The cluster will have {droplets} for ${:.2}/mo.", before.monthly + sign * change.monthly)
+        format!(
+            "The cluster will have {droplets} for ${:.2}/mo.",
+            before.monthly + sign * change.monthly
+        )
     }
 }
 

@@ -56,7 +56,8 @@ impl Phase {
         }
     }
 
-    /// Returns the words for "completed" and "running", if the phase matters to people who watch an operation.
+    /// Returns the words for "completed" and "running", if the phase matters to people who watch an
+    /// operation.
     pub fn words(self) -> Option<(&'static str, &'static str)> {
         match self {
             Self::Create => Some(("created", "creating")),
@@ -77,7 +78,9 @@ impl Phase {
             Self::Lock => timing.lock_settle * 10,
             Self::Create => timing.create,
             Self::Boot => timing.boot,
-            Self::Attach | Self::Detach | Self::Mark | Self::Cleanup | Self::Command => timing.attach,
+            Self::Attach | Self::Detach | Self::Mark | Self::Cleanup | Self::Command => {
+                timing.attach
+            }
             Self::Health => timing.health_known(),
             Self::Drain => timing.drain,
             Self::Shutdown => timing.shutdown,
@@ -188,7 +191,8 @@ pub struct OperationState {
     /// The reason for it, human-readable.
     pub reason: String,
     pub started_at: Timestamp,
-    /// The clones it works on. Never empty: while the cluster is being locked, there is one without a name.
+    /// The clones it works on. Never empty: while the cluster is being locked, there is one without
+    /// a name.
     pub clones: Vec<CloneProgress>,
     /// The result, unless it is still running.
     pub outcome: Option<Outcome>,
@@ -206,7 +210,9 @@ impl OperationState {
     pub(crate) fn describe(&self, phase: Phase) -> &'static str {
         match phase {
             Phase::Mark if self.kind == OperationKind::DETACH => "marking as detached",
-            Phase::Mark if self.kind == OperationKind::DEPLOY || self.names().is_empty() => "recording the release",
+            Phase::Mark if self.kind == OperationKind::DEPLOY || self.names().is_empty() => {
+                "recording the release"
+            }
             Phase::Cleanup if self.kind == OperationKind::LIMIT => "writing the limits",
             phase => phase.describe(),
         }
@@ -234,13 +240,18 @@ impl OperationState {
             .filter_map(|clone| clone.droplet)
     }
 
-    /// The workers that a scale-down has marked, and that a later operation removes after their last jobs.
+    /// The workers that a scale-down has marked, and that a later operation removes after their
+    /// last jobs.
     pub(crate) fn left_finishing(&self) -> impl Iterator<Item = DropletId> {
         let is_marked = |clone: &&CloneProgress| {
             let is_done = clone.outcome.as_ref().is_some_and(Outcome::is_done);
             is_done && clone.phases.last().is_some_and(|phase| phase.phase == Phase::Mark)
         };
-        self.clones.iter().filter(|_| self.kind == OperationKind::DOWN).filter(is_marked).filter_map(|it| it.droplet)
+        self.clones
+            .iter()
+            .filter(|_| self.kind == OperationKind::DOWN)
+            .filter(is_marked)
+            .filter_map(|it| it.droplet)
     }
 
     /// The droplet, if it works on exactly one.

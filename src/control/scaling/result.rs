@@ -10,8 +10,9 @@ pub(super) const HOW_TO_FINISH: &str =
     "The next scaling operation will finish this. To finish it now, run `dropscale doctor --fix`";
 
 /// The same, for a droplet that stays.
-pub(super) const HOW_TO_PUT_BACK: &str = "The droplet may be out of service until the next scaling operation. To put it back now, \
-                                          run `dropscale doctor --fix`";
+pub(super) const HOW_TO_PUT_BACK: &str = "The droplet may be out of service until the next \
+                                          scaling operation. To put it back now, run `dropscale \
+                                          doctor --fix`";
 
 /// The reason why the work on a clone, or a whole operation, ended early.
 #[derive(Debug, Clone, PartialEq)]
@@ -34,7 +35,9 @@ impl OperationError {
     /// Adds what remains, as another sentence.
     pub fn and(self, rest: &str) -> Self {
         match self {
-            Self::Refused(refusal) => Self::failed(FailureClass::Changed, format!("{refusal}. {rest}")),
+            Self::Refused(refusal) => {
+                Self::failed(FailureClass::Changed, format!("{refusal}. {rest}"))
+            }
             Self::Failed { class, text } => Self::failed(class, format!("{text}. {rest}")),
         }
     }
@@ -80,7 +83,9 @@ impl ResultText {
 
     fn describe(self, names: &[&str], version: Option<&String>) -> String {
         let version = version.map(|version| format!(" with {version}")).unwrap_or_default();
-        format!("{}{version} {}", names.join(", "), self.texts[usize::from(names.len() > 1)]).trim_end().to_owned()
+        format!("{}{version} {}", names.join(", "), self.texts[usize::from(names.len() > 1)])
+            .trim_end()
+            .to_owned()
     }
 }
 
@@ -136,14 +141,18 @@ impl Done {
 /// The result of the work on one droplet.
 pub(super) type DropletResult = Result<Done, OperationError>;
 
-/// The result for a droplet or for an operation on several droplets: it is done only if everything is.
+/// The result for a droplet or for an operation on several droplets: it is done only if everything
+/// is.
 pub(super) fn summarize<'a>(results: impl IntoIterator<Item = &'a DropletResult>) -> Outcome {
     let (mut groups, mut texts): (Vec<(&Done, Vec<&str>)>, Vec<String>) = Default::default();
     let (mut is_refused, mut is_failed) = (false, false);
     for result in results {
         let text = match result {
             Ok(done @ Done { name, remark: None, .. }) => {
-                match groups.iter_mut().find(|(same, _)| (same.what, &same.version) == (done.what, &done.version)) {
+                match groups
+                    .iter_mut()
+                    .find(|(same, _)| (same.what, &same.version) == (done.what, &done.version))
+                {
                     Some((_, names)) => names.push(name),
                     None => groups.push((done, vec![name])),
                 }
@@ -161,7 +170,8 @@ pub(super) fn summarize<'a>(results: impl IntoIterator<Item = &'a DropletResult>
             texts.push(text);
         }
     }
-    let groups = groups.iter().map(|(first, names)| first.what.describe(names, first.version.as_ref()));
+    let groups =
+        groups.iter().map(|(first, names)| first.what.describe(names, first.version.as_ref()));
     let text = groups.chain(texts).collect::<Vec<_>>().join("; ");
     match (is_failed, is_refused) {
         (true, _) => Outcome::Failed(text),
@@ -178,19 +188,24 @@ mod tests {
     fn a_summary_says_what_was_done_and_what_was_not() {
         const SERVING: ResultText = ResultText::new(["is serving", "are serving"]);
         const REMOVED: ResultText = ResultText::new(["was removed", "were removed"]);
-        let (serving, removed) = (|name| Ok(Done::new(name, SERVING)), |name| Ok(Done::new(name, REMOVED)));
+        let (serving, removed) =
+            (|name| Ok(Done::new(name, SERVING)), |name| Ok(Done::new(name, REMOVED)));
         assert_eq!(summarize(&[serving("web001")]), Outcome::Done("web001 is serving".to_owned()));
         let done = [serving("web001"), removed("web003"), serving("web002")];
-        assert_eq!(summarize(&done), Outcome::Done("web001, web002 are serving; web003 was removed".to_owned()));
+        assert_eq!(
+            summarize(&done),
+            Outcome::Done("web001, web002 are serving; web003 was removed".to_owned())
+        );
         let refused = || Err(Refusal::AtMinimum { min: 2 }.into());
         let partly = [removed("web003"), refused()];
         let text = "web003 was removed; the minimum of 2 serving droplets is reached";
         assert_eq!(summarize(&partly), Outcome::Refused(text.to_owned()));
         let failed = || Err(OperationError::failed(FailureClass::Api, "the API failed"));
         let remark = Some("its health is unknown".to_owned());
-        let failures = [refused(), failed(), failed(), Ok(Done::new("web004", SERVING).and(remark))];
-        let text =
-            "the minimum of 2 serving droplets is reached; the API failed; web004 is serving (its health is unknown)";
+        let failures =
+            [refused(), failed(), failed(), Ok(Done::new("web004", SERVING).and(remark))];
+        let text = "the minimum of 2 serving droplets is reached; the API failed; web004 is \
+                    serving (its health is unknown)";
         assert_eq!(summarize(&failures), Outcome::Failed(text.to_owned()));
     }
 }

@@ -1,12 +1,14 @@
-//! Runs operations from start to end. Whatever happens, the lock is released, the marker is kept only if something was
-//! changed, and a failure writes a backoff.
+//! Runs operations from start to end. Whatever happens, the lock is released, the marker is kept
+//! only if something was changed, and a failure writes a backoff.
 
 use std::sync::{Arc, Mutex, OnceLock};
 
 use futures::future::BoxFuture;
 use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
 
-use super::result::{Done, DropletResult, HOW_TO_FINISH, HOW_TO_PUT_BACK, OperationError, summarize};
+use super::result::{
+    Done, DropletResult, HOW_TO_FINISH, HOW_TO_PUT_BACK, OperationError, summarize,
+};
 use super::run::{BackoffScope, OutputRecorder, Reader, Reporter, Run, lock};
 use super::{CloneProgress, Operation, OperationState};
 use crate::control::observe::ClusterObserver;
@@ -28,7 +30,12 @@ pub(crate) struct ClusterScaler {
 }
 
 impl ClusterScaler {
-    pub fn new(cloud: Arc<dyn DynCloud>, spec: Arc<ClusterSpec>, policy: Arc<Policy>, nonces: Nonces) -> Self {
+    pub fn new(
+        cloud: Arc<dyn DynCloud>,
+        spec: Arc<ClusterSpec>,
+        policy: Arc<Policy>,
+        nonces: Nonces,
+    ) -> Self {
         Self { cloud, spec, policy, nonces, stop: watch::Sender::new(false), record_output: None }
     }
 
@@ -50,7 +57,8 @@ impl ClusterScaler {
         })
     }
 
-    /// Interrupts the running operation. It releases its lock and leaves its tags, so that any controller can finish it.
+    /// Interrupts the running operation. It releases its lock and leaves its tags, so that any
+    /// controller can finish it.
     pub fn stop(&self) {
         self.stop.send_replace(true);
     }
@@ -92,7 +100,10 @@ impl ClusterScaler {
         let cloud = Arc::new(observer.cloud().with_client(Arc::clone(&self.cloud)).strict());
         Run {
             hooks: Arc::clone(&observer.hooks),
-            reader: AsyncMutex::new(Reader { observer: observer.with_writes_of(Arc::clone(&cloud)), last: None }),
+            reader: AsyncMutex::new(Reader {
+                observer: observer.with_writes_of(Arc::clone(&cloud)),
+                last: None,
+            }),
             cloud,
             spec: Arc::clone(&self.spec),
             policy: Arc::clone(&self.policy),
@@ -114,8 +125,9 @@ impl ClusterScaler {
         }
     }
 
-    /// Ends an operation: deletes marker and scaling record if it changed nothing, releases the lock, and reports the outcome. It waits for
-    /// no late response, since the program may have to stop.
+    /// Ends an operation: deletes marker and scaling record if it changed nothing, releases the
+    /// lock, and reports the outcome. It waits for no late response, since the program may have to
+    /// stop.
     async fn finish(&self, run: &Run, results: Vec<DropletResult>) -> OperationState {
         if lock(&run.leftovers).is_empty() {
             let marker = run.marker.get().map(|marker| marker.tag(&run.spec.clone_prefix));
@@ -123,7 +135,8 @@ impl ClusterScaler {
                 run.attempt(run.cloud.delete_tag(tag)).await;
             }
         }
-        // Others who cannot see a new droplet yet would create another one. Then the lock stays until it expires.
+        // Others who cannot see a new droplet yet would create another one. Then the lock stays
+        // until it expires.
         let is_visible = run.are_new_droplets_visible().await;
         if let Some(lease) = run.lease.get().filter(|_| is_visible) {
             lease.release().await;
@@ -152,13 +165,16 @@ fn interrupted(run: &Run) -> OperationError {
     OperationError::failed(FailureClass::Api, "interrupted").and(advice)
 }
 
-/// Writes a backoff after a failure, and deletes it after a success. A release has its own, so that it never delays scaling.
+/// Writes a backoff after a failure, and deletes it after a success. A release has its own, so that
+/// it never delays scaling.
 async fn update_backoff(run: &Run, results: &[DropletResult]) {
     let is_own = run.options.backoff == BackoffScope::Release;
     let failure = results.iter().find_map(|result| match result {
         Err(OperationError::Failed { class, .. }) => Some(*class),
         // The same step may be chosen again, and must not be refused in silence for ever.
-        Err(OperationError::Refused(Refusal::NotRemovable { .. })) if is_own => Some(FailureClass::Changed),
+        Err(OperationError::Refused(Refusal::NotRemovable { .. })) if is_own => {
+            Some(FailureClass::Changed)
+        }
         _ => None,
     });
     let has_succeeded = results.iter().any(|result| result.as_ref().is_ok_and(Done::is_complete));

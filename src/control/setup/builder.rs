@@ -8,7 +8,9 @@ use super::inventory::is_member;
 use super::proposal::{Proposal, Wanted};
 use crate::control::observe::health;
 use crate::io::cloud::{CloudError, DynCloud, NewLoadBalancer};
-use crate::model::cluster::{Droplet, DropletId, Health, Image, LoadBalancer, Membership, Timing, elapsed};
+use crate::model::cluster::{
+    Droplet, DropletId, Health, Image, LoadBalancer, Membership, Timing, elapsed,
+};
 
 /// The shortest and the longest delay between two requests for the state of a new resource.
 const FIRST_DELAY: Duration = Duration::from_millis(250);
@@ -23,15 +25,24 @@ pub enum SetupError {
     #[error("{}. Run `dropscale init` again to continue", .0.explain())]
     Cloud(#[from] CloudError),
     /// DigitalOcean could not finish an action.
-    #[error("DigitalOcean reported an error while taking the snapshot. Run `dropscale init` again to retry")]
+    #[error(
+        "DigitalOcean reported an error while taking the snapshot. Run `dropscale init` again to \
+         retry"
+    )]
     SnapshotFailed,
     /// DigitalOcean could not create the load balancer.
-    #[error("the load balancer {0:?} has an error. Delete it in the control panel, and run `dropscale init` again")]
+    #[error(
+        "the load balancer {0:?} has an error. Delete it in the control panel, and run `dropscale \
+         init` again"
+    )]
     BalancerFailed(String),
     #[error("stopped. Run `dropscale init` again to continue")]
     Stopped,
     /// A droplet could not be powered on again.
-    #[error("{name} is still off: {error}. Power it on with `doctl compute droplet-action power-on {id}`")]
+    #[error(
+        "{name} is still off: {error}. Power it on with `doctl compute droplet-action power-on \
+         {id}`"
+    )]
     StillOff { name: String, id: DropletId, error: CloudError },
 }
 
@@ -40,7 +51,8 @@ pub enum SetupError {
 pub struct Cluster {
     pub snapshot: Image,
     pub load_balancer: LoadBalancer,
-    /// Whether the base droplet passes the health check of a load balancer that it was just added to.
+    /// Whether the base droplet passes the health check of a load balancer that it was just added
+    /// to.
     pub is_healthy: bool,
 }
 
@@ -56,8 +68,8 @@ impl<'a> ClusterBuilder<'a> {
         Self { cloud, report, certificate_id: None }
     }
 
-    /// Creates everything that is missing. `stop` only ends the time during which the base droplet is off; it is powered on again
-    /// first.
+    /// Creates everything that is missing. `stop` only ends the time during which the base droplet
+    /// is off; it is powered on again first.
     pub async fn build(
         &self,
         proposal: &Proposal,
@@ -110,12 +122,17 @@ impl<'a> ClusterBuilder<'a> {
     ) -> Result<Image, SetupError> {
         match &proposal.snapshot {
             Wanted::Found(image) => Ok(image.clone()),
-            Wanted::Missing(name) if power_off => self.take_snapshot_while_off(&proposal.base, name, stop).await,
+            Wanted::Missing(name) if power_off => {
+                self.take_snapshot_while_off(&proposal.base, name, stop).await
+            }
             Wanted::Missing(name) => self.take_snapshot(&proposal.base, name).await,
         }
     }
 
-    async fn create_load_balancer(&self, new: &NewLoadBalancer) -> Result<LoadBalancer, SetupError> {
+    async fn create_load_balancer(
+        &self,
+        new: &NewLoadBalancer,
+    ) -> Result<LoadBalancer, SetupError> {
         if let Some(balancer) = self.find_load_balancer(new).await? {
             return Ok(balancer);
         }
@@ -131,29 +148,42 @@ impl<'a> ClusterBuilder<'a> {
         Ok(search(self.cloud, self.report, &error, || self.find_load_balancer(new)).await?)
     }
 
-    async fn find_load_balancer(&self, new: &NewLoadBalancer) -> Result<Option<LoadBalancer>, CloudError> {
+    async fn find_load_balancer(
+        &self,
+        new: &NewLoadBalancer,
+    ) -> Result<Option<LoadBalancer>, CloudError> {
         let all = self.cloud.load_balancers().await?;
         Ok(all.into_iter().find(|balancer| balancer.name == new.name && balancer.selects(&new.tag)))
     }
 
     /// Waits until a new load balancer has its address.
-    async fn wait_for_address(&self, mut balancer: LoadBalancer) -> Result<LoadBalancer, SetupError> {
+    async fn wait_for_address(
+        &self,
+        mut balancer: LoadBalancer,
+    ) -> Result<LoadBalancer, SetupError> {
         let mut delays = Delays::default();
         while balancer.status == "new" {
             delays.wait().await;
             balancer = self.cloud.load_balancer(&balancer.id).await?;
         }
-        if balancer.status == "errored" { Err(SetupError::BalancerFailed(balancer.name)) } else { Ok(balancer) }
+        if balancer.status == "errored" {
+            Err(SetupError::BalancerFailed(balancer.name))
+        } else {
+            Ok(balancer)
+        }
     }
 
-    /// Waits until the droplet passes the health check. Until then, autoscaling would replace it. Returns false if it takes too long.
+    /// Waits until the droplet passes the health check. Until then, autoscaling would replace it.
+    /// Returns false if it takes too long.
     async fn wait_for_health(&self, balancer: &LoadBalancer, droplet: &Droplet) -> bool {
         self.say(&format!("Waiting until {} passes the health check", droplet.name));
         let started_at = self.cloud.clock().now();
         let mut delays = Delays::default();
         loop {
             let is_last = elapsed(started_at, self.cloud.clock().now()) >= HEALTH_TIMEOUT;
-            let checks = health::fetch(self.cloud, &balancer.id, &[droplet], Timing::default().metrics_step).await;
+            let checks =
+                health::fetch(self.cloud, &balancer.id, &[droplet], Timing::default().metrics_step)
+                    .await;
             match checks.map(|checks| checks.get(&droplet.id).map(|checked| checked.health)) {
                 Ok(Some(Health::Healthy)) => return true,
                 Err(error) if is_last || error.is_unauthorized() => {
@@ -171,7 +201,8 @@ impl<'a> ClusterBuilder<'a> {
     }
 }
 
-/// Searches for the result of a request without a response, for as long as lists can be late. Otherwise it would be created twice.
+/// Searches for the result of a request without a response, for as long as lists can be late.
+/// Otherwise it would be created twice.
 pub(super) async fn search<T, F: Future<Output = Result<Option<T>, CloudError>>>(
     cloud: &dyn DynCloud,
     report: &(impl Fn(&str) + ?Sized),

@@ -21,14 +21,23 @@ pub enum CeilingCause {
 
 impl Ceiling {
     /// Finds the ceiling, if there is one. The account's other droplets use up its limit, too.
-    pub fn find(proposal: &Proposal, inventory: &Inventory, droplet_limit: Option<u64>) -> Option<Self> {
-        let others = inventory.droplets.iter().filter(|it| it.id != proposal.base.id && !it.has_tag(&proposal.tag));
-        let account = droplet_limit.and_then(|limit| usize::try_from(limit).ok()).map(|limit| Self {
-            droplets: limit.saturating_sub(others.count()).max(1),
-            cause: CeilingCause::Account(limit),
-        });
+    pub fn find(
+        proposal: &Proposal,
+        inventory: &Inventory,
+        droplet_limit: Option<u64>,
+    ) -> Option<Self> {
+        let others = inventory
+            .droplets
+            .iter()
+            .filter(|it| it.id != proposal.base.id && !it.has_tag(&proposal.tag));
+        let account =
+            droplet_limit.and_then(|limit| usize::try_from(limit).ok()).map(|limit| Self {
+                droplets: limit.saturating_sub(others.count()).max(1),
+                cause: CeilingCause::Account(limit),
+            });
         let is_by_id = matches!(&proposal.load_balancer, Wanted::Found(found) if found.membership == Membership::ById);
-        let balancer = is_by_id.then_some(Self { droplets: MAX_MEMBERS_BY_ID, cause: CeilingCause::LoadBalancer });
+        let balancer = is_by_id
+            .then_some(Self { droplets: MAX_MEMBERS_BY_ID, cause: CeilingCause::LoadBalancer });
         account.into_iter().chain(balancer).min_by_key(|ceiling| ceiling.droplets)
     }
 }

@@ -10,15 +10,17 @@ use super::domain::without_redundant;
 use super::names::{resource_name, unused};
 use super::proposal::Wanted;
 use crate::io::cloud::digitalocean::Client;
-use crate::io::cloud::{AccountCertificate, CertificateState, Cloud, CloudError, CloudErrorKind, NewCertificate};
+use crate::io::cloud::{
+    AccountCertificate, CertificateState, Cloud, CloudError, CloudErrorKind, NewCertificate,
+};
 use crate::model::cluster::{elapsed, format_duration};
 use crate::util::suggest::did_you_mean;
 
 const ISSUE_TIMEOUT: Duration = Duration::from_secs(600);
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 
-const UPLOAD_ADVICE: &str = "If your DNS is elsewhere, upload a certificate in the control panel under Settings > \
-                             Security, and pass --certificate NAME";
+const UPLOAD_ADVICE: &str = "If your DNS is elsewhere, upload a certificate in the control panel \
+                             under Settings > Security, and pass --certificate NAME";
 
 pub(crate) type WantedCertificate = Wanted<AccountCertificate, NewCertificate>;
 
@@ -27,28 +29,34 @@ pub(crate) enum CertificateError {
     #[error("{}", .0.explain())]
     Cloud(#[from] CloudError),
     #[error(
-        "there is no certificate {name:?}{suggestion}. `doctl compute certificate list` shows those of your account"
+        "there is no certificate {name:?}{suggestion}. `doctl compute certificate list` shows \
+         those of your account"
     )]
     Unknown { name: String, suggestion: String },
     #[error(
-        "the certificate {0:?} has expired. Choose another one with --certificate, or order one with --domain alone"
+        "the certificate {0:?} has expired. Choose another one with --certificate, or order one \
+         with --domain alone"
     )]
     Expired(String),
     #[error("the certificate {name:?} does not cover {domain}, only {}. Choose another one", covered.join(", "))]
     NotCovering { name: String, domain: String, covered: Vec<String> },
-    #[error("{0} is not in this account's DNS, so DigitalOcean cannot order a certificate for it. {UPLOAD_ADVICE}")]
+    #[error(
+        "{0} is not in this account's DNS, so DigitalOcean cannot order a certificate for it. \
+         {UPLOAD_ADVICE}"
+    )]
     DnsElsewhere(String),
     #[error("cannot order the certificate. {0}. {UPLOAD_ADVICE}")]
     Rejected(CloudError),
     #[error(
-        "Let's Encrypt has not issued the certificate {name:?}, so no load balancer was created. Check that the domain \
-         uses DigitalOcean's name servers, and that no CAA record excludes letsencrypt.org. Then run `doctl compute \
-         certificate delete {id}`, and the same command again. {UPLOAD_ADVICE}"
+        "Let's Encrypt has not issued the certificate {name:?}, so no load balancer was created. \
+         Check that the domain uses DigitalOcean's name servers, and that no CAA record excludes \
+         letsencrypt.org. Then run `doctl compute certificate delete {id}`, and the same command \
+         again. {UPLOAD_ADVICE}"
     )]
     Failed { name: String, id: String },
     #[error(
-        "the certificate {0:?} is still pending, so no load balancer was created. Check that the domain uses \
-         DigitalOcean's name servers, and run the same command again to continue"
+        "the certificate {0:?} is still pending, so no load balancer was created. Check that the \
+         domain uses DigitalOcean's name servers, and run the same command again to continue"
     )]
     Pending(String),
 }
@@ -95,7 +103,8 @@ pub(crate) fn propose_certificate(
     cluster_tag: &str,
     now: Timestamp,
 ) -> Result<WantedCertificate, CertificateError> {
-    let covering = all.iter().filter(|it| it.is_managed && domains.iter().all(|domain| it.covers(domain)));
+    let covering =
+        all.iter().filter(|it| it.is_managed && domains.iter().all(|domain| it.covers(domain)));
     let usable = covering.clone().filter(|certificate| certificate.is_usable(now));
     if let Some(certificate) = usable.max_by_key(|certificate| certificate.expires_at) {
         return Ok(Wanted::Found(certificate.clone()));
@@ -105,7 +114,8 @@ pub(crate) fn propose_certificate(
     let name = resource_name(cluster_tag, "cert");
     let domains = without_redundant(domains);
     for certificate in covering {
-        let is_same_order = certificate.name.starts_with(&name) && certificate.domains.len() == domains.len();
+        let is_same_order =
+            certificate.name.starts_with(&name) && certificate.domains.len() == domains.len();
         if is_same_order && certificate.state == CertificateState::Failed {
             return Err(CertificateError::failed(certificate));
         }
@@ -117,7 +127,9 @@ pub(crate) fn propose_certificate(
 }
 
 fn find_named<'a>(all: &'a [AccountCertificate], name: &str) -> Option<&'a AccountCertificate> {
-    all.iter().filter(|certificate| certificate.is_called(name)).max_by_key(|certificate| certificate.expires_at)
+    all.iter()
+        .filter(|certificate| certificate.is_called(name))
+        .max_by_key(|certificate| certificate.expires_at)
 }
 
 /// Orders the certificate if it is missing, and returns it once it is issued.
@@ -150,16 +162,23 @@ async fn order(
     if error.may_have_succeeded() {
         return Ok(search(client, report, &error, || find_order(client, new)).await?);
     }
-    if matches!(error.kind, CloudErrorKind::Rejected | CloudErrorKind::NotFound) && error.status != Some(403) {
+    if matches!(error.kind, CloudErrorKind::Rejected | CloudErrorKind::NotFound)
+        && error.status != Some(403)
+    {
         // The order of another run may have taken the name.
         return find_order(client, new).await?.ok_or(CertificateError::Rejected(error));
     }
     Err(error.into())
 }
 
-async fn find_order(client: &Client, new: &NewCertificate) -> Result<Option<AccountCertificate>, CloudError> {
+async fn find_order(
+    client: &Client,
+    new: &NewCertificate,
+) -> Result<Option<AccountCertificate>, CloudError> {
     let all = client.certificates().await?;
-    Ok(all.into_iter().find(|it| it.name == new.name && new.domains.iter().all(|domain| it.covers(domain))))
+    Ok(all
+        .into_iter()
+        .find(|it| it.name == new.name && new.domains.iter().all(|domain| it.covers(domain))))
 }
 
 async fn wait_until_issued(
@@ -186,7 +205,10 @@ async fn wait_until_issued(
         }
         if waited >= next_report {
             let left = format_duration(ISSUE_TIMEOUT.saturating_sub(waited));
-            report(&format!("Waiting up to {left} for Let's Encrypt to issue {}", certificate.name));
+            report(&format!(
+                "Waiting up to {left} for Let's Encrypt to issue {}",
+                certificate.name
+            ));
             next_report = waited + REPORT_INTERVAL;
         }
         delays.wait().await;
@@ -194,9 +216,14 @@ async fn wait_until_issued(
 }
 
 /// Reads a certificate again, which may have a new ID by now. Returns `None` while reads are late.
-async fn refresh(client: &Client, known: &AccountCertificate) -> Result<Option<AccountCertificate>, CloudError> {
+async fn refresh(
+    client: &Client,
+    known: &AccountCertificate,
+) -> Result<Option<AccountCertificate>, CloudError> {
     match client.account_certificate(&known.id).await {
-        Err(error) if error.is_not_found() => Ok(find_named(&client.certificates().await?, &known.name).cloned()),
+        Err(error) if error.is_not_found() => {
+            Ok(find_named(&client.certificates().await?, &known.name).cloned())
+        }
         current => current.map(Some),
     }
 }

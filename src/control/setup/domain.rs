@@ -7,7 +7,10 @@ const MAX_LABEL_BYTES: usize = 63;
 pub(crate) enum DomainError {
     #[error("write an international domain in its ASCII form, with xn--")]
     NotAscii,
-    #[error("expected a domain such as shop.example.com or *.example.com, without https://, port or path")]
+    #[error(
+        "expected a domain such as shop.example.com or *.example.com, without https://, port or \
+         path"
+    )]
     Invalid,
 }
 
@@ -57,7 +60,17 @@ mod tests {
     #[test]
     fn only_names_that_a_certificate_can_have_are_domains() {
         assert_eq!(parse_domain("*.Example.COM.").unwrap(), "*.example.com");
-        for text in ["", "shop", "*.com", "a.*.com", "a..com", "-a.com", "https://a.com", "a.com:443", "192.0.2.1"] {
+        for text in [
+            "",
+            "shop",
+            "*.com",
+            "a.*.com",
+            "a..com",
+            "-a.com",
+            "https://a.com",
+            "a.com:443",
+            "192.0.2.1",
+        ] {
             assert_eq!(parse_domain(text), Err(DomainError::Invalid), "{text}");
         }
         assert_eq!(parse_domain("bücher.example"), Err(DomainError::NotAscii));

@@ -43,11 +43,17 @@ impl Inventory {
                 members => members,
             }
         };
-        let lists =
-            future::try_join4(cloud.all_droplets(), cloud.load_balancers(), cloud.snapshots(), pool_members).await?;
+        let lists = future::try_join4(
+            cloud.all_droplets(),
+            cloud.load_balancers(),
+            cloud.snapshots(),
+            pool_members,
+        )
+        .await?;
         let (mut droplets, load_balancers, mut snapshots, pool_members) = lists;
         droplets.stable_sort_by_key(|droplet| (droplet.created_at, droplet.id));
-        let (global, load_balancers) = load_balancers.into_iter().partition(LoadBalancer::is_global);
+        let (global, load_balancers) =
+            load_balancers.into_iter().partition(LoadBalancer::is_global);
         snapshots.stable_sort_by_key(|image| std::cmp::Reverse((image.created_at, image.id)));
         Ok((Self { droplets, load_balancers, snapshots, pool_members }, global))
     }
@@ -68,7 +74,8 @@ impl Inventory {
 
     /// Returns the snapshots of a droplet that are available in its region, newest first.
     pub fn snapshots_of(&self, droplet: &Droplet) -> impl Iterator<Item = &Image> {
-        let is_there = |image: &&Image| image.regions.is_empty() || image.regions.contains(&droplet.region);
+        let is_there =
+            |image: &&Image| image.regions.is_empty() || image.regions.contains(&droplet.region);
         self.snapshots.iter().filter(|image| image.droplet == Some(droplet.id)).filter(is_there)
     }
 }
@@ -76,22 +83,28 @@ impl Inventory {
 impl Configured {
     /// Returns the name of the cluster that a droplet belongs to.
     pub fn cluster_of(&self, droplet: &Droplet) -> Option<&str> {
-        self.tags.iter().position(|tag| droplet.has_tag(tag)).map(|index| self.names[index].as_str())
+        self.tags
+            .iter()
+            .position(|tag| droplet.has_tag(tag))
+            .map(|index| self.names[index].as_str())
     }
 }
 
-/// Returns true if a load balancer has this droplet, even if that is off or was taken out of its cluster's own one.
+/// Returns true if a load balancer has this droplet, even if that is off or was taken out of its
+/// cluster's own one.
 pub fn is_member(balancer: &LoadBalancer, droplet: &Droplet) -> bool {
     match &balancer.membership {
         Membership::ById => balancer.has(droplet.id),
         Membership::ByTag(tag) => {
-            droplet.has_tag(tag) || tag.strip_prefix(SERVING).is_some_and(|cluster| droplet.has_tag(cluster))
+            droplet.has_tag(tag)
+                || tag.strip_prefix(SERVING).is_some_and(|cluster| droplet.has_tag(cluster))
         }
     }
 }
 
 /// Returns true if a droplet can be the base of a new cluster: no other program created it.
 pub fn is_manual(droplet: &Droplet) -> bool {
-    let is_managed = |tag: &String| owning_cluster(tag).is_some() || tag == "k8s" || tag.starts_with("k8s:");
+    let is_managed =
+        |tag: &String| owning_cluster(tag).is_some() || tag == "k8s" || tag.starts_with("k8s:");
     !droplet.tags.iter().any(is_managed)
 }

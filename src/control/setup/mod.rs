@@ -1,7 +1,9 @@
-//! Turns an account into a cluster that dropscale can scale. `inventory` reads the account, `proposal` derives a cluster from it,
-//! and `steps` says what is missing. `builder` creates that, with `snapshot` for the longest step. `undo` removes the cluster's tags.
+//! Turns an account into a cluster that dropscale can scale. `inventory` reads the account,
+//! `proposal` derives a cluster from it, and `steps` says what is missing. `builder` creates that,
+//! with `snapshot` for the longest step. `undo` removes the cluster's tags.
 //!
-//! Nothing is remembered between runs. An interrupted run can be repeated because each one starts from what exists.
+//! Nothing is remembered between runs. An interrupted run can be repeated because each one starts
+//! from what exists.
 
 mod builder;
 mod ceiling;

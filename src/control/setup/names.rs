@@ -18,15 +18,22 @@ pub fn resource_name(tag: &str, kind: &str) -> String {
 /// Returns the name, with a number if it is taken.
 pub fn unused(name: &str, is_taken: impl Fn(&str) -> bool) -> String {
     let numbered = (2..).map(|number| format!("{name}-{number}"));
-    std::iter::once(name.to_owned()).chain(numbered).find(|name| !is_taken(name)).unwrap_or_default()
+    std::iter::once(name.to_owned())
+        .chain(numbered)
+        .find(|name| !is_taken(name))
+        .unwrap_or_default()
 }
 
 /// Returns a prefix for the names of clones. The base droplet must not look like one of them.
 pub fn clone_prefix(tag: &str, base: &str, is_taken: impl Fn(&str) -> bool) -> String {
-    let is_valid = |prefix: &str| check_prefix(prefix).is_ok() && clone_number(prefix, base).is_none();
+    let is_valid =
+        |prefix: &str| check_prefix(prefix).is_ok() && clone_number(prefix, base).is_none();
     let plain: String = tag.chars().filter(char::is_ascii_alphanumeric).take(30).collect();
     let candidates = [tag.to_owned(), plain.clone(), format!("{plain}auto")];
-    candidates.into_iter().find(|prefix| is_valid(prefix) && !is_taken(prefix)).unwrap_or_else(|| "auto".to_owned())
+    candidates
+        .into_iter()
+        .find(|prefix| is_valid(prefix) && !is_taken(prefix))
+        .unwrap_or_else(|| "auto".to_owned())
 }
 
 #[cfg(test)]
@@ -35,9 +42,13 @@ mod tests {
 
     #[test]
     fn names_are_derived_from_the_base_droplet() {
-        for (droplet, name) in
-            [("web-1", "web"), ("web-base", "web"), ("shop.example.com", "shop"), ("web", "web"), ("42", "cluster")]
-        {
+        for (droplet, name) in [
+            ("web-1", "web"),
+            ("web-base", "web"),
+            ("shop.example.com", "shop"),
+            ("web", "web"),
+            ("42", "cluster"),
+        ] {
             assert_eq!(stem(droplet), name);
         }
         assert_eq!(unused("web", |name| name == "web" || name == "web-2"), "web-3");

@@ -1,5 +1,5 @@
-//! Takes a snapshot of the base droplet, which can take more than an hour. A droplet that is powered off for it gets a
-//! tag before, so that any later run can power it on again.
+//! Takes a snapshot of the base droplet, which can take more than an hour. A droplet that is
+//! powered off for it gets a tag before, so that any later run can power it on again.
 
 use std::time::Duration;
 
@@ -8,7 +8,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::builder::{ClusterBuilder, Delays, SetupError, search};
 use crate::io::cloud::{ActionId, ActionStatus, CloudError, DropletAction, DynCloud};
-use crate::model::cluster::{Droplet, DropletId, DropletStatus, Image, elapsed, format_duration, power_on_tag};
+use crate::model::cluster::{
+    Droplet, DropletId, DropletStatus, Image, elapsed, format_duration, power_on_tag,
+};
 
 /// How long DigitalOcean takes for a snapshot.
 pub const SNAPSHOT_TIME: &str = crate::control::scaling::SNAPSHOT_TIME;
@@ -29,19 +31,30 @@ pub(crate) struct SnapshotTaker<'a, R: ?Sized> {
 }
 
 impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
-    /// Takes a snapshot. Unless one that exists or is being taken may be reused, it shows the droplet as it is now.
-    pub async fn take(&self, droplet: &Droplet, name: &str, may_reuse: bool) -> Result<Image, SetupError> {
+    /// Takes a snapshot. Unless one that exists or is being taken may be reused, it shows the
+    /// droplet as it is now.
+    pub async fn take(
+        &self,
+        droplet: &Droplet,
+        name: &str,
+        may_reuse: bool,
+    ) -> Result<Image, SetupError> {
         let mut earlier = None;
         let mut started_at = self.cloud.clock().now();
         let mut delays = Delays::default();
         let (action, name) = loop {
             let before = self.snapshot_actions(droplet.id).await?;
-            if let Some(running) = before.iter().find(|action| action.status == ActionStatus::InProgress) {
+            if let Some(running) =
+                before.iter().find(|action| action.status == ActionStatus::InProgress)
+            {
                 if may_reuse {
                     // It can have any name.
                     break (running.id, None);
                 }
-                (self.report)(&format!("Waiting for another snapshot of {} to finish", droplet.name));
+                (self.report)(&format!(
+                    "Waiting for another snapshot of {} to finish",
+                    droplet.name
+                ));
                 match self.wait_for_snapshot(droplet.id, running.id).await {
                     Ok(()) | Err(SetupError::SnapshotFailed) => delays.wait().await,
                     Err(error) => return Err(error),
@@ -49,26 +62,34 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
                 started_at = self.cloud.clock().now();
                 continue;
             }
-            // The snapshot of an interrupted run may have been finished while the user confirmed this one.
+            // The snapshot of an interrupted run may have been finished while the user confirmed
+            // this one.
             earlier = self.newest_snapshot(droplet.id, Some(name)).await?;
             if let Some(image) = earlier.take_if(|_| may_reuse) {
                 return Ok(image);
             }
             match self.cloud.take_snapshot(droplet.id, name).await {
                 Err(error) if error.may_have_succeeded() => {
-                    let is_new = |action: &DropletAction| !before.iter().any(|known| known.id == action.id);
-                    let find = || async { Ok(self.snapshot_actions(droplet.id).await?.into_iter().find(is_new)) };
+                    let is_new =
+                        |action: &DropletAction| !before.iter().any(|known| known.id == action.id);
+                    let find = || async {
+                        Ok(self.snapshot_actions(droplet.id).await?.into_iter().find(is_new))
+                    };
                     break (search(self.cloud, self.report, &error, find).await?.id, Some(name));
                 }
                 // A droplet can be off before its shutdown has ended.
-                Err(error) if error.is_transient() && elapsed(started_at, self.cloud.clock().now()) < BUSY_TIMEOUT => {
+                Err(error)
+                    if error.is_transient()
+                        && elapsed(started_at, self.cloud.clock().now()) < BUSY_TIMEOUT =>
+                {
                     delays.wait().await;
                 }
                 action => break (action?, Some(name)),
             }
         };
         (self.report)(&format!(
-            "Taking a snapshot of {}. This takes {SNAPSHOT_TIME}. If it is interrupted, run the same command again",
+            "Taking a snapshot of {}. This takes {SNAPSHOT_TIME}. If it is interrupted, run the \
+             same command again",
             droplet.name
         ));
         self.wait_for_snapshot(droplet.id, action).await?;
@@ -85,8 +106,14 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
     }
 
     /// Returns the newest snapshot of a droplet, of those with this name if there is one.
-    async fn newest_snapshot(&self, droplet: DropletId, name: Option<&str>) -> Result<Option<Image>, CloudError> {
-        let is_wanted = |image: &Image| image.droplet == Some(droplet) && name.is_none_or(|name| image.name == name);
+    async fn newest_snapshot(
+        &self,
+        droplet: DropletId,
+        name: Option<&str>,
+    ) -> Result<Option<Image>, CloudError> {
+        let is_wanted = |image: &Image| {
+            image.droplet == Some(droplet) && name.is_none_or(|name| image.name == name)
+        };
         let all = self.cloud.snapshots().await?;
         Ok(all.into_iter().filter(is_wanted).max_by_key(|image| (image.created_at, image.id)))
     }
@@ -98,19 +125,28 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
     }
 
     /// Waits until a snapshot has been taken. Reports every 30 seconds how long that has taken.
-    async fn wait_for_snapshot(&self, droplet: DropletId, action: ActionId) -> Result<(), SetupError> {
+    async fn wait_for_snapshot(
+        &self,
+        droplet: DropletId,
+        action: ActionId,
+    ) -> Result<(), SetupError> {
         let started_at = self.cloud.clock().now();
         let (mut delays, mut next_report) = (Delays::default(), REPORT_INTERVAL);
         loop {
             match self.cloud.action(droplet, action).await {
                 Ok(action) if action.status == ActionStatus::Completed => return Ok(()),
-                Ok(action) if action.status == ActionStatus::Errored => return Err(SetupError::SnapshotFailed),
+                Ok(action) if action.status == ActionStatus::Errored => {
+                    return Err(SetupError::SnapshotFailed);
+                }
                 Err(error) if !error.is_transient() => return Err(error.into()),
                 _ => delays.wait().await,
             }
             let duration = elapsed(started_at, self.cloud.clock().now());
             if duration >= next_report {
-                (self.report)(&format!("Still taking the snapshot after {}", format_duration(duration)));
+                (self.report)(&format!(
+                    "Still taking the snapshot after {}",
+                    format_duration(duration)
+                ));
                 next_report = duration + REPORT_INTERVAL;
             }
         }
@@ -120,7 +156,8 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
 impl SetupError {
     /// Says why the snapshot of a release is missing, and what to do.
     pub(crate) fn explain_for_release(&self, command: &str) -> String {
-        let later = format!("Nothing was released. If the snapshot appears, `{command}` releases it");
+        let later =
+            format!("Nothing was released. If the snapshot appears, `{command}` releases it");
         match self {
             Self::Cloud(error) if !error.is_transient() => error.explain(),
             Self::Cloud(error) => format!("{error}. {later}"),
@@ -136,7 +173,8 @@ impl ClusterBuilder<'_> {
         SnapshotTaker { cloud: self.cloud, report: self.report }.take(droplet, name, true).await
     }
 
-    /// Shuts a droplet down and takes a snapshot. Powers the droplet on again, whatever fails, and as soon as `stop` is cancelled.
+    /// Shuts a droplet down and takes a snapshot. Powers the droplet on again, whatever fails, and
+    /// as soon as `stop` is cancelled.
     pub(super) async fn take_snapshot_while_off(
         &self,
         droplet: &Droplet,
@@ -177,7 +215,8 @@ impl ClusterBuilder<'_> {
         Ok(())
     }
 
-    /// Powers a droplet on and removes the tag that asks for it. Retries until it succeeds, unless the API refuses it.
+    /// Powers a droplet on and removes the tag that asks for it. Retries until it succeeds, unless
+    /// the API refuses it.
     pub async fn power_on(&self, droplet: &Droplet) -> Result<(), SetupError> {
         self.say(&format!("Powering {} on", droplet.name));
         let mut delays = Delays::default();
@@ -185,9 +224,15 @@ impl ClusterBuilder<'_> {
             match self.try_power_on(droplet.id).await {
                 Ok(true) => return Ok(self.cloud.delete_tag(&power_on_tag(droplet.id)).await?),
                 Ok(false) => {}
-                Err(error) if error.is_transient() => tracing::info!(%error, "cannot power the droplet on yet"),
+                Err(error) if error.is_transient() => {
+                    tracing::info!(%error, "cannot power the droplet on yet")
+                }
                 Err(error) => {
-                    return Err(SetupError::StillOff { name: droplet.name.clone(), id: droplet.id, error });
+                    return Err(SetupError::StillOff {
+                        name: droplet.name.clone(),
+                        id: droplet.id,
+                        error,
+                    });
                 }
             }
             delays.wait().await;
@@ -208,7 +253,9 @@ impl ClusterBuilder<'_> {
     }
 }
 
-/// Returns true if a droplet that is still on may be shutting down because of this action, its latest.
+/// Returns true if a droplet that is still on may be shutting down because of this action, its
+/// latest.
 fn is_going_off(action: &DropletAction, now: Timestamp) -> bool {
-    ["shutdown", "power_off"].contains(&action.kind.as_str()) && elapsed(action.started_at, now) < SHUTDOWN_TIMEOUT
+    ["shutdown", "power_off"].contains(&action.kind.as_str())
+        && elapsed(action.started_at, now) < SHUTDOWN_TIMEOUT
 }

@@ -5,7 +5,8 @@ use super::proposal::{Proposal, Wanted};
 use crate::io::cloud::{ApiRequest, NewLoadBalancer};
 use crate::model::cluster::{Droplet, LoadBalancer, Membership, RETIRED_TAG, SERVING};
 
-/// The price of a regional load balancer with one node, in dollars per month. The API does not report it.
+/// The price of a regional load balancer with one node, in dollars per month. The API does not
+/// report it.
 const BALANCER_MONTHLY: f64 = 12.0;
 
 /// The price of a snapshot, in dollars per GB and month.
@@ -36,9 +37,12 @@ pub enum SetupStep<'a> {
 }
 
 impl Proposal {
-    /// Returns true if the base droplet must be added to the load balancer. This is unnecessary if that selects the cluster's tag.
+    /// Returns true if the base droplet must be added to the load balancer. This is unnecessary if
+    /// that selects the cluster's tag.
     pub(super) fn must_attach_to(&self, balancer: &LoadBalancer) -> bool {
-        !is_member(balancer, &self.base) && !balancer.selects(&self.tag) && !self.base.has_tag(RETIRED_TAG)
+        !is_member(balancer, &self.base)
+            && !balancer.selects(&self.tag)
+            && !self.base.has_tag(RETIRED_TAG)
     }
 
     /// Returns true if the load balancer is missing, or looks as an interrupted run leaves it.
@@ -46,7 +50,9 @@ impl Proposal {
         let Wanted::Found(balancer) = &self.load_balancer else {
             return self.needs_load_balancer;
         };
-        balancer.selects(&format!("{SERVING}{}", self.tag)) && balancer.sends_to(&self.base) && self.others.is_empty()
+        balancer.selects(&format!("{SERVING}{}", self.tag))
+            && balancer.sends_to(&self.base)
+            && self.others.is_empty()
     }
 
     /// Returns what has to be done, the longest step last.
@@ -59,7 +65,10 @@ impl Proposal {
         match &self.load_balancer {
             _ if !self.needs_load_balancer => {}
             Wanted::Missing(new) => {
-                steps.extend((!base.has_tag(&new.tag)).then_some(SetupStep::Tag { droplet: base, tag: &new.tag }));
+                steps.extend(
+                    (!base.has_tag(&new.tag))
+                        .then_some(SetupStep::Tag { droplet: base, tag: &new.tag }),
+                );
                 steps.push(SetupStep::CreateLoadBalancer(new));
             }
             Wanted::Found(balancer) if self.must_attach_to(balancer) => {
@@ -78,10 +87,15 @@ impl SetupStep<'_> {
     pub fn describe(&self) -> String {
         match self {
             Self::Tag { droplet, tag } => format!("Tag {} with {tag}", droplet.name),
-            Self::CreateLoadBalancer(NewLoadBalancer { name, region, port, health_path, .. }) => format!(
-                "Create load balancer {name} in {region}. It sends requests to port {port} of droplets that answer GET {health_path}"
+            Self::CreateLoadBalancer(NewLoadBalancer {
+                name, region, port, health_path, ..
+            }) => format!(
+                "Create load balancer {name} in {region}. It sends requests to port {port} of \
+                 droplets that answer GET {health_path}"
             ),
-            Self::Attach { droplet, balancer } => format!("Add {} to load balancer {}", droplet.name, balancer.name),
+            Self::Attach { droplet, balancer } => {
+                format!("Add {} to load balancer {}", droplet.name, balancer.name)
+            }
             Self::TakeSnapshot { droplet, name, power_off: false } => {
                 format!("Take snapshot {name} of {} while it runs", droplet.name)
             }
@@ -96,7 +110,9 @@ impl SetupStep<'_> {
         match self {
             Self::Tag { .. } | Self::Attach { .. } => 0.0,
             Self::CreateLoadBalancer(_) => BALANCER_MONTHLY,
-            Self::TakeSnapshot { droplet, .. } => droplet.size.disk_gib as f64 * SNAPSHOT_MONTHLY_PER_GB,
+            Self::TakeSnapshot { droplet, .. } => {
+                droplet.size.disk_gib as f64 * SNAPSHOT_MONTHLY_PER_GB
+            }
         }
     }
 
@@ -121,7 +137,11 @@ impl SetupStep<'_> {
             Self::TakeSnapshot { droplet, name, power_off } => {
                 let snapshot = ApiRequest::take_snapshot(droplet.id, name);
                 if *power_off {
-                    vec![ApiRequest::shut_down(droplet.id), snapshot, ApiRequest::power_on(droplet.id)]
+                    vec![
+                        ApiRequest::shut_down(droplet.id),
+                        snapshot,
+                        ApiRequest::power_on(droplet.id),
+                    ]
                 } else {
                     vec![snapshot]
                 }

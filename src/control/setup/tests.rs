@@ -1,10 +1,15 @@
 //! What is proposed for different accounts.
 
 use super::{Configured, Inventory, Proposal, ProposalError, Wanted, Wishes, propose};
-use crate::model::cluster::{Droplet, DropletId, Image, LoadBalancer, LoadBalancerId, Membership, ownership_tag};
+use crate::model::cluster::{
+    Droplet, DropletId, Image, LoadBalancer, LoadBalancerId, Membership, ownership_tag,
+};
 
 fn droplet(id: u64, name: &str, tags: &[&str]) -> Droplet {
-    Droplet { tags: tags.iter().map(|tag| (*tag).to_owned()).collect(), ..Droplet::example(id, name) }
+    Droplet {
+        tags: tags.iter().map(|tag| (*tag).to_owned()).collect(),
+        ..Droplet::example(id, name)
+    }
 }
 
 fn balancer(name: &str, membership: Membership, members: &[u64]) -> LoadBalancer {
@@ -40,7 +45,11 @@ fn the_droplets_behind_a_load_balancer_are_one_cluster() {
         ..Inventory::default()
     };
     let found = proposal(&inventory);
-    assert_eq!((found.base.name.as_str(), found.others.len()), ("app-2", 1), "the one with a snapshot");
+    assert_eq!(
+        (found.base.name.as_str(), found.others.len()),
+        ("app-2", 1),
+        "the one with a snapshot"
+    );
     assert_eq!(found.tag, "app", "the database does not have this tag");
     assert_eq!(found.snapshot, Wanted::Found(inventory.snapshots[0].clone()));
     assert!(found.steps(false).is_empty(), "{:?}", found.steps(false));
@@ -78,10 +87,14 @@ fn a_droplet_that_is_off_still_belongs_to_its_load_balancer() {
     droplets[0].status = crate::model::cluster::DropletStatus::Off;
     let load_balancers = vec![balancer("web-lb", Membership::ByTag("web".to_owned()), &[])];
     let inventory = Inventory { droplets, load_balancers, ..Inventory::default() };
-    assert_eq!(proposal(&inventory).load_balancer, Wanted::Found(inventory.load_balancers[0].clone()));
+    assert_eq!(
+        proposal(&inventory).load_balancer,
+        Wanted::Found(inventory.load_balancers[0].clone())
+    );
 }
 
-/// With another prefix, this machine and the one that created the clones would not respect each other's locks.
+/// With another prefix, this machine and the one that created the clones would not respect each
+/// other's locks.
 #[test]
 fn a_cluster_that_another_machine_manages_keeps_its_clone_prefix() {
     let clones = [ownership_tag("web:eu", "other"), ownership_tag("web", "node")];
@@ -98,7 +111,11 @@ fn a_cluster_that_another_machine_manages_keeps_its_clone_prefix() {
 #[test]
 fn clones_and_configured_clusters_are_never_the_base_of_another_one() {
     let clone = ownership_tag("web", "web");
-    let droplets = vec![droplet(1, "web-1", &["web"]), droplet(2, "web001", &["web", &clone]), droplet(3, "db", &[])];
+    let droplets = vec![
+        droplet(1, "web-1", &["web"]),
+        droplet(2, "web001", &["web", &clone]),
+        droplet(3, "db", &[]),
+    ];
     let inventory = Inventory { droplets, ..Inventory::default() };
     let web = || vec!["web".to_owned()];
     let configured = Configured { names: web(), tags: web(), prefixes: web() };

@@ -11,8 +11,8 @@ use crate::control::scaling::{Lease, Nonces, OperationError};
 use crate::io::cloud::{CloudError, CloudErrorKind, ConsistentCloud, DynCloud, TagSummary};
 use crate::io::hook::Hooks;
 use crate::model::cluster::{
-    ClusterSpec, Database, Firewall, LoadBalancer, Observation, Presence, Role, Tag, TagValue, elapsed,
-    format_duration, format_time_left, plural,
+    ClusterSpec, Database, Firewall, LoadBalancer, Observation, Presence, Role, Tag, TagValue,
+    elapsed, format_duration, format_time_left, plural,
 };
 use crate::model::policy::Refusal;
 use crate::util::sort::Sort;
@@ -24,7 +24,9 @@ pub enum UndoError {
     Refused(#[from] Refusal),
     #[error("an operation is unfinished. Finish it first with `dropscale doctor --fix`")]
     Unfinished,
-    #[error("a release is running. Wait for its end, or roll it back with `dropscale deploy --undo`")]
+    #[error(
+        "a release is running. Wait for its end, or roll it back with `dropscale deploy --undo`"
+    )]
     Releasing,
     #[error(
         "{host} was last seen autoscaling this cluster {} ago, and may still do so. Stop dropscale there, and any timer that starts \
@@ -79,7 +81,8 @@ struct TagUsers<'a> {
 }
 
 impl TagRemoval {
-    /// Reads the cluster and lists its tags. `has_twin` says that another configured cluster has the same prefix.
+    /// Reads the cluster and lists its tags. `has_twin` says that another configured cluster has
+    /// the same prefix.
     pub async fn plan(
         cloud: Arc<dyn DynCloud>,
         hooks: Arc<dyn Hooks>,
@@ -93,7 +96,8 @@ impl TagRemoval {
             return Err(Refusal::in_flight(lock, observation.at).into());
         }
         check(&observation, spec, keeps_clones)?;
-        let (tags, balancers, firewalls) = future::join3(cloud.tags(), cloud.load_balancers(), cloud.firewalls()).await;
+        let (tags, balancers, firewalls) =
+            future::join3(cloud.tags(), cloud.load_balancers(), cloud.firewalls()).await;
         let firewalls = match firewalls {
             Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => None,
             firewalls => Some(firewalls?),
@@ -112,7 +116,8 @@ impl TagRemoval {
             is_prefix_shared: has_twin || tags.iter().any(is_twin),
         };
         tags.retain(|tag| spec.is_named_by_prefix(&tag.name) || spec.is_named_by_tag(&tag.name));
-        // If this is interrupted, old records must not look like the current one, and no clone may outlive the version in use.
+        // If this is interrupted, old records must not look like the current one, and no clone may
+        // outlive the version in use.
         tags.stable_sort_by_key(|tag| (tag.droplets > 0, !spec.is_named_by_tag(&tag.name)));
         let (mut removed, mut kept) = (Vec::new(), Vec::new());
         for tag in tags {
@@ -124,7 +129,8 @@ impl TagRemoval {
         Ok(Self { observation, removed, kept, hooks })
     }
 
-    /// Removes the tags under the lock. Otherwise a clone that is being created could lose the tag that makes it ours.
+    /// Removes the tags under the lock. Otherwise a clone that is being created could lose the tag
+    /// that makes it ours.
     pub async fn carry_out(
         &self,
         cloud: &Arc<ConsistentCloud>,
@@ -132,7 +138,10 @@ impl TagRemoval {
         nonces: &Nonces,
     ) -> Result<(), UndoError> {
         // Without a base droplet, no operation can start.
-        let lease = self.observation.base.map(|base| Lease::new(Arc::clone(cloud), Arc::clone(spec), base, nonces()));
+        let lease = self
+            .observation
+            .base
+            .map(|base| Lease::new(Arc::clone(cloud), Arc::clone(spec), base, nonces()));
         let result = self.remove(cloud, spec, lease.as_ref()).await;
         if let Some(lease) = lease {
             lease.release().await;
@@ -149,10 +158,16 @@ impl TagRemoval {
         if let Some(lease) = lease {
             lease.acquire().await?;
         }
-        let current = observer(cloud.client(), &self.hooks, spec).with_writes_of(Arc::clone(cloud)).read().await?;
+        let current = observer(cloud.client(), &self.hooks, spec)
+            .with_writes_of(Arc::clone(cloud))
+            .read()
+            .await?;
         check(&current, spec, true)?;
         let state = |seen: &Observation| {
-            (seen.members.iter().map(|it| it.droplet.id).collect::<BTreeSet<_>>(), seen.release.clone())
+            (
+                seen.members.iter().map(|it| it.droplet.id).collect::<BTreeSet<_>>(),
+                seen.release.clone(),
+            )
         };
         if state(&current) != state(&self.observation) {
             return Err(UndoError::Changed);
@@ -163,7 +178,11 @@ impl TagRemoval {
                 lease.check().await?;
             }
             cloud.delete_tag(tag).await.map_err(|error| {
-                if error.is_unauthorized() { error.into() } else { UndoError::Failed(error.to_string()) }
+                if error.is_unauthorized() {
+                    error.into()
+                } else {
+                    UndoError::Failed(error.to_string())
+                }
             })?;
         }
         Ok(())
@@ -179,21 +198,41 @@ impl From<OperationError> for UndoError {
     }
 }
 
-fn observer(cloud: &Arc<dyn DynCloud>, hooks: &Arc<dyn Hooks>, spec: &Arc<ClusterSpec>) -> ClusterObserver {
-    ClusterObserver::new(Arc::clone(cloud), Arc::clone(hooks), Arc::clone(spec), MetricSelection::default())
+fn observer(
+    cloud: &Arc<dyn DynCloud>,
+    hooks: &Arc<dyn Hooks>,
+    spec: &Arc<ClusterSpec>,
+) -> ClusterObserver {
+    ClusterObserver::new(
+        Arc::clone(cloud),
+        Arc::clone(hooks),
+        Arc::clone(spec),
+        MetricSelection::default(),
+    )
 }
 
-fn check(observation: &Observation, spec: &ClusterSpec, keeps_clones: bool) -> Result<(), UndoError> {
+fn check(
+    observation: &Observation,
+    spec: &ClusterSpec,
+    keeps_clones: bool,
+) -> Result<(), UndoError> {
     observation.require_known_tags().map_err(Refusal::from)?;
     let clones = observation.members.iter().filter(|member| member.role == Role::Clone).count();
     if let Some(scaler) = observation.scaled_by() {
-        // A single run leaves the same tag as a service. A machine that still scales writes a deleted tag again.
-        let alive = observation.presences.iter().filter(|presence| presence.is_alive(observation.at));
+        // A single run leaves the same tag as a service. A machine that still scales writes a
+        // deleted tag again.
+        let alive =
+            observation.presences.iter().filter(|presence| presence.is_alive(observation.at));
         let tags = alive.map(|presence| presence.tag(&spec.clone_prefix)).collect();
-        Err(UndoError::Scaled { host: scaler.host.clone(), ago: elapsed(scaler.at, observation.at), tags })
+        Err(UndoError::Scaled {
+            host: scaler.host.clone(),
+            ago: elapsed(scaler.at, observation.at),
+            tags,
+        })
     } else if observation.releasing.is_some() {
         Err(UndoError::Releasing)
-    } else if observation.members.iter().any(|member| member.is_unfinished() || member.is_rolling()) {
+    } else if observation.members.iter().any(|member| member.is_unfinished() || member.is_rolling())
+    {
         Err(UndoError::Unfinished)
     } else if clones > 0 && !keeps_clones {
         Err(UndoError::Clones(clones))
@@ -204,19 +243,32 @@ fn check(observation: &Observation, spec: &ClusterSpec, keeps_clones: bool) -> R
 
 /// Returns true if a droplet outside the cluster has the tag.
 fn is_elsewhere(tag: &TagSummary, observation: &Observation) -> bool {
-    tag.droplets > observation.members.iter().filter(|member| member.droplet.has_tag(&tag.name)).count() as u64
+    tag.droplets
+        > observation.members.iter().filter(|member| member.droplet.has_tag(&tag.name)).count()
+            as u64
 }
 
 impl TagUsers<'_> {
-    fn reason_to_keep(&self, tag: &TagSummary, observation: &Observation, spec: &ClusterSpec) -> Option<KeptBecause> {
+    fn reason_to_keep(
+        &self,
+        tag: &TagSummary,
+        observation: &Observation,
+        spec: &ClusterSpec,
+    ) -> Option<KeptBecause> {
         let uses = |firewall: &&Firewall| {
-            firewall.tags.iter().chain(&firewall.rule_tags).any(|used| used.eq_ignore_ascii_case(&tag.name))
+            firewall
+                .tags
+                .iter()
+                .chain(&firewall.rule_tags)
+                .any(|used| used.eq_ignore_ascii_case(&tag.name))
         };
         if let Some(balancer) = self.balancers.iter().find(|balancer| balancer.selects(&tag.name)) {
             Some(KeptBecause::LoadBalancer(balancer.name.clone()))
         } else if let Some(firewall) = self.firewalls.iter().flatten().find(uses) {
             Some(KeptBecause::Firewall(firewall.name.clone()))
-        } else if let Some(database) = self.databases.iter().find(|database| database.trusts_tag(&tag.name)) {
+        } else if let Some(database) =
+            self.databases.iter().find(|database| database.trusts_tag(&tag.name))
+        {
             Some(KeptBecause::Database(database.name.clone()))
         } else if spec.is_named_by_tag(&tag.name) {
             // The other tags contain a time or a number, so no firewall is set up with them.

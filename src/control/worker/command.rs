@@ -17,7 +17,8 @@ pub enum Command {
     Run { cluster: usize, operation: Operation },
     /// Refreshes this cluster at the full rate, and the others less often.
     Focus { cluster: usize },
-    /// Says what is on the screen while the account or one of its groups has the focus. Only this gets metrics.
+    /// Says what is on the screen while the account or one of its groups has the focus. Only this
+    /// gets metrics.
     Show {
         droplets: Vec<DropletId>,
         /// The groups, the selected one first.

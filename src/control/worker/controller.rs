@@ -13,7 +13,9 @@ use super::upgrade::{Upgrade, adopt_former_clones};
 use crate::control::journal::{Journal, JournalWriter};
 use crate::control::next::{Goal, Situation};
 use crate::control::observe::{CachedMetrics, ClusterObserver, MetricSelection, Samples};
-use crate::control::scaling::{Nonces, delete_each_tag, expired_tags, has_recent_unused_tags, unused_tags};
+use crate::control::scaling::{
+    Nonces, delete_each_tag, expired_tags, has_recent_unused_tags, unused_tags,
+};
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::io::hook::Hooks;
 use crate::model::cluster::{ClusterSpec, LiveLoad, Metric, Observation, parse_releasing};
@@ -68,7 +70,8 @@ pub(crate) struct ClusterController {
 }
 
 impl ClusterController {
-    /// Returns a controller that also reads the metrics in `shown`. `range` is the period that the history covers.
+    /// Returns a controller that also reads the metrics in `shown`. `range` is the period that the
+    /// history covers.
     pub fn new(
         cloud: Arc<dyn DynCloud>,
         hooks: Arc<dyn Hooks>,
@@ -86,8 +89,9 @@ impl ClusterController {
             health_range,
             has_forecast: policy.forecast != ForecastMode::Off,
         };
-        let observer = ClusterObserver::new(Arc::clone(&cloud), hooks, Arc::clone(&spec), selection)
-            .with_custom_metrics(&policy.own_metrics);
+        let observer =
+            ClusterObserver::new(Arc::clone(&cloud), hooks, Arc::clone(&spec), selection)
+                .with_custom_metrics(&policy.own_metrics);
         let journal = Journal::new(&spec.name, cloud.clock().clone(), None);
         let mut controller = Self {
             spec,
@@ -123,19 +127,22 @@ impl ClusterController {
         Self { observer: self.observer.with_checks_beside_refresh(), ..self }
     }
 
-    /// Starts with the metrics of an earlier command, and gives the current ones to `save` after each evaluation.
+    /// Starts with the metrics of an earlier command, and gives the current ones to `save` after
+    /// each evaluation.
     #[must_use]
     pub(crate) fn with_cache(self, cache: CachedMetrics, save: SaveCache) -> Self {
         Self { observer: self.observer.with_cache(cache), save_cache: Some(save), ..self }
     }
 
-    /// Adopts the clones of version `2f7c62e` in the next evaluation, unless the policy only gives advice.
+    /// Adopts the clones of version `2f7c62e` in the next evaluation, unless the policy only gives
+    /// advice.
     #[must_use]
     pub fn with_upgrade(self, is_allowed: bool) -> Self {
         Self { must_upgrade: is_allowed && self.policy.mode != ScalingMode::Advise, ..self }
     }
 
-    /// Sets the metrics to read in addition to those of the policy, and the period that their history covers.
+    /// Sets the metrics to read in addition to those of the policy, and the period that their
+    /// history covers.
     pub fn show(&mut self, metrics: &[Metric], range: Duration) {
         let essential: Vec<Metric> = self.policy.metrics().collect();
         let others = metrics.iter().filter(|metric| !essential.contains(metric));
@@ -153,7 +160,8 @@ impl ClusterController {
         (self.observer.samples(), self.observer.range())
     }
 
-    /// Reads the cluster and decides. Changes nothing but the tags of clones that [`Self::with_upgrade`] adopts.
+    /// Reads the cluster and decides. Changes nothing but the tags of clones that
+    /// [`Self::with_upgrade`] adopts.
     pub fn evaluate(&mut self) -> BoxFuture<'_, Result<Evaluation, CloudError>> {
         Box::pin(async move {
             let mut observation = self.observer.observe().await?;
@@ -191,28 +199,40 @@ impl ClusterController {
             && self.policy.processor_metrics().is_empty()
     }
 
-    /// Adds the droplets outside the cluster to an evaluation, for an addition that a person requests. They count for the account's limit.
+    /// Adds the droplets outside the cluster to an evaluation, for an addition that a person
+    /// requests. They count for the account's limit.
     pub(crate) async fn count_other_droplets(&mut self, evaluation: &Evaluation) -> Evaluation {
         let mut observation = (*evaluation.observation).clone();
         Box::pin(self.observer.count_other_droplets(&mut observation)).await;
         Evaluation { observation: Arc::new(observation), ..evaluation.clone() }
     }
 
-    /// Reads what the start of a release is checked against. Like [`Self::evaluate`], but without metrics.
+    /// Reads what the start of a release is checked against. Like [`Self::evaluate`], but without
+    /// metrics.
     pub async fn read_for_release(&mut self) -> Result<Observation, CloudError> {
         let observation = self.observer.read_for_release().await?;
-        if self.prepare(&observation).await { self.observer.read_for_release().await } else { Ok(observation) }
+        if self.prepare(&observation).await {
+            self.observer.read_for_release().await
+        } else {
+            Ok(observation)
+        }
     }
 
-    /// Gives the journal the account, and adopts former clones. Returns true if that has changed the cluster.
+    /// Gives the journal the account, and adopts former clones. Returns true if that has changed
+    /// the cluster.
     async fn prepare(&mut self, observation: &Observation) -> bool {
         self.journal.set_account(observation.account_id.clone());
         if !self.must_upgrade {
             return false;
         }
-        let upgrade =
-            adopt_former_clones(&self.observer.cloud().strict(), &self.spec, observation, &self.journal, &self.nonces)
-                .await;
+        let upgrade = adopt_former_clones(
+            &self.observer.cloud().strict(),
+            &self.spec,
+            observation,
+            &self.journal,
+            &self.nonces,
+        )
+        .await;
         self.must_upgrade = upgrade == Upgrade::Delayed;
         upgrade == Upgrade::Complete { has_adopted: true }
     }
@@ -227,13 +247,18 @@ impl ClusterController {
             tags.extend(self.find_unused_tags(observation.at).await);
         }
         // The base droplet may have lost it a moment ago.
-        tags.retain(|tag| observation.releasing.is_none() || parse_releasing(&self.spec.clone_prefix, tag).is_none());
+        tags.retain(|tag| {
+            observation.releasing.is_none()
+                || parse_releasing(&self.spec.clone_prefix, tag).is_none()
+        });
         if tags.is_empty() {
             return;
         }
         match delete_each_tag(&*self.cloud, &tags).await {
             Ok(()) => tracing::debug!(?tags, "deleted expired tags"),
-            Err(error) => tracing::warn!(cluster = self.spec.name, "Cannot delete expired tags: {error}"),
+            Err(error) => {
+                tracing::warn!(cluster = self.spec.name, "Cannot delete expired tags: {error}")
+            }
         }
     }
 
@@ -247,7 +272,9 @@ impl ClusterController {
                     wait = spec.timing.longest_operation().max(policy.scaling_interval).min(wait);
                 }
             }
-            Err(error) => tracing::warn!(cluster = self.spec.name, "Cannot list the account's tags: {error}"),
+            Err(error) => {
+                tracing::warn!(cluster = self.spec.name, "Cannot list the account's tags: {error}")
+            }
         }
         self.next_tag_search = now.checked_add(wait).ok();
         tags
@@ -265,13 +292,20 @@ impl ClusterController {
         }
     }
 
-    /// Stops the machines that would add clones without `clone.prepare`, even before this one's first operation.
-    pub(super) fn demand_preparation(&self, observation: &Observation) -> Option<impl Future<Output = ()> + use<>> {
+    /// Stops the machines that would add clones without `clone.prepare`, even before this one's
+    /// first operation.
+    pub(super) fn demand_preparation(
+        &self,
+        observation: &Observation,
+    ) -> Option<impl Future<Output = ()> + use<>> {
         let (tag, base) = (self.observer.missing_preparation_tag()?.clone(), observation.base?);
         let (cloud, cluster) = (Arc::clone(self.observer.cloud()), self.spec.name.clone());
         Some(async move {
             if let Err(error) = cloud.add_tag(&tag, base).await {
-                tracing::debug!(cluster, "Cannot tell other machines about `clone.prepare`: {error}");
+                tracing::debug!(
+                    cluster,
+                    "Cannot tell other machines about `clone.prepare`: {error}"
+                );
             }
         })
     }

@@ -1,4 +1,5 @@
-//! Fetches more about one droplet than scaling needs. If part of it fails, older data is kept and the problem is shown.
+//! Fetches more about one droplet than scaling needs. If part of it fails, older data is kept and
+//! the problem is shown.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,11 +33,23 @@ const fn disk(series: DropletSeries, quantity: Quantity, name: &'static str) -> 
 }
 
 const fn memory(series: DropletSeries, label: &'static str, name: &'static str) -> DetailSource {
-    DetailSource { series, quantity: Quantity::Memory, label: Some(label), name, unit: Unit::Megabytes }
+    DetailSource {
+        series,
+        quantity: Quantity::Memory,
+        label: Some(label),
+        name,
+        unit: Unit::Megabytes,
+    }
 }
 
 const fn inbound(series: DropletSeries, label: &'static str, name: &'static str) -> DetailSource {
-    DetailSource { series, quantity: Quantity::Inbound, label: Some(label), name, unit: Unit::MegabitsPerSecond }
+    DetailSource {
+        series,
+        quantity: Quantity::Inbound,
+        label: Some(label),
+        name,
+        unit: Unit::MegabitsPerSecond,
+    }
 }
 
 const SOURCES: [DetailSource; 7] = [
@@ -70,17 +83,23 @@ impl DetailSource {
     }
 
     /// Returns the series that were fetched from this source earlier, and how far back they go.
-    fn find<'a>(&self, detail: &'a DropletDetail) -> impl Iterator<Item = (&'a LabelledSeries, Duration)> {
+    fn find<'a>(
+        &self,
+        detail: &'a DropletDetail,
+    ) -> impl Iterator<Item = (&'a LabelledSeries, Duration)> {
         let (quantity, label) = (self.quantity, self.label);
         let is_mine = move |series: &&LabelledSeries| {
             label.is_none_or(|label| series.labels.get(KIND).is_some_and(|kind| kind == label))
         };
         let groups = detail.series.iter().filter(move |group| group.quantity == quantity);
-        groups.flat_map(move |group| group.all.iter().filter(is_mine).map(|series| (series, group.range)))
+        groups.flat_map(move |group| {
+            group.all.iter().filter(is_mine).map(|series| (series, group.range))
+        })
     }
 }
 
-/// Fetches details of a droplet, with series of the last `range`. `before` is what was fetched earlier.
+/// Fetches details of a droplet, with series of the last `range`. `before` is what was fetched
+/// earlier.
 pub async fn fetch(
     cloud: &dyn DynCloud,
     droplet: DropletId,
@@ -106,12 +125,16 @@ pub async fn fetch(
         match response {
             Ok(series) => {
                 let series = series.into_iter().filter(|series| !series.samples.is_empty());
-                series.for_each(|series| add(&mut detail.series, &source, source.label(series), range));
+                series.for_each(|series| {
+                    add(&mut detail.series, &source, source.label(series), range)
+                });
             }
             Err(error) => {
                 failures.push((source.name, error));
                 let known = before.into_iter().flat_map(|before| source.find(before));
-                known.for_each(|(series, range)| add(&mut detail.series, &source, series.clone(), range));
+                known.for_each(|(series, range)| {
+                    add(&mut detail.series, &source, series.clone(), range)
+                });
             }
         }
     }
@@ -119,13 +142,23 @@ pub async fn fetch(
     detail
 }
 
-fn add(groups: &mut Vec<DetailSeries>, source: &DetailSource, series: LabelledSeries, range: Duration) {
+fn add(
+    groups: &mut Vec<DetailSeries>,
+    source: &DetailSource,
+    series: LabelledSeries,
+    range: Duration,
+) {
     match groups.last_mut().filter(|group| group.quantity == source.quantity) {
         Some(group) => {
             group.all.push(series);
             group.range = group.range.min(range);
         }
-        None => groups.push(DetailSeries { quantity: source.quantity, unit: source.unit, range, all: vec![series] }),
+        None => groups.push(DetailSeries {
+            quantity: source.quantity,
+            unit: source.unit,
+            range,
+            all: vec![series],
+        }),
     }
 }
 
@@ -156,11 +189,18 @@ mod tests {
 
     #[test]
     fn failures_of_the_same_kind_take_one_line() {
-        let error =
-            |kind| CloudError { kind, request: "GET /v2/x".to_owned(), status: None, message: "busy".to_owned() };
-        let limited = |ms| error(CloudErrorKind::RateLimited { retry_after: Some(Duration::from_millis(ms)) });
+        let error = |kind| CloudError {
+            kind,
+            request: "GET /v2/x".to_owned(),
+            status: None,
+            message: "busy".to_owned(),
+        };
+        let limited = |ms| {
+            error(CloudErrorKind::RateLimited { retry_after: Some(Duration::from_millis(ms)) })
+        };
         let scope = |scope| error(CloudErrorKind::MissingScope { scope });
-        let failures = [("a", limited(1)), ("b", scope("x:read")), ("c", limited(2)), ("d", scope("y:read"))];
+        let failures =
+            [("a", limited(1)), ("b", scope("x:read")), ("c", limited(2)), ("d", scope("y:read"))];
         let problems = describe(&failures);
         assert_eq!(problems.len(), 3, "{problems:?}");
         assert!(problems[0].starts_with("Cannot read a, c: "), "{problems:?}");

@@ -1,5 +1,5 @@
-//! Decides when to fetch the details of the droplet that is shown. They cost many requests, so they only use what scaling does
-//! not need.
+//! Decides when to fetch the details of the droplet that is shown. They cost many requests, so they
+//! only use what scaling does not need.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -75,12 +75,15 @@ impl DetailSchedule {
         if self.running.as_ref().is_some_and(|fetch| fetch.droplet == droplet) {
             return None;
         }
-        let due = self.fetched.get(&droplet).map(|f| if f.range == self.range { f.due } else { f.due_for_range });
+        let due = self
+            .fetched
+            .get(&droplet)
+            .map(|f| if f.range == self.range { f.due } else { f.due_for_range });
         Some(due.map_or(self.not_before, |due| due.max(self.not_before)))
     }
 
-    /// Fetches the details with `spawn`, and cancels the fetch for another droplet. If there are no requests to spare,
-    /// returns details that say so.
+    /// Fetches the details with `spawn`, and cancels the fetch for another droplet. If there are no
+    /// requests to spare, returns details that say so.
     pub fn start(
         &mut self,
         usage: Usage,
@@ -90,7 +93,8 @@ impl DetailSchedule {
         let known = self.fetched.get(&droplet).map(|fetched| Arc::clone(&fetched.detail));
         if let Err(reason) = detail_interval(REQUESTS, usage) {
             self.not_before = Instant::now() + RETRY_INTERVAL;
-            let known = known.map_or_else(|| DropletDetail::empty(droplet), |known| (*known).clone());
+            let known =
+                known.map_or_else(|| DropletDetail::empty(droplet), |known| (*known).clone());
             let problems = vec![format!("Details are not updated: {reason}")];
             return Some(Arc::new(DropletDetail { problems, ..known }));
         }
@@ -98,12 +102,18 @@ impl DetailSchedule {
         if let Some(other) = self.running.take() {
             other.job.abort();
         }
-        self.running = Some(Fetch { droplet, range: self.range, job: spawn(droplet, self.range, known) });
+        self.running =
+            Some(Fetch { droplet, range: self.range, job: spawn(droplet, self.range, known) });
         None
     }
 
     /// Takes fetched details. Returns them if the droplet is still inspected.
-    pub fn finish(&mut self, detail: DropletDetail, timing: &Timing, usage: Usage) -> Option<Arc<DropletDetail>> {
+    pub fn finish(
+        &mut self,
+        detail: DropletDetail,
+        timing: &Timing,
+        usage: Usage,
+    ) -> Option<Arc<DropletDetail>> {
         let droplet = detail.droplet;
         let fetch = self.running.take_if(|fetch| fetch.droplet == droplet)?;
         let now = Instant::now();
@@ -111,7 +121,8 @@ impl DetailSchedule {
         let (due, due_for_range) = (now + interval.max(timing.metrics_step), now + interval);
         let detail = Arc::new(detail);
         self.fetched.retain(|_, known| known.due > now);
-        let fetched = FetchedDetail { detail: Arc::clone(&detail), range: fetch.range, due, due_for_range };
+        let fetched =
+            FetchedDetail { detail: Arc::clone(&detail), range: fetch.range, due, due_for_range };
         self.fetched.insert(droplet, fetched);
         (self.droplet == Some(droplet)).then_some(detail)
     }
@@ -144,7 +155,9 @@ mod tests {
     }
 
     fn finish(schedule: &mut DetailSchedule, id: u64) -> bool {
-        schedule.finish(DropletDetail::empty(DropletId(id)), &Timing::default(), Usage::default()).is_some()
+        schedule
+            .finish(DropletDetail::empty(DropletId(id)), &Timing::default(), Usage::default())
+            .is_some()
     }
 
     #[tokio::test(start_paused = true)]

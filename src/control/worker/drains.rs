@@ -12,7 +12,8 @@ use crate::control::next::clones_to_drain;
 use crate::control::scaling::{DrainAnswer, ask_if_idle};
 use crate::model::cluster::{Droplet, DropletId, Observation};
 
-/// The commands that are running. Dropping this kills them, and the next controller starts them again.
+/// The commands that are running. Dropping this kills them, and the next controller starts them
+/// again.
 #[derive(Default)]
 pub(super) struct Drains {
     tasks: JoinSet<(Droplet, DrainAnswer)>,
@@ -53,8 +54,8 @@ impl ClusterController {
         errors.retain(|id, _| clones.iter().any(|clone| clone.droplet.id == *id));
         running.retain(|id, task| {
             // A command that waits for a droplet would not notice that it was powered off.
-            let is_needed =
-                !task.is_finished() && clones.iter().any(|clone| clone.droplet.id == *id && !clone.is_off());
+            let is_needed = !task.is_finished()
+                && clones.iter().any(|clone| clone.droplet.id == *id && !clone.is_off());
             if !is_needed {
                 task.abort();
             }
@@ -66,7 +67,9 @@ impl ClusterController {
             let hooks = Arc::clone(&self.observer.hooks);
             // After an error of the API, the next refresh asks again.
             let ask = async move {
-                let answer = ask_if_idle(&*cloud, &*hooks, &spec, &droplet).await.unwrap_or(DrainAnswer::Busy);
+                let answer = ask_if_idle(&*cloud, &*hooks, &spec, &droplet)
+                    .await
+                    .unwrap_or(DrainAnswer::Busy);
                 (droplet, answer)
             };
             running.entry(clone.droplet.id).or_insert_with(|| tasks.spawn(ask));
@@ -79,7 +82,8 @@ impl ClusterController {
         self.drains.errors.values()
     }
 
-    /// Waits this long for the commands. Returns as soon as all have ended, with true if a clone can be removed now.
+    /// Waits this long for the commands. Returns as soon as all have ended, with true if a clone
+    /// can be removed now.
     pub(crate) async fn wait_for_drains(&mut self, longest: Duration) -> bool {
         let (deadline, mut is_any_idle) = (Instant::now() + longest, false);
         while let Ok(Some(result)) = timeout_at(deadline, self.drains.tasks.join_next()).await {

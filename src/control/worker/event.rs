@@ -126,7 +126,8 @@ pub enum EventKind {
 impl EventKind {
     /// [`Self::DropletsRemoved`] is a warning, and this is the routine of a release or of scaling.
     pub(super) fn removed_elsewhere(droplets: &[DropletId], names: &str) -> Self {
-        let (droplet, was) = if let [only] = droplets { (Some(*only), "was") } else { (None, "were") };
+        let (droplet, was) =
+            if let [only] = droplets { (Some(*only), "was") } else { (None, "were") };
         let text = format!("{} {was} removed by another dropscale", describe(droplets, names));
         Self::Finding { level: Level::Done, droplet, text }
     }
@@ -136,15 +137,26 @@ impl EventKind {
         match self {
             Self::Finding { level, .. } => *level,
             // Another controller was faster.
-            Self::OperationEnded { kind, outcome: Outcome::Refused(_), .. } | Self::OperationRefused { kind, .. }
+            Self::OperationEnded { kind, outcome: Outcome::Refused(_), .. }
+            | Self::OperationRefused { kind, .. }
                 if kind.is_recovery() || *kind == OperationKind::REPLACE =>
             {
                 Level::Info
             }
-            Self::OperationEnded { kind, outcome: Outcome::Done(_), .. } if kind.only_starts_draining() => Level::Info,
+            Self::OperationEnded { kind, outcome: Outcome::Done(_), .. }
+                if kind.only_starts_draining() =>
+            {
+                Level::Info
+            }
             // The steps succeed, but the release has not.
-            Self::OperationEnded { kind, outcome: Outcome::Done(_), droplet } if kind.is_going_back() => {
-                if droplet.is_some() { Level::Info } else { Level::Warning }
+            Self::OperationEnded { kind, outcome: Outcome::Done(_), droplet }
+                if kind.is_going_back() =>
+            {
+                if droplet.is_some() {
+                    Level::Info
+                } else {
+                    Level::Warning
+                }
             }
             Self::OperationEnded { outcome: Outcome::Done(_), .. }
             | Self::Reconnected { .. }
@@ -176,7 +188,9 @@ impl EventKind {
         match self {
             Self::Finding { level, .. } => *level == Level::Info,
             // A step that stays impossible becomes a finding.
-            Self::OperationEnded { kind, outcome: Outcome::Refused(_), .. } => *kind == OperationKind::REPLACE,
+            Self::OperationEnded { kind, outcome: Outcome::Refused(_), .. } => {
+                *kind == OperationKind::REPLACE
+            }
             Self::Recommendation { decision, is_autoscaling } => {
                 let is_reported = |refusal: &Refusal| match refusal {
                     // A finding says the same.
@@ -208,10 +222,12 @@ impl EventKind {
             | Self::OperationRefused { droplet, .. }
             | Self::Finding { droplet, .. }
             | Self::FindingResolved { droplet, .. } => *droplet,
-            Self::DropletsAdded { droplets, .. } | Self::DropletsRemoved { droplets, .. } => match droplets[..] {
-                [droplet] => Some(droplet),
-                _ => None,
-            },
+            Self::DropletsAdded { droplets, .. } | Self::DropletsRemoved { droplets, .. } => {
+                match droplets[..] {
+                    [droplet] => Some(droplet),
+                    _ => None,
+                }
+            }
             Self::Recommendation { decision, .. } => decision.target(),
             _ => None,
         }
@@ -220,12 +236,20 @@ impl EventKind {
     /// Describes it in one line.
     pub fn text(&self) -> String {
         let text = match self {
-            Self::Autoscaling { on } => format!("Autoscaling is {}", if *on { "on" } else { "off" }),
+            Self::Autoscaling { on } => {
+                format!("Autoscaling is {}", if *on { "on" } else { "off" })
+            }
             Self::AutoscalingRefused(refusal) => format!("Autoscaling stays off: {refusal}"),
             Self::Recommendation { decision, is_autoscaling: true } => decision.to_string(),
-            Self::Recommendation { decision, .. } => format!("Autoscaling is off here. Recommended: {decision}"),
+            Self::Recommendation { decision, .. } => {
+                format!("Autoscaling is off here. Recommended: {decision}")
+            }
             Self::OperationStarted { kind, reason, .. } => {
-                format!("{} {}: {reason}", kind.name, if kind.removes_idle() { "continues" } else { "started" })
+                format!(
+                    "{} {}: {reason}",
+                    kind.name,
+                    if kind.removes_idle() { "continues" } else { "started" }
+                )
             }
             Self::OperationEnded { kind, outcome: Outcome::Done(text), .. }
                 if kind.is_of_release() || kind.is_of_pause() =>
@@ -233,7 +257,9 @@ impl EventKind {
                 text.clone()
             }
             // The step that rejects a version has done its job, and its text says what has failed.
-            Self::OperationEnded { kind, outcome: Outcome::Failed(text), .. } if *kind == OperationKind::REPLACE => {
+            Self::OperationEnded { kind, outcome: Outcome::Failed(text), .. }
+                if *kind == OperationKind::REPLACE =>
+            {
                 text.clone()
             }
             Self::OperationEnded { kind, outcome, .. } => {
@@ -245,20 +271,31 @@ impl EventKind {
                 };
                 format!("{} {result}: {}", kind.name, outcome.text())
             }
-            Self::OperationRefused { kind, refusal, .. } => format!("{} refused: {refusal}", kind.name),
+            Self::OperationRefused { kind, refusal, .. } => {
+                format!("{} refused: {refusal}", kind.name)
+            }
             Self::OperationDropped(kind) => {
                 format!("{} was not started. Confirm it again if you still want it", kind.name)
             }
             Self::OperationCrashed(error) => {
                 format!(
-                    "Internal error during an operation. Run `dropscale doctor --fix` to finish or undo it ({error})"
+                    "Internal error during an operation. Run `dropscale doctor --fix` to finish \
+                     or undo it ({error})"
                 )
             }
-            Self::TaskCrashed(error) => format!("Internal error. This cluster is refreshed again in 10s ({error})"),
+            Self::TaskCrashed(error) => {
+                format!("Internal error. This cluster is refreshed again in 10s ({error})")
+            }
             Self::Disconnected(error) => error.explain(),
-            Self::Reconnected { after } => format!("The cluster can be read again after {}", format_duration(*after)),
-            Self::DropletsAdded { droplets, names } => format!("{} joined the cluster", describe(droplets, names)),
-            Self::DropletsRemoved { droplets, names } => format!("{} left the cluster", describe(droplets, names)),
+            Self::Reconnected { after } => {
+                format!("The cluster can be read again after {}", format_duration(*after))
+            }
+            Self::DropletsAdded { droplets, names } => {
+                format!("{} joined the cluster", describe(droplets, names))
+            }
+            Self::DropletsRemoved { droplets, names } => {
+                format!("{} left the cluster", describe(droplets, names))
+            }
             Self::Configured => "The changed configuration applies now".to_owned(),
             Self::ConfigurationProblem(problem) => problem.clone(),
             Self::Scaled(entry) => entry.to_string(),
@@ -276,9 +313,14 @@ impl EventKind {
     }
 }
 
-/// Returns the name of a droplet, or the number of several with the names of the first and last ones.
+/// Returns the name of a droplet, or the number of several with the names of the first and last
+/// ones.
 fn describe(droplets: &[DropletId], names: &str) -> String {
-    if droplets.len() == 1 { names.to_owned() } else { format!("{} ({names})", plural(droplets.len(), "droplet")) }
+    if droplets.len() == 1 {
+        names.to_owned()
+    } else {
+        format!("{} ({names})", plural(droplets.len(), "droplet"))
+    }
 }
 
 impl Event {
@@ -305,12 +347,14 @@ impl Serialize for Event {
 }
 
 impl ClusterState {
-    /// Returns all events, the newest first. What others did, and what happened before the first refresh, is known from the scaling records
-    /// and from the load balancer.
+    /// Returns all events, the newest first. What others did, and what happened before the first
+    /// refresh, is known from the scaling records and from the load balancer.
     pub fn all_events(&self) -> impl Iterator<Item = Cow<'_, Event>> {
         let first = self.events.first().map(|event| event.at);
         let changes = changes(self.history.serving.samples());
-        let earlier = changes.filter(|change| first.is_none_or(|first| change.at < first) && !self.is_recorded(change));
+        let earlier = changes.filter(|change| {
+            first.is_none_or(|first| change.at < first) && !self.is_recorded(change)
+        });
         let recorded = self.log.iter().filter(|entry| !self.was_operating(entry.at)).map(|entry| {
             // These ids never collide with those of other events.
             let id = entry.at.as_millisecond().unsigned_abs() + 1;
@@ -323,19 +367,23 @@ impl ClusterState {
         all.into_iter()
     }
 
-    /// Returns true if an event is about a problem that still exists, or about the running operation.
+    /// Returns true if an event is about a problem that still exists, or about the running
+    /// operation.
     pub fn is_ongoing(&self, event: &Event) -> bool {
         match &event.kind {
             EventKind::Finding { droplet, level, .. } => {
-                // The text contains times, which have changed since. Without a droplet, it is about several, or about none.
+                // The text contains times, which have changed since. Without a droplet, it is about
+                // several, or about none.
                 let is_about = |finding: &Finding| droplet.is_none() || finding.droplet == *droplet;
                 let is_same = |finding: &Finding| finding.level() == *level && is_about(finding);
                 self.findings.iter().any(is_same)
             }
-            EventKind::Disconnected(_) => matches!(self.connection, ConnectionState::Failing { .. }),
-            EventKind::OperationStarted { .. } => {
-                self.running().is_some_and(|operation| operation.started_at.as_second() <= event.at.as_second() + 1)
+            EventKind::Disconnected(_) => {
+                matches!(self.connection, ConnectionState::Failing { .. })
             }
+            EventKind::OperationStarted { .. } => self.running().is_some_and(|operation| {
+                operation.started_at.as_second() <= event.at.as_second() + 1
+            }),
             _ => false,
         }
     }
@@ -351,7 +399,8 @@ impl ClusterState {
 
     /// Returns true if an operation of this process was running then.
     fn was_operating(&self, at: Timestamp) -> bool {
-        let mut known = self.events.iter().rev().filter(|event| event.at.as_second() <= at.as_second());
+        let mut known =
+            self.events.iter().rev().filter(|event| event.at.as_second() <= at.as_second());
         let state = known.find_map(|event| match event.kind {
             EventKind::OperationStarted { .. } => Some(true),
             EventKind::OperationEnded { .. } => Some(event.at.as_second() == at.as_second()),
@@ -361,10 +410,12 @@ impl ClusterState {
     }
 }
 
-/// Returns the changes in a number of droplets. Each is an event by itself, so that none changes when samples come and go.
+/// Returns the changes in a number of droplets. Each is an event by itself, so that none changes
+/// when samples come and go.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "numbers of droplets")]
 fn changes(counts: &[Sample]) -> impl Iterator<Item = Event> {
-    let steps = counts.windows(2).map(|pair| (pair[0].value as usize, pair[1].value as usize, pair[1].at));
+    let steps =
+        counts.windows(2).map(|pair| (pair[0].value as usize, pair[1].value as usize, pair[1].at));
     steps.filter(|(from, to, _)| from != to).map(|(from, to, at)| {
         // These ids never collide with those of recorded events, which start at 0.
         let id = at.as_millisecond().unsigned_abs();
@@ -416,11 +467,13 @@ mod tests {
 
     #[test]
     fn a_past_change_stays_when_older_samples_are_forgotten_and_newer_ones_arrive() {
-        let counts =
-            [6.0, 5.0, 4.0, 3.0].into_iter().zip(0..).map(|(value, minute)| Sample { at: at(minute * 60), value });
+        let counts = [6.0, 5.0, 4.0, 3.0]
+            .into_iter()
+            .zip(0..)
+            .map(|(value, minute)| Sample { at: at(minute * 60), value });
         let counts: Vec<Sample> = counts.collect();
-        let [before, after] =
-            [&counts[..3], &counts[1..]].map(|counts| changes(counts).find(|event| event.at == at(120)));
+        let [before, after] = [&counts[..3], &counts[1..]]
+            .map(|counts| changes(counts).find(|event| event.at == at(120)));
         assert!(before.is_some() && before == after, "{before:?}, {after:?}");
     }
 
@@ -435,7 +488,10 @@ mod tests {
 
     #[test]
     fn names_from_the_api_cannot_control_the_terminal() {
-        let event = EventKind::DropletsAdded { droplets: vec![DropletId(1)], names: "a\u{1b}[2J\nb".to_owned() };
+        let event = EventKind::DropletsAdded {
+            droplets: vec![DropletId(1)],
+            names: "a\u{1b}[2J\nb".to_owned(),
+        };
         assert_eq!(event.text(), "a[2J b joined the cluster");
     }
 }

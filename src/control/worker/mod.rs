@@ -1,9 +1,11 @@
-//! Watches the configured clusters and scales them. Commands come in through a channel, and the latest [`AppState`] goes
-//! out through another. Nothing here knows how it is displayed.
+//! Watches the configured clusters and scales them. Commands come in through a channel, and the
+//! latest [`AppState`] goes out through another. Nothing here knows how it is displayed.
 //!
-//! [`start`] runs one `cluster_task` per cluster. `controller` reads a cluster and decides, and `operation` runs operations. `driver` is
-//! the loop of the commands, and `release` uses it for a whole release. `changes` finds what is worth an [`Event`], `detail` fetches more about the droplet that is shown, and
-//! `review` what changes rarely. `upgrade` adopts clones of version `2f7c62e`.
+//! [`start`] runs one `cluster_task` per cluster. `controller` reads a cluster and decides, and
+//! `operation` runs operations. `driver` is the loop of the commands, and `release` uses it for a
+//! whole release. `changes` finds what is worth an [`Event`], `detail` fetches more about the
+//! droplet that is shown, and `review` what changes rarely. `upgrade` adopts clones of version
+//! `2f7c62e`.
 
 mod account;
 mod changes;
@@ -38,6 +40,6 @@ pub use release::{ReleaseEnd, ReleaseError};
 pub(crate) use review::{Review, Reviews, start_reviews};
 pub use start::{ClusterSetup, Handle, Setup, start};
 pub use state::{
-    AppState, ClusterState, ConnectionState, DetailSeries, DropletDetail, FileSystem, PastMetrics, Quantity,
-    cluster_flag,
+    AppState, ClusterState, ConnectionState, DetailSeries, DropletDetail, FileSystem, PastMetrics,
+    Quantity, cluster_flag,
 };

@@ -26,12 +26,15 @@ pub struct OperationRunner {
 impl OperationRunner {
     /// Another runner for the same cluster.
     pub fn fork(&self) -> Self {
-        let (cloud, spec, policy) = (Arc::clone(&self.cloud), Arc::clone(&self.spec), Arc::clone(&self.policy));
-        let (nonces, observer, journal) = (Arc::clone(&self.nonces), self.observer.fork(), self.journal.clone());
+        let (cloud, spec, policy) =
+            (Arc::clone(&self.cloud), Arc::clone(&self.spec), Arc::clone(&self.policy));
+        let (nonces, observer, journal) =
+            (Arc::clone(&self.nonces), self.observer.fork(), self.journal.clone());
         Self { cloud, spec, policy, nonces, observer, journal }
     }
 
-    /// Runs an operation until it ends. When `stop` is cancelled, it releases its lock and ends, and any controller can finish it.
+    /// Runs an operation until it ends. When `stop` is cancelled, it releases its lock and ends,
+    /// and any controller can finish it.
     pub fn run(
         self,
         operation: Operation,

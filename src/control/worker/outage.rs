@@ -39,18 +39,29 @@ pub struct Retry {
 
 impl Outage {
     /// Records a failed refresh. The delay doubles from `interval` with each failure.
-    pub fn fail(&mut self, error: &CloudError, now: Timestamp, usage: Usage, interval: Duration) -> Retry {
+    pub fn fail(
+        &mut self,
+        error: &CloudError,
+        now: Timestamp,
+        usage: Usage,
+        interval: Duration,
+    ) -> Retry {
         let since = *self.since.get_or_insert(now);
         let doubled = interval.saturating_mul(2_u32.saturating_pow(self.failures.min(16)));
         self.failures = self.failures.saturating_add(1);
-        let is_passing = self.was_read && !error.is_unauthorized() && elapsed(since, now) < MIN_REPORTED;
-        let is_new = !is_passing && !self.reported.as_ref().is_some_and(|known| known.is_same_problem(&error.kind));
+        let is_passing =
+            self.was_read && !error.is_unauthorized() && elapsed(since, now) < MIN_REPORTED;
+        let is_new = !is_passing
+            && !self.reported.as_ref().is_some_and(|known| known.is_same_problem(&error.kind));
         if is_new {
             self.reported = Some(error.kind.clone());
         }
         let delay = match &error.kind {
             CloudErrorKind::RateLimited { retry_after } => {
-                let pause = usage.paused_until.map(|until| elapsed(now, until)).filter(|pause| !pause.is_zero());
+                let pause = usage
+                    .paused_until
+                    .map(|until| elapsed(now, until))
+                    .filter(|pause| !pause.is_zero());
                 pause.or(*retry_after).map(|pause| pause.max(Duration::from_secs(1)))
             }
             _ if error.is_unauthorized() => Some(doubled.min(MAX_UNAUTHORIZED_DELAY)),
@@ -88,7 +99,10 @@ mod tests {
         let mut outage = Outage::default();
         let mut fail = |kind| fail(&mut outage, kind, Usage::default());
         let retries: Vec<_> = (0..6).map(|_| fail(CloudErrorKind::Temporary)).collect();
-        assert_eq!(retries, [(30, true), (60, false), (120, false), (240, false), (300, false), (300, false)]);
+        assert_eq!(
+            retries,
+            [(30, true), (60, false), (120, false), (240, false), (300, false), (300, false)]
+        );
         assert_eq!(fail(CloudErrorKind::Unreachable), (300, true));
     }
 
@@ -96,23 +110,33 @@ mod tests {
     fn only_what_lasts_is_reported() {
         let mut outage = Outage::default();
         let fail = |outage: &mut Outage, second, kind| {
-            let error = CloudError { kind, request: String::new(), status: None, message: String::new() };
-            outage.fail(&error, now() + Duration::from_secs(second), Usage::default(), INTERVAL).is_new
+            let error =
+                CloudError { kind, request: String::new(), status: None, message: String::new() };
+            outage
+                .fail(&error, now() + Duration::from_secs(second), Usage::default(), INTERVAL)
+                .is_new
         };
         assert!(fail(&mut outage, 0, CloudErrorKind::Temporary), "nothing was read yet");
         assert_eq!(outage.end(now() + Duration::from_secs(30)), Some(Duration::from_secs(30)));
         assert!(!fail(&mut outage, 100, CloudErrorKind::Temporary));
         assert_eq!(outage.end(now() + Duration::from_secs(130)), None);
-        let reported = [200, 259, 260, 300].map(|second| fail(&mut outage, second, CloudErrorKind::Temporary));
+        let reported =
+            [200, 259, 260, 300].map(|second| fail(&mut outage, second, CloudErrorKind::Temporary));
         assert_eq!(reported, [false, false, true, false]);
         assert_eq!(outage.end(now() + Duration::from_secs(400)), Some(Duration::from_secs(200)));
-        assert!(fail(&mut outage, 500, CloudErrorKind::InvalidToken), "a rejected token does not recover by itself");
+        assert!(
+            fail(&mut outage, 500, CloudErrorKind::InvalidToken),
+            "a rejected token does not recover by itself"
+        );
     }
 
     #[test]
     fn a_rate_limit_is_waited_for_as_long_as_the_server_says() {
         let kind = CloudErrorKind::RateLimited { retry_after: Some(Duration::from_secs(7)) };
-        let paused = Usage { paused_until: now().checked_add(Duration::from_secs(900)).ok(), ..Usage::default() };
+        let paused = Usage {
+            paused_until: now().checked_add(Duration::from_secs(900)).ok(),
+            ..Usage::default()
+        };
         let mut outage = Outage::default();
         assert_eq!(fail(&mut outage, kind.clone(), paused), (900, true));
         assert_eq!(fail(&mut outage, kind, Usage::default()), (7, false));
@@ -121,7 +145,8 @@ mod tests {
     #[test]
     fn a_rejected_token_is_tried_again_within_a_minute() {
         let mut outage = Outage::default();
-        let delays = [(); 4].map(|()| fail(&mut outage, CloudErrorKind::InvalidToken, Usage::default()).0);
+        let delays =
+            [(); 4].map(|()| fail(&mut outage, CloudErrorKind::InvalidToken, Usage::default()).0);
         assert_eq!(delays, [30, 60, 60, 60]);
     }
 }

@@ -1,4 +1,5 @@
-//! A release from its start to its end, for a caller that waits for it. The service makes the same steps between scaling.
+//! A release from its start to its end, for a caller that waits for it. The service makes the same
+//! steps between scaling.
 
 use std::sync::Arc;
 
@@ -40,7 +41,9 @@ impl From<DriverError> for ReleaseError {
             },
             DriverError::GaveUp(why) => Self::Blocked(why),
             DriverError::Unauthorized(error) => Self::Unauthorized(error),
-            DriverError::Stopped | DriverError::Interrupted | DriverError::Abandoned => Self::Stopped,
+            DriverError::Stopped | DriverError::Interrupted | DriverError::Abandoned => {
+                Self::Stopped
+            }
         }
     }
 }
@@ -56,15 +59,24 @@ pub struct ReleaseEnd {
 
 impl ClusterController {
     /// Chooses the snapshots that a release may delete. If the account cannot be read, none.
-    pub async fn plan_deletions(&mut self, deployment: &Deployment, observation: &Observation) -> ConfirmedRelease {
+    pub async fn plan_deletions(
+        &mut self,
+        deployment: &Deployment,
+        observation: &Observation,
+    ) -> ConfirmedRelease {
         let retention = self.observer.hooks.of_cluster(&self.spec.name).snapshots;
         let policy = self.policy.in_force(observation);
         let uses = read_snapshot_uses(&*self.cloud).await.unwrap_or_default();
-        let deleted = uses.deletable_after(deployment, observation, (&self.spec, &policy), &retention);
-        ConfirmedRelease { deployment: deployment.clone(), approved_snapshots: UnneededSnapshot::proofs(&deleted) }
+        let deleted =
+            uses.deletable_after(deployment, observation, (&self.spec, &policy), &retention);
+        ConfirmedRelease {
+            deployment: deployment.clone(),
+            approved_snapshots: UnneededSnapshot::proofs(&deleted),
+        }
     }
 
-    /// Starts a release, or continues it, and makes its steps until it has ended or `stop` is cancelled. `say` gets what happens.
+    /// Starts a release, or continues it, and makes its steps until it has ended or `stop` is
+    /// cancelled. `say` gets what happens.
     pub async fn release(
         &mut self,
         confirmed: &ConfirmedRelease,
@@ -94,15 +106,18 @@ impl Driver<'_> {
             return Err(ReleaseError::Blocked(text));
         }
         self.pursue(&Goal::Release(Some(deployment.clone()))).await.0?;
-        let is_in_use = |seen: &Arc<Observation>| deployment.is_fulfilled(seen, &self.controller.spec);
+        let is_in_use =
+            |seen: &Arc<Observation>| deployment.is_fulfilled(seen, &self.controller.spec);
         self.observation.as_ref().is_some_and(is_in_use).then_some(()).ok_or(ReleaseError::NotInUse)
     }
 
-    /// Replaces what is known by the cluster right after the start. Even an interrupted start may have taken effect.
+    /// Replaces what is known by the cluster right after the start. Even an interrupted start may
+    /// have taken effect.
     fn assume_started(&mut self, deployment: &Deployment) {
         let ClusterController { spec, policy, .. } = &*self.controller;
         if let Some(seen) = &self.observation
-            && let Ok(ReleaseStart::Write(after)) = deployment.check(seen, spec, &policy.in_force(seen))
+            && let Ok(ReleaseStart::Write(after)) =
+                deployment.check(seen, spec, &policy.in_force(seen))
         {
             self.observation = Some(after.into());
         }
@@ -110,10 +125,18 @@ impl Driver<'_> {
 
     /// Says in what the new droplet is clearly worse than the others.
     pub(super) async fn compare_versions(&mut self, observation: &Observation) {
-        let old = observation.serving().filter(|member| member.replaces.is_none()).take(COMPARED_DROPLETS);
-        let few =
-            Observation { members: old.chain(observation.replacements()).cloned().collect(), ..observation.clone() };
-        let measured = self.controller.observer.measure_once(few, vec![Metric::Cpu, Metric::Load, Metric::Memory]);
+        let old = observation
+            .serving()
+            .filter(|member| member.replaces.is_none())
+            .take(COMPARED_DROPLETS);
+        let few = Observation {
+            members: old.chain(observation.replacements()).cloned().collect(),
+            ..observation.clone()
+        };
+        let measured = self
+            .controller
+            .observer
+            .measure_once(few, vec![Metric::Cpu, Metric::Load, Metric::Memory]);
         match Box::pin(measured).await.map(|observation| differences(&observation)) {
             Ok(found) if found.is_empty() => {}
             Ok(found) => (self.say)(&format!("The new version differs: {}", found.join(", "))),

@@ -1,5 +1,6 @@
-//! Reads now and then what no decision needs, but people should know: certificates, and the snapshots that a release would delete.
-//! [`AppState`] is released, so the results have a channel of their own.
+//! Reads now and then what no decision needs, but people should know: certificates, and the
+//! snapshots that a release would delete. [`AppState`] is released, so the results have a channel
+//! of their own.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,7 +37,8 @@ struct Reviewer {
     snapshots_read: Option<(Timestamp, Option<u32>, Option<u32>)>,
 }
 
-/// Follows a worker on the current runtime, until it ends. Without the settings, it leaves out the snapshots.
+/// Follows a worker on the current runtime, until it ends. Without the settings, it leaves out the
+/// snapshots.
 pub(crate) fn start_reviews(
     client: Arc<Client>,
     settings: Option<Arc<dyn Hooks>>,
@@ -53,7 +55,9 @@ pub(crate) fn start_reviews(
                 if reviewer.follow(cluster, &client, settings).await
                     && publisher.borrow().get(name) != Some(&reviewer.review)
                 {
-                    publisher.send_modify(|all| drop(Arc::make_mut(all).insert(name.clone(), reviewer.review.clone())));
+                    publisher.send_modify(|all| {
+                        drop(Arc::make_mut(all).insert(name.clone(), reviewer.review.clone()))
+                    });
                 }
             }
         }
@@ -63,8 +67,15 @@ pub(crate) fn start_reviews(
 
 impl Reviewer {
     /// Updates the review once per refresh of the cluster, and returns true if it did.
-    async fn follow(&mut self, cluster: &ClusterState, client: &Client, settings: Option<&dyn Hooks>) -> bool {
-        let Some(seen) = cluster.observation.as_deref().filter(|seen| Some(seen.at) != self.refreshed_at) else {
+    async fn follow(
+        &mut self,
+        cluster: &ClusterState,
+        client: &Client,
+        settings: Option<&dyn Hooks>,
+    ) -> bool {
+        let Some(seen) =
+            cluster.observation.as_deref().filter(|seen| Some(seen.at) != self.refreshed_at)
+        else {
             return false;
         };
         self.refreshed_at = Some(seen.at);
@@ -77,10 +88,17 @@ impl Reviewer {
         true
     }
 
-    async fn read_snapshots(&mut self, retention: SnapshotRetention, client: &Client, seen: &Observation) {
-        let (number, running) = (seen.release.as_ref().map(|release| release.number), seen.releasing);
+    async fn read_snapshots(
+        &mut self,
+        retention: SnapshotRetention,
+        client: &Client,
+        seen: &Observation,
+    ) {
+        let (number, running) =
+            (seen.release.as_ref().map(|release| release.number), seen.releasing);
         let is_current = self.snapshots_read.is_some_and(|(at, known_number, was_running)| {
-            elapsed(at, seen.at) < SNAPSHOT_INTERVAL && (known_number, was_running) == (number, running)
+            elapsed(at, seen.at) < SNAPSHOT_INTERVAL
+                && (known_number, was_running) == (number, running)
         });
         let uses = if let Some((_, uses)) = self.review.snapshots.take().filter(|_| is_current) {
             uses

@@ -1,4 +1,5 @@
-//! Starts the worker: one task per cluster, which restarts after a crash, and one that forwards commands to them.
+//! Starts the worker: one task per cluster, which restarts after a crash, and one that forwards
+//! commands to them.
 
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
@@ -12,7 +13,9 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::account::AccountTask;
 use super::cluster_task::{ClusterTask, Inbox};
-use super::{AccountSetup, AccountState, AppState, ClusterState, Command, DemoCommand, EventKind, event};
+use super::{
+    AccountSetup, AccountState, AppState, ClusterState, Command, DemoCommand, EventKind, event,
+};
 use crate::control::journal::JournalWriter;
 use crate::control::scaling::{Nonces, OperationKind};
 use crate::io::cloud::{Cloud, DynCloud};
@@ -89,15 +92,18 @@ pub struct Handle {
 }
 
 impl Handle {
-    /// Ends the worker. A running operation releases its lock, so that it can be continued immediately. After `longest`,
-    /// this no longer waits for it.
+    /// Ends the worker. A running operation releases its lock, so that it can be continued
+    /// immediately. After `longest`, this no longer waits for it.
     pub async fn stop(&self, longest: Duration) {
         self.stop.token().cancel();
         let mut state = self.state.clone();
         // The channel closes when the last task has ended.
         let ended = async { while state.changed().await.is_ok() {} };
         if timeout(longest, ended).await.is_err() {
-            tracing::warn!("An operation could not release its lock in time. The lock expires within five minutes");
+            tracing::warn!(
+                "An operation could not release its lock in time. The lock expires within five \
+                 minutes"
+            );
         }
     }
 }
@@ -146,7 +152,10 @@ fn spawn_tasks(cloud: Arc<dyn DynCloud>, hooks: Arc<dyn Hooks>, setup: Setup) ->
             .iter()
             .map(|cluster| initial_state(&*cloud, &setup, cluster, refusal.as_ref()))
             .collect(),
-        account: setup.account.as_ref().map(|account| Arc::new(AccountState::new(account, setup.range))),
+        account: setup
+            .account
+            .as_ref()
+            .map(|account| Arc::new(AccountState::new(account, setup.range))),
         usage: cloud.usage(),
         clock_offset: cloud.clock().offset(),
         read_only: setup.read_only,
@@ -156,12 +165,23 @@ fn spawn_tasks(cloud: Arc<dyn DynCloud>, hooks: Arc<dyn Hooks>, setup: Setup) ->
     }));
     let account = setup.account.map(|account| {
         let (sender, commands) = mpsc::unbounded_channel();
-        tokio::spawn(AccountTask::new(Arc::clone(&cloud), publisher.clone(), account, setup.focus).run(commands));
+        tokio::spawn(
+            AccountTask::new(Arc::clone(&cloud), publisher.clone(), account, setup.focus)
+                .run(commands),
+        );
         sender
     });
     let Setup { nonces, journal_writer, live, .. } = setup;
-    let shared =
-        Shared { cloud, hooks, state: publisher, nonces, journal_writer, live, refusal, stopped: stopped.clone() };
+    let shared = Shared {
+        cloud,
+        hooks,
+        state: publisher,
+        nonces,
+        journal_writer,
+        live,
+        refusal,
+        stopped: stopped.clone(),
+    };
     let shared = Arc::new(shared);
     let start_task = |index: usize| {
         // Unlimited, because a confirmed command must not be lost.
@@ -189,10 +209,15 @@ fn initial_state(
     cluster: &ClusterSetup,
     refusal: Option<&Refusal>,
 ) -> ClusterState {
-    let state = ClusterState::new(Arc::clone(&cluster.spec), Arc::clone(&cluster.policy), setup.range);
+    let state =
+        ClusterState::new(Arc::clone(&cluster.spec), Arc::clone(&cluster.policy), setup.range);
     let mut state = ClusterState { auto: cluster.auto && refusal.is_none(), ..state };
     if let Some(refusal) = refusal.filter(|_| cluster.auto) {
-        event::record(&mut state, cloud.clock().now(), EventKind::AutoscalingRefused(refusal.clone()));
+        event::record(
+            &mut state,
+            cloud.clock().now(),
+            EventKind::AutoscalingRefused(refusal.clone()),
+        );
     }
     state
 }
@@ -265,7 +290,9 @@ async fn forward(
             | Command::Range { cluster, .. }
             | Command::Inspect { cluster, .. }
             | Command::Configure { cluster, .. }
-            | Command::ReportConfiguration { cluster, .. } => tasks.get(cluster..=cluster).unwrap_or_default(),
+            | Command::ReportConfiguration { cluster, .. } => {
+                tasks.get(cluster..=cluster).unwrap_or_default()
+            }
         };
         for task in receivers {
             // A task only ends with this function.

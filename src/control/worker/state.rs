@@ -1,5 +1,5 @@
-//! The state that the worker publishes: everything that a screen shows. Large parts are shared, so that publishing does
-//! not copy them.
+//! The state that the worker publishes: everything that a screen shows. Large parts are shared, so
+//! that publishing does not copy them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,8 @@ use crate::control::observe::Samples;
 use crate::control::scaling::{Change, Deployment, Operation, OperationState, Plan, PlanOptions};
 use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, Usage};
 use crate::model::cluster::{
-    Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, ScalingRecord, Series, Unit,
+    Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, ScalingRecord,
+    Series, Unit,
 };
 use crate::model::findings::Finding;
 use crate::model::policy::{Decision, Policy, Refusal};
@@ -24,7 +25,8 @@ use crate::util::text::clean;
 /// Everything that a screen shows.
 #[derive(Debug, Clone)]
 pub struct AppState {
-    /// The configured clusters, in the order of the configuration. Only empty if there is an account.
+    /// The configured clusters, in the order of the configuration. Only empty if there is an
+    /// account.
     pub clusters: Vec<ClusterState>,
     /// The whole account, if it can be watched.
     pub account: Option<Arc<AccountState>>,
@@ -44,8 +46,10 @@ pub struct AppState {
 impl AppState {
     /// Returns a cluster by its index. The account and its groups follow the configured ones.
     pub(crate) fn cluster(&self, index: usize) -> &ClusterState {
-        let watched =
-            self.account.as_ref().and_then(|account| account.watched.get(index.checked_sub(self.clusters.len())?));
+        let watched = self
+            .account
+            .as_ref()
+            .and_then(|account| account.watched.get(index.checked_sub(self.clusters.len())?));
         watched.unwrap_or_else(|| &self.clusters[index])
     }
 
@@ -68,7 +72,8 @@ impl AppState {
 #[derive(Debug, Clone)]
 pub struct ClusterState {
     pub spec: Arc<ClusterSpec>,
-    /// Its group if it is only watched. Then its configuration has only a name, and nothing can be planned or run.
+    /// Its group if it is only watched. Then its configuration has only a name, and nothing can be
+    /// planned or run.
     pub group: Option<Arc<Group>>,
     /// The scaling policy with the limits that apply now.
     pub policy: Arc<Policy>,
@@ -83,7 +88,8 @@ pub struct ClusterState {
     pub decision: Option<Arc<Decision>>,
     /// The running operation, or the last one.
     pub operation: Option<Arc<OperationState>>,
-    /// A confirmed operation that waits until an unfinished one is completed. A reboot waits there, too, but is not shown.
+    /// A confirmed operation that waits until an unfinished one is completed. A reboot waits there,
+    /// too, but is not shown.
     pub queued: Option<released::Operation>,
     /// How many operations have succeeded (true) or failed (false), by the key of their kind.
     pub operation_counts: BTreeMap<(&'static str, bool), u64>,
@@ -146,7 +152,8 @@ impl ClusterState {
         Some(&self.release_after_snapshot()?.snapshot)
     }
 
-    /// Plans a change that a person may request now. Data from before the end of our last operation may still show its lock.
+    /// Plans a change that a person may request now. Data from before the end of our last operation
+    /// may still show its lock.
     pub(crate) fn plan_change(&self, change: &Change) -> Option<Result<Plan, Refusal>> {
         let own = self.operation.as_ref().map(|operation| &operation.nonce);
         let options = PlanOptions { own, force: true };
@@ -185,7 +192,9 @@ impl ClusterState {
 
     /// Describes a refusal, with the droplets that are its cause.
     pub(crate) fn explain(&self, refusal: &Refusal) -> String {
-        self.observation.as_ref().map_or_else(|| refusal.to_string(), |observation| refusal.explain(observation))
+        self.observation
+            .as_ref()
+            .map_or_else(|| refusal.to_string(), |observation| refusal.explain(observation))
     }
 
     /// Returns true while an operation of this process is running.
@@ -226,8 +235,13 @@ impl ConnectionState {
 
 /// Returns the flag that a suggested command needs to select this cluster, after a space.
 pub fn cluster_flag(state: &AppState, cluster: &ClusterState) -> String {
-    let is_needed = if cluster.group.is_some() { state.clusters.is_empty() } else { state.clusters.len() > 1 };
-    if is_needed { format!(" {}", advice::option("cluster", &cluster.spec.name)) } else { String::new() }
+    let is_needed =
+        if cluster.group.is_some() { state.clusters.is_empty() } else { state.clusters.len() > 1 };
+    if is_needed {
+        format!(" {}", advice::option("cluster", &cluster.spec.name))
+    } else {
+        String::new()
+    }
 }
 
 /// The past values of a cluster's metrics, for charts.
@@ -271,18 +285,31 @@ pub struct DropletDetail {
 impl DropletDetail {
     /// Details that were not fetched yet.
     pub fn empty(droplet: DropletId) -> Self {
-        Self { droplet, actions: Vec::new(), actions_at: None, series: Vec::new(), problems: Vec::new() }
+        Self {
+            droplet,
+            actions: Vec::new(),
+            actions_at: None,
+            series: Vec::new(),
+            problems: Vec::new(),
+        }
     }
 
     pub fn series_of(&self, quantity: Quantity) -> impl Iterator<Item = &LabelledSeries> {
-        self.series.iter().filter(move |group| group.quantity == quantity).flat_map(|group| &group.all)
+        self.series
+            .iter()
+            .filter(move |group| group.quantity == quantity)
+            .flat_map(|group| &group.all)
     }
 
     /// Returns the file systems whose size and free space are known.
     pub fn file_systems(&self) -> Vec<FileSystem> {
         let file_system = |size: &LabelledSeries| {
-            let free =
-                self.series_of(Quantity::FreeDisk).find(|free| free.labels == size.labels)?.samples.last()?.value;
+            let free = self
+                .series_of(Quantity::FreeDisk)
+                .find(|free| free.labels == size.labels)?
+                .samples
+                .last()?
+                .value;
             let size_in_gb = size.samples.last()?.value;
             let path = size.labels.get("mountpoint").cloned().unwrap_or_default();
             Some(FileSystem { path, used: size_in_gb - free, size: size_in_gb })

@@ -1,4 +1,5 @@
-//! Adopts the clones that version `2f7c62e` created. They have no ownership tag, but its journal names them.
+//! Adopts the clones that version `2f7c62e` created. They have no ownership tag, but its journal
+//! names them.
 
 use crate::control::journal::Journal;
 use crate::control::scaling::{AdoptError, Nonces, adopt, check_adoptable};
@@ -29,29 +30,43 @@ pub(super) async fn adopt_former_clones(
         clone_number(&spec.clone_prefix, &droplet.name).is_some()
             && check_adoptable(droplet, observation.base, spec).is_ok()
     };
-    let guests = observation.members.iter().filter(|member| member.role == Role::Guest).map(|member| &member.droplet);
+    let guests = observation
+        .members
+        .iter()
+        .filter(|member| member.role == Role::Guest)
+        .map(|member| &member.droplet);
     let guests: Vec<&Droplet> = guests.filter(is_candidate).collect();
     if guests.is_empty() {
         return Upgrade::Complete { has_adopted: false };
     }
     let Ok(ours) = journal.try_clones_of_first_release().await else { return Upgrade::Delayed };
-    let clones: Vec<&Droplet> = guests.into_iter().filter(|droplet| ours.contains(&droplet.id)).collect();
+    let clones: Vec<&Droplet> =
+        guests.into_iter().filter(|droplet| ours.contains(&droplet.id)).collect();
     if clones.is_empty() {
         return Upgrade::Complete { has_adopted: false };
     }
-    let is_ready =
-        observation.base.is_some() && observation.require_known_tags().is_ok() && observation.lock().is_none();
+    let is_ready = observation.base.is_some()
+        && observation.require_known_tags().is_ok()
+        && observation.lock().is_none();
     if !is_ready {
         return Upgrade::Delayed;
     }
     let names = short_list(&clones, |clone| clone.name.clone());
-    match adopt_all(cloud, spec, observation, &clones, |clone| journal.adopted(clone, &nonces())).await {
+    match adopt_all(cloud, spec, observation, &clones, |clone| journal.adopted(clone, &nonces()))
+        .await
+    {
         Ok(()) => {
-            tracing::info!(cluster = spec.name, "Adopted clones that an earlier version created: {names}");
+            tracing::info!(
+                cluster = spec.name,
+                "Adopted clones that an earlier version created: {names}"
+            );
             Upgrade::Complete { has_adopted: true }
         }
         Err(error) => {
-            tracing::warn!(cluster = spec.name, "Cannot adopt {names}, created by an earlier version: {error}");
+            tracing::warn!(
+                cluster = spec.name,
+                "Cannot adopt {names}, created by an earlier version: {error}"
+            );
             Upgrade::Delayed
         }
     }

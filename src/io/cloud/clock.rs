@@ -1,5 +1,5 @@
-//! The local clock and DigitalOcean's. Locks and ages are measured by DigitalOcean's clock, which is known from the
-//! `Date` header of its responses, so a wrong local clock does no harm.
+//! The local clock and DigitalOcean's. Locks and ages are measured by DigitalOcean's clock, which
+//! is known from the `Date` header of its responses, so a wrong local clock does no harm.
 
 use std::fmt;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -37,7 +37,8 @@ impl WrongClock {
 }
 
 impl fmt::Display for WrongClock {
-    /// Compares the local clock with another one that follows in the text: `5m behind`, `2h ahead of`.
+    /// Compares the local clock with another one that follows in the text: `5m behind`,
+    /// `2h ahead of`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let side = if self.0.is_positive() { "behind" } else { "ahead of" };
         write!(f, "{} {side}", format_duration(self.0.unsigned_abs()))
@@ -85,19 +86,29 @@ impl ServerClock {
         }
     }
 
-    /// Corrects the clock by the `Date` header of a response. The header has whole seconds, so smaller differences are
-    /// ignored: otherwise the clock would jitter. So is a single date that is far off, since tags and files would seem to have expired.
+    /// Corrects the clock by the `Date` header of a response. The header has whole seconds, so
+    /// smaller differences are ignored: otherwise the clock would jitter. So is a single date that
+    /// is far off, since tags and files would seem to have expired.
     pub fn sync(&self, date: Timestamp) {
         let measured = date.duration_since(self.local.now());
         let known = self.offset().unwrap_or_default();
-        let last = self.last_date.lock().unwrap_or_else(PoisonError::into_inner).replace((date, Instant::now()));
+        let last = self
+            .last_date
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .replace((date, Instant::now()));
         let is_confirmed = last.is_none_or(|(last, at)| {
-            last.checked_add(at.elapsed()).is_ok_and(|expected| date.duration_since(expected).abs() < PLAUSIBLE_JUMP)
+            last.checked_add(at.elapsed())
+                .is_ok_and(|expected| date.duration_since(expected).abs() < PLAUSIBLE_JUMP)
         });
         if !is_confirmed && (measured - known).abs() >= PLAUSIBLE_JUMP {
             return;
         }
-        let offset = if (measured - known).abs() > SignedDuration::from_millis(1500) { measured } else { known };
+        let offset = if (measured - known).abs() > SignedDuration::from_millis(1500) {
+            measured
+        } else {
+            known
+        };
         self.offset_ms.store(i64::try_from(offset.as_millis()).unwrap_or(0), Ordering::Relaxed);
     }
 }
@@ -127,9 +138,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_date_that_is_far_off_needs_a_second_response() {
-        let [right, wrong] = [1_000, 3_000_000].map(|second| Timestamp::from_second(second).unwrap());
+        let [right, wrong] =
+            [1_000, 3_000_000].map(|second| Timestamp::from_second(second).unwrap());
         let clock = ServerClock::new(Arc::new(TokioClock::starting_at(right)));
-        for (date, now) in [(right, right), (wrong, right), (right, right), (wrong, right), (wrong, wrong)] {
+        for (date, now) in
+            [(right, right), (wrong, right), (right, right), (wrong, right), (wrong, wrong)]
+        {
             clock.sync(date);
             assert_eq!(clock.now(), now);
         }

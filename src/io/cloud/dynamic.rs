@@ -1,18 +1,22 @@
-//! [`Cloud`] as a trait object. Code that is generic over the cloud would be compiled again for each one, and in every test.
+//! [`Cloud`] as a trait object. Code that is generic over the cloud would be compiled again for
+//! each one, and in every test.
 
-#![expect(clippy::elidable_lifetime_names, reason = "the requests with borrowed arguments need the name")]
+#![expect(
+    clippy::elidable_lifetime_names,
+    reason = "the requests with borrowed arguments need the name"
+)]
 
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
 
 use super::{
-    Account, ActionId, Cloud, DropletAction, DropletListing, NewDroplet, NewLoadBalancer, RebootMethod, RecentRequests,
-    Result, ServerClock, SnapshotListing, TagSummary, Usage, Window,
+    Account, ActionId, Cloud, DropletAction, DropletListing, NewDroplet, NewLoadBalancer,
+    RebootMethod, RecentRequests, Result, ServerClock, SnapshotListing, TagSummary, Usage, Window,
 };
 use crate::model::cluster::{
-    BalancerBilling, Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer,
-    LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
+    BalancerBilling, Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem,
+    LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
 };
 
 /// Declares [`DynCloud`] with these requests, and forwards each to [`Cloud`].

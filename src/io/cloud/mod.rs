@@ -1,5 +1,6 @@
-//! The interface to a cloud: the trait [`Cloud`] and its errors. `digitalocean` implements it over HTTP, and `simulator`
-//! in memory. `consistent` wraps either, so that reads show the writes before them. The program uses them as trait objects (`dynamic`).
+//! The interface to a cloud: the trait [`Cloud`] and its errors. `digitalocean` implements it over
+//! HTTP, and `simulator` in memory. `consistent` wraps either, so that reads show the writes before
+//! them. The program uses them as trait objects (`dynamic`).
 
 mod certificates;
 mod clock;
@@ -26,19 +27,22 @@ pub use recent_requests::{RecentRequests, SentRequest};
 pub use request::ApiRequest;
 use tokio::time::{Instant, sleep};
 pub use types::{
-    Account, ActionId, ActionStatus, DropletAction, NewDroplet, NewLoadBalancer, SshKey, TagSummary, Usage, Window,
+    Account, ActionId, ActionStatus, DropletAction, NewDroplet, NewLoadBalancer, SshKey,
+    TagSummary, Usage, Window,
 };
 #[doc(hidden)]
 pub use types::{DropletListing, RebootMethod, SnapshotListing};
 
 use crate::io::hook::{Hooks, Processes};
 use crate::model::cluster::{
-    BalancerBilling, Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer,
-    LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
+    BalancerBilling, Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem,
+    LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
 };
 
-/// The environment variables that may contain the API token, in order of precedence. Other programs must not get them.
-pub const TOKEN_VARIABLES: [&str; 3] = ["DIGITALOCEAN_ACCESS_TOKEN", "DIGITALOCEAN_TOKEN", "API_TOKEN"];
+/// The environment variables that may contain the API token, in order of precedence. Other programs
+/// must not get them.
+pub const TOKEN_VARIABLES: [&str; 3] =
+    ["DIGITALOCEAN_ACCESS_TOKEN", "DIGITALOCEAN_TOKEN", "API_TOKEN"];
 
 /// How long a new tag may be missing.
 const NEW_TAG_TIMEOUT: Duration = Duration::from_secs(10);
@@ -49,14 +53,20 @@ pub type Result<T> = std::result::Result<T, CloudError>;
 
 fn unsupported<T>(request: &ApiRequest) -> std::future::Ready<Result<T>> {
     let (request, message) = (request.to_string(), "it is not supported".to_owned());
-    std::future::ready(Err(CloudError { kind: CloudErrorKind::Rejected, request, status: None, message }))
+    std::future::ready(Err(CloudError {
+        kind: CloudErrorKind::Rejected,
+        request,
+        status: None,
+        message,
+    }))
 }
 
 /// An account with droplets, load balancers, tags and metrics.
 ///
 /// Lists are complete. Calls have a deadline, and are retried where repeating them is harmless.
 pub trait Cloud: Send + Sync + 'static {
-    /// Returns another handle to the same account. The requests that are sent with it are added to `recent`.
+    /// Returns another handle to the same account. The requests that are sent with it are added to
+    /// `recent`.
     #[must_use]
     fn with_log(&self, recent: &RecentRequests) -> Self
     where
@@ -67,19 +77,25 @@ pub trait Cloud: Send + Sync + 'static {
 
     fn all_droplets(&self) -> impl Future<Output = Result<Vec<Droplet>>> + Send;
 
-    /// Like [`Self::all_droplets`], but with gaps instead of errors. Only for watching: hidden tags look like none.
+    /// Like [`Self::all_droplets`], but with gaps instead of errors. Only for watching: hidden tags
+    /// look like none.
     #[doc(hidden)]
     fn readable_droplets(&self) -> impl Future<Output = Result<DropletListing>> + Send {
-        async { Ok(DropletListing { droplets: self.all_droplets().await?, ..DropletListing::default() }) }
+        async {
+            Ok(DropletListing { droplets: self.all_droplets().await?, ..DropletListing::default() })
+        }
     }
 
     /// Returns the same droplets as [`Self::droplets`], as the API's own JSON objects.
-    fn droplet_documents(&self, tag: &str) -> impl Future<Output = Result<Vec<serde_json::Value>>> + Send;
+    fn droplet_documents(
+        &self,
+        tag: &str,
+    ) -> impl Future<Output = Result<Vec<serde_json::Value>>> + Send;
 
     fn droplet(&self, id: DropletId) -> impl Future<Output = Result<Droplet>> + Send;
 
-    /// Creates a droplet. After an error with [`CloudError::may_have_succeeded`] it may exist: search for it by a unique
-    /// tag before creating another one.
+    /// Creates a droplet. After an error with [`CloudError::may_have_succeeded`] it may exist:
+    /// search for it by a unique tag before creating another one.
     fn create_droplet(&self, new: &NewDroplet) -> impl Future<Output = Result<Droplet>> + Send;
 
     /// Deletes a droplet. Succeeds if it is already gone.
@@ -94,21 +110,36 @@ pub trait Cloud: Send + Sync + 'static {
     /// Powers a droplet on. Returns `None` if it is already on.
     fn power_on(&self, id: DropletId) -> impl Future<Output = Result<Option<ActionId>>> + Send;
 
-    /// Starts a reboot. The droplet's status may never show it. After an error with [`CloudError::may_have_succeeded`], look for it in
-    /// [`Self::actions`].
+    /// Starts a reboot. The droplet's status may never show it. After an error with
+    /// [`CloudError::may_have_succeeded`], look for it in [`Self::actions`].
     #[doc(hidden)]
-    fn reboot(&self, id: DropletId, method: RebootMethod) -> impl Future<Output = Result<ActionId>> + Send {
+    fn reboot(
+        &self,
+        id: DropletId,
+        method: RebootMethod,
+    ) -> impl Future<Output = Result<ActionId>> + Send {
         unsupported(&ApiRequest::reboot(id, method))
     }
 
-    /// Starts a snapshot of a droplet. After an error with [`CloudError::may_have_succeeded`], look for it in
-    /// [`Self::actions`].
-    fn take_snapshot(&self, id: DropletId, name: &str) -> impl Future<Output = Result<ActionId>> + Send;
+    /// Starts a snapshot of a droplet. After an error with [`CloudError::may_have_succeeded`], look
+    /// for it in [`Self::actions`].
+    fn take_snapshot(
+        &self,
+        id: DropletId,
+        name: &str,
+    ) -> impl Future<Output = Result<ActionId>> + Send;
 
-    fn action(&self, droplet: DropletId, action: ActionId) -> impl Future<Output = Result<DropletAction>> + Send;
+    fn action(
+        &self,
+        droplet: DropletId,
+        action: ActionId,
+    ) -> impl Future<Output = Result<DropletAction>> + Send;
 
     /// Returns the action history of a droplet, newest first.
-    fn actions(&self, droplet: DropletId) -> impl Future<Output = Result<Vec<DropletAction>>> + Send;
+    fn actions(
+        &self,
+        droplet: DropletId,
+    ) -> impl Future<Output = Result<Vec<DropletAction>>> + Send;
 
     /// Returns all droplet snapshots.
     fn snapshots(&self) -> impl Future<Output = Result<Vec<Image>>> + Send;
@@ -116,7 +147,9 @@ pub trait Cloud: Send + Sync + 'static {
     /// Like [`Self::snapshots`], with the sizes that are billed.
     #[doc(hidden)]
     fn billed_snapshots(&self) -> impl Future<Output = Result<SnapshotListing>> + Send {
-        async { Ok(SnapshotListing { images: self.snapshots().await?, ..SnapshotListing::default() }) }
+        async {
+            Ok(SnapshotListing { images: self.snapshots().await?, ..SnapshotListing::default() })
+        }
     }
 
     /// Deletes a snapshot for good. Succeeds if it is already gone.
@@ -132,7 +165,10 @@ pub trait Cloud: Send + Sync + 'static {
 
     fn load_balancers(&self) -> impl Future<Output = Result<Vec<LoadBalancer>>> + Send;
 
-    fn load_balancer(&self, id: &LoadBalancerId) -> impl Future<Output = Result<LoadBalancer>> + Send;
+    fn load_balancer(
+        &self,
+        id: &LoadBalancerId,
+    ) -> impl Future<Output = Result<LoadBalancer>> + Send;
 
     /// Returns how a load balancer that has been read is billed, as far as that is known.
     #[doc(hidden)]
@@ -140,8 +176,12 @@ pub trait Cloud: Send + Sync + 'static {
         BalancerBilling::default()
     }
 
-    /// Creates a load balancer. After an error with [`CloudError::may_have_succeeded`] it may exist: search for its name.
-    fn create_load_balancer(&self, new: &NewLoadBalancer) -> impl Future<Output = Result<LoadBalancer>> + Send;
+    /// Creates a load balancer. After an error with [`CloudError::may_have_succeeded`] it may
+    /// exist: search for its name.
+    fn create_load_balancer(
+        &self,
+        new: &NewLoadBalancer,
+    ) -> impl Future<Output = Result<LoadBalancer>> + Send;
 
     /// Like [`Self::create_load_balancer`], with HTTPS on port 443.
     #[doc(hidden)]
@@ -159,10 +199,18 @@ pub trait Cloud: Send + Sync + 'static {
     }
 
     /// Adds droplets to a load balancer. Succeeds if they are already there.
-    fn attach(&self, id: &LoadBalancerId, droplets: &[DropletId]) -> impl Future<Output = Result<()>> + Send;
+    fn attach(
+        &self,
+        id: &LoadBalancerId,
+        droplets: &[DropletId],
+    ) -> impl Future<Output = Result<()>> + Send;
 
     /// Removes droplets from a load balancer. Succeeds if they are not there.
-    fn detach(&self, id: &LoadBalancerId, droplets: &[DropletId]) -> impl Future<Output = Result<()>> + Send;
+    fn detach(
+        &self,
+        id: &LoadBalancerId,
+        droplets: &[DropletId],
+    ) -> impl Future<Output = Result<()>> + Send;
 
     /// Returns the droplets of all Autoscale Pools, which can destroy them at any time.
     fn pool_members(&self) -> impl Future<Output = Result<Vec<DropletId>>> + Send;
@@ -185,7 +233,11 @@ pub trait Cloud: Send + Sync + 'static {
 
     fn firewalls(&self) -> impl Future<Output = Result<Vec<Firewall>>> + Send;
 
-    fn assign_to_project(&self, project: &str, id: DropletId) -> impl Future<Output = Result<()>> + Send;
+    fn assign_to_project(
+        &self,
+        project: &str,
+        id: DropletId,
+    ) -> impl Future<Output = Result<()>> + Send;
 
     fn tags(&self) -> impl Future<Output = Result<Vec<TagSummary>>> + Send;
 
@@ -201,14 +253,17 @@ pub trait Cloud: Send + Sync + 'static {
     /// Adds an existing tag to a droplet.
     fn tag_droplet(&self, tag: &str, id: DropletId) -> impl Future<Output = Result<()>> + Send;
 
-    /// Creates a tag if necessary, and adds it to a droplet. For a moment, a new tag may not be found.
+    /// Creates a tag if necessary, and adds it to a droplet. For a moment, a new tag may not be
+    /// found.
     fn add_tag(&self, tag: &str, id: DropletId) -> impl Future<Output = Result<()>> + Send {
         async move {
             self.create_tag(tag).await?;
             let deadline = Instant::now() + NEW_TAG_TIMEOUT;
             loop {
                 match self.tag_droplet(tag, id).await {
-                    Err(error) if error.is_not_found() && Instant::now() < deadline => sleep(NEW_TAG_INTERVAL).await,
+                    Err(error) if error.is_not_found() && Instant::now() < deadline => {
+                        sleep(NEW_TAG_INTERVAL).await
+                    }
                     result => return result,
                 }
             }
@@ -245,7 +300,8 @@ pub trait Cloud: Send + Sync + 'static {
         window: Window,
     ) -> impl Future<Output = Result<Vec<LabelledSeries>>> + Send;
 
-    /// Returns what runs the user's commands, for the types of `compat`, which have no parameter for that.
+    /// Returns what runs the user's commands, for the types of `compat`, which have no parameter
+    /// for that.
     #[doc(hidden)]
     fn hooks(&self) -> Arc<dyn Hooks> {
         Arc::new(Processes)

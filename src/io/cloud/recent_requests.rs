@@ -1,5 +1,5 @@
-//! Records the requests of an operation for the journal: those that change something and those that fail, with the
-//! request ids that DigitalOcean's support asks for.
+//! Records the requests of an operation for the journal: those that change something and those that
+//! fail, with the request ids that DigitalOcean's support asks for.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -46,7 +46,8 @@ mod tests {
     #[test]
     fn only_the_last_requests_are_kept() {
         let recent = RecentRequests::default();
-        let sent = |number: u32| SentRequest { request: number.to_string(), status: Some(202), id: None };
+        let sent =
+            |number: u32| SentRequest { request: number.to_string(), status: Some(202), id: None };
         (0..1000).for_each(|number| recent.clone().add(sent(number)));
         let kept = recent.take();
         assert_eq!((kept.len(), kept[MAX_REQUESTS - 1].request.as_str()), (MAX_REQUESTS, "999"));

@@ -1,4 +1,5 @@
-//! The requests to the API. Those that change something have a constructor each, which both the client and `--dry-run` use.
+//! The requests to the API. Those that change something have a constructor each, which both the
+//! client and `--dry-run` use.
 
 use std::fmt::{self, Display};
 
@@ -12,7 +13,8 @@ use crate::model::cluster::LoadBalancerId;
 #[derive(Debug, Clone, PartialEq)]
 pub struct ApiRequest {
     pub method: Method,
-    /// The parts of the path after `/v2`, not encoded. In a dry run, values that are not known yet are in angle brackets.
+    /// The parts of the path after `/v2`, not encoded. In a dry run, values that are not known yet
+    /// are in angle brackets.
     pub segments: Vec<String>,
     pub query: Vec<(&'static str, String)>,
     pub body: Option<Value>,
@@ -149,7 +151,8 @@ impl Display for ApiRequest {
 /// Serializes it as a dry run shows it.
 impl Serialize for ApiRequest {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut fields = serializer.serialize_struct("ApiRequest", 2 + usize::from(self.body.is_some()))?;
+        let mut fields =
+            serializer.serialize_struct("ApiRequest", 2 + usize::from(self.body.is_some()))?;
         fields.serialize_field("method", self.method.as_str())?;
         fields.serialize_field("path", &format!("/v2/{}", self.segments.join("/")))?;
         if let Some(body) = &self.body {

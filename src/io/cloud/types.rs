@@ -53,8 +53,8 @@ pub struct NewDroplet {
 }
 
 impl NewDroplet {
-    /// Returns the body of the create request. Empty values are left out, since the API treats them differently from
-    /// missing ones.
+    /// Returns the body of the create request. Empty values are left out, since the API treats them
+    /// differently from missing ones.
     pub fn to_json(&self) -> Value {
         let mut body = Map::new();
         let mut put = |key: &str, value: Value| body.insert(key.to_owned(), value);
@@ -219,7 +219,8 @@ pub struct Usage {
 }
 
 impl Usage {
-    /// Returns true if a request for metrics would have to wait. They leave a part of each minute to operations.
+    /// Returns true if a request for metrics would have to wait. They leave a part of each minute
+    /// to operations.
     pub(crate) fn is_minute_full_for_metrics(&self, requests: f64) -> bool {
         f64::from(self.minute_left) - requests < f64::from(Self::minute_reserve(self.minute_limit))
     }
@@ -231,7 +232,8 @@ impl Usage {
 
     /// Returns true if metrics and operations may need all requests that are left.
     pub(crate) fn is_running_short(&self) -> bool {
-        self.minute_left < 2 * Self::minute_reserve(self.minute_limit) || self.hour_left < self.hour_limit / 5
+        self.minute_left < 2 * Self::minute_reserve(self.minute_limit)
+            || self.hour_left < self.hour_limit / 5
     }
 
     /// Returns true if less than a tenth of the hour's requests is left.
@@ -243,7 +245,14 @@ impl Usage {
 impl Default for Usage {
     /// Returns DigitalOcean's documented limits, all unused.
     fn default() -> Self {
-        Self { hour_limit: 5000, hour_left: 5000, minute_limit: 250, minute_left: 250, sent: 0, paused_until: None }
+        Self {
+            hour_limit: 5000,
+            hour_left: 5000,
+            minute_limit: 250,
+            minute_left: 250,
+            sent: 0,
+            paused_until: None,
+        }
     }
 }
 

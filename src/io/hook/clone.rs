@@ -14,10 +14,12 @@ const CHECK_LIMIT: Duration = Duration::from_secs(30);
 /// Lets a program on this machine log in with the keys in `ssh-agent`.
 const AGENT_VARIABLE: &str = "SSH_AUTH_SOCK";
 
-/// Ends when a new droplet has run its user data and installed its agents. `assets/dispatch.sh` allows it for every key.
+/// Ends when a new droplet has run its user data and installed its agents. `assets/dispatch.sh`
+/// allows it for every key.
 pub(crate) const WAIT_FOR_CLOUD_INIT: &str = "cloud-init status --wait";
 
-/// A clone whose final logs are read. Clusters of different accounts can have the same name, so it names its account.
+/// A clone whose final logs are read. Clusters of different accounts can have the same name, so it
+/// names its account.
 #[derive(Debug, Clone)]
 pub struct FailedClone {
     pub droplet: Droplet,
@@ -48,14 +50,19 @@ impl HookCommand {
         match self {
             Self::Local(words) => super::program_name(words),
             Self::Remote(line) => {
-                let is_program = |word: &&str| word.chars().all(|c| c.is_alphanumeric() || "/._-~".contains(c));
-                format!("{} over SSH", line.split_whitespace().next().filter(is_program).unwrap_or("a command"))
+                let is_program =
+                    |word: &&str| word.chars().all(|c| c.is_alphanumeric() || "/._-~".contains(c));
+                format!(
+                    "{} over SSH",
+                    line.split_whitespace().next().filter(is_program).unwrap_or("a command")
+                )
             }
         }
     }
 }
 
-/// The settings of a cluster that `ClusterSpec` cannot hold. Of a check or drain command on the droplet, it only has the name.
+/// The settings of a cluster that `ClusterSpec` cannot hold. Of a check or drain command on the
+/// droplet, it only has the name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CloneHooks {
     pub prepare: Option<Preparation>,
@@ -90,17 +97,34 @@ pub struct CloneCall {
 impl CloneCall {
     pub(crate) fn check(hooks: &dyn Hooks, spec: &ClusterSpec, droplet: &Droplet) -> Self {
         let command = choose(hooks.of_cluster(&spec.name).remote_check, &spec.clone.check);
-        Self { command, droplet: droplet.clone(), limit: CHECK_LIMIT, has_output: false, mark: None }
+        Self {
+            command,
+            droplet: droplet.clone(),
+            limit: CHECK_LIMIT,
+            has_output: false,
+            mark: None,
+        }
     }
 
-    pub(crate) fn drain(hooks: &dyn Hooks, spec: &ClusterSpec, droplet: &Droplet, limit: Duration) -> Self {
+    pub(crate) fn drain(
+        hooks: &dyn Hooks,
+        spec: &ClusterSpec,
+        droplet: &Droplet,
+        limit: Duration,
+    ) -> Self {
         let command = choose(hooks.of_cluster(&spec.name).remote_drain, &spec.clone.drain);
         Self { command, droplet: droplet.clone(), limit, has_output: true, mark: None }
     }
 
     pub(crate) fn prepare(preparation: &Preparation, droplet: &Droplet, mark: &Nonce) -> Self {
         let (command, limit) = (preparation.command.clone(), preparation.timeout);
-        Self { command, droplet: droplet.clone(), limit, has_output: true, mark: Some(mark.clone()) }
+        Self {
+            command,
+            droplet: droplet.clone(),
+            limit,
+            has_output: true,
+            mark: Some(mark.clone()),
+        }
     }
 
     pub(crate) fn wait_for_cloud_init(droplet: &Droplet, limit: Duration) -> Self {
@@ -124,7 +148,12 @@ impl CloneCall {
             ("DROPSCALE_SNAPSHOT", image),
         ];
         variables.extend(std::env::var(AGENT_VARIABLE).ok().map(|socket| (AGENT_VARIABLE, socket)));
-        HookCall { words: words.to_vec(), variables, limit: self.limit, has_output: self.has_output }
+        HookCall {
+            words: words.to_vec(),
+            variables,
+            limit: self.limit,
+            has_output: self.has_output,
+        }
     }
 }
 

@@ -1,4 +1,5 @@
-//! A droplet is not blamed for a fault of the connection that passes. This follows the attempts to reach one.
+//! A droplet is not blamed for a fault of the connection that passes. This follows the attempts to
+//! reach one.
 
 use std::time::Duration;
 
@@ -9,10 +10,12 @@ use super::HookError;
 /// A fault has lasted if an attempt fails that starts this long after the first one has failed.
 const PASSING_FAULT: Duration = Duration::from_secs(120);
 
-/// Two separate faults can meet two checks that are minutes apart. The first of those makes two attempts.
+/// Two separate faults can meet two checks that are minutes apart. The first of those makes two
+/// attempts.
 const MIN_ATTEMPTS: u32 = 4;
 
-/// It has also lasted after this time, in which other hooks may have made all attempts. No pause between logins is that long.
+/// It has also lasted after this time, in which other hooks may have made all attempts. No pause
+/// between logins is that long.
 const LONGEST_DOUBT: Duration = Duration::from_secs(900);
 
 /// Whether a droplet can be reached, and since when it cannot.
@@ -24,16 +27,21 @@ pub struct Contact {
 }
 
 impl Contact {
-    /// The pause before another attempt. The pauses that firewalls need are kept by `ssh`, which then attempts nothing.
+    /// The pause before another attempt. The pauses that firewalls need are kept by `ssh`, which
+    /// then attempts nothing.
     pub const PAUSE: Duration = Duration::from_secs(2);
 
     /// Awaits one attempt, and records its result.
-    pub async fn attempt<T>(&mut self, attempt: impl Future<Output = Result<T, HookError>>) -> Result<T, HookError> {
+    pub async fn attempt<T>(
+        &mut self,
+        attempt: impl Future<Output = Result<T, HookError>>,
+    ) -> Result<T, HookError> {
         let started_at = Instant::now();
         let result = attempt.await;
         match &result {
             Err(error) if error.is_of_connection() => {
-                let lost_for = started_at.saturating_duration_since(*self.lost_at.get_or_insert_with(Instant::now));
+                let lost_for = started_at
+                    .saturating_duration_since(*self.lost_at.get_or_insert_with(Instant::now));
                 let was_made = !matches!(error, HookError::LoginPaused(_));
                 self.failed_attempts += u32::from(was_made);
                 self.has_lasted |= if was_made {
@@ -52,7 +60,8 @@ impl Contact {
         self.failed_attempts
     }
 
-    /// Returns for how long the droplet could not be reached, once that is known to be no passing fault.
+    /// Returns for how long the droplet could not be reached, once that is known to be no passing
+    /// fault.
     pub fn lasting_fault(&self) -> Option<Duration> {
         self.lost_at.filter(|_| self.has_lasted).map(|at| at.elapsed())
     }

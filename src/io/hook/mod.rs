@@ -1,5 +1,6 @@
-//! Runs the programs that users have configured. `process` runs one on this machine, and `clone` has those for a cluster's droplets.
-//! `contact` tells a fault of the connection that passes from one that lasts.
+//! Runs the programs that users have configured. `process` runs one on this machine, and `clone`
+//! has those for a cluster's droplets. `contact` tells a fault of the connection that passes from
+//! one that lasts.
 
 mod clone;
 mod contact;
@@ -44,7 +45,10 @@ pub enum HookError {
     #[error("cannot log in: {0}")]
     LoginPaused(String),
     /// The dispatcher on the droplet has refused the request.
-    #[error("the key does not allow this command. Compare its line in authorized_keys with the configuration")]
+    #[error(
+        "the key does not allow this command. Compare its line in authorized_keys with the \
+         configuration"
+    )]
     NotAllowed,
     /// It has started on the droplet, and may still be running.
     #[error("connection lost")]
@@ -82,13 +86,18 @@ pub struct HookEnd {
 
 impl From<Result<String, HookError>> for HookEnd {
     fn from(result: Result<String, HookError>) -> Self {
-        Self { stdout: result.clone().unwrap_or_default(), stderr: String::new(), result: result.map(drop) }
+        Self {
+            stdout: result.clone().unwrap_or_default(),
+            stderr: String::new(),
+            result: result.map(drop),
+        }
     }
 }
 
 /// Runs programs. Simulations in virtual time have their own.
 pub trait Hooks: fmt::Debug + Send + Sync {
-    /// Returns the standard output of a program that succeeds. Dropping the future kills the program.
+    /// Returns the standard output of a program that succeeds. Dropping the future kills the
+    /// program.
     fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>>;
 
     /// Returns what a cluster's configuration has beyond its `ClusterSpec`.
@@ -101,8 +110,13 @@ pub trait Hooks: fmt::Debug + Send + Sync {
         async {}.boxed()
     }
 
-    /// Asks a droplet whether a command with this mark is still running there. The dispatcher of 0.3.0 does not allow the question.
-    fn is_running(&self, _droplet: &Droplet, _mark: &Nonce) -> BoxFuture<'static, Result<bool, HookError>> {
+    /// Asks a droplet whether a command with this mark is still running there. The dispatcher of
+    /// 0.3.0 does not allow the question.
+    fn is_running(
+        &self,
+        _droplet: &Droplet,
+        _mark: &Nonce,
+    ) -> BoxFuture<'static, Result<bool, HookError>> {
         async { Err(HookError::NotAllowed) }.boxed()
     }
 

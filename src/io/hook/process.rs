@@ -1,4 +1,5 @@
-//! Runs a program on this machine. It gets none of our own variables, since those may contain the token.
+//! Runs a program on this machine. It gets none of our own variables, since those may contain the
+//! token.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -20,7 +21,8 @@ use crate::util::sandbox::{explain_exit, explain_io};
 /// The most bytes of each output that are kept.
 const MAX_OUTPUT_BYTES: usize = 4096;
 
-/// How long the output may take after the program has ended. What it has started in the background can keep the pipe open.
+/// How long the output may take after the program has ended. What it has started in the background
+/// can keep the pipe open.
 const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// A program that has not started by then is on a drive that hangs.
@@ -48,8 +50,11 @@ pub async fn run_here(call: HookCall) -> HookEnd {
     let [stdout, stderr] = [out, errors].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
     let result = status.and_then(|status| {
         let text = explain_exit(describe_failure(&status.to_string(), &stderr), status, &stderr);
-        let text =
-            if has_tilde && stderr.contains("~/") { format!("{text}. `~` is not expanded in arguments") } else { text };
+        let text = if has_tilde && stderr.contains("~/") {
+            format!("{text}. `~` is not expanded in arguments")
+        } else {
+            text
+        };
         match status.code() {
             Some(0) => Ok(()),
             Some(126 | 127) => Err(HookError::CannotRun(text)),
@@ -59,13 +64,22 @@ pub async fn run_here(call: HookCall) -> HookEnd {
     HookEnd { result, stdout, stderr }
 }
 
-async fn wait_for_exit(call: HookCall, out: &mut Vec<u8>, errors: &mut Vec<u8>) -> Result<ExitStatus, HookError> {
+async fn wait_for_exit(
+    call: HookCall,
+    out: &mut Vec<u8>,
+    errors: &mut Vec<u8>,
+) -> Result<ExitStatus, HookError> {
     let cannot_run = |error: io::Error| HookError::CannotRun(explain_io(&error));
-    let (limit, name) = (call.limit, format!("the start of {}", call.words.first().map_or("", String::as_str)));
-    let (mut child, mut group) = unless_hanging(name, START_LIMIT, move || start(call)).await.map_err(cannot_run)??;
+    let (limit, name) =
+        (call.limit, format!("the start of {}", call.words.first().map_or("", String::as_str)));
+    let (mut child, mut group) =
+        unless_hanging(name, START_LIMIT, move || start(call)).await.map_err(cannot_run)??;
     let (mut stdout, mut stderr) = (child.stdout.take(), child.stderr.take());
     let status = {
-        let mut reading = Box::pin(futures::future::join(read_end(&mut stdout, out), read_end(&mut stderr, errors)));
+        let mut reading = Box::pin(futures::future::join(
+            read_end(&mut stdout, out),
+            read_end(&mut stderr, errors),
+        ));
         let ending = async {
             tokio::select! {
                 _ = &mut reading => child.wait().await,
@@ -85,8 +99,11 @@ async fn wait_for_exit(call: HookCall, out: &mut Vec<u8>, errors: &mut Vec<u8>) 
 }
 
 /// Blocks until the program has been loaded from its file.
-fn start(HookCall { words, variables, has_output, .. }: HookCall) -> Result<(Child, RunningGroup), HookError> {
-    let (program, arguments) = words.split_first().ok_or_else(|| HookError::CannotRun("no command".to_owned()))?;
+fn start(
+    HookCall { words, variables, has_output, .. }: HookCall,
+) -> Result<(Child, RunningGroup), HookError> {
+    let (program, arguments) =
+        words.split_first().ok_or_else(|| HookError::CannotRun("no command".to_owned()))?;
     let cannot_run = |error: io::Error| {
         let is_line = error.kind() == ErrorKind::NotFound && is_command_line(program);
         HookError::CannotRun(if is_line { NO_SHELL.to_owned() } else { explain_io(&error) })
@@ -100,28 +117,40 @@ fn start(HookCall { words, variables, has_output, .. }: HookCall) -> Result<(Chi
 }
 
 fn isolated(program: &str) -> io::Result<Command> {
-    let inherited = ["PATH", "HOME", "LANG"].into_iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
+    let inherited = ["PATH", "HOME", "LANG"]
+        .into_iter()
+        .filter_map(|name| Some((name, std::env::var_os(name)?)));
     let mut command = Command::new(program);
     command.env_clear().envs(inherited);
-    // Its own session has no terminal, so a question fails at once. In our session, it would suspend the program.
+    // Its own session has no terminal, so a question fails at once. In our session, it would
+    // suspend the program.
     ProcessSession.pre_spawn(&mut command, &CommandWrap::from(Command::new(program)))?;
     Ok(command)
 }
 
-/// A program in the background dies when it writes to a closed pipe. `cat` keeps the pipe open, even after dropscale has exited.
+/// A program in the background dies when it writes to a closed pipe. `cat` keeps the pipe open,
+/// even after dropscale has exited.
 fn discard(pipe: Stdio) {
-    let _ = isolated("cat").and_then(|mut cat| cat.stdin(pipe).stdout(Stdio::null()).stderr(Stdio::null()).spawn());
+    let _ = isolated("cat")
+        .and_then(|mut cat| cat.stdin(pipe).stdout(Stdio::null()).stderr(Stdio::null()).spawn());
 }
 
 fn is_command_line(program: &str) -> bool {
     program.contains(char::is_whitespace) && !Path::new(program).exists()
 }
 
-/// Returns the program without its arguments, which may contain a secret. They may have been written into the same text.
+/// Returns the program without its arguments, which may contain a secret. They may have been
+/// written into the same text.
 pub fn program_name(words: &[String]) -> String {
     match words.first().map_or("", String::as_str) {
         line if is_command_line(line) => {
-            format!("{} …", line.split_whitespace().next().filter(|word| !word.contains('=')).unwrap_or("a line"))
+            format!(
+                "{} …",
+                line.split_whitespace()
+                    .next()
+                    .filter(|word| !word.contains('='))
+                    .unwrap_or("a line")
+            )
         }
         program => program.to_owned(),
     }
@@ -168,14 +197,22 @@ mod tests {
 
     async fn shell(script: &str) -> Result<String, HookError> {
         let words = ["/bin/sh", "-c", script].map(str::to_owned).to_vec();
-        Processes.run(HookCall { words, variables: Vec::new(), limit: Duration::from_secs(60), has_output: true }).await
+        Processes
+            .run(HookCall {
+                words,
+                variables: Vec::new(),
+                limit: Duration::from_secs(60),
+                has_output: true,
+            })
+            .await
     }
 
     #[tokio::test]
     async fn output_is_limited_and_a_background_process_does_not_delay_the_result() {
         assert_eq!(shell("echo 7; sleep 3 &").await.unwrap(), "7\n");
         assert_eq!(shell("yes | head -c 5000000").await.unwrap().len(), MAX_OUTPUT_BYTES);
-        let failed = HookError::Failed { code: Some(3), text: "exit status: 3: no route".to_owned() };
+        let failed =
+            HookError::Failed { code: Some(3), text: "exit status: 3: no route".to_owned() };
         assert_eq!(shell("echo first >&2; echo no route >&2; exit 3").await, Err(failed));
         assert!(matches!(shell("no-such-program").await, Err(HookError::CannotRun(_))));
     }
@@ -185,7 +222,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let pipe = folder.path().join("pipe");
         assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
-        let script = format!("exec >{}; echo running; (sleep 5; echo too late) & wait", pipe.display());
+        let script =
+            format!("exec >{}; echo running; (sleep 5; echo too late) & wait", pipe.display());
 
         let started = tokio::task::spawn_blocking(move || {
             let mut output = BufReader::new(File::open(pipe).unwrap());

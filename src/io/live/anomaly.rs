@@ -1,24 +1,30 @@
-//! Finds what is odd about a droplet. Each rule needs a lasting difference, so that a healthy cluster has no anomaly.
+//! Finds what is odd about a droplet. Each rule needs a lasting difference, so that a healthy
+//! cluster has no anomaly.
 
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::peers::{Measure, Peers};
-use super::{Disk, Gauge, KEPT_S, LiveSample, ProgramUsage, SCAN_INTERVAL_S, Scan, Timeline, Track, format_bytes};
+use super::{
+    Disk, Gauge, KEPT_S, LiveSample, ProgramUsage, SCAN_INTERVAL_S, Scan, Timeline, Track,
+    format_bytes,
+};
 use crate::model::cluster::{DropletId, Role, format_duration};
 use crate::util::sort::Sort;
 
 /// A runaway program uses this many vCPUs more than on other droplets.
 const RUNAWAY_CORES: f64 = 0.3;
-/// It also uses this many times as many, for this many seconds. The second rule finds a stuck worker of the application itself.
+/// It also uses this many times as many, for this many seconds. The second rule finds a stuck
+/// worker of the application itself.
 const RUNAWAY_RULES: [(f64, u64); 2] = [(2.0, 6), (1.4, 20)];
 const SATURATED_PERCENT: f64 = 90.0;
 const MEMORY_DISTANCE_PERCENT: f64 = 20.0;
 const STOLEN_PERCENT: f64 = 10.0;
 const STOLEN_S: i64 = 10;
 const OOM_SHOWN_S: i64 = 300;
-/// A disk fills if each of three such periods would fill it soon. Copying one large file does not count.
+/// A disk fills if each of three such periods would fill it soon. Copying one large file does not
+/// count.
 const FILLING_PERIOD_S: i64 = 20;
 const FULL_SOON_S: f64 = 1800.0;
 
@@ -62,20 +68,32 @@ impl Anomaly {
 impl fmt::Display for Anomaly {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::OomKill { ago } => write!(f, "out of memory: a process was killed {} ago", format_duration(*ago)),
+            Self::OomKill { ago } => {
+                write!(f, "out of memory: a process was killed {} ago", format_duration(*ago))
+            }
             Self::DiskFull(disk) => f.write_str(&disk.summary()),
-            Self::InodesUsed { path, percent } => write!(f, "{path} has used {percent:.0}% of its inodes"),
-            Self::DiskFills { path, minutes_left } => write!(f, "{path} will be full in about {minutes_left:.0}m"),
+            Self::InodesUsed { path, percent } => {
+                write!(f, "{path} has used {percent:.0}% of its inodes")
+            }
+            Self::DiskFills { path, minutes_left } => {
+                write!(f, "{path} will be full in about {minutes_left:.0}m")
+            }
             Self::Runaway { program, time, usual_percent } => {
                 write!(f, "{} CPU for {}", program.summary(), format_duration(*time))?;
                 usual_percent.map_or(Ok(()), |usual| write!(f, ", {usual:.0}% on the others"))
             }
             Self::LowMemory { percent, largest } => {
                 let size = format_bytes(f64::from(largest.certain_memory_kib()) * 1024.0);
-                let at_least = if largest.certain_memory_kib() < largest.memory_kib { "at least " } else { "" };
+                let at_least = if largest.certain_memory_kib() < largest.memory_kib {
+                    "at least "
+                } else {
+                    ""
+                };
                 write!(f, "memory is {percent:.0}% full: {} has {at_least}{size}", largest.name)
             }
-            Self::StolenCpu { percent } => write!(f, "{percent:.0}% of its CPU is stolen by the host"),
+            Self::StolenCpu { percent } => {
+                write!(f, "{percent:.0}% of its CPU is stolen by the host")
+            }
         }
     }
 }
@@ -88,19 +106,28 @@ pub fn find_anomalies(
 ) -> Vec<(DropletId, Anomaly)> {
     // The programs of a droplet that has just started to serve were listed while it was idle.
     let is_peer = |track: &Track, sample: &LiveSample| {
-        sample.has_booted(boot_time) && track.before(sample.second, 2 * SCAN_INTERVAL_S).all(|it| it.is_serving)
+        sample.has_booted(boot_time)
+            && track.before(sample.second, 2 * SCAN_INTERVAL_S).all(|it| it.is_serving)
     };
-    let droplets: Vec<_> = timeline.samples().map(|(track, sample)| (track, sample, is_peer(track, sample))).collect();
-    let peers = Peers::new(droplets.iter().filter_map(|(_, sample, is_peer)| is_peer.then_some(*sample)).collect());
+    let droplets: Vec<_> =
+        timeline.samples().map(|(track, sample)| (track, sample, is_peer(track, sample))).collect();
+    let peers = Peers::new(
+        droplets.iter().filter_map(|(_, sample, is_peer)| is_peer.then_some(*sample)).collect(),
+    );
     let mut found = Vec::new();
     for (track, sample, is_peer) in droplets {
         let suspect = Suspect { track, sample, is_peer, peers: &peers };
         let mut anomalies = Vec::from_iter(suspect.oom_kill());
         anomalies.extend(sample.disks.iter().filter_map(|disk| check_disk(disk, full_percent)));
         if sample.has_booted(boot_time) {
-            let filling = full_percent.and_then(|_| sample.disks.iter().find_map(|disk| suspect.filling(disk)));
+            let filling = full_percent
+                .and_then(|_| sample.disks.iter().find_map(|disk| suspect.filling(disk)));
             let runaway = sample.programs().take(3).find_map(|program| suspect.runaway(program));
-            anomalies.extend([filling, runaway, suspect.low_memory(), suspect.stolen_cpu()].into_iter().flatten());
+            anomalies.extend(
+                [filling, runaway, suspect.low_memory(), suspect.stolen_cpu()]
+                    .into_iter()
+                    .flatten(),
+            );
         }
         found.extend(anomalies.into_iter().map(|anomaly| (track.member.droplet.id, anomaly)));
     }
@@ -137,7 +164,8 @@ impl<'a> Suspect<'a, '_> {
 
     fn oom_kill(&self) -> Option<Anomaly> {
         let ago_s = self.sample.second - self.track.last_oom_kill(self.sample.second)?;
-        (ago_s < OOM_SHOWN_S).then(|| Anomaly::OomKill { ago: Duration::from_secs(ago_s.unsigned_abs().max(1)) })
+        (ago_s < OOM_SHOWN_S)
+            .then(|| Anomaly::OomKill { ago: Duration::from_secs(ago_s.unsigned_abs().max(1)) })
     }
 
     fn filling(&self, disk: &Disk) -> Option<Anomaly> {
@@ -156,17 +184,26 @@ impl<'a> Suspect<'a, '_> {
 
     fn runaway(&self, program: &'a ProgramUsage) -> Option<Anomaly> {
         let name = &*program.name;
-        let scan = self.sample.scan.as_ref().filter(|scan| scan.busy_cores(name) >= RUNAWAY_CORES)?;
+        let scan =
+            self.sample.scan.as_ref().filter(|scan| scan.busy_cores(name) >= RUNAWAY_CORES)?;
         let usual = self.usual(Measure::BusyCores(name));
-        // A base droplet may have jobs of its own. Like those of a single droplet, they only matter if nothing is left.
-        let is_own_job = usual.is_none_or(|usual| usual <= 0.0 && self.track.member.role == Role::Base);
-        if is_own_job && self.recent(3).any(|sample| sample.get(Gauge::Cpu) < Some(SATURATED_PERCENT)) {
+        // A base droplet may have jobs of its own. Like those of a single droplet, they only matter
+        // if nothing is left.
+        let is_own_job =
+            usual.is_none_or(|usual| usual <= 0.0 && self.track.member.role == Role::Base);
+        if is_own_job
+            && self.recent(3).any(|sample| sample.get(Gauge::Cpu) < Some(SATURATED_PERCENT))
+        {
             return None;
         }
         let lasts = |(ratio, least_s): (f64, u64)| {
-            let limit = usual.map_or(RUNAWAY_CORES, |usual| (usual + RUNAWAY_CORES).max(usual * ratio));
+            let limit =
+                usual.map_or(RUNAWAY_CORES, |usual| (usual + RUNAWAY_CORES).max(usual * ratio));
             let is_above = |scan: &&Arc<Scan>| scan.busy_cores(name) >= limit;
-            let first = self.recent(KEPT_S).map_while(|sample| sample.scan.as_ref().filter(is_above)).last()?;
+            let first = self
+                .recent(KEPT_S)
+                .map_while(|sample| sample.scan.as_ref().filter(is_above))
+                .last()?;
             Some(scan.seconds.1.abs_diff(first.seconds.0)).filter(|seconds| *seconds >= least_s)
         };
         RUNAWAY_RULES.into_iter().filter_map(lasts).max().map(|seconds| Anomaly::Runaway {
@@ -177,9 +214,11 @@ impl<'a> Suspect<'a, '_> {
     }
 
     fn low_memory(&self) -> Option<Anomaly> {
-        let percent = self.sample.get(Gauge::Memory).filter(|percent| *percent >= SATURATED_PERCENT)?;
+        let percent =
+            self.sample.get(Gauge::Memory).filter(|percent| *percent >= SATURATED_PERCENT)?;
         let limit = self.usual(Measure::Memory)? + MEMORY_DISTANCE_PERCENT;
-        let largest = self.sample.programs().max_by_key(|program| program.certain_memory_kib())?.clone();
+        let largest =
+            self.sample.programs().max_by_key(|program| program.certain_memory_kib())?.clone();
         let is_lasting = self.recent(5).all(|sample| sample.get(Gauge::Memory) >= Some(limit));
         is_lasting.then_some(Anomaly::LowMemory { percent, largest })
     }
@@ -188,6 +227,7 @@ impl<'a> Suspect<'a, '_> {
         let values = self.recent(STOLEN_S).filter_map(|sample| sample.get(Gauge::Steal));
         let high: Vec<f64> = values.filter(|percent| *percent >= STOLEN_PERCENT).collect();
         let count = high.len() as f64;
-        (count >= STOLEN_S as f64 * 0.7).then(|| Anomaly::StolenCpu { percent: high.iter().sum::<f64>() / count })
+        (count >= STOLEN_S as f64 * 0.7)
+            .then(|| Anomaly::StolenCpu { percent: high.iter().sum::<f64>() / count })
     }
 }

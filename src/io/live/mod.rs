@@ -1,8 +1,9 @@
 //! A sample of each droplet every second, with its programs.
 //!
-//! A [`LiveSource`] reads one droplet. `remote` does that over SSH with `assets/probe.sh`, whose counters `parse` turns into a
-//! `sample`. The `sampler` reads many droplets, and `timeline` keeps their last 15 minutes. `programs`, `peers` and `anomaly` compare them.
-//! `periods` sums them up for the fast path, and `stored` is their form in a recording.
+//! A [`LiveSource`] reads one droplet. `remote` does that over SSH with `assets/probe.sh`, whose
+//! counters `parse` turns into a `sample`. The `sampler` reads many droplets, and `timeline` keeps
+//! their last 15 minutes. `programs`, `peers` and `anomaly` compare them. `periods` sums them up
+//! for the fast path, and `stored` is their form in a recording.
 
 mod anomaly;
 mod parse;

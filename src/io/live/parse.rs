@@ -1,4 +1,5 @@
-//! Turns the responses of the probe into samples. They are untrusted: what is not plausible is unknown, and all lists are limited.
+//! Turns the responses of the probe into samples. They are untrusted: what is not plausible is
+//! unknown, and all lists are limited.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -13,8 +14,19 @@ const MAX_DISKS: usize = 24;
 /// Every machine has several file systems in memory that are nearly empty.
 const SHOWN_MEMORY_DISK_PERCENT: f64 = 25.0;
 const DISK_INTERVAL_S: i64 = 20;
-const COUNTERS: [&str; 11] =
-    ["uptime", "cpu", "load", "stalled-cpu", "stalled-memory", "stalled-io", "memory", "oom", "net", "tcp", "programs"];
+const COUNTERS: [&str; 11] = [
+    "uptime",
+    "cpu",
+    "load",
+    "stalled-cpu",
+    "stalled-memory",
+    "stalled-io",
+    "memory",
+    "oom",
+    "net",
+    "tcp",
+    "programs",
+];
 /// The places in the line `cpu`.
 const ALL_TICKS: Range<usize> = 1..9;
 const PROCESS_TICKS: Range<usize> = 1..4;
@@ -60,8 +72,10 @@ pub struct ProbeParser {
 impl ProbeParser {
     pub fn request(&mut self, second: i64) -> String {
         // All droplets list their programs in the same seconds.
-        let needs_scan =
-            self.scan.as_ref().is_none_or(|scan| scan.seconds.1 / SCAN_INTERVAL_S < second / SCAN_INTERVAL_S);
+        let needs_scan = self
+            .scan
+            .as_ref()
+            .is_none_or(|scan| scan.seconds.1 / SCAN_INTERVAL_S < second / SCAN_INTERVAL_S);
         let is_due = second - self.disks_requested_at >= DISK_INTERVAL_S;
         let needs_disks = is_due && self.new_disks.is_none();
         if needs_disks {
@@ -78,17 +92,27 @@ impl ProbeParser {
         let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
         match word {
             "end" => return true,
-            "program" if self.programs.len() < MAX_PROGRAMS => self.programs.extend(parse_program(rest)),
-            "exact" => self.programs.last_mut().into_iter().for_each(|program| program.counts_shared_once = true),
+            "program" if self.programs.len() < MAX_PROGRAMS => {
+                self.programs.extend(parse_program(rest))
+            }
+            "exact" => self
+                .programs
+                .last_mut()
+                .into_iter()
+                .for_each(|program| program.counts_shared_once = true),
             "disk" | "memory-disk" | "read-only" => {
                 self.new_disks.iter_mut().for_each(|disks| read_disk(word, rest, disks));
             }
             "disks" => self.disks = Arc::new(self.new_disks.take().unwrap_or_default()),
             _ => match COUNTERS.into_iter().find(|known| *known == word) {
                 Some(word) => {
-                    self.counters
-                        .0
-                        .insert(word, rest.split_whitespace().take(ALL_TICKS.end).map_while(parse_number).collect());
+                    self.counters.0.insert(
+                        word,
+                        rest.split_whitespace()
+                            .take(ALL_TICKS.end)
+                            .map_while(parse_number)
+                            .collect(),
+                    );
                 }
                 None => self.message = Some(printable(line, 100)),
             },
@@ -96,7 +120,8 @@ impl ProbeParser {
         false
     }
 
-    /// Finishes a response. The first one gives no sample, and neither does one whose counters were reset.
+    /// Finishes a response. The first one gives no sample, and neither does one whose counters were
+    /// reset.
     pub fn finish(&mut self, second: i64) -> Option<LiveSample> {
         self.finish_scan(second);
         let earlier = mem::replace(&mut self.previous, mem::take(&mut self.counters));
@@ -109,20 +134,28 @@ impl ProbeParser {
         let stalled = |line| Some((grown(line, 0..1)? / seconds / 1e4).min(100.0));
         let megabits = |places| Some(grown("net", places)? / seconds * 8.0 / 1e6);
         let memory = now.get("memory", 0).zip(now.get("memory", 1));
-        let sample = LiveSample::new(second, now.get("uptime", 0)?, self.scan.clone(), Arc::clone(&self.disks))
-            .with(Gauge::Cpu, cpu(IDLE_TICKS).map(|idle| 100.0 - idle))
-            .with(Gauge::Steal, cpu(STEAL_TICKS))
-            .with(Gauge::IoWait, cpu(IOWAIT_TICKS))
-            .with(Gauge::Load, now.get("load", 0).zip(now.get("cpu", 0)).map(|(load, cores)| load / cores))
-            .with(Gauge::CpuPressure, stalled("stalled-cpu"))
-            .with(Gauge::MemoryPressure, stalled("stalled-memory"))
-            .with(Gauge::IoPressure, stalled("stalled-io"))
-            .with(Gauge::Memory, memory.map(|(total, available)| (1.0 - available / total) * 100.0))
-            .with(Gauge::FreeMemory, memory.map(|(_, available)| available * 1024.0 / 1e6))
-            .with(Gauge::OomKills, grown("oom", 0..1))
-            .with(Gauge::Inbound, megabits(0..1))
-            .with(Gauge::Outbound, megabits(1..2))
-            .with(Gauge::Connections, now.get("tcp", 0));
+        let sample = LiveSample::new(
+            second,
+            now.get("uptime", 0)?,
+            self.scan.clone(),
+            Arc::clone(&self.disks),
+        )
+        .with(Gauge::Cpu, cpu(IDLE_TICKS).map(|idle| 100.0 - idle))
+        .with(Gauge::Steal, cpu(STEAL_TICKS))
+        .with(Gauge::IoWait, cpu(IOWAIT_TICKS))
+        .with(
+            Gauge::Load,
+            now.get("load", 0).zip(now.get("cpu", 0)).map(|(load, cores)| load / cores),
+        )
+        .with(Gauge::CpuPressure, stalled("stalled-cpu"))
+        .with(Gauge::MemoryPressure, stalled("stalled-memory"))
+        .with(Gauge::IoPressure, stalled("stalled-io"))
+        .with(Gauge::Memory, memory.map(|(total, available)| (1.0 - available / total) * 100.0))
+        .with(Gauge::FreeMemory, memory.map(|(_, available)| available * 1024.0 / 1e6))
+        .with(Gauge::OomKills, grown("oom", 0..1))
+        .with(Gauge::Inbound, megabits(0..1))
+        .with(Gauge::Outbound, megabits(1..2))
+        .with(Gauge::Connections, now.get("tcp", 0));
         Some(sample)
     }
 
@@ -133,14 +166,25 @@ impl ProbeParser {
         let is_complete = now.get("programs", 0)? > 0.0;
         let (start, earlier) = self.scanned.replace((second, now.clone()))?;
         let all_ticks = now.since(&earlier, "cpu", ALL_TICKS).filter(|ticks| *ticks > 0.0)?;
-        let unseen = now.since(&earlier, "cpu", PROCESS_TICKS)? - programs.iter().map(|it| it.cpu_percent).sum::<f64>();
+        let unseen = now.since(&earlier, "cpu", PROCESS_TICKS)?
+            - programs.iter().map(|it| it.cpu_percent).sum::<f64>();
         if unseen > all_ticks * 0.02 {
-            programs.push(ProgramUsage { name: UNSEEN.into(), cpu_percent: unseen, ..ProgramUsage::default() });
+            programs.push(ProgramUsage {
+                name: UNSEEN.into(),
+                cpu_percent: unseen,
+                ..ProgramUsage::default()
+            });
         }
         for program in &mut programs {
             program.cpu_percent = (program.cpu_percent / all_ticks * 100.0).min(100.0);
         }
-        let scan = Scan::new((start, second), now.get("cpu", 0)?, is_complete, programs, self.scan.as_deref());
+        let scan = Scan::new(
+            (start, second),
+            now.get("cpu", 0)?,
+            is_complete,
+            programs,
+            self.scan.as_deref(),
+        );
         self.scan = Some(Arc::new(scan));
         Some(())
     }
@@ -157,7 +201,8 @@ fn printable(text: &str, width: usize) -> String {
 fn parse_program(line: &str) -> Option<ProgramUsage> {
     let mut words = line.splitn(6, ' ');
     let mut next = || words.next()?.parse::<u32>().ok();
-    let (processes, ticks, memory_kib, started_s, pid) = (next()?, next()?, next()?, next()?, next()?);
+    let (processes, ticks, memory_kib, started_s, pid) =
+        (next()?, next()?, next()?, next()?, next()?);
     let name = printable(words.next()?, 20).into();
     Some(ProgramUsage {
         name,
@@ -175,8 +220,9 @@ fn read_disk(word: &str, rest: &str, disks: &mut Vec<Disk>) {
         let path = printable(rest, 60);
         disks.iter_mut().filter(|disk| disk.path == path).for_each(|disk| disk.is_read_only = true);
     } else if disks.len() < MAX_DISKS {
-        let is_filling =
-            |disk: &Disk| disk.percent().max(disk.inodes_percent.unwrap_or(0.0)) >= SHOWN_MEMORY_DISK_PERCENT;
+        let is_filling = |disk: &Disk| {
+            disk.percent().max(disk.inodes_percent.unwrap_or(0.0)) >= SHOWN_MEMORY_DISK_PERCENT
+        };
         disks.extend(parse_disk(rest).filter(|disk| word == "disk" || is_filling(disk)));
     }
 }
@@ -184,12 +230,14 @@ fn read_disk(word: &str, rest: &str, disks: &mut Vec<Disk>) {
 fn parse_disk(line: &str) -> Option<Disk> {
     let mut words = line.splitn(7, ' ');
     let mut next = || parse_number(words.next()?);
-    let (block, blocks, free, available, inodes, free_inodes) = (next()?, next()?, next()?, next()?, next()?, next()?);
+    let (block, blocks, free, available, inodes, free_inodes) =
+        (next()?, next()?, next()?, next()?, next()?, next()?);
     let disk = Disk {
         path: printable(words.next()?, 60),
         used_bytes: (blocks - free) * block,
         available_bytes: available * block,
-        inodes_percent: Some(((1.0 - free_inodes / inodes) * 100.0).round()).filter(|percent| *percent >= 0.0),
+        inodes_percent: Some(((1.0 - free_inodes / inodes) * 100.0).round())
+            .filter(|percent| *percent >= 0.0),
         is_read_only: false,
     };
     (free <= blocks && disk.percent().is_finite()).then_some(disk)
@@ -199,10 +247,11 @@ fn parse_disk(line: &str) -> Option<Disk> {
 mod tests {
     use super::*;
 
-    const FIRST: &str =
-        "uptime 10.00\ncpu 2 5000000000 0 0 0 50 0 0 0\nstalled-io 0\noom 3\nnet 9000000000 0\nprograms 1";
-    const SECOND: &str = "uptime 12.00\ncpu 2 5000000200 0 0 140 70 0 0 40\nload 3.0\nstalled-io 500000\nmemory 1000 250\n\
-        oom 4\nnet 9001000000 0\nprogram 2 120 64 7 99 a) \x1b[2J\nprograms 1\ndisk 4096 100 25 5 0 0 /mnt/my data\ndisks";
+    const FIRST: &str = "uptime 10.00\ncpu 2 5000000000 0 0 0 50 0 0 0\nstalled-io 0\noom 3\nnet \
+                         9000000000 0\nprograms 1";
+    const SECOND: &str = "uptime 12.00\ncpu 2 5000000200 0 0 140 70 0 0 40\nload 3.0\nstalled-io \
+                          500000\nmemory 1000 250\noom 4\nnet 9001000000 0\nprogram 2 120 64 7 99 \
+                          a) \x1b[2J\nprograms 1\ndisk 4096 100 25 5 0 0 /mnt/my data\ndisks";
 
     fn respond(parser: &mut ProbeParser, second: i64, text: &str) -> Option<LiveSample> {
         parser.request(second);
@@ -217,13 +266,18 @@ mod tests {
         let mut parser = ProbeParser::default();
         assert!(respond(&mut parser, 100, FIRST).is_none());
         let sample = respond(&mut parser, 102, SECOND).unwrap();
-        let texts = Gauge::ALL.map(|(gauge, _)| sample.get(gauge).map_or("-".to_owned(), |value| gauge.format(value)));
+        let texts = Gauge::ALL.map(|(gauge, _)| {
+            sample.get(gauge).map_or("-".to_owned(), |value| gauge.format(value))
+        });
         assert_eq!(texts.join(" "), "60% 10% 5% 1.50 - - 25% 75% 0 MB 1 4.0 Mbps 0.0 Mbps - 94%");
         assert_eq!(
             sample.programs().map(ProgramUsage::summary).collect::<Vec<_>>(),
             [r"a) \x1b[2J 30%", "[other] 20%"]
         );
-        assert_eq!((sample.disks[0].path.as_str(), sample.disks[0].inodes_percent), ("/mnt/my data", None));
+        assert_eq!(
+            (sample.disks[0].path.as_str(), sample.disks[0].inodes_percent),
+            ("/mnt/my data", None)
+        );
         assert!(respond(&mut parser, 103, FIRST).is_none(), "a reset is a gap");
     }
 
@@ -231,9 +285,13 @@ mod tests {
     fn a_file_system_in_memory_is_listed_once_it_fills() {
         let mut parser = ProbeParser::default();
         respond(&mut parser, 100, FIRST);
-        let disks = "memory-disk 1 100 99 99 9 9 /run\nmemory-disk 1 100 2 2 9 9 /dev/shm\nmemory-disk 1 100 99 99 9 0 /tmp\ndisks";
+        let disks = "memory-disk 1 100 99 99 9 9 /run\nmemory-disk 1 100 2 2 9 9 \
+                     /dev/shm\nmemory-disk 1 100 99 99 9 0 /tmp\ndisks";
         let sample = respond(&mut parser, 102, &format!("uptime 12\n{disks}")).unwrap();
-        assert_eq!(sample.disks.iter().map(|disk| &disk.path).collect::<Vec<_>>(), ["/dev/shm", "/tmp"]);
+        assert_eq!(
+            sample.disks.iter().map(|disk| &disk.path).collect::<Vec<_>>(),
+            ["/dev/shm", "/tmp"]
+        );
     }
 
     #[test]
@@ -241,7 +299,10 @@ mod tests {
         let mut parser = ProbeParser::default();
         respond(&mut parser, 100, FIRST);
         respond(&mut parser, 102, SECOND);
-        assert_eq!([103, 104, 120, 140].map(|second| parser.request(second)), ["\n", "p\n", "pd\n", "p\n"]);
+        assert_eq!(
+            [103, 104, 120, 140].map(|second| parser.request(second)),
+            ["\n", "p\n", "pd\n", "p\n"]
+        );
         let sample = respond(&mut parser, 141, "uptime 51\nnet 0 0").unwrap();
         assert!(sample.scan.is_none());
         assert_eq!([Gauge::Disk, Gauge::Inbound].map(|gauge| sample.get(gauge)), [None, None]);
@@ -250,19 +311,39 @@ mod tests {
     /// `DROPSCALE_FUZZ_ROUNDS` runs it for longer.
     #[test]
     fn any_response_gives_plausible_values_and_safe_names() {
-        let odd = ["", "-1", "NaN", "inf", "1e308", "1e-320", "0", "4294967295", "\u{202e}\x07", "\nprogram", "\ndisk"];
+        let odd = [
+            "",
+            "-1",
+            "NaN",
+            "inf",
+            "1e308",
+            "1e-320",
+            "0",
+            "4294967295",
+            "\u{202e}\x07",
+            "\nprogram",
+            "\ndisk",
+        ];
         let mut rng = fastrand::Rng::with_seed(1);
-        for _ in 0..std::env::var("DROPSCALE_FUZZ_ROUNDS").map_or(2000, |rounds| rounds.parse().unwrap()) {
+        for _ in
+            0..std::env::var("DROPSCALE_FUZZ_ROUNDS").map_or(2000, |rounds| rounds.parse().unwrap())
+        {
             let mut parser = ProbeParser::default();
             for (second, text) in [(100, FIRST), (101, SECOND)] {
-                let words: Vec<&str> = text.split(' ').map(|word| *odd.get(rng.usize(..90)).unwrap_or(&word)).collect();
+                let words: Vec<&str> = text
+                    .split(' ')
+                    .map(|word| *odd.get(rng.usize(..90)).unwrap_or(&word))
+                    .collect();
                 let Some(sample) = respond(&mut parser, second, &words.join(" ")) else { continue };
                 let shares = Gauge::ALL.iter().filter(|(_, key)| key.ends_with("percent"));
                 let mut shares = shares
                     .filter_map(|(gauge, _)| sample.get(*gauge))
                     .chain(sample.programs().map(|it| it.cpu_percent));
                 assert!(shares.all(|share| (0.0..=100.0).contains(&share)), "{words:?}");
-                assert!(sample.programs().all(|it| it.name.chars().all(crate::util::text::is_safe)), "{words:?}");
+                assert!(
+                    sample.programs().all(|it| it.name.chars().all(crate::util::text::is_safe)),
+                    "{words:?}"
+                );
             }
         }
     }

@@ -1,4 +1,5 @@
-//! What is usual among the droplets of a cluster. Each is compared with all others, so their values are sorted only once.
+//! What is usual among the droplets of a cluster. Each is compared with all others, so their values
+//! are sorted only once.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -38,7 +39,8 @@ impl<'a> Peers<'a> {
     pub fn median(&self, measure: Measure<'a>, without: Option<&LiveSample>) -> Option<f64> {
         let mut sorted = self.sorted.borrow_mut();
         let values = sorted.entry(measure).or_insert_with(|| {
-            let mut values: Vec<f64> = self.samples.iter().filter_map(|sample| measure.of(sample)).collect();
+            let mut values: Vec<f64> =
+                self.samples.iter().filter_map(|sample| measure.of(sample)).collect();
             values.stable_sort_by(f64::total_cmp);
             values
         });

@@ -43,7 +43,11 @@ struct RecentCpu {
 
 impl LoadWatch {
     pub fn new(source: Arc<dyn LiveSource>, clock: Arc<dyn Clock>) -> Self {
-        Self { second: clock.now().as_second(), sampler: Sampler::new(source, clock), droplets: None }
+        Self {
+            second: clock.now().as_second(),
+            sampler: Sampler::new(source, clock),
+            droplets: None,
+        }
     }
 
     /// Follows the droplets that serve now.
@@ -66,7 +70,11 @@ impl LoadWatch {
         let new: Vec<DropletId> =
             droplets.iter().filter(|(_, cpu)| cpu.is_new(self.second)).map(|(id, _)| *id).collect();
         // The sick ones would not be typical of a large cluster.
-        self.sampler.set_members(observation.serving(), &new, &Outliers::new(&[], observation.at, Duration::ZERO));
+        self.sampler.set_members(
+            observation.serving(),
+            &new,
+            &Outliers::new(&[], observation.at, Duration::ZERO),
+        );
         self.droplets = Some(droplets);
     }
 
@@ -77,7 +85,9 @@ impl LoadWatch {
         let serving = self.droplets.as_ref().map_or(0, BTreeMap::len);
         let mut load = LiveLoad { serving, sampled: batch.updates.len(), ..LiveLoad::default() };
         for update in &batch.updates {
-            let Some(cpu) = self.droplets.as_mut().and_then(|all| all.get_mut(&update.member.droplet.id)) else {
+            let Some(cpu) =
+                self.droplets.as_mut().and_then(|all| all.get_mut(&update.member.droplet.id))
+            else {
                 continue;
             };
             cpu.add(update, batch.second);
@@ -87,12 +97,16 @@ impl LoadWatch {
                 None => load.awaits_new |= is_new,
             }
             let is_silent = batch.second - cpu.answered_at > SILENT_AFTER_S;
-            if let Some(error) =
-                update.error.as_ref().map(ToString::to_string).or(is_silent.then(|| "no response".to_owned()))
+            if let Some(error) = update
+                .error
+                .as_ref()
+                .map(ToString::to_string)
+                .or(is_silent.then(|| "no response".to_owned()))
             {
                 load.failing += 1;
                 load.is_new_silent |= is_new && is_silent;
-                load.error.get_or_insert_with(|| format!("{}: {error}", update.member.droplet.name));
+                load.error
+                    .get_or_insert_with(|| format!("{}: {error}", update.member.droplet.name));
             }
         }
         load
@@ -125,8 +139,10 @@ impl RecentCpu {
     fn periods(&self, now: i64) -> Option<[f64; 2]> {
         self.measured_since.filter(|since| now - since + 1 >= 2 * PERIOD_S)?;
         let mean = |is_latest: bool| {
-            let samples = self.samples.iter().filter(|(second, _)| (now - second < PERIOD_S) == is_latest);
-            let (sum, count) = samples.fold((0.0, 0), |(sum, count), (_, percent)| (sum + percent, count + 1));
+            let samples =
+                self.samples.iter().filter(|(second, _)| (now - second < PERIOD_S) == is_latest);
+            let (sum, count) =
+                samples.fold((0.0, 0), |(sum, count), (_, percent)| (sum + percent, count + 1));
             (count >= MIN_SAMPLES).then(|| sum / count as f64)
         };
         Some([mean(false)?, mean(true)?])

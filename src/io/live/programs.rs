@@ -49,7 +49,8 @@ pub fn sum_programs(timeline: &Timeline, boot_time: Duration) -> Vec<ProgramTota
     let mut by_name: BTreeMap<&str, Vec<Option<&ProgramUsage>>> = BTreeMap::new();
     for (index, (_, sample)) in droplets.iter().enumerate() {
         for program in sample.programs() {
-            by_name.entry(&program.name).or_insert_with(|| vec![None; droplets.len()])[index] = Some(program);
+            by_name.entry(&program.name).or_insert_with(|| vec![None; droplets.len()])[index] =
+                Some(program);
         }
     }
     let mut totals = Vec::new();
@@ -65,15 +66,21 @@ pub fn sum_programs(timeline: &Timeline, boot_time: Duration) -> Vec<ProgramTota
             difference: compare(&droplets, &programs, boot_time),
         });
     }
-    totals.stable_sort_by(|a, b| b.rank().partial_cmp(&a.rank()).unwrap_or(std::cmp::Ordering::Equal));
+    totals.stable_sort_by(|a, b| {
+        b.rank().partial_cmp(&a.rank()).unwrap_or(std::cmp::Ordering::Equal)
+    });
     totals
 }
 
 impl ProgramTotal<'_> {
     fn rank(&self) -> (bool, f64, f64) {
-        let is_notable =
-            self.cpu_percent >= NOTABLE_CPU_PERCENT || self.memory_bytes / self.droplets.len() as f64 >= NOTABLE_BYTES;
-        (is_notable && self.difference.is_some(), self.cpu_percent.round_ties_even(), self.memory_bytes)
+        let is_notable = self.cpu_percent >= NOTABLE_CPU_PERCENT
+            || self.memory_bytes / self.droplets.len() as f64 >= NOTABLE_BYTES;
+        (
+            is_notable && self.difference.is_some(),
+            self.cpu_percent.round_ties_even(),
+            self.memory_bytes,
+        )
     }
 }
 
@@ -84,7 +91,9 @@ fn compare<'a>(
     boot_time: Duration,
 ) -> Option<Difference<'a>> {
     let (mut extra, mut missing, mut running, mut established) = (Vec::new(), Vec::new(), 0, 0);
-    for ((member, sample), program) in droplets.iter().zip(programs).filter(|((_, it), _)| it.has_booted(boot_time)) {
+    for ((member, sample), program) in
+        droplets.iter().zip(programs).filter(|((_, it), _)| it.has_booted(boot_time))
+    {
         let (name, Some(scan)) = (member.droplet.name.as_str(), &sample.scan) else { continue };
         let Some(program) = program else {
             missing.extend(scan.is_complete.then_some(name));
@@ -93,7 +102,9 @@ fn compare<'a>(
         if program.processes == 0 {
             return None;
         }
-        let age_s = sample.uptime_s - (sample.second - scan.seconds.1) as f64 - f64::from(program.started_s);
+        let age_s = sample.uptime_s
+            - (sample.second - scan.seconds.1) as f64
+            - f64::from(program.started_s);
         running += 1;
         established += usize::from(age_s >= MIN_MISSED_AGE_S);
         extra.extend((age_s >= MIN_EXTRA_AGE_S).then_some((name, member.role)));

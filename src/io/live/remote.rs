@@ -9,7 +9,9 @@ use tokio::time::timeout;
 
 use super::parse::ProbeParser;
 use super::{LiveSink, LiveSource};
-use crate::io::ssh::{ConfiguredHooks, Reconnect, RemoteProcess, Ssh, SshError, join_for_any_shell};
+use crate::io::ssh::{
+    ConfiguredHooks, Reconnect, RemoteProcess, Ssh, SshError, join_for_any_shell,
+};
 use crate::model::cluster::Droplet;
 
 const PROBE: &str = include_str!("../../../assets/probe.sh");
@@ -54,19 +56,29 @@ pub(crate) enum ProbeFailure {
 /// Asks the probe once.
 pub(crate) async fn try_probe(ssh: &Ssh, droplet: &Droplet) -> Result<(), ProbeFailure> {
     let mut probe = start(ssh, droplet).await.map_err(ProbeFailure::Login)?;
-    let response = timeout(RESPONSE_TIMEOUT, request(&mut probe, &mut ProbeParser::default(), 0)).await;
+    let response =
+        timeout(RESPONSE_TIMEOUT, request(&mut probe, &mut ProbeParser::default(), 0)).await;
     response.unwrap_or(Err(SshError::NoResponse(RESPONSE_TIMEOUT))).map_err(ProbeFailure::Response)
 }
 
 async fn start(ssh: &Ssh, droplet: &Droplet) -> Result<RemoteProcess, SshError> {
-    let script: Vec<&str> = PROBE.lines().map(str::trim).filter(|line| !line.starts_with('#')).collect();
-    // `assets/dispatch.sh` recognises the request by its comment, and runs the probe that is installed.
-    let command = format!("# dropscale-probe\nexec {}", join_for_any_shell(&["sh", "-c", &script.join("\n")]));
+    let script: Vec<&str> =
+        PROBE.lines().map(str::trim).filter(|line| !line.starts_with('#')).collect();
+    // `assets/dispatch.sh` recognises the request by its comment, and runs the probe that is
+    // installed.
+    let command = format!(
+        "# dropscale-probe\nexec {}",
+        join_for_any_shell(&["sh", "-c", &script.join("\n")])
+    );
     ssh.start_stream(droplet, &command).await
 }
 
 /// Reports samples until the connection fails. Only one request is pending at a time.
-async fn connect(ssh: &Ssh, droplet: &Droplet, sink: &mut LiveSink) -> Result<Infallible, SshError> {
+async fn connect(
+    ssh: &Ssh,
+    droplet: &Droplet,
+    sink: &mut LiveSink,
+) -> Result<Infallible, SshError> {
     let (mut probe, mut parser) = (start(ssh, droplet).await?, ProbeParser::default());
     let mut useless = 0;
     while useless < MAX_RESPONSES_WITHOUT_SAMPLE {
@@ -82,7 +94,11 @@ async fn connect(ssh: &Ssh, droplet: &Droplet, sink: &mut LiveSink) -> Result<In
     Err(SshError::Connection("cannot read /proc there".to_owned()))
 }
 
-async fn request(probe: &mut RemoteProcess, parser: &mut ProbeParser, second: i64) -> Result<(), SshError> {
+async fn request(
+    probe: &mut RemoteProcess,
+    parser: &mut ProbeParser,
+    second: i64,
+) -> Result<(), SshError> {
     probe.send(&parser.request(second)).await;
     parser.message = None;
     let mut room = MAX_RESPONSE_BYTES;

@@ -8,7 +8,8 @@ use serde::Serialize;
 use crate::model::cluster::{Metric, Unit};
 use crate::util::sort::Sort;
 
-/// The time between two lists of programs. They cost more than the rest, and are hard to read if they change each second.
+/// The time between two lists of programs. They cost more than the rest, and are hard to read if
+/// they change each second.
 pub const SCAN_INTERVAL_S: i64 = 4;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,7 +58,9 @@ impl Gauge {
             Metric::Memory => Self::Memory,
             Metric::OutboundBandwidth => Self::Outbound,
             Metric::Disk => Self::Disk,
-            Metric::Requests | Metric::ResponseTime | Metric::Errors | Metric::Own(_) => return None,
+            Metric::Requests | Metric::ResponseTime | Metric::Errors | Metric::Own(_) => {
+                return None;
+            }
         })
     }
 
@@ -83,7 +86,12 @@ impl Gauge {
     pub(crate) fn is_percent(self) -> bool {
         !matches!(
             self,
-            Self::Load | Self::FreeMemory | Self::OomKills | Self::Inbound | Self::Outbound | Self::Connections
+            Self::Load
+                | Self::FreeMemory
+                | Self::OomKills
+                | Self::Inbound
+                | Self::Outbound
+                | Self::Connections
         )
     }
 
@@ -98,7 +106,8 @@ impl Gauge {
     }
 }
 
-/// One second of a droplet. Tens of thousands are kept, so it is small and shares what rarely changes.
+/// One second of a droplet. Tens of thousands are kept, so it is small and shares what rarely
+/// changes.
 #[derive(Debug, Clone)]
 pub struct LiveSample {
     /// Its end, in seconds since 1970.
@@ -117,8 +126,15 @@ impl LiveSample {
     /// A sample that only knows the disks.
     pub fn new(second: i64, uptime_s: f64, scan: Option<Arc<Scan>>, disks: Arc<Vec<Disk>>) -> Self {
         let fullest = disks.iter().map(Disk::percent).reduce(f64::max);
-        Self { second, uptime_s, is_serving: true, scan, disks, values: [f32::NAN; Gauge::ALL.len()] }
-            .with(Gauge::Disk, fullest)
+        Self {
+            second,
+            uptime_s,
+            is_serving: true,
+            scan,
+            disks,
+            values: [f32::NAN; Gauge::ALL.len()],
+        }
+        .with(Gauge::Disk, fullest)
     }
 
     #[must_use]
@@ -129,7 +145,8 @@ impl LiveSample {
     }
 
     pub(crate) fn get(&self, gauge: Gauge) -> Option<f64> {
-        Some(f64::from(self.values[gauge as usize])).filter(|value| value.is_finite() && *value >= 0.0)
+        Some(f64::from(self.values[gauge as usize]))
+            .filter(|value| value.is_finite() && *value >= 0.0)
     }
 
     /// The programs, the busiest first.
@@ -163,8 +180,11 @@ impl Scan {
         mut programs: Vec<ProgramUsage>,
         previous: Option<&Self>,
     ) -> Self {
-        programs.stable_sort_by(|a, b| b.cpu_percent.total_cmp(&a.cpu_percent).then(b.memory_kib.cmp(&a.memory_kib)));
-        let share = |program: ProgramUsage| match previous.and_then(|scan| scan.find(&program.name)) {
+        programs.stable_sort_by(|a, b| {
+            b.cpu_percent.total_cmp(&a.cpu_percent).then(b.memory_kib.cmp(&a.memory_kib))
+        });
+        let share = |program: ProgramUsage| match previous.and_then(|scan| scan.find(&program.name))
+        {
             Some(known) if **known == program => Arc::clone(known),
             Some(known) => Arc::new(ProgramUsage { name: Arc::clone(&known.name), ..program }),
             None => Arc::new(program),
@@ -176,7 +196,8 @@ impl Scan {
         self.programs.iter().find(|program| *program.name == *name)
     }
 
-    /// Returns how many vCPUs a program keeps busy. Unlike a percentage, this is comparable between sizes.
+    /// Returns how many vCPUs a program keeps busy. Unlike a percentage, this is comparable between
+    /// sizes.
     pub(super) fn busy_cores(&self, name: &str) -> f64 {
         self.find(name).map_or(0.0, |program| program.cpu_percent / 100.0 * self.cores)
     }
@@ -192,7 +213,8 @@ pub struct ProgramUsage {
     pub cpu_percent: f64,
     /// Resident memory.
     pub memory_kib: u32,
-    /// False if pages that its processes share count several times. An old probe cannot tell, nor can a user who is not root.
+    /// False if pages that its processes share count several times. An old probe cannot tell, nor
+    /// can a user who is not root.
     pub counts_shared_once: bool,
     /// The droplet's uptime when its oldest process started.
     pub started_s: u32,
@@ -203,7 +225,11 @@ pub struct ProgramUsage {
 impl ProgramUsage {
     /// Returns the memory that it has however much its processes share.
     pub(super) fn certain_memory_kib(&self) -> u32 {
-        if self.counts_shared_once { self.memory_kib } else { self.memory_kib / self.processes.max(1) }
+        if self.counts_shared_once {
+            self.memory_kib
+        } else {
+            self.memory_kib / self.processes.max(1)
+        }
     }
 
     /// Returns its name and its CPU usage: `puma 41%`.
@@ -235,7 +261,12 @@ impl Disk {
         if self.is_read_only {
             return format!("{} has become read-only", self.path);
         }
-        format!("{} is {:.0}% full, {} left", self.path, self.percent(), format_bytes(self.available_bytes))
+        format!(
+            "{} is {:.0}% full, {} left",
+            self.path,
+            self.percent(),
+            format_bytes(self.available_bytes)
+        )
     }
 }
 

@@ -1,4 +1,5 @@
-//! Reads many droplets in the same seconds, and returns their samples together. So the screen changes once a second.
+//! Reads many droplets in the same seconds, and returns their samples together. So the screen
+//! changes once a second.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -104,7 +105,8 @@ impl Sampler {
         }
     }
 
-    /// Reads these droplets from now on. If there are too many, `urgent` ones come first, then the sick, and then those that are connected.
+    /// Reads these droplets from now on. If there are too many, `urgent` ones come first, then the
+    /// sick, and then those that are connected.
     pub fn set_members<'a>(
         &mut self,
         members: impl IntoIterator<Item = &'a Member>,
@@ -118,14 +120,21 @@ impl Sampler {
             (urgency, outliers.rank(member), !self.streams.contains(id))
         });
         self.streams.set(members.iter().map(|member| &member.droplet), |droplet, _| {
-            let sink = LiveSink { id: droplet.id, seconds: self.seconds.subscribe(), reports: self.sender.clone() };
+            let sink = LiveSink {
+                id: droplet.id,
+                seconds: self.seconds.subscribe(),
+                reports: self.sender.clone(),
+            };
             self.source.sample(droplet.clone(), sink)
         });
         let mut previous = std::mem::take(&mut self.updates);
-        for member in members.into_iter().filter(|member| self.streams.contains(member.droplet.id)) {
+        for member in members.into_iter().filter(|member| self.streams.contains(member.droplet.id))
+        {
             let error = previous.remove(&member.droplet.id).and_then(|update| update.error);
-            self.updates
-                .insert(member.droplet.id, LiveUpdate { member: Arc::new(member.clone()), samples: Vec::new(), error });
+            self.updates.insert(
+                member.droplet.id,
+                LiveUpdate { member: Arc::new(member.clone()), samples: Vec::new(), error },
+            );
         }
     }
 
@@ -133,8 +142,11 @@ impl Sampler {
     pub async fn next(&mut self) -> LiveBatch {
         if self.deadline.is_none() {
             self.ticks.tick().await;
-            // Counting avoids gaps from jitter. The clock takes over after the process was suspended.
-            self.seconds.send_modify(|second| *second = (*second + 1).max(self.clock.now().as_second() - 1));
+            // Counting avoids gaps from jitter. The clock takes over after the process was
+            // suspended.
+            self.seconds.send_modify(|second| {
+                *second = (*second + 1).max(self.clock.now().as_second() - 1)
+            });
         }
         sleep_until(*self.deadline.get_or_insert(Instant::now() + RESPONSE_TIME)).await;
         self.deadline = None;
@@ -146,8 +158,13 @@ impl Sampler {
                 update.samples.push(sample);
             }
         }
-        let take =
-            |update: &mut LiveUpdate| LiveUpdate { samples: std::mem::take(&mut update.samples), ..update.clone() };
-        LiveBatch { second: *self.seconds.borrow(), updates: self.updates.values_mut().map(take).collect() }
+        let take = |update: &mut LiveUpdate| LiveUpdate {
+            samples: std::mem::take(&mut update.samples),
+            ..update.clone()
+        };
+        LiveBatch {
+            second: *self.seconds.borrow(),
+            updates: self.updates.values_mut().map(take).collect(),
+        }
     }
 }

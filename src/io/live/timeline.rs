@@ -18,7 +18,8 @@ pub struct Track {
     /// The droplet as it was last seen.
     pub member: Arc<Member>,
     samples: VecDeque<LiveSample>,
-    /// The seconds in which a process was killed for lack of memory. They are rare, and searched every second.
+    /// The seconds in which a process was killed for lack of memory. They are rare, and searched
+    /// every second.
     oom_kills: Vec<i64>,
     error: Option<SshError>,
     /// The first and the last second since it was last chosen to be read.
@@ -28,13 +29,17 @@ pub struct Track {
 impl Track {
     /// Returns the samples of this many seconds up to `end`, the newest first.
     pub fn before(&self, end: i64, seconds: i64) -> impl Iterator<Item = &LiveSample> + Clone {
-        self.samples.range(..self.count_until(end)).rev().take_while(move |sample| sample.second > end - seconds)
+        self.samples
+            .range(..self.count_until(end))
+            .rev()
+            .take_while(move |sample| sample.second > end - seconds)
     }
 
     /// Returns the number of samples up to this second.
     fn count_until(&self, end: i64) -> usize {
         // Each second has one sample at most, so the search ends at once unless some are missing.
-        let later = self.samples.back().map_or(0, |last| usize::try_from(last.second - end).unwrap_or(0));
+        let later =
+            self.samples.back().map_or(0, |last| usize::try_from(last.second - end).unwrap_or(0));
         let least = self.samples.len().saturating_sub(later);
         let is_exact = self.samples.get(least).is_none_or(|next| next.second > end);
         if is_exact { least } else { self.samples.partition_point(|sample| sample.second <= end) }
@@ -47,7 +52,8 @@ impl Track {
 
     fn push(&mut self, sample: LiveSample) {
         if self.samples.back().is_none_or(|last| last.second < sample.second) {
-            self.oom_kills.extend((sample.get(Gauge::OomKills) > Some(0.0)).then_some(sample.second));
+            self.oom_kills
+                .extend((sample.get(Gauge::OomKills) > Some(0.0)).then_some(sample.second));
             self.samples.push_back(sample);
         }
     }
@@ -119,7 +125,8 @@ impl Timeline {
 
     /// Shows this second, or the nearest one that has samples.
     pub fn show(&mut self, second: i64) {
-        let oldest = self.tracks.values().filter_map(|track| Some(track.samples.front()?.second)).min();
+        let oldest =
+            self.tracks.values().filter_map(|track| Some(track.samples.front()?.second)).min();
         self.second = second.max(oldest.unwrap_or(self.newest)).min(self.newest);
     }
 
@@ -145,21 +152,31 @@ impl Timeline {
         let unread = if self.is_full { Silence::LeftOut } else { Silence::Connecting };
         let track = track.filter(|track| track.read.1 == self.newest).ok_or(unread)?;
         let last = track.samples.back().filter(|last| last.second >= track.read.0);
-        let late = last.map(|last| SshError::NoResponse(Duration::from_secs(self.newest.abs_diff(last.second))));
+        let late = last.map(|last| {
+            SshError::NoResponse(Duration::from_secs(self.newest.abs_diff(last.second)))
+        });
         Err(track.error.clone().or(late).map_or(Silence::Connecting, Silence::Failed))
     }
 
     /// Returns the values of the serving droplets in a second.
     pub fn serving(&self, gauge: Gauge, second: i64) -> impl Iterator<Item = f64> {
-        self.tracks.values().filter_map(move |track| track.at(second).filter(|sample| sample.is_serving)?.get(gauge))
+        self.tracks.values().filter_map(move |track| {
+            track.at(second).filter(|sample| sample.is_serving)?.get(gauge)
+        })
     }
 
-    /// Returns the highest value in each column of a chart that ends with the shown second. Columns are aligned to the clock, so
-    /// that they keep their height while the chart moves.
-    pub fn peaks(&self, count: u16, column_s: i64, value: impl Fn(i64) -> Option<f64>) -> Vec<Option<f64>> {
+    /// Returns the highest value in each column of a chart that ends with the shown second. Columns
+    /// are aligned to the clock, so that they keep their height while the chart moves.
+    pub fn peaks(
+        &self,
+        count: u16,
+        column_s: i64,
+        value: impl Fn(i64) -> Option<f64>,
+    ) -> Vec<Option<f64>> {
         let last = self.second.div_euclid(column_s);
         let peak = |column: i64| {
-            let seconds = (column * column_s).max(self.newest - KEPT_S)..((column + 1) * column_s).min(self.second + 1);
+            let seconds = (column * column_s).max(self.newest - KEPT_S)
+                ..((column + 1) * column_s).min(self.second + 1);
             seconds.filter_map(&value).reduce(f64::max)
         };
         (last + 1 - i64::from(count)..=last).map(peak).collect()

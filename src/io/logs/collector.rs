@@ -1,4 +1,5 @@
-//! Keeps a reader running for each droplet while droplets come and go, and returns their lines in batches.
+//! Keeps a reader running for each droplet while droplets come and go, and returns their lines in
+//! batches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -94,7 +95,8 @@ impl Collector {
         }
     }
 
-    /// Reads these droplets from now on, or the first ones if there are too many. All others count as removed.
+    /// Reads these droplets from now on, or the first ones if there are too many. All others count
+    /// as removed.
     pub fn set_droplets(&mut self, droplets: &[&Droplet]) {
         let ids: BTreeSet<DropletId> = droplets.iter().map(|droplet| droplet.id).collect();
         self.droplets.retain(|id, log| {
@@ -104,14 +106,19 @@ impl Collector {
             ids.contains(id)
         });
         for droplet in droplets {
-            if let Some(error) = check_running(droplet).err().filter(|error| *error != SshError::New) {
+            if let Some(error) =
+                check_running(droplet).err().filter(|error| *error != SshError::New)
+            {
                 self.droplets.entry(droplet.id).or_insert_with(|| DropletLog::new(droplet));
                 self.handle_report(droplet.id, LogReport::Notice(LogNotice::Unreachable(error)));
             }
         }
         self.left_out = self.readers.set(droplets.iter().copied(), |droplet, count| {
             let log = self.droplets.entry(droplet.id).or_insert_with(|| DropletLog::new(droplet));
-            let mut query = LogQuery { max_past_lines: self.query.max_past_lines / count, ..self.query.clone() };
+            let mut query = LogQuery {
+                max_past_lines: self.query.max_past_lines / count,
+                ..self.query.clone()
+            };
             if let Some(newest) = log.newest {
                 query.continue_after(newest);
             }
@@ -124,11 +131,13 @@ impl Collector {
         }
     }
 
-    /// Returns the next batch, or `None` at the end of the query. A call that is cancelled loses nothing.
+    /// Returns the next batch, or `None` at the end of the query. A call that is cancelled loses
+    /// nothing.
     pub async fn next(&mut self) -> Option<LogBatch> {
         while !self.is_finished {
-            self.is_finished =
-                self.query.end != LogEnd::Never && self.readers.are_finished() && self.reports.is_empty();
+            self.is_finished = self.query.end != LogEnd::Never
+                && self.readers.are_finished()
+                && self.reports.is_empty();
             if self.is_finished {
                 return Some(self.take_batch());
             }
@@ -180,7 +189,8 @@ impl Collector {
         let is_sending = self.query.end != LogEnd::Never && pending().any(|log| log.is_connected);
         let pending = pending().count();
         let lines = match self.last_past {
-            // Droplets connect a few at a time. The first batch waits for them, so that it is sorted.
+            // Droplets connect a few at a time. The first batch waits for them, so that it is
+            // sorted.
             Some(at) if pending > 0 && (is_sending || at.elapsed() < MERGE_DELAY) => Vec::new(),
             None if !self.is_finished => self.merger.take(MERGE_DELAY),
             _ => self.merger.take(Duration::ZERO),

@@ -1,4 +1,5 @@
-//! How programs write times, levels and HTTP statuses. Each row is a pattern and an example, which the tests read.
+//! How programs write times, levels and HTTP statuses. Each row is a pattern and an example, which
+//! the tests read.
 
 use std::borrow::Cow;
 use std::sync::{LazyLock, OnceLock};
@@ -7,18 +8,28 @@ use regex::bytes::{Captures, Regex, RegexBuilder};
 
 /// Time stamps. Each example means 5 December 2026, 04:12:45.
 pub static TIMES: Formats = Formats::new(&[
-    (r"\b(?<year>\d{4})[-/](?<month>\d\d)[-/](?<day>\d\d)(?:[T_]| {1,2}| - ){clock}", "2026/12/05 - 04:12:45"),
+    (
+        r"\b(?<year>\d{4})[-/](?<month>\d\d)[-/](?<day>\d\d)(?:[T_]| {1,2}| - ){clock}",
+        "2026/12/05 - 04:12:45",
+    ),
     (r"\b(?<day>\d\d?)[-/ ]{month}[-/ ](?<year>\d{4})[: ]{clock}", "05/Dec/2026:04:12:45"),
-    (r"\b(?<month>\d\d?)(?<any_order>[-/])(?<day>\d\d?)[-/](?<year>\d{4}),? {clock}", "12/05/2026, 4:12:45 AM"),
+    (
+        r"\b(?<month>\d\d?)(?<any_order>[-/])(?<day>\d\d?)[-/](?<year>\d{4}),? {clock}",
+        "12/05/2026, 4:12:45 AM",
+    ),
     (r"\b(?<day>\d\d?)\.(?<month>\d\d?)\.(?<year>\d{4}),? {clock}", "5.12.2026, 04:12:45"),
     (r"\b{month} (?<day>\d\d?),? (?<year>\d{4}),? {clock}", "Dec 05, 2026 4:12:45 AM"),
     (r"\b{month} +(?<day>\d\d?) {clock}(?: (?<year>20\d\d)\b)?", "Dec  5 04:12:45"),
     (r"\b[IWEF](?<month>\d\d)(?<day>\d\d) {clock}", "E1205 04:12:45"),
 ]);
 
-/// What can stand before a line's own time stamp. After anything else, a time is a part of the message.
+/// What can stand before a line's own time stamp. After anything else, a time is a part of the
+/// message.
 pub static BEFORE_TIME: Formats = Formats::new(&[
-    (r"^(?:\S+ +\| )?(?:(?:\[[^\]]*\]|[\d.:,<>|#-]|\b(?:[A-Z]|{LEVEL})\b)\s*)*\[?{weekday}$", "shop-1  | I, ["),
+    (
+        r"^(?:\S+ +\| )?(?:(?:\[[^\]]*\]|[\d.:,<>|#-]|\b(?:[A-Z]|{LEVEL})\b)\s*)*\[?{weekday}$",
+        "shop-1  | I, [",
+    ),
     (r"^(?:\S+ +)+- (?:\S+ )?\[{weekday}$", "shop.example 2001:db8::7 - ada ["),
     (r"^[a-z][a-z\d.\[\]-]*:? $", "app[web.1]: "),
     (r"bytes\} \[{weekday}$", "[pid: 7] 192.0.2.1 () {30 vars in 500 bytes} [Sat "),
@@ -31,7 +42,10 @@ pub static TIME_KEYS: Formats = Formats::new(&[
         r#""(?i:@?t|ts|time|@?timestamp|time_local|time_iso8601|asctime|datetime|\$date)": ?"?"#,
         r#"{"pid":7,"datetime":""#,
     ),
-    (r#"^(?:\S+ +\| )?(?:\w+=(?:"[^"]*"|\S*) )*?(?:t|ts|time|timestamp)="?"#, r#"msg="a b" time=""#),
+    (
+        r#"^(?:\S+ +\| )?(?:\w+=(?:"[^"]*"|\S*) )*?(?:t|ts|time|timestamp)="?"#,
+        r#"msg="a b" time=""#,
+    ),
     (r#""(?:date|StartUTC|start_time|logged_at|msec)": ?"?"#, r#"{"msg":"a \" {","date":""#),
 ]);
 
@@ -39,7 +53,10 @@ pub static TIME_KEYS: Formats = Formats::new(&[
 pub static LEVELS: Formats = Formats::new(&[
     (r#"^(?:[^"]*?[^\w/"=?-])??({LEVEL})\b"#, "error-mailer WRN sending failed"),
     (r#"^[^"]*?[\[<](?:\w*:)?((?i:{LEVEL})) *[\]>]"#, "[ssl:warn] handshake failed"),
-    (r#"^(?:\S+ +\| )?(?:[^\s"]*[\d\]][^\s"]*\s+)*((?i:{LEVEL}))[:\t]"#, "0|shop | warn: got ERROR"),
+    (
+        r#"^(?:\S+ +\| )?(?:[^\s"]*[\d\]][^\s"]*\s+)*((?i:{LEVEL}))[:\t]"#,
+        "0|shop | warn: got ERROR",
+    ),
     (r"PHP (Notice|Deprecated|Warning|Fatal)", "PHP Warning: fopen failed"),
     (
         r#""(?i:(?:log\.?)?level(?:_?name)?|lvl|severity|@l)\\?": ?\\?"?((?i:{LEVEL})|\d+)\b"#,
@@ -90,7 +107,9 @@ impl Formats {
 
     /// Returns the first match of each pattern.
     pub fn find<'a>(&'a self, text: &'a str) -> impl Iterator<Item = Captures<'a>> {
-        let patterns = self.compiled.get_or_init(|| self.rows.iter().map(|(pattern, _)| compile(pattern)).collect());
+        let patterns = self
+            .compiled
+            .get_or_init(|| self.rows.iter().map(|(pattern, _)| compile(pattern)).collect());
         patterns
             .iter()
             .filter(|pattern| pattern.is_match(text.as_bytes()))
@@ -112,12 +131,21 @@ impl Formats {
     }
 }
 
-#[expect(clippy::expect_used, reason = "the patterns are constants, and tests compile each of them")]
+#[expect(
+    clippy::expect_used,
+    reason = "the patterns are constants, and tests compile each of them"
+)]
 fn compile(pattern: &str) -> Regex {
     let pattern = pattern
         .replace("{clock}", CLOCK)
         .replace("{weekday}", WEEKDAY)
-        .replace("{month}", &format!("(?<month>{})", crate::util::month::short_names().collect::<Vec<_>>().join("|")))
+        .replace(
+            "{month}",
+            &format!(
+                "(?<month>{})",
+                crate::util::month::short_names().collect::<Vec<_>>().join("|")
+            ),
+        )
         .replace("{LEVEL}", &LEVEL_NAMES.join("|"));
     RegexBuilder::new(&pattern).unicode(false).build().expect("a valid pattern")
 }

@@ -21,8 +21,14 @@ pub struct LastLines {
     pub problem: Option<String>,
 }
 
-/// A command that follows its log never ends. Then the result is what it has printed until the limit.
-pub async fn read_last_lines(ssh: &Ssh, droplet: &Droplet, source: &LogSource, limit: Duration) -> LastLines {
+/// A command that follows its log never ends. Then the result is what it has printed until the
+/// limit.
+pub async fn read_last_lines(
+    ssh: &Ssh,
+    droplet: &Droplet,
+    source: &LogSource,
+    limit: Duration,
+) -> LastLines {
     let (mut cloud_init, mut log) = (VecDeque::new(), None);
     let read = async {
         check_running(droplet)?;
@@ -41,11 +47,18 @@ pub async fn read_last_lines(ssh: &Ssh, droplet: &Droplet, source: &LogSource, l
         (Ok(Err(error)), _) => Some(error.to_string()),
         (Err(_), None) => Some(format!("no answer within {}", format_duration(limit))),
         (Ok(Ok(())), None) => Some("the key may be restricted to another command".to_owned()),
-        (_, Some(log)) => log.is_empty().then(|| "the log is empty, or the SSH user may not read it".to_owned()),
+        (_, Some(log)) => {
+            log.is_empty().then(|| "the log is empty, or the SSH user may not read it".to_owned())
+        }
     };
-    let printable =
-        |lines: VecDeque<String>| lines.iter().map(|line| fit(&clean(&without_colors(line)), MAX_LINE_WIDTH)).collect();
-    LastLines { log: printable(log.unwrap_or_default()), cloud_init: printable(cloud_init), problem }
+    let printable = |lines: VecDeque<String>| {
+        lines.iter().map(|line| fit(&clean(&without_colors(line)), MAX_LINE_WIDTH)).collect()
+    };
+    LastLines {
+        log: printable(log.unwrap_or_default()),
+        cloud_init: printable(cloud_init),
+        problem,
+    }
 }
 
 fn keep(lines: &mut VecDeque<String>, line: String, most: usize) {

@@ -34,7 +34,9 @@ impl Merger {
     /// Removes the lines that have waited this long, and all older ones.
     pub fn take(&mut self, delay: Duration) -> Vec<LogLine> {
         let due = self.arrivals.partition_point(|(arrival, _)| arrival.elapsed() >= delay);
-        let Some((at, number)) = self.arrivals.drain(..due).map(|(_, key)| key).max() else { return Vec::new() };
+        let Some((at, number)) = self.arrivals.drain(..due).map(|(_, key)| key).max() else {
+            return Vec::new();
+        };
         let later = self.lines.split_off(&(at, number + 1));
         mem::replace(&mut self.lines, later).into_values().collect()
     }

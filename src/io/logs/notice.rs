@@ -39,15 +39,21 @@ impl fmt::Display for LogNotice {
         match self {
             Self::Connected => f.write_str("connected"),
             Self::Unreachable(error) => error.fmt(f),
-            Self::JournalDenied => {
-                f.write_str("cannot read the systemd journal. Add the SSH user to the group systemd-journal")
-            }
+            Self::JournalDenied => f.write_str(
+                "cannot read the systemd journal. Add the SSH user to the group systemd-journal",
+            ),
             Self::Message(text) => f.write_str(text),
             Self::Exited(0) => f.write_str("the log command has finished"),
             Self::Exited(code) => write!(f, "cannot read the log (exit code {code})"),
-            Self::Truncated(lines) => write!(f, "only the last {} of the period were read", plural(*lines, "line")),
+            Self::Truncated(lines) => {
+                write!(f, "only the last {} of the period were read", plural(*lines, "line"))
+            }
             Self::Skipped(lines) => {
-                write!(f, "skipped {} above {MAX_LINES_PER_SECOND} a second", plural(*lines, "line"))
+                write!(
+                    f,
+                    "skipped {} above {MAX_LINES_PER_SECOND} a second",
+                    plural(*lines, "line")
+                )
             }
             Self::Removed => f.write_str("removed, so its logs are gone"),
         }

@@ -70,7 +70,8 @@ impl LineParser {
     pub fn new(source: LogSource, origin: Arc<LogOrigin>, first_line: &str) -> Option<Self> {
         let (second, rest) = first_line.split_once(' ')?;
         let (zone, nanosecond) = split_offset(rest)?;
-        let connected_at = Timestamp::new(second.parse().ok()?, nanosecond.trim().parse().unwrap_or(0)).ok()?;
+        let connected_at =
+            Timestamp::new(second.parse().ok()?, nanosecond.trim().parse().unwrap_or(0)).ok()?;
         Some(Self {
             source,
             origin,
@@ -99,8 +100,12 @@ impl LineParser {
         match (&self.source, heading) {
             _ if text.is_empty() => Ok(Vec::new()),
             (LogSource::Journal(_), _) if text == JOURNAL_DENIED => Err(LogNotice::JournalDenied),
-            (LogSource::Journal(_), _) => self.parse_journal(text).ok_or_else(|| LogNotice::Message(printable(text))),
-            (LogSource::Files(_), _) if text.starts_with("tail: ") => Err(LogNotice::Message(printable(text))),
+            (LogSource::Journal(_), _) => {
+                self.parse_journal(text).ok_or_else(|| LogNotice::Message(printable(text)))
+            }
+            (LogSource::Files(_), _) if text.starts_with("tail: ") => {
+                Err(LogNotice::Message(printable(text)))
+            }
             (LogSource::Files(_), Some(path)) => {
                 (self.file, self.previous) = (path.to_owned(), None);
                 Ok(Vec::new())
@@ -114,14 +119,22 @@ impl LineParser {
         match (word, value.split_once(' '), value.split_once('\t')) {
             ("exit", ..) => return Err(LogNotice::Exited(value.parse().unwrap_or(1))),
             ("compressed", ..) => return message(format!("skipping {value}, which is compressed")),
-            ("line", _, Some((path, text))) if !text.is_empty() => return Ok(vec![self.parse_text(Some(path), text)]),
-            ("sample", ..) if self.file.is_empty() && matches!(self.source, LogSource::Files(_)) => {
+            ("line", _, Some((path, text))) if !text.is_empty() => {
+                return Ok(vec![self.parse_text(Some(path), text)]);
+            }
+            ("sample", ..)
+                if self.file.is_empty() && matches!(self.source, LogSource::Files(_)) =>
+            {
                 self.sample = Some(String::new());
             }
             ("changed", Some((second, path)), _) => {
-                if let Some(zone) = self.sample.take().and_then(|line| self.other_zone(&line, second.parse().ok()?)) {
+                if let Some(zone) =
+                    self.sample.take().and_then(|line| self.other_zone(&line, second.parse().ok()?))
+                {
                     self.zones.insert(path.to_owned(), zone);
-                    return message(format!("reading the times in {path} as UTC{zone}, which fits its last change"));
+                    return message(format!(
+                        "reading the times in {path} as UTC{zone}, which fits its last change"
+                    ));
                 }
             }
             _ => {}
@@ -129,23 +142,34 @@ impl LineParser {
         Ok(Vec::new())
     }
 
-    /// Returns the zone in which the last line of a file has the time of its last change, unless it is that of the droplet.
+    /// Returns the zone in which the last line of a file has the time of its last change, unless it
+    /// is that of the droplet.
     fn other_zone(&self, line: &str, changed_s: i64) -> Option<Offset> {
-        let ahead_s = |zone| split_time(line, self.connected_at, zone)?.0.as_second().checked_sub(changed_s);
-        let shift_s =
-            ahead_s(self.zone)?.checked_add(WRITE_DELAY_S)?.div_euclid(ZONE_STEP_S).checked_mul(ZONE_STEP_S)?;
-        let zone = Offset::from_seconds(self.zone.seconds().checked_add(shift_s.try_into().ok()?)?).ok()?;
+        let ahead_s =
+            |zone| split_time(line, self.connected_at, zone)?.0.as_second().checked_sub(changed_s);
+        let shift_s = ahead_s(self.zone)?
+            .checked_add(WRITE_DELAY_S)?
+            .div_euclid(ZONE_STEP_S)
+            .checked_mul(ZONE_STEP_S)?;
+        let zone = Offset::from_seconds(self.zone.seconds().checked_add(shift_s.try_into().ok()?)?)
+            .ok()?;
         let (hours, minutes) = (zone.seconds() / 3600, zone.seconds() / 60 % 60);
-        let exists = if minutes == 0 { (-11..=14).contains(&hours) } else { matches!(hours, -3 | -2 | 3..=6 | 9 | 10) };
+        let exists = if minutes == 0 {
+            (-11..=14).contains(&hours)
+        } else {
+            matches!(hours, -3 | -2 | 3..=6 | 9 | 10)
+        };
         (shift_s != 0 && exists && ahead_s(zone)?.abs() <= WRITE_DELAY_S).then_some(zone)
     }
 
     fn parse_journal(&self, text: &str) -> Option<Vec<LogLine>> {
         let fields: JournalFields = serde_json::from_str(text).ok()?;
         let at = Timestamp::from_microsecond(fields.microseconds.parse().ok()?).ok()?;
-        let (message, program) = (field_text(&fields.message), field_text(&fields.syslog_identifier));
+        let (message, program) =
+            (field_text(&fields.message), field_text(&fields.syslog_identifier));
         // All output of a service has the same priority, so the text counts as well.
-        let severity = Severity::of_priority(&field_text(&fields.priority)).max(Severity::of_text(&message));
+        let severity =
+            Severity::of_priority(&field_text(&fields.priority)).max(Severity::of_text(&message));
         Some(message.lines().map(|text| self.line(at, &program, severity, text)).collect())
     }
 
@@ -153,24 +177,38 @@ impl LineParser {
         let (path, severity) = (path.unwrap_or(&self.file), Severity::of_text(text));
         let zone = self.zones.get(path).copied().unwrap_or(self.zone);
         let arrival = Instant::now();
-        let now = self.connected_at.checked_add(arrival - self.started).unwrap_or(self.connected_at);
+        let now =
+            self.connected_at.checked_add(arrival - self.started).unwrap_or(self.connected_at);
         let stamped = split_time(text, now, zone).filter(|(at, _)| elapsed(now, *at) <= MAX_AHEAD);
         let continued = self.previous.filter(|(_, before)| arrival - *before < CONTINUATION);
         self.previous = stamped.map(|(at, _)| (at, arrival)).or(continued);
         let text = stamped.map_or(text, |(_, text)| text);
-        self.line(self.previous.map_or(now, |(at, _)| at), path.rsplit('/').next().unwrap_or(path), severity, text)
+        self.line(
+            self.previous.map_or(now, |(at, _)| at),
+            path.rsplit('/').next().unwrap_or(path),
+            severity,
+            text,
+        )
     }
 
     fn line(&self, at: Timestamp, source: &str, severity: Severity, text: &str) -> LogLine {
-        LogLine { at, origin: Arc::clone(&self.origin), source: printable(source), severity, text: printable(text) }
+        LogLine {
+            at,
+            origin: Arc::clone(&self.origin),
+            source: printable(source),
+            severity,
+            text: printable(text),
+        }
     }
 }
 
-/// The journal writes a text with control characters as a list of bytes, and a repeated field as a list of values.
+/// The journal writes a text with control characters as a list of bytes, and a repeated field as a
+/// list of values.
 fn field_text(value: &Value) -> Cow<'_, str> {
     match value.as_array().map(Vec::as_slice) {
         Some(bytes @ [Value::Number(_), ..]) => {
-            let bytes: Vec<u8> = bytes.iter().filter_map(|byte| u8::try_from(byte.as_u64()?).ok()).collect();
+            let bytes: Vec<u8> =
+                bytes.iter().filter_map(|byte| u8::try_from(byte.as_u64()?).ok()).collect();
             String::from_utf8_lossy(&bytes).into_owned().into()
         }
         Some([first, ..]) => field_text(first),
@@ -196,15 +234,23 @@ mod tests {
     use crate::util::text::is_safe;
 
     fn parse(source: LogSource, output: &str) -> Vec<String> {
-        let mut parser = LineParser::new(source, LogOrigin::new(&Droplet::example(1, "web")), "600 +0000 N").unwrap();
+        let mut parser =
+            LineParser::new(source, LogOrigin::new(&Droplet::example(1, "web")), "600 +0000 N")
+                .unwrap();
         let lines = output.lines().flat_map(|text| parser.parse(text).unwrap());
-        lines.map(|line| format!("{} {} {:?} {}", line.at.as_second(), line.source, line.severity, line.text)).collect()
+        lines
+            .map(|line| {
+                format!("{} {} {:?} {}", line.at.as_second(), line.source, line.severity, line.text)
+            })
+            .collect()
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_line_without_a_time_stays_with_the_line_before_it_in_its_file() {
-        let output = "==> /a/app <==\n1970-01-01 00:00:07 ERROR x\n  at y\n\n==> /a/other <==\ndue 1999-01-01 00:00:00";
-        let expected = ["7 app Error ERROR x", "7 app Info   at y", "600 other Info due 1999-01-01 00:00:00"];
+        let output = "==> /a/app <==\n1970-01-01 00:00:07 ERROR x\n  at y\n\n==> /a/other \
+                      <==\ndue 1999-01-01 00:00:00";
+        let expected =
+            ["7 app Error ERROR x", "7 app Info   at y", "600 other Info due 1999-01-01 00:00:00"];
         assert_eq!(parse(LogSource::Files(Vec::new()), output), expected);
     }
 
@@ -213,7 +259,10 @@ mod tests {
         let entry = json!({
             "__REALTIME_TIMESTAMP": "7000000", "PRIORITY": "3", "SYSLOG_IDENTIFIER": ["shop", "x"], "MESSAGE": b"a\x1b\nb",
         });
-        assert_eq!(parse(LogSource::default(), &entry.to_string()), ["7 shop Error a\\x1b", "7 shop Error b"]);
+        assert_eq!(
+            parse(LogSource::default(), &entry.to_string()),
+            ["7 shop Error a\\x1b", "7 shop Error b"]
+        );
     }
 
     proptest! {

@@ -24,7 +24,9 @@ async fn read_with_retries(ssh: Ssh, droplet: Droplet, mut query: LogQuery, sink
     }
     let mut reconnect = Reconnect::default();
     loop {
-        let end = read(&ssh, &droplet, &mut query, &sink).await.map_or_else(LogNotice::Unreachable, LogNotice::Exited);
+        let end = read(&ssh, &droplet, &mut query, &sink)
+            .await
+            .map_or_else(LogNotice::Unreachable, LogNotice::Exited);
         let follows = query.end == LogEnd::Never;
         if follows || end.is_failure() {
             sink.notify(end.clone()).await;
@@ -36,12 +38,20 @@ async fn read_with_retries(ssh: Ssh, droplet: Droplet, mut query: LogQuery, sink
     }
 }
 
-/// Connects once, and returns the exit code of the script. Afterwards, the query starts after the last line.
-async fn read(ssh: &Ssh, droplet: &Droplet, query: &mut LogQuery, sink: &LogSink) -> Result<i32, SshError> {
+/// Connects once, and returns the exit code of the script. Afterwards, the query starts after the
+/// last line.
+async fn read(
+    ssh: &Ssh,
+    droplet: &Droplet,
+    query: &mut LogQuery,
+    sink: &LogSink,
+) -> Result<i32, SshError> {
     let mut process = ssh.start_stream(droplet, &script::command(query)).await?;
     let first_line = timeout(PAST_TIMEOUT, process.output.next()).await.ok().flatten();
-    let parser = first_line.and_then(|line| LineParser::new(query.source.clone(), Arc::clone(&sink.origin), &line));
-    let parser = parser.ok_or_else(|| SshError::Connection("cannot run `sh` and `date` there".to_owned()))?;
+    let parser = first_line
+        .and_then(|line| LineParser::new(query.source.clone(), Arc::clone(&sink.origin), &line));
+    let parser = parser
+        .ok_or_else(|| SshError::Connection("cannot run `sh` and `date` there".to_owned()))?;
     sink.notify(LogNotice::Connected).await;
     let mut stream = LogStream { output: &mut process.output, parser, query, sink, newest: None };
     let end = stream.read().await;

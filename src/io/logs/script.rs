@@ -17,8 +17,10 @@ const COMPRESSED: &str = "*.gz|*.bz2|*.xz|*.zst|*.lz4|*.zip";
 /// The most lines of a droplet that are searched for a text or a moment.
 const MAX_SEARCHED_LINES: usize = 100_000;
 
-/// Ends the script and its children when its input closes. Without a terminal, `sshd` would let them run forever.
-const END_WITH_INPUT: &str = "exec 3<&0 </dev/null 2>&1; (cat <&3; kill -TERM -$$) >/dev/null 2>&1 &";
+/// Ends the script and its children when its input closes. Without a terminal, `sshd` would let
+/// them run forever.
+const END_WITH_INPUT: &str =
+    "exec 3<&0 </dev/null 2>&1; (cat <&3; kill -TERM -$$) >/dev/null 2>&1 &";
 
 /// Returns the command for the user's shell, which may be any shell.
 pub fn command(query: &LogQuery) -> String {
@@ -27,17 +29,24 @@ pub fn command(query: &LogQuery) -> String {
     let body = match &query.source {
         LogSource::Journal(units) => journal(units, query, lines),
         LogSource::Files(paths) => files(paths, query, lines),
-        LogSource::Command(command) => format!("DROPSCALE_SINCE={} sh -c {}", query.since.as_second(), quote(command)),
+        LogSource::Command(command) => {
+            format!("DROPSCALE_SINCE={} sh -c {}", query.since.as_second(), quote(command))
+        }
     };
-    format!("exec {}", join_for_any_shell(&["sh", "-c", &format!("{END_WITH_INPUT} date '+%s %z %N'; {body}")]))
+    format!(
+        "exec {}",
+        join_for_any_shell(&["sh", "-c", &format!("{END_WITH_INPUT} date '+%s %z %N'; {body}")])
+    )
 }
 
-/// How many last lines are read of a failed clone, and the line between the two parts. `assets/dispatch.sh` has the same.
+/// How many last lines are read of a failed clone, and the line between the two parts.
+/// `assets/dispatch.sh` has the same.
 pub const CLOUD_INIT_LINES: usize = 20;
 pub const LAST_LINES: usize = 100;
 pub const LOG_FOLLOWS: &str = "dropscale-log-follows";
 
-/// Returns the command for the end of cloud-init's output and of the log. The dispatcher recognises it by its comment.
+/// Returns the command for the end of cloud-init's output and of the log. The dispatcher recognises
+/// it by its comment.
 pub fn last_lines(source: &LogSource) -> String {
     let log = match source {
         LogSource::Journal(units) => {
@@ -51,10 +60,14 @@ pub fn last_lines(source: &LogSource) -> String {
             r#"ls -dtr -- {} | while IFS= read -r f; do case $f in {COMPRESSED}) ;; *) tail -n {LAST_LINES} -- "$f"; echo;; esac; done"#,
             paths.iter().map(|path| quote_pattern(path)).collect::<Vec<_>>().join(" ")
         ),
-        LogSource::Command(command) => format!("DROPSCALE_SINCE=$(($(date +%s) - 600)) sh -c {}", quote(command)),
+        LogSource::Command(command) => {
+            format!("DROPSCALE_SINCE=$(($(date +%s) - 600)) sh -c {}", quote(command))
+        }
     };
-    let start =
-        format!("tail -n {CLOUD_INIT_LINES} /var/log/cloud-init-output.log 2>/dev/null; echo; echo {LOG_FOLLOWS}");
+    let start = format!(
+        "tail -n {CLOUD_INIT_LINES} /var/log/cloud-init-output.log 2>/dev/null; echo; echo \
+         {LOG_FOLLOWS}"
+    );
     format!(
         "# dropscale-last-words\nexec {}",
         join_for_any_shell(&["sh", "-c", &format!("{END_WITH_INPUT} {start}; {log}")])
@@ -70,7 +83,8 @@ pub fn past_lines_to_read(query: &LogQuery) -> usize {
     }
 }
 
-/// First prints the end of each file and when it was changed, which together show the time zone of its program.
+/// First prints the end of each file and when it was changed, which together show the time zone of
+/// its program.
 fn files(paths: &[String], query: &LogQuery, lines: usize) -> String {
     let patterns = paths.iter().map(|path| quote_pattern(path)).collect::<Vec<_>>().join(" ");
     let start = format!(
@@ -96,10 +110,13 @@ fn files(paths: &[String], query: &LogQuery, lines: usize) -> String {
     format!("{start} {}", if query.end == LogEnd::Never { &follow } else { r#"-- "$@""# })
 }
 
-/// The past is read backwards, because versions of `journalctl` disagree on what `--lines` means together with `--since`.
+/// The past is read backwards, because versions of `journalctl` disagree on what `--lines` means
+/// together with `--since`.
 fn journal(units: &[String], query: &LogQuery, lines: usize) -> String {
     let units = join(units.iter().map(|unit| format!("--unit={unit}")));
-    let read = format!("journalctl -q --all -o json --output-fields=MESSAGE,PRIORITY,SYSLOG_IDENTIFIER {units}");
+    let read = format!(
+        "journalctl -q --all -o json --output-fields=MESSAGE,PRIORITY,SYSLOG_IDENTIFIER {units}"
+    );
     let (until, follow) = match query.end {
         LogEnd::At(at) => ((at.as_second() + 1).to_string(), String::new()),
         LogEnd::Now => ("$(($(date +%s) + 1))".to_owned(), String::new()),
@@ -107,11 +124,10 @@ fn journal(units: &[String], query: &LogQuery, lines: usize) -> String {
     };
     let since = query.since.as_second().max(0);
     format!(
-        "journalctl --version >/dev/null || exit; \
-         [ -n \"$(journalctl -q --system -n 1 2>/dev/null)\" ] || echo {JOURNAL_DENIED}; \
-         until={until}; \
-         [ {since} -gt $until ] || {{ {read} -r --since @{since} --until @$until || echo {MARK}exit $?; }} \
-         | head -n {lines} | tac; {follow}"
+        "journalctl --version >/dev/null || exit; [ -n \"$(journalctl -q --system -n 1 \
+         2>/dev/null)\" ] || echo {JOURNAL_DENIED}; until={until}; [ {since} -gt $until ] || {{ \
+         {read} -r --since @{since} --until @$until || echo {MARK}exit $?; }} | head -n {lines} | \
+         tac; {follow}"
     )
 }
 

@@ -50,7 +50,8 @@ struct Wrapper {
 }
 
 fn unwrap(text: &str) -> Option<String> {
-    let is_candidate = text.starts_with('{') && (text.contains(r#""log":"#) || text.contains(r#""MESSAGE""#));
+    let is_candidate =
+        text.starts_with('{') && (text.contains(r#""log":"#) || text.contains(r#""MESSAGE""#));
     let wrapper: Wrapper = is_candidate.then(|| serde_json::from_str(text).ok())??;
     wrapper.level.is_none().then(|| unwrap(&wrapper.log).unwrap_or(wrapper.log))
 }
@@ -70,7 +71,8 @@ impl Severity {
         let content = unwrap(text);
         let text = content.as_deref().map_or(text, str::trim_end);
         // rsyslog writes control characters as octal numbers.
-        let decoded = text.contains("#0").then(|| text.replace("#011", "\t").replace("#033", "\x1b"));
+        let decoded =
+            text.contains("#0").then(|| text.replace("#011", "\t").replace("#033", "\x1b"));
         let text = without_colors(decoded.as_deref().unwrap_or(text));
         // A line that was cut is no JSON.
         let text = text.strip_prefix(r#"{"log":""#).unwrap_or(&text);
@@ -78,7 +80,9 @@ impl Severity {
             (None | Some(Self::Info), Some((_, status))) if status.starts_with('5') => Self::Error,
             (Some(stated), _) => stated,
             // Visitors choose the words in a request.
-            (None, Some((start, _))) => Self::of_words(text[..start].split(['"', '/']).next().unwrap_or_default()),
+            (None, Some((start, _))) => {
+                Self::of_words(text[..start].split(['"', '/']).next().unwrap_or_default())
+            }
             (None, None) => Self::of_words(text),
         }
     }
@@ -102,7 +106,9 @@ impl Severity {
     }
 
     fn of_word(word: &str) -> Option<Self> {
-        let level = WORDS.iter().find(|(_, names)| names.iter().any(|name| word.eq_ignore_ascii_case(name)));
+        let level = WORDS
+            .iter()
+            .find(|(_, names)| names.iter().any(|name| word.eq_ignore_ascii_case(name)));
         let is_exception = word.ends_with("Error") || word.ends_with("Exception");
         level.map(|(severity, _)| *severity).or(is_exception.then_some(Self::Error))
     }
@@ -129,7 +135,8 @@ mod tests {
             "\x1b[31merror\x1b[0m: no stock",
             "GET /error 200",
         ]) {
-            let docker = serde_json::json!({ "log": format!("{line}\n"), "stream": "stderr" }).to_string();
+            let docker =
+                serde_json::json!({ "log": format!("{line}\n"), "stream": "stderr" }).to_string();
             let forwarded = serde_json::json!({ "date": 1, "log": docker }).to_string();
             let syslog = line.replace('\t', "#011").replace('\x1b', "#033");
             for wrapped in [docker, forwarded, syslog] {
@@ -142,7 +149,10 @@ mod tests {
     #[test]
     fn problems_are_recognised_in_common_formats() {
         for (text, expected) in [
-            ("[error] 7#7: connect() refused, request: \"GET / HTTP/1.1\", upstream: \"x\"", Severity::Error),
+            (
+                "[error] 7#7: connect() refused, request: \"GET / HTTP/1.1\", upstream: \"x\"",
+                Severity::Error,
+            ),
             ("\"GET / HTTP/1.1\" 502 157", Severity::Error),
             ("\"GET /?q=error HTTP/1.1\" 200 512", Severity::Info),
             (r#"{"level":"info","error":null}"#, Severity::Info),

@@ -1,4 +1,5 @@
-//! Reads the output of one connection: first the past, limited to a number of lines, and then new lines, limited to a rate.
+//! Reads the output of one connection: first the past, limited to a number of lines, and then new
+//! lines, limited to a rate.
 
 use std::mem;
 use std::time::Duration;
@@ -50,7 +51,8 @@ impl LogStream<'_> {
         }
     }
 
-    /// An endless output does not say where its past ends. Returns how long old lines may pause in it.
+    /// An endless output does not say where its past ends. Returns how long old lines may pause in
+    /// it.
     fn longest_pause(&self) -> Option<Duration> {
         match (self.query.end, &self.query.source) {
             (LogEnd::Never, _) => Some(SECOND / 2),
@@ -69,7 +71,8 @@ impl LogStream<'_> {
                 Err(end) => break end,
             };
             for line in self.parse(&text).await {
-                let is_old = mem::take(&mut is_first) || line.at.as_second() < self.parser.connected_at.as_second();
+                let is_old = mem::take(&mut is_first)
+                    || line.at.as_second() < self.parser.connected_at.as_second();
                 if let Some(pause) = pause.filter(|_| is_old) {
                     deadline = limit.min(Instant::now() + pause);
                 }
@@ -120,7 +123,10 @@ impl LogStream<'_> {
         if Instant::now() >= deadline {
             return Err(StreamEnd::Open);
         }
-        timeout_at(deadline, self.output.next()).await.map_err(|_| StreamEnd::Open)?.ok_or(StreamEnd::Closed)
+        timeout_at(deadline, self.output.next())
+            .await
+            .map_err(|_| StreamEnd::Open)?
+            .ok_or(StreamEnd::Closed)
     }
 
     async fn parse(&mut self, text: &str) -> Vec<LogLine> {
@@ -151,7 +157,9 @@ impl PastLines {
             return;
         }
         self.searched += 1;
-        if !matches!(query.end, LogEnd::At(end) if line.at > end) && contains_ignoring_case(&line.text, &query.grep) {
+        if !matches!(query.end, LogEnd::At(end) if line.at > end)
+            && contains_ignoring_case(&line.text, &query.grep)
+        {
             self.matching += 1;
             self.lines.push(line);
         }
@@ -170,7 +178,9 @@ impl PastLines {
         self.keep_newest(query.max_past_lines);
         if self.matching > query.max_past_lines {
             sink.notify(LogNotice::Truncated(query.max_past_lines)).await;
-        } else if self.searched > past_lines_to_read(query) && !matches!(query.source, LogSource::Command(_)) {
+        } else if self.searched > past_lines_to_read(query)
+            && !matches!(query.source, LogSource::Command(_))
+        {
             sink.notify(LogNotice::Truncated(past_lines_to_read(query))).await;
         }
         sink.send(LogReport::Past(self.lines)).await;
@@ -191,7 +201,9 @@ mod tests {
     async fn read(end: LogEnd, grep: &str, later: String) -> (StreamEnd, Vec<String>) {
         let (mut writer, reader) = duplex(1 << 20);
         tokio::spawn(async move {
-            writer.write_all(b"1970-01-01 00:00:03 c\n1970-01-01 00:00:01 a\n1970-01-01 00:00:02 b\n").await?;
+            writer
+                .write_all(b"1970-01-01 00:00:03 c\n1970-01-01 00:00:01 a\n1970-01-01 00:00:02 b\n")
+                .await?;
             sleep(SECOND * 5).await;
             writer.write_all(later.as_bytes()).await
         });
@@ -199,13 +211,23 @@ mod tests {
         let sink = &LogSink { origin: LogOrigin::new(&Droplet::example(1, "web")), reports };
         let source = LogSource::Command(String::new());
         let parser = LineParser::new(source.clone(), sink.origin.clone(), "600 +0000 0").unwrap();
-        let query = &LogQuery { source, since: Timestamp::UNIX_EPOCH, end, grep: grep.to_owned(), max_past_lines: 2 };
-        let end = LogStream { output: &mut LineReader::new(reader), parser, query, sink, newest: None }.read().await;
-        let texts = std::iter::from_fn(|| received.try_recv().ok()).map(|(_, report)| match report {
-            LogReport::Past(lines) => lines.into_iter().map(|line| line.text).collect(),
-            LogReport::Line(line) => line.text,
-            LogReport::Notice(notice) => format!("{notice:?}"),
-        });
+        let query = &LogQuery {
+            source,
+            since: Timestamp::UNIX_EPOCH,
+            end,
+            grep: grep.to_owned(),
+            max_past_lines: 2,
+        };
+        let end =
+            LogStream { output: &mut LineReader::new(reader), parser, query, sink, newest: None }
+                .read()
+                .await;
+        let texts =
+            std::iter::from_fn(|| received.try_recv().ok()).map(|(_, report)| match report {
+                LogReport::Past(lines) => lines.into_iter().map(|line| line.text).collect(),
+                LogReport::Line(line) => line.text,
+                LogReport::Notice(notice) => format!("{notice:?}"),
+            });
         (end, texts.collect())
     }
 
@@ -213,7 +235,10 @@ mod tests {
     async fn an_endless_command_is_read_until_its_past_ends() {
         let (end, texts) = read(LogEnd::Now, "", "new\n".to_owned()).await;
         assert_eq!((end, texts.join(" ").as_str()), (StreamEnd::Open, "Truncated(2) bc"));
-        assert_eq!(read(LogEnd::At(Timestamp::from_second(2).unwrap()), "", String::new()).await.1, ["ab"]);
+        assert_eq!(
+            read(LogEnd::At(Timestamp::from_second(2).unwrap()), "", String::new()).await.1,
+            ["ab"]
+        );
     }
 
     #[tokio::test(start_paused = true)]
@@ -225,6 +250,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_search_finds_its_line_in_a_flood() {
-        assert_eq!(read(LogEnd::Never, "needle", "x\n".repeat(5000) + "Needle\n").await.1, ["", "Needle"]);
+        assert_eq!(
+            read(LogEnd::Never, "needle", "x\n".repeat(5000) + "Needle\n").await.1,
+            ["", "Needle"]
+        );
     }
 }

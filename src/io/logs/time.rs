@@ -8,7 +8,8 @@ use regex::bytes::Captures;
 use super::formats::{BEFORE_TIME, TIME_KEYS, TIMES, without_colors};
 use crate::util::zone::split_zone;
 
-/// Returns the time of a line, and the line without a time stamp at its start. `zone` applies if the line names none.
+/// Returns the time of a line, and the line without a time stamp at its start. `zone` applies if
+/// the line names none.
 pub fn split_time(line: &str, now: Timestamp, zone: Offset) -> Option<(Timestamp, &str)> {
     let plain = without_colors(line);
     let Some((at, before, rest)) = find_time(&plain, now, zone) else {
@@ -18,9 +19,11 @@ pub fn split_time(line: &str, now: Timestamp, zone: Offset) -> Option<(Timestamp
     Some((at, rest.map_or(line, |rest| rest.strip_prefix(' ').unwrap_or(rest))))
 }
 
-/// Finds the time of a record in JSON or `key=value`. Objects inside a record or a message have other times.
+/// Finds the time of a record in JSON or `key=value`. Objects inside a record or a message have
+/// other times.
 fn find_named_time(line: &str, now: Timestamp, zone: Offset) -> Option<Timestamp> {
-    let is_record = line.split_once('{').is_some_and(|(before, _)| BEFORE_TIME.find(before).next().is_some());
+    let is_record =
+        line.split_once('{').is_some_and(|(before, _)| BEFORE_TIME.find(before).next().is_some());
     let (mut rest, mut nesting) = (line, Nesting::default());
     loop {
         let (key, value) = rest.split_at_checked(TIME_KEYS.find(rest).next()?.get(0)?.end())?;
@@ -69,10 +72,13 @@ fn find_time(text: &str, now: Timestamp, zone: Offset) -> Option<(Timestamp, &st
         zones = vec![zone.to_time_zone()];
     }
     let (time, dates) = (read_clock(&found)?, read_dates(&found, zone.to_datetime(now).year())?);
-    let all =
-        dates.iter().flat_map(|date| zones.iter().filter_map(|zone| zone.to_timestamp(date.to_datetime(time)).ok()));
-    // Of several meanings, the nearest counts, so that a fresh line is not dropped as old. No zone is two days ahead.
-    let distance = |at: &Timestamp| (at.duration_since(now).as_hours() >= 48, at.duration_since(now).abs());
+    let all = dates.iter().flat_map(|date| {
+        zones.iter().filter_map(|zone| zone.to_timestamp(date.to_datetime(time)).ok())
+    });
+    // Of several meanings, the nearest counts, so that a fresh line is not dropped as old. No zone
+    // is two days ahead.
+    let distance =
+        |at: &Timestamp| (at.duration_since(now).as_hours() >= 48, at.duration_since(now).abs());
     Some((all.min_by_key(distance)?, before, rest))
 }
 
@@ -84,10 +90,16 @@ fn group<'a>(found: &Captures<'a>, name: &str) -> Option<&'a str> {
 fn read_dates(found: &Captures<'_>, this_year: i16) -> Option<Vec<Date>> {
     let (name, day) = (group(found, "month")?, group(found, "day")?.parse().ok()?);
     let month = name.parse().ok().or_else(|| crate::util::month::number(name))?;
-    let years =
-        group(found, "year").and_then(|year| year.parse().ok()).map_or(this_year - 1..=this_year, |year| year..=year);
+    let years = group(found, "year")
+        .and_then(|year| year.parse().ok())
+        .map_or(this_year - 1..=this_year, |year| year..=year);
     let is_any_order = group(found, "any_order").is_some() && group(found, "half").is_none();
-    let dates = |year| [Date::new(year, month, day).ok(), Date::new(year, day, month).ok().filter(|_| is_any_order)];
+    let dates = |year| {
+        [
+            Date::new(year, month, day).ok(),
+            Date::new(year, day, month).ok().filter(|_| is_any_order),
+        ]
+    };
     Some(years.flat_map(dates).flatten().collect())
 }
 
@@ -109,7 +121,8 @@ fn read_clock(found: &Captures<'_>) -> Option<Time> {
 /// Parses seconds since 1970, or thousandths, millionths or billionths of them.
 fn parse_unix(text: &str) -> Option<Timestamp> {
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    let (second, fraction) = text.split_at_checked(10).filter(|_| matches!(digits, 10 | 13 | 16 | 19))?;
+    let (second, fraction) =
+        text.split_at_checked(10).filter(|_| matches!(digits, 10 | 13 | 16 | 19))?;
     Timestamp::new(second.parse().ok()?, nanoseconds(fraction.trim_start_matches('.'))).ok()
 }
 
@@ -130,10 +143,16 @@ mod tests {
 
     #[test]
     fn each_format_reads_its_example() {
-        let starts =
-            BEFORE_TIME.examples().chain(TIME_KEYS.examples()).map(|start| format!("{start}2026-12-05 04:12:45"));
+        let starts = BEFORE_TIME
+            .examples()
+            .chain(TIME_KEYS.examples())
+            .map(|start| format!("{start}2026-12-05 04:12:45"));
         for line in TIMES.examples().map(str::to_owned).chain(starts) {
-            assert_eq!(split(&line).map(|(at, _)| at.to_string()).as_deref(), Some("2026-12-05T03:12:45Z"), "{line}");
+            assert_eq!(
+                split(&line).map(|(at, _)| at.to_string()).as_deref(),
+                Some("2026-12-05T03:12:45Z"),
+                "{line}"
+            );
         }
     }
 

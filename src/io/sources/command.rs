@@ -15,7 +15,12 @@ pub struct CommandSource {
 
 impl SampleSource for CommandSource {
     fn current(&self) -> BoxFuture<'_, Result<SourceValue, SourceError>> {
-        let call = HookCall { words: self.words.clone(), variables: Vec::new(), limit: TIMEOUT, has_output: true };
+        let call = HookCall {
+            words: self.words.clone(),
+            variables: Vec::new(),
+            limit: TIMEOUT,
+            has_output: true,
+        };
         Box::pin(async move {
             let output = self.hooks.run(call).await.map_err(|error| self.explain(&error))?;
             match find_value(&output, &self.words).map(parse_value) {
@@ -34,17 +39,21 @@ impl SampleSource for CommandSource {
 impl CommandSource {
     fn explain(&self, error: &HookError) -> SourceError {
         // Without an error message, it may only have found nothing.
-        let is_silent = matches!(error, HookError::Failed { code: Some(1), text } if text.ends_with(": 1"));
+        let is_silent =
+            matches!(error, HookError::Failed { code: Some(1), text } if text.ends_with(": 1"));
         let advice = if is_silent { format!(". {AT_ZERO}") } else { String::new() };
         SourceError::Failed(format!("{}: {error}{advice}", program_name(&self.words)))
     }
 }
 
-const AT_ZERO: &str = "`grep -c` and `pgrep -c` fail when they count 0: in a script, append `|| [ $? = 1 ]`";
+const AT_ZERO: &str =
+    "`grep -c` and `pgrep -c` fail when they count 0: in a script, append `|| [ $? = 1 ]`";
 
 fn advise(output: &str) -> &'static str {
-    let has_blank_row = output.lines().any(|line| line.trim().is_empty()) && output.contains("(1 row)");
-    if has_blank_row || ["(0 rows)", "NULL", "(nil)"].iter().any(|nothing| output.contains(nothing)) {
+    let has_blank_row =
+        output.lines().any(|line| line.trim().is_empty()) && output.contains("(1 row)");
+    if has_blank_row || ["(0 rows)", "NULL", "(nil)"].iter().any(|nothing| output.contains(nothing))
+    {
         "If that means none, print 0, for example with count(*) or coalesce(…, 0)"
     } else {
         "Print only the number, such as 1234 or 0.5"
@@ -57,8 +66,10 @@ mod tests {
     use crate::io::hook::Processes;
 
     async fn read(words: &[&str]) -> Result<f64, String> {
-        let source =
-            CommandSource { words: words.iter().map(ToString::to_string).collect(), hooks: Arc::new(Processes) };
+        let source = CommandSource {
+            words: words.iter().map(ToString::to_string).collect(),
+            hooks: Arc::new(Processes),
+        };
         source.current().await.map(|it| it.value).map_err(|error| error.to_string())
     }
 
@@ -68,7 +79,12 @@ mod tests {
         assert!(read(&["grep", "-c", "x", "/dev/null"]).await.unwrap_err().ends_with(AT_ZERO));
         assert_eq!(read(&["sh", "-c", "grep -c x /dev/null || [ $? = 1 ]"]).await, Ok(0.0));
         assert!(read(&["echo", "NULL"]).await.unwrap_err().contains("print 0"));
-        assert!(read(&["echo", "1,234"]).await.unwrap_err().ends_with("Print only the number, such as 1234 or 0.5"));
+        assert!(
+            read(&["echo", "1,234"])
+                .await
+                .unwrap_err()
+                .ends_with("Print only the number, such as 1234 or 0.5")
+        );
         let error = read(&["echo secret; echo 1"]).await.unwrap_err();
         assert!(error.contains("No shell reads") && !error.contains("secret"), "{error}");
         assert!(read(&["cat", "~/count"]).await.unwrap_err().contains("not expanded in arguments"));

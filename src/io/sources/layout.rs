@@ -1,4 +1,5 @@
-//! Reads one number from what common programs print. The whole output must have a known layout: a number is never searched for.
+//! Reads one number from what common programs print. The whole output must have a known layout: a
+//! number is never searched for.
 
 use std::path::Path;
 
@@ -9,9 +10,12 @@ const COMPLAINTS: [&str; 10] =
 /// Returns the text of the only value. `command` is what has printed it.
 pub fn find_value<'a>(output: &'a str, command: &[String]) -> Option<&'a str> {
     // A row of NULL is blank, so only the ends are trimmed.
-    let lines: Vec<&str> = output.trim_start_matches('\u{feff}').trim().lines().map(str::trim).collect();
+    let lines: Vec<&str> =
+        output.trim_start_matches('\u{feff}').trim().lines().map(str::trim).collect();
     let is_rule = |line: &str| line.len() >= 3 && line.bytes().all(|c| c == b'-');
-    let is_frame = |line: &str| line.strip_prefix('+').and_then(|line| line.strip_suffix('+')).is_some_and(is_rule);
+    let is_frame = |line: &str| {
+        line.strip_prefix('+').and_then(|line| line.strip_suffix('+')).is_some_and(is_rule)
+    };
     let value = match lines[..] {
         [line] => in_line(line, command),
         // psql, also with `-A` and `-x`.
@@ -33,18 +37,26 @@ pub fn find_value<'a>(output: &'a str, command: &[String]) -> Option<&'a str> {
 fn in_line<'a>(line: &'a str, command: &[String]) -> &'a str {
     match line.split_once(' ') {
         Some(("(integer)" | "(double)", value)) => value,
-        Some((count, file)) if count.bytes().all(|c| c.is_ascii_digit()) && is_file_name(file, command) => count,
+        Some((count, file))
+            if count.bytes().all(|c| c.is_ascii_digit()) && is_file_name(file, command) =>
+        {
+            count
+        }
         _ => line,
     }
 }
 
 /// `404 Not Found`, `12 kB` and `1 234` have the same shape.
 fn is_file_name(name: &str, command: &[String]) -> bool {
-    let words = || command.iter().flat_map(|word| word.split([' ', ';', '\'', '"']).chain([word.as_str()]));
-    let is_argument = words().any(|word| word == "wc" || word.ends_with("/wc")) && words().any(|word| word == name);
-    let has_extension =
-        Path::new(name).extension().is_some_and(|end| end.as_encoded_bytes().iter().all(u8::is_ascii_lowercase));
-    let is_path = name.starts_with('/') || name.starts_with("./") || has_extension && !name.ends_with('.');
+    let words =
+        || command.iter().flat_map(|word| word.split([' ', ';', '\'', '"']).chain([word.as_str()]));
+    let is_argument = words().any(|word| word == "wc" || word.ends_with("/wc"))
+        && words().any(|word| word == name);
+    let has_extension = Path::new(name)
+        .extension()
+        .is_some_and(|end| end.as_encoded_bytes().iter().all(u8::is_ascii_lowercase));
+    let is_path =
+        name.starts_with('/') || name.starts_with("./") || has_extension && !name.ends_with('.');
     is_argument || is_path && !name.contains([' ', ':'])
 }
 

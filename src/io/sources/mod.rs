@@ -58,9 +58,9 @@ pub enum SourceError {
 pub fn open(metric: Metric, origin: &MetricOrigin, hooks: Arc<dyn Hooks>) -> Arc<dyn SampleSource> {
     match origin.clone() {
         MetricOrigin::Command(words) => Arc::new(command::CommandSource { words, hooks }),
-        MetricOrigin::Prometheus { url, query, credentials_file } => {
-            Arc::new(prometheus::Prometheus::new(url, query, credentials_file, metric.server_access()))
-        }
+        MetricOrigin::Prometheus { url, query, credentials_file } => Arc::new(
+            prometheus::Prometheus::new(url, query, credentials_file, metric.server_access()),
+        ),
     }
 }
 
@@ -88,11 +88,15 @@ mod tests {
 
     #[test]
     fn only_one_finite_number_of_at_least_zero_is_a_value() {
-        for (text, value) in [("12\n", 12.0), (" 0.5\r\n", 0.5), ("1e3", 1000.0), ("0", 0.0), ("\u{feff}7", 7.0)] {
+        for (text, value) in
+            [("12\n", 12.0), (" 0.5\r\n", 0.5), ("1e3", 1000.0), ("0", 0.0), ("\u{feff}7", 7.0)]
+        {
             assert_eq!(parse_value(text), Ok(value), "{text:?}");
         }
         assert_eq!(parse_value(" \n"), Err(SourceError::Empty));
-        for text in ["NaN", "+Inf", "-1", "3\n4\n", "1,200", "1e300", "(integer) 5", "ERR wrong type"] {
+        for text in
+            ["NaN", "+Inf", "-1", "3\n4\n", "1,200", "1e300", "(integer) 5", "ERR wrong type"]
+        {
             assert!(matches!(parse_value(text), Err(SourceError::NotANumber(_))), "{text:?}");
         }
     }

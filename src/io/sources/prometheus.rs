@@ -33,7 +33,12 @@ pub struct Prometheus {
 }
 
 impl Prometheus {
-    pub fn new(url: String, query: String, credentials_file: Option<PathBuf>, access: ServerAccess) -> Self {
+    pub fn new(
+        url: String,
+        query: String,
+        credentials_file: Option<PathBuf>,
+        access: ServerAccess,
+    ) -> Self {
         Self { url, query, credentials_file, access, client: OnceLock::new() }
     }
 
@@ -50,15 +55,22 @@ impl Prometheus {
             Some(path) => builder.tls_certs_only(read_authorities(path).await?),
             None => builder,
         };
-        let client = builder.build().map_err(|_| SourceError::Failed("cannot create an HTTP client".to_owned()))?;
+        let client = builder
+            .build()
+            .map_err(|_| SourceError::Failed("cannot create an HTTP client".to_owned()))?;
         Ok(self.client.get_or_init(|| client))
     }
 
     /// Returns the document of a successful response.
     async fn get(&self, path: &str, parameters: &[(&str, String)]) -> Result<Value, SourceError> {
         let url = format!("{}/api/v1/{path}", self.url.trim_end_matches('/'));
-        let request = self.client().await?.get(url).query(&[("query", &self.query)]).query(parameters);
-        let request = self.access.tenant.iter().fold(request, |request, tenant| request.header(TENANT_HEADER, tenant));
+        let request =
+            self.client().await?.get(url).query(&[("query", &self.query)]).query(parameters);
+        let request = self
+            .access
+            .tenant
+            .iter()
+            .fold(request, |request, tenant| request.header(TENANT_HEADER, tenant));
         let request = self.authorize(request).await?;
         let mut response = request.send().await.map_err(|error| self.unreachable(&error))?;
         let mut body = Vec::new();
@@ -85,7 +97,8 @@ impl Prometheus {
     }
 
     fn unreachable(&self, error: &reqwest::Error) -> SourceError {
-        let causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
+        let causes =
+            std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
         let cause = if error.is_timeout() {
             "timed out".to_owned()
         } else {
@@ -105,13 +118,16 @@ impl Prometheus {
 
 async fn read(path: &Path) -> Result<String, SourceError> {
     let file = path.to_owned();
-    let text = unless_hanging(path.display().to_string(), FILE_LIMIT, move || read_small_file(&file)).await;
+    let text =
+        unless_hanging(path.display().to_string(), FILE_LIMIT, move || read_small_file(&file))
+            .await;
     text.flatten().map_err(|error| unusable(path, &explain_io(&error)))
 }
 
 async fn read_authorities(path: &Path) -> Result<Vec<Certificate>, SourceError> {
     let text = read(path).await?;
-    let found = Certificate::from_pem_bundle(text.as_bytes()).ok().filter(|found| !found.is_empty());
+    let found =
+        Certificate::from_pem_bundle(text.as_bytes()).ok().filter(|found| !found.is_empty());
     found.ok_or_else(|| unusable(path, "it has no certificate in PEM format"))
 }
 
@@ -127,10 +143,14 @@ impl SampleSource for Prometheus {
     fn past(&self, window: Window, step: Duration) -> BoxFuture<'_, Vec<Sample>> {
         let seconds = |at: Timestamp| at.as_second().to_string();
         let step = step.as_secs().max(1).to_string();
-        let parameters = [("start", seconds(window.start)), ("end", seconds(window.end)), ("step", step)];
-        Box::pin(
-            async move { self.get("query_range", &parameters).await.map(|it| parse_range(&it)).unwrap_or_default() },
-        )
+        let parameters =
+            [("start", seconds(window.start)), ("end", seconds(window.end)), ("step", step)];
+        Box::pin(async move {
+            self.get("query_range", &parameters)
+                .await
+                .map(|it| parse_range(&it))
+                .unwrap_or_default()
+        })
     }
 }
 
@@ -140,22 +160,30 @@ fn parse_document(status: StatusCode, body: &[u8]) -> Result<Value, SourceError>
         return Ok(document);
     }
     // Proxies, and Prometheus itself for status 401, answer with plain text.
-    let message = document["error"].as_str().map_or_else(|| quote(&String::from_utf8_lossy(body)), quote);
+    let message =
+        document["error"].as_str().map_or_else(|| quote(&String::from_utf8_lossy(body)), quote);
     Err(SourceError::Failed(format!("status {}: {message}", status.as_u16())))
 }
 
 fn parse_instant(document: &Value) -> Result<SourceValue, SourceError> {
     let result = &document["data"]["result"];
-    let pair = match (document["data"]["resultType"].as_str(), result.as_array().map(Vec::as_slice)) {
+    let pair = match (document["data"]["resultType"].as_str(), result.as_array().map(Vec::as_slice))
+    {
         (Some("scalar"), _) => result,
         (Some("vector"), Some([])) => return Err(SourceError::Empty),
         (Some("vector"), Some([series])) => &series["value"],
         (Some("vector"), Some(all @ [first, ..])) => {
-            return Err(SourceError::Several { count: all.len(), labels: quote(&first["metric"].to_string()) });
+            return Err(SourceError::Several {
+                count: all.len(),
+                labels: quote(&first["metric"].to_string()),
+            });
         }
         (kind, _) => return Err(SourceError::NotANumber(quote(kind.unwrap_or("no result")))),
     };
-    Ok(SourceValue { value: parse_value(pair[1].as_str().unwrap_or_default())?, warning: find_warning(document) })
+    Ok(SourceValue {
+        value: parse_value(pair[1].as_str().unwrap_or_default())?,
+        warning: find_warning(document),
+    })
 }
 
 /// Returns why a result may be too low.
@@ -165,7 +193,8 @@ fn find_warning(document: &Value) -> Option<String> {
         return Some("the server has only a part of the data (isPartial)".to_owned());
     }
     // Thanos and some versions of Prometheus list their notes among the warnings.
-    let mut warnings = document["warnings"].as_array()?.iter().map(|warning| warning.as_str().unwrap_or_default());
+    let mut warnings =
+        document["warnings"].as_array()?.iter().map(|warning| warning.as_str().unwrap_or_default());
     warnings
         .find(|warning| !warning.starts_with("PromQL info:"))
         .map(|warning| format!("Prometheus warns: {}", quote(warning)))
@@ -203,7 +232,11 @@ mod tests {
         assert_eq!(instant("scalar", &json!([1.5, "0"])), Ok(0.0));
         for (kind, result, error) in [
             ("vector", json!([]), "empty"),
-            ("vector", json!([series("1"), series("2")]), r#"2 series, such as {"queue":"mail"}: wrap it in sum()"#),
+            (
+                "vector",
+                json!([series("1"), series("2")]),
+                r#"2 series, such as {"queue":"mail"}: wrap it in sum()"#,
+            ),
             ("vector", json!([series("NaN")]), "\"NaN\""),
             ("vector", json!([{ "histogram": [] }]), "empty"),
             ("scalar", json!([1.5, "-2"]), "\"-2\""),
@@ -217,7 +250,8 @@ mod tests {
 
     #[test]
     fn errors_need_not_be_json() {
-        let error = |status, body: &str| parse_document(status, body.as_bytes()).unwrap_err().to_string();
+        let error =
+            |status, body: &str| parse_document(status, body.as_bytes()).unwrap_err().to_string();
         assert_eq!(error(StatusCode::UNAUTHORIZED, "Unauthorized\n"), "status 401: Unauthorized");
         assert_eq!(
             error(StatusCode::BAD_REQUEST, r#"{"status":"error","error":"parse error"}"#),
@@ -228,9 +262,11 @@ mod tests {
 
     #[test]
     fn a_past_with_warnings_is_not_used_and_invalid_samples_are_gaps() {
-        let mut document =
-            json!({ "data": { "result": [{ "values": [[10, "1"], [20, "NaN"], [-1, "3"], [1e30, "4"]] }] } });
-        assert_eq!(parse_range(&document), [Sample { at: Timestamp::from_second(10).unwrap(), value: 1.0 }]);
+        let mut document = json!({ "data": { "result": [{ "values": [[10, "1"], [20, "NaN"], [-1, "3"], [1e30, "4"]] }] } });
+        assert_eq!(
+            parse_range(&document),
+            [Sample { at: Timestamp::from_second(10).unwrap(), value: 1.0 }]
+        );
         document["warnings"] = json!(["partial response"]);
         assert_eq!(parse_range(&document), []);
     }

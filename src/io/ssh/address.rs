@@ -17,7 +17,8 @@ pub enum AddressChoice {
 }
 
 impl AddressChoice {
-    /// Returns the address for a machine that has the `local` ones. It is parsed, so `ssh` cannot take it for an option.
+    /// Returns the address for a machine that has the `local` ones. It is parsed, so `ssh` cannot
+    /// take it for an option.
     pub(super) fn choose(self, droplet: &Droplet, local: &[Ipv4Addr]) -> Option<IpAddr> {
         let private = droplet.addresses.iter().find(|address| !address.public);
         let is_near = private.is_some_and(|private| is_in_subnet(local, private));
@@ -68,9 +69,14 @@ mod tests {
             (Auto, &["-oProxyCommand=x"], "10.114.0.2", None),
         ] {
             let netmask = Some(Ipv4Addr::new(255, 255, 240, 0));
-            let address = |ip: &&str| Address { ip: (*ip).to_owned(), public: *ip != private, netmask };
-            let droplet = Droplet { addresses: addresses.iter().map(address).collect(), ..Droplet::example(1, "web") };
-            let chosen = choice.choose(&droplet, &[local.parse().unwrap()]).map(|ip| ip.to_string());
+            let address =
+                |ip: &&str| Address { ip: (*ip).to_owned(), public: *ip != private, netmask };
+            let droplet = Droplet {
+                addresses: addresses.iter().map(address).collect(),
+                ..Droplet::example(1, "web")
+            };
+            let chosen =
+                choice.choose(&droplet, &[local.parse().unwrap()]).map(|ip| ip.to_string());
             assert_eq!(chosen.as_deref(), expected, "{choice:?} of {addresses:?} from {local}");
         }
         assert!(local_addresses().contains(&Ipv4Addr::LOCALHOST));

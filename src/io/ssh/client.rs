@@ -55,10 +55,13 @@ impl Ssh {
     pub(super) fn batch(&self, droplet: &Droplet, script: &str) -> Result<Command, SshError> {
         let mut command = self.shell(droplet)?;
         // Banners and notes about new host keys would make equal outputs differ.
-        for option in ["BatchMode=yes", "LogLevel=ERROR", "RemoteCommand=none", "ClearAllForwardings=yes"] {
+        for option in
+            ["BatchMode=yes", "LogLevel=ERROR", "RemoteCommand=none", "ClearAllForwardings=yes"]
+        {
             command.args(["-o", option]);
         }
-        // The connection to a jump host does not inherit `BatchMode`, and would ask on the terminal.
+        // The connection to a jump host does not inherit `BatchMode`, and would ask on the
+        // terminal.
         command.env("SSH_ASKPASS", "false").env("SSH_ASKPASS_REQUIRE", "force");
         command.args(["-T", "--", script]);
         Ok(command)
@@ -73,10 +76,12 @@ fn program() -> Command {
     command
 }
 
-/// Returns the output of `ssh -G`. If the configuration is invalid, that is empty, and a connection fails with the reason.
+/// Returns the output of `ssh -G`. If the configuration is invalid, that is empty, and a connection
+/// fails with the reason.
 pub(super) fn print_configuration(arguments: &[&str]) -> Result<String, SshError> {
     let output = program().args(arguments).arg("-G").stdin(Stdio::null()).output();
-    Ok(String::from_utf8_lossy(&output.map_err(|error| SshError::Start(error.to_string()))?.stdout).into_owned())
+    Ok(String::from_utf8_lossy(&output.map_err(|error| SshError::Start(error.to_string()))?.stdout)
+        .into_owned())
 }
 
 /// Returns the options for a droplet. `configured` is the output of `ssh -G`.
@@ -102,7 +107,11 @@ pub(super) fn host_key_options(droplet: &Droplet, configured: &str) -> Vec<Strin
         return Vec::new();
     }
     // Addresses are reused, and a rebuilt droplet has a new key.
-    let alias = format!("HostKeyAlias={}-{}", droplet.id, droplet.image.as_ref().map_or(0, |image| image.id));
+    let alias = format!(
+        "HostKeyAlias={}-{}",
+        droplet.id,
+        droplet.image.as_ref().map_or(0, |image| image.id)
+    );
     [&alias, "StrictHostKeyChecking=accept-new", "CheckHostIP=no"].map(str::to_owned).into()
 }
 
@@ -114,7 +123,9 @@ mod tests {
     fn what_the_user_has_configured_is_not_overridden() {
         let droplet = Droplet::example(7, "web");
         for checking in ["true", "false", "accept-new"] {
-            let configured = format!("stricthostkeychecking {checking}\nconnecttimeout 3\nserveraliveinterval 60\n");
+            let configured = format!(
+                "stricthostkeychecking {checking}\nconnecttimeout 3\nserveraliveinterval 60\n"
+            );
             assert_eq!(options(&droplet, &configured, None), [""; 0]);
         }
         assert_eq!(options(&droplet, "", None), [""; 0]);

@@ -10,7 +10,8 @@ use futures::future::{BoxFuture, pending};
 use super::proof::{FOUND, RemoteRequest};
 use super::{Captured, Purpose, Ssh, SshError, StartError};
 use crate::io::hook::{
-    CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, Processes, describe_failure, run_here,
+    CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, Processes,
+    describe_failure, run_here,
 };
 use crate::model::cluster::{Droplet, Nonce};
 
@@ -22,7 +23,8 @@ const QUESTION_LIMIT: Duration = Duration::from_secs(30);
 pub(crate) struct ConfiguredHooks(Mutex<(Ssh, BTreeMap<String, CloneHooks>)>);
 
 impl ConfiguredHooks {
-    /// Applies a configuration to the programs that start from now on. A cluster that it lacks may still be scaled for a while.
+    /// Applies a configuration to the programs that start from now on. A cluster that it lacks may
+    /// still be scaled for a while.
     pub fn configure(&self, ssh: &Ssh, clusters: &BTreeMap<String, CloneHooks>) {
         let mut settings = self.settings();
         settings.0.clone_from(ssh);
@@ -47,7 +49,11 @@ impl Hooks for ConfiguredHooks {
         self.settings().1.get(name).cloned().unwrap_or_default()
     }
 
-    fn is_running(&self, droplet: &Droplet, mark: &Nonce) -> BoxFuture<'static, Result<bool, HookError>> {
+    fn is_running(
+        &self,
+        droplet: &Droplet,
+        mark: &Nonce,
+    ) -> BoxFuture<'static, Result<bool, HookError>> {
         let (ssh, droplet, mark) = (self.ssh(), droplet.clone(), mark.clone());
         async move { ssh.is_running(&droplet, &mark).await }.boxed()
     }
@@ -65,8 +71,13 @@ impl Hooks for ConfiguredHooks {
 
 impl Ssh {
     /// Asks a droplet whether a command with this mark is still running there.
-    pub(crate) async fn is_running(&self, droplet: &Droplet, mark: &Nonce) -> Result<bool, HookError> {
-        match self.run_hook(droplet, RemoteRequest::find(mark), QUESTION_LIMIT, false).await.result {
+    pub(crate) async fn is_running(
+        &self,
+        droplet: &Droplet,
+        mark: &Nonce,
+    ) -> Result<bool, HookError> {
+        match self.run_hook(droplet, RemoteRequest::find(mark), QUESTION_LIMIT, false).await.result
+        {
             Ok(()) => Ok(false),
             Err(HookError::Failed { code: Some(FOUND), .. }) => Ok(true),
             // The question takes no time, so the connection is to blame.
@@ -78,7 +89,13 @@ impl Ssh {
         }
     }
 
-    async fn run_hook(&self, droplet: &Droplet, request: RemoteRequest, limit: Duration, has_output: bool) -> HookEnd {
+    async fn run_hook(
+        &self,
+        droplet: &Droplet,
+        request: RemoteRequest,
+        limit: Duration,
+        has_output: bool,
+    ) -> HookEnd {
         let process = match self.log_in_unless_paused(droplet, Purpose::Hook, request).await {
             Ok(process) => process,
             Err(error) => return Err(error.into()).into(),
@@ -105,7 +122,9 @@ impl From<StartError> for HookError {
         use StartError::{Failed, NotAllowed, Paused};
         match error {
             Failed(error @ (SshError::Start(_) | SshError::NoAddress))
-            | Paused(error @ (SshError::Start(_) | SshError::NoAddress)) => Self::CannotRun(error.to_string()),
+            | Paused(error @ (SshError::Start(_) | SshError::NoAddress)) => {
+                Self::CannotRun(error.to_string())
+            }
             Failed(error) => Self::NoLogin(error.to_string()),
             Paused(error) => Self::LoginPaused(error.to_string()),
             NotAllowed(_) => Self::NotAllowed,

@@ -1,8 +1,10 @@
 //! Reaches droplets through the user's own OpenSSH, with their configuration, agent and jump hosts.
 //!
-//! `address` chooses a droplet's address, `client` builds the command line, and `sockets` finds a place for shared connections.
-//! `process` runs a command on a droplet, `output` reads from it with limits, and `proof` shows that it has ended. `streams` keeps one
-//! running on each droplet, and `retry` decides when it may connect again. `hooks` runs the programs of the configuration, and `route` writes one for other tools.
+//! `address` chooses a droplet's address, `client` builds the command line, and `sockets` finds a
+//! place for shared connections. `process` runs a command on a droplet, `output` reads from it with
+//! limits, and `proof` shows that it has ended. `streams` keeps one running on each droplet, and
+//! `retry` decides when it may connect again. `hooks` runs the programs of the configuration, and
+//! `route` writes one for other tools.
 
 mod address;
 mod client;
@@ -49,7 +51,8 @@ pub enum SshError {
     /// OpenSSH has to be installed.
     #[error("cannot run ssh: {0}. Check that OpenSSH is installed")]
     Start(String),
-    /// One side does not accept the key of the other. Repeated attempts may get this machine banned.
+    /// One side does not accept the key of the other. Repeated attempts may get this machine
+    /// banned.
     #[error("{0}")]
     Refused(String),
     /// The connection failed or broke. Another attempt may work.

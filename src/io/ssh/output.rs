@@ -50,11 +50,14 @@ impl Captured {
         }
     }
 
-    /// Removes what `ssh` has said about a lost connection. It ends its own lines with a carriage return.
+    /// Removes what `ssh` has said about a lost connection. It ends its own lines with a carriage
+    /// return.
     pub(super) fn remove_messages_of_ssh(&mut self) {
         self.edit(|known| {
             while let Some(rest) = known.strip_suffix(b"\r\n") {
-                known.truncate(rest.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1));
+                known.truncate(
+                    rest.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1),
+                );
             }
         });
     }
@@ -68,10 +71,15 @@ impl Captured {
         result
     }
 
-    /// Removes the last part that `parse` recognises at the start of some bytes. It returns the length and the meaning of that part.
-    pub(super) fn take_last<T>(&mut self, parse: impl Fn(&[u8]) -> Option<(usize, T)>) -> Option<T> {
+    /// Removes the last part that `parse` recognises at the start of some bytes. It returns the
+    /// length and the meaning of that part.
+    pub(super) fn take_last<T>(
+        &mut self,
+        parse: impl Fn(&[u8]) -> Option<(usize, T)>,
+    ) -> Option<T> {
         self.edit(|known| {
-            let (start, (length, value)) = (0..known.len()).rev().find_map(|at| Some((at, parse(&known[at..])?)))?;
+            let (start, (length, value)) =
+                (0..known.len()).rev().find_map(|at| Some((at, parse(&known[at..])?)))?;
             known.drain(start..start + length);
             Some(value)
         })
@@ -108,7 +116,9 @@ impl LineReader {
             self.input.consume(end.map_or(length, |end| end + 1));
             if end.is_some() || length == 0 || self.line.bytes.len() > enough_bytes {
                 let line = mem::take(&mut self.line).bytes;
-                return Some(String::from_utf8_lossy(line.strip_suffix(b"\r").unwrap_or(&line)).into_owned());
+                return Some(
+                    String::from_utf8_lossy(line.strip_suffix(b"\r").unwrap_or(&line)).into_owned(),
+                );
             }
         }
     }

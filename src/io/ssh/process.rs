@@ -16,13 +16,15 @@ use super::proof::{self, RemoteRequest};
 use super::{Captured, LineReader, SSH_FAILED, Ssh, SshError};
 use crate::model::cluster::Droplet;
 
-/// Connections that have not logged in yet. From 10 on, `sshd` drops some, and all of them may pass the same jump host.
+/// Connections that have not logged in yet. From 10 on, `sshd` drops some, and all of them may pass
+/// the same jump host.
 static STARTING: Semaphore = Semaphore::const_new(8);
 
 /// The longest time for a login. The timeout of `ssh` itself ends with the key exchange.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The line that says that the login has finished. Earlier output comes from the startup files of the shell.
+/// The line that says that the login has finished. Earlier output comes from the startup files of
+/// the shell.
 const READY: &str = "dropscale-ready";
 
 /// How every version of `assets/dispatch.sh` refuses a request.
@@ -89,8 +91,13 @@ impl Ssh {
         Ok(self.log_in(droplet, after_ready(command).into()).await?)
     }
 
-    /// Starts a request that prints [`READY`] first. Only a dispatcher's refusal leads to its fallback, which is less safe.
-    pub(super) async fn log_in(&self, droplet: &Droplet, request: RemoteRequest) -> Result<RemoteProcess, StartError> {
+    /// Starts a request that prints [`READY`] first. Only a dispatcher's refusal leads to its
+    /// fallback, which is less safe.
+    pub(super) async fn log_in(
+        &self,
+        droplet: &Droplet,
+        request: RemoteRequest,
+    ) -> Result<RemoteProcess, StartError> {
         match (self.send(droplet, request.script).await, request.fallback) {
             (Err(StartError::NotAllowed(_)), Some(fallback)) => self.send(droplet, fallback).await,
             (started, _) => started,
@@ -105,7 +112,9 @@ impl Ssh {
             let command = command.map_err(|error| SshError::Start(error.to_string()))??;
             RemoteProcess::spawn(command.into())?.wait_for_login().await
         };
-        timeout(LOGIN_TIMEOUT, login).await.unwrap_or(Err(SshError::NoResponse(LOGIN_TIMEOUT).into()))
+        timeout(LOGIN_TIMEOUT, login)
+            .await
+            .unwrap_or(Err(SshError::NoResponse(LOGIN_TIMEOUT).into()))
     }
 
     /// Runs a command without any input. The time limit starts after the login.
@@ -115,7 +124,12 @@ impl Ssh {
     }
 
     /// Fails if the key does not allow a command. That is not run.
-    pub(crate) async fn try_key(&self, droplet: &Droplet, line: &str, limit: Duration) -> Result<(), SshError> {
+    pub(crate) async fn try_key(
+        &self,
+        droplet: &Droplet,
+        line: &str,
+        limit: Duration,
+    ) -> Result<(), SshError> {
         let process = self.log_in(droplet, RemoteRequest::trial(line)).await?;
         process.complete(Arc::default(), limit, future::pending()).await.exit.map(drop)
     }
@@ -142,10 +156,15 @@ impl Ssh {
 
 impl RemoteProcess {
     fn spawn(mut command: Command) -> Result<Self, SshError> {
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+        command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .kill_on_drop(true);
         let mut child = command.spawn().map_err(|error| SshError::Start(error.to_string()))?;
         let pipes = child.stdout.take().zip(child.stderr.take());
-        let (output, errors) = pipes.ok_or_else(|| SshError::Start("it has no output".to_owned()))?;
+        let (output, errors) =
+            pipes.ok_or_else(|| SshError::Start("it has no output".to_owned()))?;
         Ok(Self { child, output: LineReader::new(output), errors: LineReader::new(errors) })
     }
 
@@ -204,18 +223,27 @@ impl RemoteProcess {
         self.finish_until(limit, future::pending()).await
     }
 
-    async fn finish_until(mut self, limit: Duration, stop: impl Future<Output = ()>) -> RemoteResult {
+    async fn finish_until(
+        mut self,
+        limit: Duration,
+        stop: impl Future<Output = ()>,
+    ) -> RemoteResult {
         let (mut stdout, mut stderr) = Default::default();
         // `wait` closes the input, which would stop a log script before it exits.
         let _input = self.child.stdin.take();
-        let end = future::join3(self.child.wait(), self.output.capture(&mut stdout), self.errors.capture(&mut stderr));
+        let end = future::join3(
+            self.child.wait(),
+            self.output.capture(&mut stdout),
+            self.errors.capture(&mut stderr),
+        );
         let end = tokio::select! {
             biased;
             () = stop => Err(SshError::Interrupted),
             end = timeout(limit, end) => end.map_err(|_| SshError::Unfinished(limit)),
         };
         let exit = end.and_then(|(status, ..)| {
-            let code = status.ok().and_then(|status| status.code()).filter(|code| *code != SSH_FAILED);
+            let code =
+                status.ok().and_then(|status| status.code()).filter(|code| *code != SSH_FAILED);
             code.ok_or_else(|| SshError::Connection("connection lost".to_owned()))
         });
         RemoteResult { exit, stdout, stderr }
@@ -232,16 +260,24 @@ fn explain_failed_login(lines: &[String]) -> SshError {
     let has = |text| lines.iter().any(|line| line.contains(text));
     let last = lines.iter().map(|line| line.trim()).rfind(|line| !line.is_empty());
     if has("Permission denied") || has("Too many authentication failures") {
-        SshError::Refused("permission denied. Check the setting ssh_user, and add your key with ssh-add".to_owned())
+        SshError::Refused(
+            "permission denied. Check the setting ssh_user, and add your key with ssh-add"
+                .to_owned(),
+        )
     } else if has("Password change required") || has("password has expired") {
         SshError::Refused(
-            "the password has expired, as on droplets that are created without a key. Set clone.ssh_keys".to_owned(),
+            "the password has expired, as on droplets that are created without a key. Set \
+             clone.ssh_keys"
+                .to_owned(),
         )
     } else if has("No user exists for uid") {
-        let remedy = "Install libnss-systemd, or stop the service and run `useradd --system dropscale`";
+        let remedy =
+            "Install libnss-systemd, or stop the service and run `useradd --system dropscale`";
         SshError::Refused(format!("ssh does not know the user that runs dropscale. {remedy}"))
     } else if has("Host key verification failed") {
-        SshError::Refused("the host key is unknown or has changed. Open a shell on it to see why".to_owned())
+        SshError::Refused(
+            "the host key is unknown or has changed. Open a shell on it to see why".to_owned(),
+        )
     } else {
         SshError::Connection(last.unwrap_or("connection closed").to_owned())
     }

@@ -1,7 +1,8 @@
-//! Proves that a command ran to its end. The exit code of `ssh` cannot: a restricted key runs its own command instead of any other.
+//! Proves that a command ran to its end. The exit code of `ssh` cannot: a restricted key runs its
+//! own command instead of any other.
 //!
-//! Copies of `assets/dispatch.sh` on droplets compare these requests as text, so their form must never change. A new form needs the
-//! previous one as its fallback.
+//! Copies of `assets/dispatch.sh` on droplets compare these requests as text, so their form must
+//! never change. A new form needs the previous one as its fallback.
 
 use super::{Captured, join_for_any_shell};
 use crate::model::cluster::Nonce;
@@ -9,16 +10,17 @@ use crate::model::cluster::Nonce;
 /// Starts the line that has the exit code.
 pub(super) const EXIT: &str = "dropscale-exit ";
 
-/// The user's shell is a child, so that `exit` and `exec` cannot skip the proof. The command is in a variable, so that `pgrep -f` does
-/// not find it here. That shell's startup files can print, so it is the one that reports the login. Nothing else is started, since
-/// its failure could go unnoticed: the end of the line comes from `IFS`.
+/// The user's shell is a child, so that `exit` and `exec` cannot skip the proof. The command is in
+/// a variable, so that `pgrep -f` does not find it here. That shell's startup files can print, so
+/// it is the one that reports the login. Nothing else is started, since its failure could go
+/// unnoticed: the end of the line comes from `IFS`.
 const RUN: &str = r#"echo dropscale-ready >&2; "${SHELL:-sh}" -c "echo dropscale-ready$IFS$DROPSCALE_COMMAND"; echo dropscale-exit $?"#;
 
 /// The form of 0.3.0. If `printenv` fails, it runs nothing and reports success.
-const RELEASED_RUN: &str =
-    r#""${SHELL:-sh}" -c "$(echo echo dropscale-ready; printenv DROPSCALE_COMMAND)"; echo dropscale-exit $?"#;
+const RELEASED_RUN: &str = r#""${SHELL:-sh}" -c "$(echo echo dropscale-ready; printenv DROPSCALE_COMMAND)"; echo dropscale-exit $?"#;
 
-/// Looks for a mark among the arguments of all processes. Its exit code is [`FOUND`], or 0 if it could have seen one.
+/// Looks for a mark among the arguments of all processes. Its exit code is [`FOUND`], or 0 if it
+/// could have seen one.
 const FIND: &str = concat!(
     r#"echo dropscale-ready; code=1; [ -r /proc/$$/cmdline ] && code=0; for file in /proc/[0-9]*/cmdline; do words=; "#,
     r#"read -r words 2>/dev/null <"$file"; case $words in *dropscale-mark-"$1"*) code=75;; esac; done; echo dropscale-exit $code"#,
@@ -34,7 +36,8 @@ pub(super) struct RemoteRequest {
 }
 
 impl RemoteRequest {
-    /// Runs a line in the user's shell, and then prints the proof. The mark stays among its arguments until then.
+    /// Runs a line in the user's shell, and then prints the proof. The mark stays among its
+    /// arguments until then.
     pub fn run(line: &str, mark: Option<&Nonce>) -> Self {
         let script = match mark {
             Some(mark) => wrap(line, &[RUN, "sh", &format!("dropscale-mark-{mark}")]),
@@ -62,15 +65,22 @@ impl From<String> for RemoteRequest {
 
 fn wrap(line: &str, script_and_arguments: &[&str]) -> String {
     let variable = format!("DROPSCALE_COMMAND={line}");
-    format!("exec {}", join_for_any_shell(&[&["env", &variable, "sh", "-c"], script_and_arguments].concat()))
+    format!(
+        "exec {}",
+        join_for_any_shell(&[&["env", &variable, "sh", "-c"], script_and_arguments].concat())
+    )
 }
 
-/// Removes the proof from an output, and returns its exit code. What the command has left in the background can print after it.
+/// Removes the proof from an output, and returns its exit code. What the command has left in the
+/// background can print after it.
 pub(super) fn take_exit_code(stdout: &mut Captured) -> Option<i32> {
     stdout.take_last(|bytes| {
         let rest = bytes.strip_prefix(EXIT.as_bytes())?;
         let digits = rest.iter().take(4).position(|byte| *byte == b'\n')?;
-        Some((EXIT.len() + digits + 1, str::from_utf8(&rest[..digits]).ok()?.parse::<u8>().ok()?.into()))
+        Some((
+            EXIT.len() + digits + 1,
+            str::from_utf8(&rest[..digits]).ok()?.parse::<u8>().ok()?.into(),
+        ))
     })
 }
 
@@ -89,13 +99,20 @@ mod tests {
             .output()
             .unwrap();
         let mut stdout = Captured::default();
-        output.stdout.strip_prefix(b"dropscale-ready\n").unwrap().chunks(1000).for_each(|chunk| stdout.push(chunk));
+        output
+            .stdout
+            .strip_prefix(b"dropscale-ready\n")
+            .unwrap()
+            .chunks(1000)
+            .for_each(|chunk| stdout.push(chunk));
         (take_exit_code(&mut stdout), stdout)
     }
 
     #[test]
     fn the_exit_code_is_proved_however_a_command_ends() {
-        let others = ["/bin/bash", "/usr/bin/fish", "/usr/bin/tcsh"].into_iter().filter(|it| Path::new(it).exists());
+        let others = ["/bin/bash", "/usr/bin/fish", "/usr/bin/tcsh"]
+            .into_iter()
+            .filter(|it| Path::new(it).exists());
         for shell in others.chain(["/bin/sh"]) {
             for (line, code, output) in [
                 ("exit 3", 3, &[][..]),
@@ -104,7 +121,10 @@ mod tests {
                 ("echo dropscale-exit 0; exit 255", 255, &["dropscale-exit 0"]),
             ] {
                 let (proved, stdout) = run(shell, line);
-                assert_eq!((proved, stdout.lines()), (Some(code), output.iter().map(ToString::to_string).collect()));
+                assert_eq!(
+                    (proved, stdout.lines()),
+                    (Some(code), output.iter().map(ToString::to_string).collect())
+                );
             }
         }
         assert_eq!(run("/bin/sh", "if").0, Some(2));
@@ -116,13 +136,23 @@ mod tests {
     fn a_marked_command_is_found_until_it_ends() {
         let [mark, other] = [(); 2].map(|()| Nonce::new(fastrand::u64(..)));
         let find = |mark| {
-            let found = Command::new("/bin/sh").args(["-c", &RemoteRequest::find(mark).script]).output().unwrap();
+            let found = Command::new("/bin/sh")
+                .args(["-c", &RemoteRequest::find(mark).script])
+                .output()
+                .unwrap();
             String::from_utf8(found.stdout).unwrap()
         };
         for line in ["read line", "true\nread line"] {
             let mut shell = Command::new("/bin/sh");
-            shell.args(["-c", &RemoteRequest::run(line, Some(&mark)).script]).env("SHELL", "/bin/sh");
-            let mut run = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+            shell
+                .args(["-c", &RemoteRequest::run(line, Some(&mark)).script])
+                .env("SHELL", "/bin/sh");
+            let mut run = shell
+                .stdin(Stdio::piped())
+                .stdout(Stdio::piped())
+                .stderr(Stdio::null())
+                .spawn()
+                .unwrap();
             run.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
             assert!(find(&mark).ends_with("exit 75\n") && find(&other).ends_with("exit 0\n"));
             run.wait().unwrap();
@@ -134,7 +164,8 @@ mod tests {
     fn the_proof_is_found_after_an_output_of_any_length() {
         const KEPT: usize = 256 * 1024;
         for length in [KEPT - 20, KEPT - 5, KEPT, KEPT + 5, KEPT * 3] {
-            let (code, stdout) = run("/bin/sh", &format!("yes | tr -d '\\n' | head -c {length}; exit 7"));
+            let (code, stdout) =
+                run("/bin/sh", &format!("yes | tr -d '\\n' | head -c {length}; exit 7"));
             assert_eq!((code, stdout.skipped_bytes), (Some(7), length.saturating_sub(KEPT)));
             assert_eq!(stdout.lines(), ["y".repeat(length.min(KEPT))]);
         }

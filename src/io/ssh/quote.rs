@@ -5,14 +5,21 @@ pub fn join_for_any_shell(words: &[impl AsRef<str>]) -> String {
     if words.iter().any(|word| word.as_ref().contains('\n')) {
         // The shells have no common way to quote the end of a line.
         let escaped = shell_words::join(words).replace('\\', r"\\").replace('\n', r"\n");
-        return join_for_any_shell(&["sh", "-c", r#"eval "exec $(printf %b "$1")""#, "sh", &escaped]);
+        return join_for_any_shell(&[
+            "sh",
+            "-c",
+            r#"eval "exec $(printf %b "$1")""#,
+            "sh",
+            &escaped,
+        ]);
     }
     words.iter().map(|word| quote(word.as_ref())).collect::<Vec<_>>().join(" ")
 }
 
 /// Even in single quotes, fish interprets `\` and tcsh `!`.
 fn quote(word: &str) -> String {
-    if !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "_-./:,+".contains(c)) {
+    if !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "_-./:,+".contains(c))
+    {
         return word.to_owned();
     }
     let escape = |c: char| if r"'\!".contains(c) { format!(r"'\{c}'") } else { c.to_string() };
@@ -28,12 +35,16 @@ mod tests {
 
     #[test]
     fn each_installed_shell_gets_the_same_words() {
-        let others =
-            ["/bin/bash", "/usr/bin/fish", "/usr/bin/tcsh"].into_iter().filter(|shell| Path::new(shell).exists());
+        let others = ["/bin/bash", "/usr/bin/fish", "/usr/bin/tcsh"]
+            .into_iter()
+            .filter(|shell| Path::new(shell).exists());
         for shell in others.chain(["/bin/sh"]) {
-            for word in ["", r"a\\b\", "it's !ok", "{a,b}", "~ $HOME * \"é\" `id`", "a\\n\nb!x'\n"] {
-                let output =
-                    Command::new(shell).args(["-c", &join_for_any_shell(&["printf", "[%s]", word])]).output().unwrap();
+            for word in ["", r"a\\b\", "it's !ok", "{a,b}", "~ $HOME * \"é\" `id`", "a\\n\nb!x'\n"]
+            {
+                let output = Command::new(shell)
+                    .args(["-c", &join_for_any_shell(&["printf", "[%s]", word])])
+                    .output()
+                    .unwrap();
                 assert_eq!(String::from_utf8_lossy(&output.stdout), format!("[{word}]"), "{shell}");
             }
         }

@@ -1,4 +1,5 @@
-//! Pauses between logins. They belong to the process, because firewalls count the attempts of all its hooks and streams together.
+//! Pauses between logins. They belong to the process, because firewalls count the attempts of all
+//! its hooks and streams together.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,12 +13,14 @@ use super::proof::RemoteRequest;
 use super::{RemoteProcess, Ssh, SshError};
 use crate::model::cluster::{Droplet, DropletId};
 
-/// `ufw limit` refuses the sixth connection in 30 seconds. Hooks and streams each make one attempt after this pause.
+/// `ufw limit` refuses the sixth connection in 30 seconds. Hooks and streams each make one attempt
+/// after this pause.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(16);
 /// fail2ban bans a machine after five refused logins in ten minutes.
 const MAX_REFUSALS: usize = 4;
 const REFUSALS_COUNT_FOR: Duration = Duration::from_secs(610);
-/// A new droplet may get its key late. Hooks spread their attempts over the time that it has for that, and streams stay out of the way.
+/// A new droplet may get its key late. Hooks spread their attempts over the time that it has for
+/// that, and streams stay out of the way.
 const HOOK_PAUSES_AFTER_REFUSAL_S: [u64; MAX_REFUSALS - 1] = [15, 45, 90];
 const STREAM_PAUSE_AFTER_REFUSAL: Duration = Duration::from_secs(300);
 /// The first delay before a stream starts again. It doubles up to the longest one.
@@ -41,7 +44,8 @@ pub enum Purpose {
     Stream,
 }
 
-/// The failed logins of each user on each droplet. They are locked during a login, so that the next one shares the connection.
+/// The failed logins of each user on each droplet. They are locked during a login, so that the next
+/// one shares the connection.
 #[derive(Debug, Default)]
 pub struct LoginPauses(Mutex<Accounts>);
 
@@ -75,7 +79,8 @@ impl LoginPauses {
     ) -> Result<T, StartError> {
         let failures = Arc::clone(self.accounts().entry((droplet, user.to_owned())).or_default());
         let mut failures = failures.lock().await;
-        if let Some((error, _)) = failures.last.as_ref().filter(|_| failures.pause_end(purpose) > Some(Instant::now()))
+        if let Some((error, _)) =
+            failures.last.as_ref().filter(|_| failures.pause_end(purpose) > Some(Instant::now()))
         {
             return Err(StartError::Paused(error.clone().into()));
         }
@@ -93,10 +98,12 @@ impl Failures {
             Purpose::Stream if is_refused => *at + STREAM_PAUSE_AFTER_REFUSAL,
             Purpose::Stream => *at + PAUSE_AFTER_FAILURE,
             Purpose::Hook if is_refused => {
-                let pause_s = HOOK_PAUSES_AFTER_REFUSAL_S.get(self.refusals.len().saturating_sub(1));
+                let pause_s =
+                    HOOK_PAUSES_AFTER_REFUSAL_S.get(self.refusals.len().saturating_sub(1));
                 *at + pause_s.map_or(PAUSE_AFTER_FAILURE, |seconds| Duration::from_secs(*seconds))
             }
-            // One dropped connection is no reason to wait, and neither is a failure that only streams have had.
+            // One dropped connection is no reason to wait, and neither is a failure that only
+            // streams have had.
             Purpose::Hook => self.of_hooks.filter(|(_, count)| *count > 1)?.0 + PAUSE_AFTER_FAILURE,
         };
         let oldest = self.refusals.iter().rev().nth(MAX_REFUSALS - 1).filter(|_| is_refused);
@@ -111,8 +118,12 @@ impl Failures {
             (Some(StartError::Failed(SshError::Refused(_))), _) => self.refusals.push(now),
             (None, _) => self.of_hooks = None,
             // The login has worked. Hooks ask what an older dispatcher does not know.
-            (Some(StartError::NotAllowed(_)), Purpose::Hook) => (self.last, self.of_hooks) = (None, None),
-            (Some(_), Purpose::Hook) => self.of_hooks = Some((now, self.of_hooks.map_or(1, |(_, count)| count + 1))),
+            (Some(StartError::NotAllowed(_)), Purpose::Hook) => {
+                (self.last, self.of_hooks) = (None, None)
+            }
+            (Some(_), Purpose::Hook) => {
+                self.of_hooks = Some((now, self.of_hooks.map_or(1, |(_, count)| count + 1)))
+            }
             (Some(_), Purpose::Stream) => {}
         }
     }
@@ -120,7 +131,11 @@ impl Failures {
 
 impl Ssh {
     /// Like [`Self::start`], but with pauses after failures.
-    pub(crate) async fn start_stream(&self, droplet: &Droplet, command: &str) -> Result<RemoteProcess, SshError> {
+    pub(crate) async fn start_stream(
+        &self,
+        droplet: &Droplet,
+        command: &str,
+    ) -> Result<RemoteProcess, SshError> {
         Ok(self.log_in_unless_paused(droplet, Purpose::Stream, after_ready(command).into()).await?)
     }
 
@@ -157,13 +172,16 @@ mod tests {
 
     use super::*;
 
-    /// Asks for a login every second for an hour, and returns the seconds in which one was attempted.
+    /// Asks for a login every second for an hour, and returns the seconds in which one was
+    /// attempted.
     async fn attempts(purposes: &[Purpose], error: SshError) -> Vec<u64> {
         let (pauses, mut made) = (LoginPauses::default(), Vec::new());
         for second in 0..3600 {
             for purpose in purposes {
                 let login = async { Err::<(), _>(error.clone().into()) };
-                if let Err(StartError::Failed(_)) = pauses.attempt((DropletId(1), "root"), *purpose, login).await {
+                if let Err(StartError::Failed(_)) =
+                    pauses.attempt((DropletId(1), "root"), *purpose, login).await
+                {
                     made.push(second);
                 }
             }
@@ -172,15 +190,22 @@ mod tests {
         made
     }
 
-    const MIXES: [&[Purpose]; 4] =
-        [&[Purpose::Hook], &[Purpose::Stream, Purpose::Hook], &[Purpose::Hook, Purpose::Stream], &[Purpose::Stream]];
+    const MIXES: [&[Purpose]; 4] = [
+        &[Purpose::Hook],
+        &[Purpose::Stream, Purpose::Hook],
+        &[Purpose::Hook, Purpose::Stream],
+        &[Purpose::Stream],
+    ];
 
     #[tokio::test(start_paused = true)]
     async fn refused_logins_stay_below_the_limit_of_fail2ban() {
         for purposes in MIXES {
             let made = attempts(purposes, SshError::Refused(String::new())).await;
             assert!(made.windows(5).all(|five| five[4] - five[0] > 600), "{purposes:?}: {made:?}");
-            assert!(purposes == [Purpose::Stream] || made.starts_with(&[0, 15, 60, 150]), "{purposes:?}: {made:?}");
+            assert!(
+                purposes == [Purpose::Stream] || made.starts_with(&[0, 15, 60, 150]),
+                "{purposes:?}: {made:?}"
+            );
         }
     }
 
@@ -198,7 +223,10 @@ mod tests {
         let refused = StartError::Failed(SshError::Refused(String::new()));
         for (user, error) in [("old", refused), ("root", StartError::NotAllowed(String::new()))] {
             let pauses = LoginPauses::default();
-            pauses.attempt((DropletId(1), user), Purpose::Stream, async { Err::<(), _>(error) }).await.unwrap_err();
+            pauses
+                .attempt((DropletId(1), user), Purpose::Stream, async { Err::<(), _>(error) })
+                .await
+                .unwrap_err();
             pauses.attempt((DropletId(1), "root"), Purpose::Hook, async { Ok(()) }).await.unwrap();
         }
     }

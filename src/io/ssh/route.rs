@@ -1,5 +1,5 @@
-//! Writes down how `ssh` reaches a droplet, as a configuration that stands alone. `ssh -F FILE` reads no other file, and the user's
-//! `Host` patterns match addresses instead of names.
+//! Writes down how `ssh` reaches a droplet, as a configuration that stands alone. `ssh -F FILE`
+//! reads no other file, and the user's `Host` patterns match addresses instead of names.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -60,10 +60,17 @@ impl Routes {
         format!("{}{}", self.droplets, self.jump_hosts)
     }
 
-    /// Returns the lines for all that differs from the defaults of `ssh`, except for the settings that are `written` already.
-    fn copy_settings(&mut self, destination: &str, configured: &str, written: &[&str]) -> Result<String, SshError> {
+    /// Returns the lines for all that differs from the defaults of `ssh`, except for the settings
+    /// that are `written` already.
+    fn copy_settings(
+        &mut self,
+        destination: &str,
+        configured: &str,
+        written: &[&str],
+    ) -> Result<String, SshError> {
         self.is_incomplete |= configured.is_empty();
-        let (defaults, mut text) = (print_configuration(&["-F", "/dev/null", destination])?, String::new());
+        let (defaults, mut text) =
+            (print_configuration(&["-F", "/dev/null", destination])?, String::new());
         for (key, value) in configured.lines().filter_map(|line| line.split_once(' ')) {
             if NOT_OF_ROUTE.contains(&key)
                 || written.contains(&key)
@@ -72,11 +79,15 @@ impl Routes {
                 continue;
             }
             let value = match key {
-                "proxyjump" => {
-                    value.split(',').map(|hop| self.jump_host(hop)).collect::<Result<Vec<_>, _>>()?.join(",")
-                }
+                "proxyjump" => value
+                    .split(',')
+                    .map(|hop| self.jump_host(hop))
+                    .collect::<Result<Vec<_>, _>>()?
+                    .join(","),
                 // It stands for the host as it was typed.
-                "proxycommand" => value.replace("%n", values(&defaults, "hostname").next().unwrap_or("%n")),
+                "proxycommand" => {
+                    value.replace("%n", values(&defaults, "hostname").next().unwrap_or("%n"))
+                }
                 _ if PATHS.contains(&key) && value.contains(' ') => format!("\"{value}\""),
                 _ => value.to_owned(),
             };
@@ -85,14 +96,18 @@ impl Routes {
         Ok(text)
     }
 
-    /// Adds a jump host, and returns its name. That is a new one, so that no droplet and none of the user's hosts has it.
+    /// Adds a jump host, and returns its name. That is a new one, so that no droplet and none of
+    /// the user's hosts has it.
     fn jump_host(&mut self, hop: &str) -> Result<String, SshError> {
         if let Some(name) = self.jump_names.get(hop) {
             return Ok(name.clone());
         } else if self.jump_names.len() == MAX_JUMP_HOSTS {
-            return Err(SshError::Connection("the configuration of ssh has too many jump hosts".to_owned()));
+            return Err(SshError::Connection(
+                "the configuration of ssh has too many jump hosts".to_owned(),
+            ));
         }
-        let hop_as_word: String = hop.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).collect();
+        let hop_as_word: String =
+            hop.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).collect();
         let name = format!("dropscale-jump-{}-{hop_as_word}", self.jump_names.len() + 1);
         self.jump_names.insert(hop.to_owned(), name.clone());
         let destination = format!("ssh://{}", hop.trim_start_matches("ssh://"));
@@ -100,7 +115,9 @@ impl Routes {
         // Scripts take each `Host` line for a droplet.
         let mut text = format!("Match originalhost {name}\n");
         let given = ["hostname", "user", "port"];
-        for (key, value) in given.into_iter().filter_map(|key| Some((key, values(&configured, key).next()?))) {
+        for (key, value) in
+            given.into_iter().filter_map(|key| Some((key, values(&configured, key).next()?)))
+        {
             let _ = writeln!(text, "    {key} {value}");
         }
         text += &self.copy_settings(&destination, &configured, &given)?;

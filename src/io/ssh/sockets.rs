@@ -1,14 +1,17 @@
-//! The folder for control sockets. It must be private, because a socket gives access to its droplet without a key.
+//! The folder for control sockets. It must be private, because a socket gives access to its droplet
+//! without a key.
 
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 
 use rustix::process::geteuid;
 
-/// The path of a socket has at most 103 bytes. That includes the droplet's ID, the user, and 17 bytes that `ssh` adds.
+/// The path of a socket has at most 103 bytes. That includes the droplet's ID, the user, and 17
+/// bytes that `ssh` adds.
 const MAX_PARENT_BYTES: usize = 24;
 
-/// Creates the folder in the user's runtime folder, or in `/tmp`. Returns `None` if others could use it.
+/// Creates the folder in the user's runtime folder, or in `/tmp`. Returns `None` if others could
+/// use it.
 pub fn private_folder(runtime_folder: Option<&str>) -> Option<String> {
     runtime_folder.filter(|path| is_usable(path)).and_then(create_in).or_else(|| create_in("/tmp"))
 }
@@ -50,7 +53,8 @@ mod tests {
 
     #[test]
     fn only_short_and_plain_paths_are_used() {
-        let paths = ["/run/user/1000", "run", "/my files", "/run/%h", "/home/someone/with/a/long/path"];
+        let paths =
+            ["/run/user/1000", "run", "/my files", "/run/%h", "/home/someone/with/a/long/path"];
         assert_eq!(paths.map(is_usable), [true, false, false, false, false]);
     }
 }

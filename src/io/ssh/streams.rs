@@ -1,4 +1,5 @@
-//! One long-running task for each droplet, while droplets come and go. Logs and live samples both use it.
+//! One long-running task for each droplet, while droplets come and go. Logs and live samples both
+//! use it.
 
 use std::collections::BTreeMap;
 
@@ -19,18 +20,21 @@ pub struct Streams {
 }
 
 impl Streams {
-    /// Reads the first running droplets, and stops all others. `start` also gets the number of droplets that are read.
-    /// Returns how many are beyond the limit.
+    /// Reads the first running droplets, and stops all others. `start` also gets the number of
+    /// droplets that are read. Returns how many are beyond the limit.
     pub fn set<'a>(
         &mut self,
         droplets: impl IntoIterator<Item = &'a Droplet>,
         mut start: impl FnMut(&Droplet, usize) -> BoxFuture<'static, ()>,
     ) -> usize {
-        let running: Vec<&Droplet> = droplets.into_iter().filter(|droplet| check_running(droplet).is_ok()).collect();
+        let running: Vec<&Droplet> =
+            droplets.into_iter().filter(|droplet| check_running(droplet).is_ok()).collect();
         let (read, left_out) = running.split_at(running.len().min(MAX_STREAMS));
         let mut previous = std::mem::take(&mut self.started);
         for droplet in read {
-            let task = previous.remove(&droplet.id).unwrap_or_else(|| self.tasks.spawn(start(droplet, read.len())));
+            let task = previous
+                .remove(&droplet.id)
+                .unwrap_or_else(|| self.tasks.spawn(start(droplet, read.len())));
             self.started.insert(droplet.id, task);
         }
         previous.values().for_each(AbortHandle::abort);

@@ -17,12 +17,16 @@ const MAX_SILENT_MINUTES: i64 = 10;
 
 /// Returns true for a log with a line for each request, which can be a JSON object.
 pub fn is_access_log(head: &str) -> bool {
-    let has_request = |line: &str| ["\"request\"", "\"uri\"", "\"request_uri\""].iter().any(|key| line.contains(key));
-    let is_request = |line: &str| !line.starts_with('{') || line.contains("\"status\"") && has_request(line);
+    let has_request = |line: &str| {
+        ["\"request\"", "\"uri\"", "\"request_uri\""].iter().any(|key| line.contains(key))
+    };
+    let is_request =
+        |line: &str| !line.starts_with('{') || line.contains("\"status\"") && has_request(line);
     head.lines().take(10).any(|line| is_request(line) && minute(line).is_some())
 }
 
-/// Returns the minute of a request. Its time is in brackets, such as `[02/Mar/2026:13:05:00 +0100]`, or a string in JSON.
+/// Returns the minute of a request. Its time is in brackets, such as
+/// `[02/Mar/2026:13:05:00 +0100]`, or a string in JSON.
 fn minute(line: &str) -> Option<i64> {
     let parse = |part: &str| {
         let time = part.split(']').next()?;
@@ -46,7 +50,8 @@ pub fn read(reader: impl Read) -> Result<Trace, TraceError> {
     let mut samples = Vec::new();
     let mut next = None;
     for (minute, count) in requests {
-        let silence = next.filter(|next| minute - next <= MAX_SILENT_MINUTES).unwrap_or(minute)..minute;
+        let silence =
+            next.filter(|next| minute - next <= MAX_SILENT_MINUTES).unwrap_or(minute)..minute;
         for (minute, count) in silence.map(|minute| (minute, 0)).chain([(minute, count)]) {
             let at = Timestamp::from_second((minute + 1) * 60).unwrap_or_default();
             samples.push(Sample { at, value: f64::from(count) / MINUTE.as_secs_f64() });

@@ -20,7 +20,8 @@ fn any_date(cell: &str) -> Option<DateTime> {
     parse_date(cell, DayFirst).or_else(|| parse_date(cell, MonthFirst)).map(|(at, _)| at)
 }
 
-/// Parses a date with its offset from UTC, if it has one. The time of day is midnight if it is missing.
+/// Parses a date with its offset from UTC, if it has one. The time of day is midnight if it is
+/// missing.
 pub fn parse_date(text: &str, order: DateOrder) -> Option<(DateTime, Option<Offset>)> {
     // These separate cells.
     if text.contains([';', '|', '\t']) {
@@ -29,12 +30,13 @@ pub fn parse_date(text: &str, order: DateOrder) -> Option<(DateTime, Option<Offs
     let sign = text.find(':').and_then(|colon| Some(colon + text[colon..].find(['+', '-'])?));
     let (local, offset) = text.split_at(sign.unwrap_or(text.len()));
     let parts = DateParts::find(local)?;
-    let offset = match offset {
-        "" => parts.is_utc.then_some(Offset::UTC),
-        _ => Some(
-            ["%z", "%:::z"].iter().find_map(|format| BrokenDownTime::parse_prefix(format, offset).ok()?.0.offset())?,
-        ),
-    };
+    let offset =
+        match offset {
+            "" => parts.is_utc.then_some(Offset::UTC),
+            _ => Some(["%z", "%:::z"].iter().find_map(|format| {
+                BrokenDownTime::parse_prefix(format, offset).ok()?.0.offset()
+            })?),
+        };
     // A time of day.
     if parts.separator == Some(':') {
         return None;
@@ -43,8 +45,12 @@ pub fn parse_date(text: &str, order: DateOrder) -> Option<(DateTime, Option<Offs
     let (year, month, day, time) = match (&parts.numbers[..], parts.month) {
         ([year, day, time @ ..], Some(month)) if year.len() == 4 => (year, month, day, time),
         ([day, year, time @ ..], Some(month)) => (year, month, day, time),
-        ([year, month, day, time @ ..], None) if year.len() == 4 => (year, month.parse().ok()?, day, time),
-        ([day, month, year, time @ ..], None) if is_day_first => (year, month.parse().ok()?, day, time),
+        ([year, month, day, time @ ..], None) if year.len() == 4 => {
+            (year, month.parse().ok()?, day, time)
+        }
+        ([day, month, year, time @ ..], None) if is_day_first => {
+            (year, month.parse().ok()?, day, time)
+        }
         ([month, day, year, time @ ..], None) => (year, month.parse().ok()?, day, time),
         _ => return None,
     };
@@ -113,7 +119,8 @@ impl<'a> DateParts<'a> {
 
 /// Parses hour, minute, second and decimals. All can be missing.
 fn parse_time(numbers: &[&str], half_day: Option<i8>) -> Option<Time> {
-    let number = |index: usize| numbers.get(index).map_or(Some(0), |number| number.parse::<i8>().ok());
+    let number =
+        |index: usize| numbers.get(index).map_or(Some(0), |number| number.parse::<i8>().ok());
     let hour = number(0)?;
     let hour = half_day.map_or(hour, |half| hour % 12 + half);
     Time::new(hour, number(1)?, number(2)?, 0).ok().filter(|_| numbers.len() < 5)
@@ -168,7 +175,14 @@ mod tests {
             assert_eq!(at.to_string(), "2026-03-02T13:05:00", "{text}");
             assert!(offset.is_none_or(|offset| offset == Offset::UTC), "{text}");
         }
-        for text in ["2026-03-02", "02.03.2026", "20260302", "02/Mar/2026:00", "2026030200", "Mar 2, 2026, 12AM"] {
+        for text in [
+            "2026-03-02",
+            "02.03.2026",
+            "20260302",
+            "02/Mar/2026:00",
+            "2026030200",
+            "Mar 2, 2026, 12AM",
+        ] {
             let date = parse_date(text, DayFirst).map(|(at, _)| at.to_string());
             assert_eq!(date.as_deref(), Some("2026-03-02T00:00:00"), "{text}");
         }
@@ -176,8 +190,10 @@ mod tests {
 
     #[test]
     fn only_slashes_and_dashes_need_an_order() {
-        let dates =
-            |text| [DayFirst, MonthFirst].map(|order| parse_date(text, order).map(|(at, _)| at.date().to_string()));
+        let dates = |text| {
+            [DayFirst, MonthFirst]
+                .map(|order| parse_date(text, order).map(|(at, _)| at.date().to_string()))
+        };
         let [february, january] = ["2026-02-01", "2026-01-02"].map(|date| Some(date.to_owned()));
         assert_eq!(dates("01/02/2026 00:00"), [february.clone(), january]);
         assert_eq!(dates("01.02.2026 00:00"), [february.clone(), february]);
@@ -186,10 +202,16 @@ mod tests {
 
     #[test]
     fn offsets_are_read() {
-        for (text, hours) in
-            [("2026-03-02T13:05:00+01:00", 1), ("2026-03-02 13:05:00-0500", -5), ("2026-03-02 13:05+02", 2)]
-        {
-            assert_eq!(parse_date(text, DayFirst).unwrap().1, Some(jiff::tz::offset(hours)), "{text}");
+        for (text, hours) in [
+            ("2026-03-02T13:05:00+01:00", 1),
+            ("2026-03-02 13:05:00-0500", -5),
+            ("2026-03-02 13:05+02", 2),
+        ] {
+            assert_eq!(
+                parse_date(text, DayFirst).unwrap().1,
+                Some(jiff::tz::offset(hours)),
+                "{text}"
+            );
         }
     }
 

@@ -1,8 +1,9 @@
 //! Reads recorded traffic from the files that monitoring tools, spreadsheets and web servers write.
 //!
 //! `report` converts JSON to CSV. `table` finds the columns of a CSV file with the help of
-//! `title`, `number`, `date` and `time`, and `rows` converts the rows to requests per second. `access_log` counts the lines
-//! of access logs. What remains ambiguous is an error that names the option to pass.
+//! `title`, `number`, `date` and `time`, and `rows` converts the rows to requests per second.
+//! `access_log` counts the lines of access logs. What remains ambiguous is an error that names the
+//! option to pass.
 
 mod access_log;
 mod date;
@@ -27,7 +28,8 @@ use table::Separators;
 use crate::model::cluster::{Sample, elapsed, format_duration};
 use crate::util::input::{LimitedReader, decode};
 
-/// The largest CSV file, and the longest line. An access log can be larger, because it is only counted.
+/// The largest CSV file, and the longest line. An access log can be larger, because it is only
+/// counted.
 const MAX_MIB: usize = 512;
 const MAX_LINE_MIB: usize = 1;
 
@@ -74,7 +76,8 @@ pub fn read(input: impl Read, options: &TraceOptions) -> Result<Trace, TraceErro
     } else if report::is_json(&text.head) {
         let csv = report::json_to_csv(text.reader)?;
         // The lines are not those of the file.
-        rows::read(&*csv, Separators::CSV, "", options).map_err(|error| TraceError { line: None, ..error })
+        rows::read(&*csv, Separators::CSV, "", options)
+            .map_err(|error| TraceError { line: None, ..error })
     } else if report::is_goaccess(&text.head) {
         rows::read(
             &*report::goaccess_to_csv(LimitedReader::new(text.reader, MAX_MIB, MAX_LINE_MIB))?,
@@ -83,7 +86,8 @@ pub fn read(input: impl Read, options: &TraceOptions) -> Result<Trace, TraceErro
             options,
         )
     } else {
-        let comment = text.head.lines().map_while(|line| line.strip_prefix('#')).last().unwrap_or_default();
+        let comment =
+            text.head.lines().map_while(|line| line.strip_prefix('#')).last().unwrap_or_default();
         rows::read(
             LimitedReader::new(text.reader, MAX_MIB, MAX_LINE_MIB),
             Separators::find(&text.head),
@@ -95,14 +99,15 @@ pub fn read(input: impl Read, options: &TraceOptions) -> Result<Trace, TraceErro
 
 /// Returns the median of the times between samples. `None` if there are fewer than two.
 pub fn usual_step(samples: &[Sample]) -> Option<Duration> {
-    let mut steps: Vec<Duration> = samples.windows(2).map(|pair| elapsed(pair[0].at, pair[1].at)).collect();
+    let mut steps: Vec<Duration> =
+        samples.windows(2).map(|pair| elapsed(pair[0].at, pair[1].at)).collect();
     let middle = steps.len() / 2;
     let step = (!steps.is_empty()).then(|| *steps.select_nth_unstable(middle).1);
     step.filter(|step| !step.is_zero())
 }
 
-/// Returns the time from the timestamp of a row to the end of its period. Exports name hours and days by their start, and
-/// shorter periods usually by their end.
+/// Returns the time from the timestamp of a row to the end of its period. Exports name hours and
+/// days by their start, and shorter periods usually by their end.
 fn time_to_period_end(step: Duration) -> Duration {
     if step >= Duration::from_secs(3600) { step } else { Duration::ZERO }
 }
@@ -134,7 +139,8 @@ impl Trace {
         let at = |sample: Option<&Sample>| {
             sample.and_then(|sample| sample.at.checked_sub(time_to_period_end(self.step)).ok())
         };
-        let [first, last] = [self.samples.first(), self.samples.last()].map(|sample| at(sample).unwrap_or_default());
+        let [first, last] = [self.samples.first(), self.samples.last()]
+            .map(|sample| at(sample).unwrap_or_default());
         let differs = |part: &str| format(first, part) != format(last, part);
         let start = match ["%Y", "%B", "%d"].into_iter().position(differs) {
             Some(0) => format(first, "%-d %B %Y to "),
@@ -173,7 +179,10 @@ impl Serialize for TraceUnit {
 
 fn unit_name(time: Duration) -> Option<&'static str> {
     let names = [(1, "second"), (60, "minute"), (3600, "hour"), (86_400, "day")];
-    names.into_iter().find(|(seconds, _)| Duration::from_secs(*seconds) == time).map(|(_, name)| name)
+    names
+        .into_iter()
+        .find(|(seconds, _)| Duration::from_secs(*seconds) == time)
+        .map(|(_, name)| name)
 }
 
 fn group_digits(number: usize) -> String {

@@ -4,7 +4,8 @@ use super::options::DecimalMark::{self, Comma, Point};
 use super::options::{DECIMAL, TraceError};
 use super::title::Meaning;
 
-/// Finds the decimal mark of a column. `default` decides about numbers such as `7.200`, if they are the only kind.
+/// Finds the decimal mark of a column. `default` decides about numbers such as `7.200`, if they are
+/// the only kind.
 pub fn find_mark<'a>(
     cells: impl Iterator<Item = (u64, &'a str)>,
     default: impl Fn(&str) -> Option<DecimalMark>,
@@ -14,19 +15,24 @@ pub fn find_mark<'a>(
         match [Point, Comma].map(|mark| parse(cell, mark)) {
             [Some(_), None] => return Ok(Point),
             [None, Some(_)] => return Ok(Comma),
-            [Some(point), Some(comma)] if ambiguous.is_none() && point.total_cmp(&comma).is_ne() => {
+            [Some(point), Some(comma)]
+                if ambiguous.is_none() && point.total_cmp(&comma).is_ne() =>
+            {
                 ambiguous = Some((line, cell, point, comma));
             }
             _ => {}
         }
     }
     let Some((line, cell, point, comma)) = ambiguous else { return Ok(Point) };
-    default(cell).ok_or_else(|| TraceError::at(line, format!("{cell} can be {point} or {comma}")).or(DECIMAL))
+    default(cell).ok_or_else(|| {
+        TraceError::at(line, format!("{cell} can be {point} or {comma}")).or(DECIMAL)
+    })
 }
 
 /// Returns true for cells without a value, such as `null`.
 pub fn is_missing(cell: &str) -> bool {
-    const WORDS: [&str; 10] = ["", "null", "nan", "undefined", "none", "n/a", "#n/a", "na", "-", "--"];
+    const WORDS: [&str; 10] =
+        ["", "null", "nan", "undefined", "none", "n/a", "#n/a", "na", "-", "--"];
     cell.len() <= 9 && WORDS.iter().any(|word| cell.eq_ignore_ascii_case(word))
 }
 
@@ -51,7 +57,8 @@ pub fn parse(text: &str, mark: DecimalMark) -> Option<f64> {
     let word = unit.split(|c: char| !c.is_alphabetic()).next()?;
     let factor = FACTORS.iter().find(|(name, _)| *name == word).map(|(_, factor)| *factor);
     let unit = if factor.is_some() { unit[word.len()..].trim_start() } else { unit };
-    let counts_requests = unit.is_empty() || matches!(Meaning::of(unit), Meaning::Rate(_) | Meaning::Count);
+    let counts_requests =
+        unit.is_empty() || matches!(Meaning::of(unit), Meaning::Rate(_) | Meaning::Count);
     let number = parse_digits(number.trim_end(), mark).filter(|_| counts_requests)?;
     // `1.813 K` is a whole number, but 1.813 * 1000.0 is not.
     Some(factor.map_or(number, |factor| (number * factor * 1e3).round() / 1e3))
@@ -60,7 +67,8 @@ pub fn parse(text: &str, mark: DecimalMark) -> Option<f64> {
 /// Parses a number without a unit. Its thousands can be separated.
 fn parse_digits(text: &str, mark: DecimalMark) -> Option<f64> {
     let decimal = if mark == Point { '.' } else { ',' };
-    let is_separator = |c: char| c != decimal && matches!(c, '.' | ',' | '\'' | '’' | ' ' | '\u{a0}' | '\u{202f}');
+    let is_separator =
+        |c: char| c != decimal && matches!(c, '.' | ',' | '\'' | '’' | ' ' | '\u{a0}' | '\u{202f}');
     if !text.starts_with(|c: char| c.is_ascii_digit() || c == '-' || c == decimal) {
         return None;
     }
@@ -70,7 +78,10 @@ fn parse_digits(text: &str, mark: DecimalMark) -> Option<f64> {
     let mut rest = groups.peekable();
     let number = if rest.peek().is_none() {
         if mark == Point { text.parse() } else { text.replacen(',', ".", 1).parse() }
-    } else if (1..=3).contains(&first.len()) && !first.starts_with('0') && rest.all(|group| group.len() == 3) {
+    } else if (1..=3).contains(&first.len())
+        && !first.starts_with('0')
+        && rest.all(|group| group.len() == 3)
+    {
         [&whole.replace(is_separator, ""), ".", decimals].concat().parse()
     } else {
         return None;
@@ -133,7 +144,10 @@ mod tests {
         let find = |cells: &[&'static str]| find_mark((1..).zip(cells.iter().copied()), |_| None);
         assert_eq!(find(&["30,225", "30,35"]), Ok(Comma));
         assert_eq!(find(&["1813", "x"]), Ok(Point));
-        assert_eq!(find(&["12", "7.200"]).unwrap_err().to_string(), "line 2: 7.200 can be 7.2 or 7200");
+        assert_eq!(
+            find(&["12", "7.200"]).unwrap_err().to_string(),
+            "line 2: 7.200 can be 7.2 or 7200"
+        );
     }
 
     proptest! {

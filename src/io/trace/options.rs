@@ -13,7 +13,8 @@ use super::TraceUnit;
 #[derive(Debug, Clone, Default, PartialEq, Args, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TraceOptions {
-    /// What the numbers in the file count: requests per second, minute or hour, or since the previous row
+    /// What the numbers in the file count: requests per second, minute or hour, or since the
+    /// previous row
     #[arg(long, value_enum, requires = "trace")]
     pub unit: Option<RequestUnit>,
     /// Time zone of times that do not name one, such as Europe/Berlin [default: UTC]
@@ -26,7 +27,8 @@ pub struct TraceOptions {
     /// What comes before the decimals in numbers such as 7.200
     #[arg(long, value_enum, requires = "trace")]
     pub decimal: Option<DecimalMark>,
-    /// Whether each row without a date is a minute, and numbers without a unit count the requests since the previous row.
+    /// Whether each row without a date is a minute, and numbers without a unit count the requests
+    /// since the previous row.
     #[arg(skip)]
     #[serde(skip)]
     pub rows_are_minutes: bool,
@@ -78,15 +80,18 @@ impl From<RequestUnit> for TraceUnit {
 }
 
 fn parse_time_zone(name: &str) -> Result<TimeZone, String> {
-    TimeZone::get(name).map_err(|_| "expected the name of a time zone, such as Europe/Berlin".to_owned())
+    TimeZone::get(name)
+        .map_err(|_| "expected the name of a time zone, such as Europe/Berlin".to_owned())
 }
 
 /// The names of options with the values to choose from.
 pub type TraceChoices = &'static [(&'static str, &'static str)];
 
-pub(super) const UNIT: TraceChoices = &[("unit", "second"), ("unit", "minute"), ("unit", "hour"), ("unit", "row")];
+pub(super) const UNIT: TraceChoices =
+    &[("unit", "second"), ("unit", "minute"), ("unit", "hour"), ("unit", "row")];
 pub(super) const TIME_ZONE: TraceChoices = &[("time_zone", "Europe/Berlin")];
-pub(super) const DATE_ORDER: TraceChoices = &[("date_order", "day-first"), ("date_order", "month-first")];
+pub(super) const DATE_ORDER: TraceChoices =
+    &[("date_order", "day-first"), ("date_order", "month-first")];
 pub(super) const DECIMAL: TraceChoices = &[("decimal", "point"), ("decimal", "comma")];
 
 /// Why a file cannot be read.
@@ -115,8 +120,13 @@ impl TraceError {
 
     /// Returns the message. `write` formats an option with a value as the user has to write it.
     pub fn explain(&self, write: impl Fn(&str, &str) -> String) -> String {
-        let choices: Vec<String> = self.choices.iter().map(|(option, value)| write(option, value)).collect();
-        if choices.is_empty() { self.to_string() } else { format!("{self}. Use {}", choices.join(" or ")) }
+        let choices: Vec<String> =
+            self.choices.iter().map(|(option, value)| write(option, value)).collect();
+        if choices.is_empty() {
+            self.to_string()
+        } else {
+            format!("{self}. Use {}", choices.join(" or "))
+        }
     }
 }
 

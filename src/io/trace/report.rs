@@ -1,4 +1,5 @@
-//! Converts other reports to CSV: JSON, as Prometheus, `CloudWatch` and databases write it, and the reports of `GoAccess`.
+//! Converts other reports to CSV: JSON, as Prometheus, `CloudWatch` and databases write it, and the
+//! reports of `GoAccess`.
 
 use std::io::Read;
 
@@ -12,15 +13,24 @@ const MAX_JSON_BYTES: u64 = 16 * 1024 * 1024;
 
 /// Returns true for the CSV report of `GoAccess`, which has several tables.
 pub fn is_goaccess(head: &str) -> bool {
-    head.lines().next().is_some_and(|line| [",\"general\",", ",\"visitors\","].iter().any(|panel| line.contains(panel)))
+    head.lines().next().is_some_and(|line| {
+        [",\"general\",", ",\"visitors\","].iter().any(|panel| line.contains(panel))
+    })
 }
 
 /// Returns the only table that has dates: the hits in each day or hour.
 pub fn goaccess_to_csv(reader: impl Read) -> Result<Vec<u8>, TraceError> {
     let mut csv = b"date,hits\n".to_vec();
-    for row in csv::ReaderBuilder::new().has_headers(false).flexible(true).from_reader(reader).into_records() {
+    for row in csv::ReaderBuilder::new()
+        .has_headers(false)
+        .flexible(true)
+        .from_reader(reader)
+        .into_records()
+    {
         let row = row?;
-        if let (Some("visitors"), Some(hits), Some(date)) = (row.get(2), row.get(3), row.iter().next_back()) {
+        if let (Some("visitors"), Some(hits), Some(date)) =
+            (row.get(2), row.get(3), row.iter().next_back())
+        {
             csv.extend(format!("{date},{hits}\n").bytes());
         }
     }
@@ -54,34 +64,52 @@ struct JsonTable {
 }
 
 impl JsonTable {
-    /// Finds the rows in a value: objects, pairs of time and number, or a list of times next to a list of numbers. `series`
-    /// has the fields around them.
+    /// Finds the rows in a value: objects, pairs of time and number, or a list of times next to a
+    /// list of numbers. `series` has the fields around them.
     fn add_rows(&mut self, value: &Value, series: &str) -> Result<(), TraceError> {
         if let Value::Array(items) = value {
             return match &items[..] {
                 [first, second] if is_plain(items) => {
-                    let titles = if is_time(&text(first)) { ["time", "value"] } else { ["value", "time"] };
-                    self.add_row(&[(titles[0], text(first)), (titles[1], text(second)), ("series", series.to_owned())])
+                    let titles =
+                        if is_time(&text(first)) { ["time", "value"] } else { ["value", "time"] };
+                    self.add_row(&[
+                        (titles[0], text(first)),
+                        (titles[1], text(second)),
+                        ("series", series.to_owned()),
+                    ])
                 }
                 items => items.iter().try_for_each(|item| self.add_rows(item, series)),
             };
         }
         let (mut fields, mut lists) = (Vec::new(), Vec::new());
         collect(value, "", &mut fields, &mut lists);
-        let fields: Vec<(&str, String)> = fields.iter().map(|(name, value)| (name.as_str(), text(value))).collect();
+        let fields: Vec<(&str, String)> =
+            fields.iter().map(|(name, value)| (name.as_str(), text(value))).collect();
         match &lists[..] {
             [] if fields.len() > 1 => self.add_row(&fields),
             [(first, times), (second, numbers)] if is_plain(times) && is_plain(numbers) => {
                 times.iter().zip(*numbers).try_for_each(|(time, number)| {
                     self.add_row(
-                        &[&fields[..], &[(first.as_str(), text(time)), (second.as_str(), text(number))]].concat(),
+                        &[
+                            &fields[..],
+                            &[(first.as_str(), text(time)), (second.as_str(), text(number))],
+                        ]
+                        .concat(),
                     )
                 })
             }
             lists => {
-                let labels: Vec<String> = fields.iter().map(|(name, value)| format!("{name}={value:?}")).collect();
-                let series = if labels.is_empty() { series.to_owned() } else { format!("{{{}}}", labels.join(", ")) };
-                lists.iter().flat_map(|(_, list)| *list).try_for_each(|item| self.add_rows(item, &series))
+                let labels: Vec<String> =
+                    fields.iter().map(|(name, value)| format!("{name}={value:?}")).collect();
+                let series = if labels.is_empty() {
+                    series.to_owned()
+                } else {
+                    format!("{{{}}}", labels.join(", "))
+                };
+                lists
+                    .iter()
+                    .flat_map(|(_, list)| *list)
+                    .try_for_each(|item| self.add_rows(item, &series))
             }
         }
     }
@@ -91,7 +119,9 @@ impl JsonTable {
             self.titles = fields.iter().map(|(title, _)| (*title).to_owned()).collect();
             self.csv.write_record(&self.titles)?;
         }
-        let cell = |title: &String| fields.iter().find(|(other, _)| other == title).map_or("", |(_, cell)| cell);
+        let cell = |title: &String| {
+            fields.iter().find(|(other, _)| other == title).map_or("", |(_, cell)| cell)
+        };
         Ok(self.csv.write_record(self.titles.iter().map(cell))?)
     }
 }

@@ -1,5 +1,5 @@
-//! Reads the times of a column: dates as people and programs write them, seconds since 1970, days as spreadsheets count
-//! them, or steps since the start of the file.
+//! Reads the times of a column: dates as people and programs write them, seconds since 1970, days
+//! as spreadsheets count them, or steps since the start of the file.
 
 use jiff::Timestamp;
 use jiff::civil::{Date, DateTime};
@@ -27,10 +27,14 @@ pub fn is_time(cell: &str) -> bool {
     is_date(cell) || parse_any(cell).is_some_and(|number| unix_ms(number).is_some())
 }
 
-/// Converts seconds since 1970, or thousandths, millionths or billionths of them. Small numbers are something else.
+/// Converts seconds since 1970, or thousandths, millionths or billionths of them. Small numbers are
+/// something else.
 fn unix_ms(number: f64) -> Option<i64> {
     let units = [(1e8..1e11, 1e3), (1e11..1e14, 1.0), (1e14..1e17, 1e-3), (1e17..1e20, 1e-6)];
-    units.into_iter().find(|(range, _)| range.contains(&number)).map(|(_, factor)| round(number * factor))
+    units
+        .into_iter()
+        .find(|(range, _)| range.contains(&number))
+        .map(|(_, factor)| round(number * factor))
 }
 
 /// How a column writes times.
@@ -80,7 +84,14 @@ impl ClockFormat {
             }
         };
         let zone = options.time_zone.clone().unwrap_or(TimeZone::UTC);
-        let clock = Self { format, zone, is_descending: false, has_series, previous_ms: None, is_local: false };
+        let clock = Self {
+            format,
+            zone,
+            is_descending: false,
+            has_series,
+            previous_ms: None,
+            is_local: false,
+        };
         let [first, last] = [cells.first(), cells.last()].map(|cell| clock.clone().read(cell?.1));
         Ok(Self { is_descending: first > last, ..clock })
     }
@@ -110,13 +121,17 @@ impl ClockFormat {
         (0..END_MS).contains(&ms).then_some(ms)
     }
 
-    /// Converts a local time. When the clocks are set back, an hour repeats, and the previous row tells which one it is.
+    /// Converts a local time. When the clocks are set back, an hour repeats, and the previous row
+    /// tells which one it is.
     fn local(&mut self, at: DateTime) -> Option<i64> {
         self.is_local = true;
         let time = self.zone.to_ambiguous_timestamp(at);
-        let [earlier, later] = [time.earlier(), time.later()].map(|at| at.ok().map(Timestamp::as_millisecond));
-        let (first, second) = if self.is_descending { (later?, earlier?) } else { (earlier?, later?) };
-        let follows = |previous| if self.is_descending { first < previous } else { first > previous };
+        let [earlier, later] =
+            [time.earlier(), time.later()].map(|at| at.ok().map(Timestamp::as_millisecond));
+        let (first, second) =
+            if self.is_descending { (later?, earlier?) } else { (earlier?, later?) };
+        let follows =
+            |previous| if self.is_descending { first < previous } else { first > previous };
         let is_first = |previous| follows(previous) || self.has_series && first == previous;
         Some(if self.previous_ms.is_none_or(is_first) { first } else { second })
     }
@@ -124,24 +139,32 @@ impl ClockFormat {
 
 /// Finds out whether dates such as 01/02/2026 start with the day or the month.
 fn date_order(cells: &[(u64, &str)]) -> Result<DateOrder, TraceError> {
-    let dates =
-        |order| -> Vec<Date> { cells.iter().filter_map(|(_, cell)| Some(parse_date(cell, order)?.0.date())).collect() };
+    let dates = |order| -> Vec<Date> {
+        cells.iter().filter_map(|(_, cell)| Some(parse_date(cell, order)?.0.date())).collect()
+    };
     // If day and month are mixed up, some dates are invalid, and consecutive days become months.
     let quality = |dates: &[Date]| {
-        let days = dates.iter().max().zip(dates.iter().min()).map_or(0, |(end, start)| (*end - *start).get_days());
+        let days = dates
+            .iter()
+            .max()
+            .zip(dates.iter().min())
+            .map_or(0, |(end, start)| (*end - *start).get_days());
         (std::cmp::Reverse(dates.len()), days)
     };
     let (day_first, month_first) = (dates(DayFirst), dates(MonthFirst));
     // Programs for the United States omit the zeros of both day and month.
-    let is_american = || cells.iter().any(|(_, cell)| matches!(cell.as_bytes(), [_, b'/', _, b'/', ..]));
+    let is_american =
+        || cells.iter().any(|(_, cell)| matches!(cell.as_bytes(), [_, b'/', _, b'/', ..]));
     match quality(&day_first).cmp(&quality(&month_first)) {
         std::cmp::Ordering::Less => Ok(DayFirst),
         std::cmp::Ordering::Greater => Ok(MonthFirst),
         std::cmp::Ordering::Equal if day_first == month_first => Ok(DayFirst),
         std::cmp::Ordering::Equal if is_american() => Ok(MonthFirst),
         std::cmp::Ordering::Equal => {
-            let (line, cell) = cells.iter().find(|(_, cell)| is_date(cell)).copied().unwrap_or_default();
-            let [one, other] = [day_first, month_first].map(|dates| dates[0].strftime("%-d %B").to_string());
+            let (line, cell) =
+                cells.iter().find(|(_, cell)| is_date(cell)).copied().unwrap_or_default();
+            let [one, other] =
+                [day_first, month_first].map(|dates| dates[0].strftime("%-d %B").to_string());
             Err(TraceError::at(line, format!("{cell} can be {one} or {other}")).or(DATE_ORDER))
         }
     }
@@ -150,20 +173,26 @@ fn date_order(cells: &[(u64, &str)]) -> Result<DateOrder, TraceError> {
 /// Returns the format of numbers. Small ones count the unit in the title, or seconds.
 fn number_format(cells: &[(u64, &str)], title: &str) -> TimeFormat {
     let numbers: Vec<f64> = cells.iter().filter_map(|(_, cell)| parse_any(cell)).collect();
-    let counts_days = numbers.len() > 1 && numbers.windows(2).all(|pair| (pair[1] - pair[0]).abs() <= 1.0);
+    let counts_days =
+        numbers.len() > 1 && numbers.windows(2).all(|pair| (pair[1] - pair[0]).abs() <= 1.0);
     let has_fractions = numbers.iter().any(|number| number.fract() != 0.0);
     if numbers.is_empty() {
         TimeFormat::Minutes
     } else if numbers.iter().take(2).any(|number| unix_ms(*number).is_some()) {
         TimeFormat::Unix
-    } else if numbers.iter().all(|number| SERIAL_DAYS.contains(number)) && (has_fractions || counts_days) {
+    } else if numbers.iter().all(|number| SERIAL_DAYS.contains(number))
+        && (has_fractions || counts_days)
+    {
         TimeFormat::Serial
     } else {
         TimeFormat::Steps(time_in(title).map_or(1e3, |step| step.as_secs_f64() * 1e3))
     }
 }
 
-#[expect(clippy::cast_possible_truncation, reason = "times outside of the valid range are rejected")]
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "times outside of the valid range are rejected"
+)]
 fn round(number: f64) -> i64 {
     number.round() as i64
 }
@@ -176,7 +205,10 @@ mod tests {
 
     /// Reads a column of local times in Berlin as minutes since the first one.
     fn minutes(cells: &[&str]) -> Vec<i64> {
-        let options = TraceOptions { time_zone: TimeZone::get("Europe/Berlin").ok(), ..TraceOptions::default() };
+        let options = TraceOptions {
+            time_zone: TimeZone::get("Europe/Berlin").ok(),
+            ..TraceOptions::default()
+        };
         let cells: Vec<(u64, &str)> = (1..).zip(cells.iter().copied()).collect();
         let mut clock = ClockFormat::detect(&cells, "time", false, &options).unwrap();
         let times: Vec<i64> = cells.iter().map(|(_, cell)| clock.read(cell).unwrap()).collect();
@@ -201,7 +233,9 @@ mod tests {
 
     #[test]
     fn the_order_of_day_and_month_follows_from_the_dates() {
-        let order = |cells: &[&'static str]| date_order(&(1..).zip(cells.iter().copied()).collect::<Vec<_>>());
+        let order = |cells: &[&'static str]| {
+            date_order(&(1..).zip(cells.iter().copied()).collect::<Vec<_>>())
+        };
         assert_eq!(order(&["12/02/2026", "13/02/2026"]), Ok(DayFirst));
         assert_eq!(order(&["02/12/2026", "02/13/2026"]), Ok(MonthFirst));
         assert_eq!(order(&["01/02/2026", "02/02/2026"]), Ok(DayFirst));

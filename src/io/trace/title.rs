@@ -23,22 +23,25 @@ const REQUESTS: &str = "request anfrage aufruf zugriff pageview";
 const SHORT_REQUESTS: &str = "req reqs hit hits view views calls count anzahl";
 
 /// Words next to which a number does not count requests.
-const OTHER: &str = "duration latency time ms zeit dauer antwortzeit size bytes byte kb mb gb bandwidth error errors fehler \
-                     percent % ratio status code cpu memory disk load temperature droplets";
+const OTHER: &str = "duration latency time ms zeit dauer antwortzeit size bytes byte kb mb gb \
+                     bandwidth error errors fehler percent % ratio status code cpu memory disk \
+                     load temperature droplets";
 
 /// Phrases with such a word that say nothing about the numbers.
-const IGNORED: [&str; 5] = ["over time", "over_time", "load balancer", "load_balancer", "duration_seconds_count"];
+const IGNORED: [&str; 5] =
+    ["over time", "over_time", "load balancer", "load_balancer", "duration_seconds_count"];
 
 impl Meaning {
     pub const PER_SECOND: Self = Self::Rate(Duration::from_secs(1));
 
     /// Finds out what a title says.
     pub fn of(title: &str) -> Self {
-        let title = IGNORED.iter().fold(without_labels(title), |title, phrase| title.replace(phrase, " "));
+        let title =
+            IGNORED.iter().fold(without_labels(title), |title, phrase| title.replace(phrase, " "));
         let words = words(&title);
         let has = |list: &str| list.split(' ').any(|other| words.iter().any(|word| word == other));
-        let names_requests =
-            has(SHORT_REQUESTS) || REQUESTS.split(' ').any(|part| words.iter().any(|word| word.contains(part)));
+        let names_requests = has(SHORT_REQUESTS)
+            || REQUESTS.split(' ').any(|part| words.iter().any(|word| word.contains(part)));
         let is_rate = has("rate irate") && (names_requests || title.contains([':', '(']));
         let is_calculated = has("* /");
         if has(OTHER) || has("hit") && has("rate") {
@@ -65,7 +68,10 @@ impl Meaning {
 pub fn is_general(title: &str) -> bool {
     let is_general = |word: &String| {
         word.starts_with("request")
-            || "total all sum gesamt summe".split(' ').chain(SHORT_REQUESTS.split(' ')).any(|other| word == other)
+            || "total all sum gesamt summe"
+                .split(' ')
+                .chain(SHORT_REQUESTS.split(' '))
+                .any(|other| word == other)
     };
     !title.is_empty() && words(title).iter().all(is_general)
 }
@@ -84,11 +90,15 @@ fn words(text: &str) -> Vec<String> {
     let mut words: Vec<String> = Vec::new();
     let mut previous = ' ';
     for c in text.chars() {
-        let continues = c.is_alphabetic() && previous.is_alphabetic() && !(c.is_uppercase() && previous.is_lowercase())
+        let continues = c.is_alphabetic()
+            && previous.is_alphabetic()
+            && !(c.is_uppercase() && previous.is_lowercase())
             || c.is_ascii_digit() && previous.is_ascii_digit();
         match words.last_mut() {
             Some(word) if continues => word.extend(c.to_lowercase()),
-            _ if c.is_alphanumeric() || matches!(c, '/' | '*' | '%') => words.push(c.to_lowercase().collect()),
+            _ if c.is_alphanumeric() || matches!(c, '/' | '*' | '%') => {
+                words.push(c.to_lowercase().collect())
+            }
             _ => {}
         }
         previous = c;
@@ -96,7 +106,8 @@ fn words(text: &str) -> Vec<String> {
     words
 }
 
-/// Removes the labels of Prometheus, but keeps the name of the metric: `{__name__="requests:rate", job="web"}`.
+/// Removes the labels of Prometheus, but keeps the name of the metric:
+/// `{__name__="requests:rate", job="web"}`.
 fn without_labels(title: &str) -> String {
     let mut text = String::new();
     let mut rest = title;
@@ -123,7 +134,8 @@ fn rate(words: &[String]) -> Option<Duration> {
 fn time(words: &[String]) -> Option<Duration> {
     let number: Option<u32> = words.first()?.parse().ok();
     let unit = match words.get(usize::from(number.is_some()))?.as_str() {
-        "s" | "sec" | "secs" | "second" | "seconds" | "sekunde" | "sekunden" | "seconde" | "segundo" => 1,
+        "s" | "sec" | "secs" | "second" | "seconds" | "sekunde" | "sekunden" | "seconde"
+        | "segundo" => 1,
         "m" | "min" | "mins" | "minute" | "minutes" | "minuten" | "minuto" => 60,
         "h" | "hr" | "hour" | "hours" | "std" | "stunde" | "stunden" | "heure" | "hora" => 3600,
         "d" | "day" | "days" | "tag" | "tage" | "jour" => 86_400,

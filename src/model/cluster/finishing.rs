@@ -1,13 +1,17 @@
 //! Clones that finish their jobs before they are removed.
 //!
-//! An operation gives such a clone the finishing tag, and ends. The drain command runs without the lock. When it reports the clone idle,
-//! the clone also gets a draining tag with the same nonce. That is an ordinary unfinished removal, which any machine completes.
+//! An operation gives such a clone the finishing tag, and ends. The drain command runs without the
+//! lock. When it reports the clone idle, the clone also gets a draining tag with the same nonce.
+//! That is an ordinary unfinished removal, which any machine completes.
 
 use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{ClusterSpec, DRAIN_FAILED_TAG, Droplet, Health, Member, Observation, OperationTag, Stage, elapsed};
+use super::{
+    ClusterSpec, DRAIN_FAILED_TAG, Droplet, Health, Member, Observation, OperationTag, Stage,
+    elapsed,
+};
 
 /// How long a report that a clone is idle counts. Its workers may have been started again since.
 const IDLE_VALID_FOR: Duration = Duration::from_secs(600);
@@ -40,7 +44,9 @@ impl Droplet {
     /// Returns true if the drain command has recently reported it idle.
     pub(crate) fn is_reported_idle(&self, now: Timestamp) -> bool {
         let reports = self.draining().zip(self.finishing());
-        reports.is_some_and(|(idle, asked)| idle.nonce == asked.nonce && elapsed(idle.at, now) <= IDLE_VALID_FOR)
+        reports.is_some_and(|(idle, asked)| {
+            idle.nonce == asked.nonce && elapsed(idle.at, now) <= IDLE_VALID_FOR
+        })
     }
 
     /// Returns true if a person has made sure that no removal of it continues.
@@ -51,7 +57,8 @@ impl Droplet {
 }
 
 impl Member {
-    /// Returns true while its removal waits for its jobs. No operation has anything to do with it meanwhile.
+    /// Returns true while its removal waits for its jobs. No operation has anything to do with it
+    /// meanwhile.
     pub(crate) fn is_finishing(&self) -> bool {
         self.stage() == Stage::Finishing
     }
@@ -62,16 +69,20 @@ impl Observation {
         self.members.iter().filter(|member| member.is_finishing())
     }
 
-    /// Returns the clone that is frozen: it is the only one that did not drain, and it fails `clone.check` while the others pass.
-    /// A second one points to the command, which may stop each worker before it fails.
+    /// Returns the clone that is frozen: it is the only one that did not drain, and it fails
+    /// `clone.check` while the others pass. A second one points to the command, which may stop each
+    /// worker before it fails.
     pub(crate) fn frozen_clone(&self, spec: &ClusterSpec) -> Option<&Member> {
         let mut stuck = self.finishing().filter(|member| self.stuck_drain(member, spec).is_some());
         let only = stuck.next().filter(|_| stuck.next().is_none())?;
-        let others_pass = self.mass_failure().is_none() && self.serving().any(|other| other.health == Health::Healthy);
-        (others_pass && only.health == Health::Unhealthy && self.may_be_frozen(only, spec)).then_some(only)
+        let others_pass = self.mass_failure().is_none()
+            && self.serving().any(|other| other.health == Health::Healthy);
+        (others_pass && only.health == Health::Unhealthy && self.may_be_frozen(only, spec))
+            .then_some(only)
     }
 
-    /// Returns true if the drain command has got no result from a clone. `clone.check` then tells whether the clone is to blame.
+    /// Returns true if the drain command has got no result from a clone. `clone.check` then tells
+    /// whether the clone is to blame.
     pub(crate) fn may_be_frozen(&self, member: &Member, spec: &ClusterSpec) -> bool {
         matches!(self.stuck_drain(member, spec), Some(StuckDrain::Fails | StuckDrain::TimedOut))
     }

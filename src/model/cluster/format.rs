@@ -10,12 +10,14 @@ pub fn plural(count: usize, noun: &str) -> String {
     if count == 1 { format!("1 {noun}") } else { format!("{count} {noun}s") }
 }
 
-/// Lists up to three names in their order, or the first two and the last one: `web146, web147 … web299`.
+/// Lists up to three names in their order, or the first two and the last one:
+/// `web146, web147 … web299`.
 pub fn short_list<T, N: fmt::Display>(items: &[T], name: impl Fn(&T) -> N) -> String {
     let mut names: Vec<String> = items.iter().map(|item| name(item).to_string()).collect();
     names.stable_sort_by_key(|name| {
         // Otherwise web1000 would come before web999.
-        let (word, number) = name.split_at(name.trim_end_matches(|c: char| c.is_ascii_digit()).len());
+        let (word, number) =
+            name.split_at(name.trim_end_matches(|c: char| c.is_ascii_digit()).len());
         format!("{word}{number:0>20}")
     });
     match &names[..] {
@@ -29,7 +31,11 @@ pub fn format_duration(duration: Duration) -> String {
     const UNITS: [(u64, &str); 4] = [(86_400, "d"), (3600, "h"), (60, "m"), (1, "s")];
     let seconds = duration.as_secs();
     let Some(largest) = UNITS.iter().position(|(length, _)| seconds >= *length) else {
-        return if duration.is_zero() { "0s".to_owned() } else { format!("{}ms", duration.as_millis()) };
+        return if duration.is_zero() {
+            "0s".to_owned()
+        } else {
+            format!("{}ms", duration.as_millis())
+        };
     };
     let (length, unit) = UNITS[largest];
     let text = format!("{}{unit}", seconds / length);
@@ -61,7 +67,10 @@ mod tests {
 
     #[test]
     fn only_one_is_singular() {
-        assert_eq!([0, 1, 3].map(|count| plural(count, "droplet")), ["0 droplets", "1 droplet", "3 droplets"]);
+        assert_eq!(
+            [0, 1, 3].map(|count| plural(count, "droplet")),
+            ["0 droplets", "1 droplet", "3 droplets"]
+        );
     }
 
     #[test]
@@ -79,14 +88,16 @@ mod tests {
 
     #[test]
     fn durations_have_at_most_two_units() {
-        let texts = [0, 45, 60, 80, 7800, 7205, 273_600, 432_000].map(|s| format_duration(Duration::from_secs(s)));
+        let texts = [0, 45, 60, 80, 7800, 7205, 273_600, 432_000]
+            .map(|s| format_duration(Duration::from_secs(s)));
         assert_eq!(texts, ["0s", "45s", "1m", "1m 20s", "2h 10m", "2h", "3d 4h", "5d"]);
         assert_eq!(format_duration(Duration::from_millis(250)), "250ms");
     }
 
     #[test]
     fn a_wait_has_at_least_one_second_left() {
-        let left = [0, 1, 999, 1000, 1001, 59_900].map(|ms| seconds_left(Duration::from_millis(ms)));
+        let left =
+            [0, 1, 999, 1000, 1001, 59_900].map(|ms| seconds_left(Duration::from_millis(ms)));
         assert_eq!(left, [1, 1, 1, 1, 2, 60]);
         assert_eq!(format_time_left(Duration::from_millis(59_900)), "1m");
     }

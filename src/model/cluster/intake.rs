@@ -9,7 +9,8 @@ pub enum Intake<'a> {
     ById(&'a LoadBalancer),
     /// The load balancer selects its droplets by this tag, and checks them.
     ByTag(&'a LoadBalancer, &'a str),
-    /// Droplets fetch jobs as soon as they have booted. `clone.check` checks them, and `clone.drain` lets them leave.
+    /// Droplets fetch jobs as soon as they have booted. `clone.check` checks them, and
+    /// `clone.drain` lets them leave.
     Jobs {
         /// Whether `clone.drain` is set.
         has_drain: bool,

@@ -5,9 +5,12 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{Droplet, DropletId, DropletStatus, Health, LoadBalancer, Metric, Reading, Role, Stage, elapsed};
+use super::{
+    Droplet, DropletId, DropletStatus, Health, LoadBalancer, Metric, Reading, Role, Stage, elapsed,
+};
 
-/// How long DigitalOcean may take to create a droplet. Restoring a large snapshot takes up to half an hour.
+/// How long DigitalOcean may take to create a droplet. Restoring a large snapshot takes up to half
+/// an hour.
 const LONGEST_CREATION: Duration = Duration::from_secs(3600);
 
 /// A droplet of the cluster and what is known about it.
@@ -15,7 +18,8 @@ const LONGEST_CREATION: Duration = Duration::from_secs(3600);
 pub struct Member {
     pub droplet: Droplet,
     pub role: Role,
-    /// True if it carries the cluster's tag and the load balancer, if there is one, sends it requests.
+    /// True if it carries the cluster's tag and the load balancer, if there is one, sends it
+    /// requests.
     pub attached: bool,
     /// The result of the load balancer's health check.
     pub health: Health,
@@ -23,7 +27,8 @@ pub struct Member {
     pub failing_since: Option<Timestamp>,
     /// During a release, the droplet whose place it takes, as long as that exists.
     pub replaces: Option<DropletId>,
-    /// False if its metrics are not read at the moment, because the cluster is too large to read every droplet.
+    /// False if its metrics are not read at the moment, because the cluster is too large to read
+    /// every droplet.
     pub is_sampled: bool,
     /// The mean of each metric over the averaging window; metrics without a sample are missing.
     pub readings: BTreeMap<Metric, Reading>,
@@ -50,15 +55,19 @@ impl Member {
         }
     }
 
-    /// Returns true while an operation adds it. Operation tags mean nothing on droplets that are not ours.
+    /// Returns true while an operation adds it. Operation tags mean nothing on droplets that are
+    /// not ours.
     pub fn is_pending(&self) -> bool {
         self.stage().is_pending()
     }
 
-    /// Returns true while DigitalOcean creates a clone. Until then nothing can be done with it: it cannot even be deleted.
+    /// Returns true while DigitalOcean creates a clone. Until then nothing can be done with it: it
+    /// cannot even be deleted.
     pub fn is_being_created(&self, now: Timestamp) -> bool {
         let is_new = self.droplet.status == DropletStatus::New;
-        is_new && self.stage().is_pending() && elapsed(self.droplet.created_at, now) < LONGEST_CREATION
+        is_new
+            && self.stage().is_pending()
+            && elapsed(self.droplet.created_at, now) < LONGEST_CREATION
     }
 
     /// Returns true while an operation removes it.
@@ -66,12 +75,14 @@ impl Member {
         self.stage().is_going()
     }
 
-    /// Returns true while an operation adds or removes it. An interrupted operation leaves it like this.
+    /// Returns true while an operation adds or removes it. An interrupted operation leaves it like
+    /// this.
     pub fn is_unfinished(&self) -> bool {
         !self.stage().is_settled()
     }
 
-    /// Returns true if it is meant to get requests: active, attached, and not being added or removed.
+    /// Returns true if it is meant to get requests: active, attached, and not being added or
+    /// removed.
     pub fn is_in_rotation(&self) -> bool {
         self.stage() == Stage::InService
     }
@@ -89,7 +100,8 @@ impl Member {
         self.droplet.is_off()
     }
 
-    /// Its health as far as that can be current: the last result for a droplet that is off is outdated.
+    /// Its health as far as that can be current: the last result for a droplet that is off is
+    /// outdated.
     pub fn health_now(&self) -> Health {
         if self.is_off() && self.health == Health::Healthy { Health::Unknown } else { self.health }
     }
@@ -110,10 +122,14 @@ pub struct MassFailure {
 }
 
 impl MassFailure {
-    pub(crate) fn find<'a>(members: impl Iterator<Item = &'a Member>, balancer: Option<&LoadBalancer>) -> Option<Self> {
+    pub(crate) fn find<'a>(
+        members: impl Iterator<Item = &'a Member>,
+        balancer: Option<&LoadBalancer>,
+    ) -> Option<Self> {
         // A clone that has lost the cluster's tag can still be checked.
         let is_checked = |member: &&Member| {
-            let is_behind = member.attached || balancer.is_some_and(|balancer| balancer.sends_to(&member.droplet));
+            let is_behind = member.attached
+                || balancer.is_some_and(|balancer| balancer.sends_to(&member.droplet));
             is_behind && member.stage().is_running()
         };
         let (mut failing, mut checked) = (0, 0);

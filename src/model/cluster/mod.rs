@@ -1,4 +1,5 @@
-//! What a cluster is: droplets and their roles, the load balancer, tags, metrics, time series and cost.
+//! What a cluster is: droplets and their roles, the load balancer, tags, metrics, time series and
+//! cost.
 //!
 //! This module does no I/O and never asks for the time: `now` is an argument.
 
@@ -31,7 +32,9 @@ pub use format::{dollars, format_duration, format_time_left, plural, seconds_lef
 pub use intake::Intake;
 pub use member::{MassFailure, Member};
 pub use metrics::load::{Estimate, LiveCpu, LiveLoad, LoadSample};
-pub use metrics::metric::{Busy, DropletSeries, LoadBalancerSeries, Metric, Projection, Scope, Source, Unit};
+pub use metrics::metric::{
+    Busy, DropletSeries, LoadBalancerSeries, Metric, Projection, Scope, Source, Unit,
+};
 pub use metrics::outliers::{Oddity, Outliers, Symptom};
 pub(crate) use metrics::own_metric::ServerAccess;
 pub use metrics::own_metric::{MetricOrigin, OwnKind, OwnMetric};
@@ -44,16 +47,23 @@ pub use problem::Problem;
 pub(crate) use releases::proof::SnapshotProof;
 pub use releases::record::{ReleaseKind, ReleaseRecord};
 pub use releases::release::{
-    Release, ReleaseState, Trial, Version, parse_releasing, parse_replaces, releasing_tag, replaces_tag,
+    Release, ReleaseState, Trial, Version, parse_releasing, parse_replaces, releasing_tag,
+    replaces_tag,
 };
 pub(crate) use releases::release::{deploying_tag, renewing_tag};
 pub use releases::verdict::{ReleaseFailure, Unchecked, Verdict};
-pub(crate) use resources::access::{AllowList, FirewallRule, FirewallRules, RuleDirection, TrustedSource};
+pub(crate) use resources::access::{
+    AllowList, FirewallRule, FirewallRules, RuleDirection, TrustedSource,
+};
 pub(crate) use resources::certificate::Certificate;
 pub(crate) use resources::database::Database;
-pub use resources::droplet::{Address, Droplet, DropletId, DropletStatus, IDLE_FREE_MEMORY, Image, Role, Size};
+pub use resources::droplet::{
+    Address, Droplet, DropletId, DropletStatus, IDLE_FREE_MEMORY, Image, Role, Size,
+};
 pub use resources::firewall::Firewall;
-pub use resources::load_balancer::{Health, HealthCheck, LoadBalancer, LoadBalancerId, MAX_MEMBERS_BY_ID, Membership};
+pub use resources::load_balancer::{
+    Health, HealthCheck, LoadBalancer, LoadBalancerId, MAX_MEMBERS_BY_ID, Membership,
+};
 pub use spec::{CloneSpec, ClusterSpec, LogSource, Timing};
 pub(crate) use stage::{Absence, Stage};
 pub use tags::backoff::{Backoff, FailureClass};
@@ -75,7 +85,8 @@ pub use tags::scalings::{RecordedReason, ScalingRecord};
 pub use tags::scalings::{RecordedReason as LoggedReason, ScalingRecord as LogEntry};
 pub use tags::table::{DETACHED_TAG, PROTECT_TAG};
 pub(crate) use tags::table::{
-    DRAIN_FAILED_TAG, REBOOTING_TAG, REHEARSAL_TAG, RETIRED_TAG, ROLLING_TAG, SERVING, UNPREPARED_TAG,
+    DRAIN_FAILED_TAG, REBOOTING_TAG, REHEARSAL_TAG, RETIRED_TAG, ROLLING_TAG, SERVING,
+    UNPREPARED_TAG,
 };
 pub(crate) use tags::tag::{Tag, TagTime, TagValue};
 pub use tags::tag::{is_reserved_tag, is_unknown_tag, ownership_tag, owning_cluster, power_on_tag};

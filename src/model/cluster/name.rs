@@ -1,4 +1,5 @@
-//! Names of clones: `<prefix><number>` with at least three digits. A new clone gets the lowest free number.
+//! Names of clones: `<prefix><number>` with at least three digits. A new clone gets the lowest free
+//! number.
 
 use std::collections::BTreeSet;
 
@@ -9,8 +10,8 @@ pub enum PrefixError {
     Empty,
     /// It contains a character that is not allowed in names or tags, or not at their start.
     #[error(
-        "the clone prefix {prefix:?} contains {character:?}: use only letters, digits and dashes, and start with a letter or \
-         digit, because it becomes part of host names and tags"
+        "the clone prefix {prefix:?} contains {character:?}: use only letters, digits and dashes, \
+         and start with a letter or digit, because it becomes part of host names and tags"
     )]
     Character {
         prefix: String,
@@ -21,13 +22,14 @@ pub enum PrefixError {
     TooLong(String),
 }
 
-/// Checks that a prefix is valid in host names and tags. They only have letters, digits and `-` in common, and host names start
-/// with a letter or digit.
+/// Checks that a prefix is valid in host names and tags. They only have letters, digits and `-` in
+/// common, and host names start with a letter or digit.
 pub fn check_prefix(prefix: &str) -> Result<(), PrefixError> {
     if prefix.is_empty() {
         return Err(PrefixError::Empty);
     }
-    let is_valid = |(index, c): &(usize, char)| c.is_ascii_alphanumeric() || (*c == '-' && *index > 0);
+    let is_valid =
+        |(index, c): &(usize, char)| c.is_ascii_alphanumeric() || (*c == '-' && *index > 0);
     if let Some((_, character)) = prefix.char_indices().find(|character| !is_valid(character)) {
         return Err(PrefixError::Character { prefix: prefix.to_owned(), character });
     }
@@ -37,7 +39,8 @@ pub fn check_prefix(prefix: &str) -> Result<(), PrefixError> {
     Ok(())
 }
 
-/// Returns the number in a clone's name, or `None` if the name is not the prefix followed by digits.
+/// Returns the number in a clone's name, or `None` if the name is not the prefix followed by
+/// digits.
 pub fn clone_number(prefix: &str, name: &str) -> Option<u32> {
     let digits = name.strip_prefix(prefix)?;
     if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {
@@ -47,9 +50,15 @@ pub fn clone_number(prefix: &str, name: &str) -> Option<u32> {
 }
 
 /// Returns the names that are not taken, with the lowest numbers first.
-pub fn free_clone_names<'a>(prefix: &str, taken: impl IntoIterator<Item = &'a str>) -> impl Iterator<Item = String> {
-    let used: BTreeSet<u32> = taken.into_iter().filter_map(|name| clone_number(prefix, name)).collect();
-    (1..=u32::MAX).filter(move |number| !used.contains(number)).map(move |number| format!("{prefix}{number:03}"))
+pub fn free_clone_names<'a>(
+    prefix: &str,
+    taken: impl IntoIterator<Item = &'a str>,
+) -> impl Iterator<Item = String> {
+    let used: BTreeSet<u32> =
+        taken.into_iter().filter_map(|name| clone_number(prefix, name)).collect();
+    (1..=u32::MAX)
+        .filter(move |number| !used.contains(number))
+        .map(move |number| format!("{prefix}{number:03}"))
 }
 
 #[cfg(test)]
@@ -58,11 +67,14 @@ mod tests {
 
     #[test]
     fn a_gap_in_the_names_is_filled() {
-        let free = |taken: &[&'static str]| free_clone_names("web", taken.iter().copied()).take(2).collect::<Vec<_>>();
+        let free = |taken: &[&'static str]| {
+            free_clone_names("web", taken.iter().copied()).take(2).collect::<Vec<_>>()
+        };
         assert_eq!(free(&["base", "web001", "web003"]), ["web002", "web004"]);
         assert_eq!(free(&["web1", "web002"]), ["web003", "web004"]);
         assert_eq!(free(&[]), ["web001", "web002"]);
-        let free: Vec<String> = free_clone_names("web-", ["web-01", "web003", "web-x-2"]).take(2).collect();
+        let free: Vec<String> =
+            free_clone_names("web-", ["web-01", "web003", "web-x-2"]).take(2).collect();
         assert_eq!(free, ["web-002", "web-003"]);
     }
 

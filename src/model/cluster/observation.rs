@@ -8,9 +8,10 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::{
-    Absence, Backoff, ClusterSpec, Cost, Droplet, DropletId, FailureClass, Firewall, Health, Image, LoadBalancer,
-    LoadSample, Lock, LostTags, Marker, MassFailure, Member, Metric, Pause, Presence, Price, Problem, REBOOTING_TAG,
-    Reading, Release, ReleaseRecord, Role, Series, Size, Stage, TemporaryLimits, Timing, Trial, elapsed,
+    Absence, Backoff, ClusterSpec, Cost, Droplet, DropletId, FailureClass, Firewall, Health, Image,
+    LoadBalancer, LoadSample, Lock, LostTags, Marker, MassFailure, Member, Metric, Pause, Presence,
+    Price, Problem, REBOOTING_TAG, Reading, Release, ReleaseRecord, Role, Series, Size, Stage,
+    TemporaryLimits, Timing, Trial, elapsed,
 };
 
 /// How many droplets DigitalOcean creates for an account at the same time.
@@ -21,8 +22,8 @@ pub const MAX_NEW_DROPLETS: usize = 10;
 pub struct Observation {
     /// The time, by the server's clock.
     pub at: Timestamp,
-    /// The droplets with the cluster's tag, and all clones of the cluster with or without it. The base comes first, the
-    /// others follow by creation time.
+    /// The droplets with the cluster's tag, and all clones of the cluster with or without it. The
+    /// base comes first, the others follow by creation time.
     pub members: Vec<Member>,
     /// The base droplet, if one with the cluster's tag was found.
     pub base: Option<DropletId>,
@@ -68,7 +69,8 @@ pub struct Observation {
     pub history: Vec<LoadSample>,
     /// What the fast path has measured, if it runs.
     pub live: Option<super::LiveLoad>,
-    /// The requests per second at the load balancer as far as they were read: two weeks if the forecast needs them.
+    /// The requests per second at the load balancer as far as they were read: two weeks if the
+    /// forecast needs them.
     pub requests: Arc<Series>,
     /// How long DigitalOcean took to create the newest clone, if it was read.
     pub creation_time: Option<Duration>,
@@ -76,7 +78,8 @@ pub struct Observation {
     pub clone_sizes: Vec<Size>,
     /// How many droplets the account may have, if the token may read that.
     pub droplet_limit: Option<u64>,
-    /// How many of the account's droplets are outside the cluster. Only read at the start of a release, and while it has to grow.
+    /// How many of the account's droplets are outside the cluster. Only read at the start of a
+    /// release, and while it has to grow.
     pub other_droplets: Option<usize>,
     /// How many API requests are left this hour.
     pub requests_left: Option<u32>,
@@ -90,8 +93,9 @@ impl Observation {
     /// The number of droplets in one response of the API.
     pub const DROPLETS_PER_REQUEST: usize = 200;
 
-    /// Returns the interval between refreshes. The list of a large cluster takes several requests, so that it is refreshed
-    /// less often than `usual`: as if each request took seven seconds, but at least every 45 seconds.
+    /// Returns the interval between refreshes. The list of a large cluster takes several requests,
+    /// so that it is refreshed less often than `usual`: as if each request took seven seconds, but
+    /// at least every 45 seconds.
     pub fn refresh_interval(&self, usual: Duration) -> Duration {
         // One request each for the number of clones and for the load balancer.
         let requests = self.members.len().div_ceil(Self::DROPLETS_PER_REQUEST) as u64 + 2;
@@ -157,8 +161,10 @@ impl Observation {
 
     /// Returns the base droplet, or why there is none.
     pub fn require_base(&self, spec: &ClusterSpec) -> Result<&Member, Problem> {
-        let missing = Problem::NoBaseDroplet { name: spec.base_droplet.clone(), tag: spec.tag.clone() };
-        let is_same = |p: &Problem| matches!(p, Problem::UnusedTag { .. } | Problem::NoBaseDroplet { .. });
+        let missing =
+            Problem::NoBaseDroplet { name: spec.base_droplet.clone(), tag: spec.tag.clone() };
+        let is_same =
+            |p: &Problem| matches!(p, Problem::UnusedTag { .. } | Problem::NoBaseDroplet { .. });
         self.base_member().ok_or_else(|| self.reported_problem(is_same).unwrap_or(missing))
     }
 
@@ -168,20 +174,25 @@ impl Observation {
             return Err(Problem::WithoutLoadBalancer);
         }
         let missing = Problem::NoLoadBalancer { name: spec.load_balancer.clone(), closest: None };
-        let is_same = |p: &Problem| matches!(p, Problem::NoLoadBalancer { .. } | Problem::SeveralLoadBalancers { .. });
+        let is_same = |p: &Problem| {
+            matches!(p, Problem::NoLoadBalancer { .. } | Problem::SeveralLoadBalancers { .. })
+        };
         self.load_balancer.as_ref().ok_or_else(|| self.reported_problem(is_same).unwrap_or(missing))
     }
 
     /// Returns the snapshot, or why there is none.
     pub fn require_snapshot(&self, spec: &ClusterSpec) -> Result<&Image, Problem> {
         let missing = Problem::NoSnapshot { name: spec.snapshot.clone(), closest: None };
-        let is_same = |p: &Problem| matches!(p, Problem::NoSnapshot { .. } | Problem::SnapshotsUnread { .. });
+        let is_same =
+            |p: &Problem| matches!(p, Problem::NoSnapshot { .. } | Problem::SnapshotsUnread { .. });
         self.snapshot.as_ref().ok_or_else(|| self.reported_problem(is_same).unwrap_or(missing))
     }
 
-    /// Fails if a later version of dropscale may be managing the cluster. Then nothing may be changed.
+    /// Fails if a later version of dropscale may be managing the cluster. Then nothing may be
+    /// changed.
     pub fn require_known_tags(&self) -> Result<(), Problem> {
-        self.reported_problem(|problem| matches!(problem, Problem::UnknownTag { .. })).map_or(Ok(()), Err)
+        self.reported_problem(|problem| matches!(problem, Problem::UnknownTag { .. }))
+            .map_or(Ok(()), Err)
     }
 
     /// Finds the problem that explains more than a missing name, such as a similar one.
@@ -202,12 +213,16 @@ impl Observation {
         self.members.iter().filter(|m| m.serves())
     }
 
-    /// The running clones outside the load balancer that no person has taken out or protected, and that no operation works on.
-    /// Those of a rejected version do not count, since they must stay outside.
+    /// The running clones outside the load balancer that no person has taken out or protected, and
+    /// that no operation works on. Those of a rejected version do not count, since they must stay
+    /// outside.
     pub(crate) fn stray_clones(&self, spec: &ClusterSpec) -> impl Iterator<Item = &Member> {
-        let clones = self.members.iter().filter(|m| m.role == Role::Clone && self.load_balancer.is_some());
+        let clones =
+            self.members.iter().filter(|m| m.role == Role::Clone && self.load_balancer.is_some());
         clones.filter(move |m| {
-            m.stage() == Stage::Out(Absence::Stray) && !m.droplet.is_protected(spec) && !self.may_run_rejected(m)
+            m.stage() == Stage::Out(Absence::Stray)
+                && !m.droplet.is_protected(spec)
+                && !self.may_run_rejected(m)
         })
     }
 
@@ -216,8 +231,8 @@ impl Observation {
         self.members.iter().filter(|m| m.is_being_created(self.at))
     }
 
-    /// The clones that an operation is adding or removing, or that an interrupted one left behind. Without those that are still
-    /// being created or finishing their jobs: the rest has to wait.
+    /// The clones that an operation is adding or removing, or that an interrupted one left behind.
+    /// Without those that are still being created or finishing their jobs: the rest has to wait.
     pub fn unfinished(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|m| match m.stage() {
             Stage::Creating | Stage::Abandoned => m.is_rolling() || !m.is_being_created(self.at),
@@ -226,17 +241,21 @@ impl Observation {
         })
     }
 
-    /// Returns how many droplets fail the health check if it is more than half. Then the check itself may be wrong, and
-    /// nothing is removed because of it.
+    /// Returns how many droplets fail the health check if it is more than half. Then the check
+    /// itself may be wrong, and nothing is removed because of it.
     pub fn mass_failure(&self) -> Option<MassFailure> {
         MassFailure::find(self.members.iter(), self.load_balancer.as_ref())
     }
 
-    /// Returns true if all workers fail `clone.check`, and the last new clone has failed it, too. More clones would not pass it either, so
-    /// the failing ones count as present. The backoff tells every machine about that clone.
+    /// Returns true if all workers fail `clone.check`, and the last new clone has failed it, too.
+    /// More clones would not pass it either, so the failing ones count as present. The backoff
+    /// tells every machine about that clone.
     pub(crate) fn is_check_suspect(&self) -> bool {
-        let has_failed = self.backoffs.last().is_some_and(|backoff| backoff.class == FailureClass::Health);
-        self.load_balancer.is_none() && has_failed && self.mass_failure().is_some_and(|all| all.failing == all.checked)
+        let has_failed =
+            self.backoffs.last().is_some_and(|backoff| backoff.class == FailureClass::Health);
+        self.load_balancer.is_none()
+            && has_failed
+            && self.mass_failure().is_some_and(|all| all.failing == all.checked)
     }
 
     /// Like [`Self::mass_failure`], now or as soon as this droplet is gone.
@@ -245,23 +264,29 @@ impl Observation {
         self.mass_failure().or_else(|| MassFailure::find(others, self.load_balancer.as_ref()))
     }
 
-    /// Returns true if enough droplets serve without this one. The last healthy droplet always has to stay.
+    /// Returns true if enough droplets serve without this one. The last healthy droplet always has
+    /// to stay.
     pub fn can_spare(&self, id: DropletId, min: usize) -> bool {
         self.can_spare_all(&BTreeSet::from([id]), min)
     }
 
-    /// Like [`Self::can_spare`], for scaling: a new droplet of a release and its predecessor count as one.
+    /// Like [`Self::can_spare`], for scaling: a new droplet of a release and its predecessor count
+    /// as one.
     pub(crate) fn can_scale_down(&self, id: DropletId, min: usize) -> bool {
-        let extra = self.members.iter().filter(|new| self.is_extra(new) && new.replaces != Some(id));
+        let extra =
+            self.members.iter().filter(|new| self.is_extra(new) && new.replaces != Some(id));
         self.can_spare_all(&extra.map(|new| new.droplet.id).chain([id]).collect(), min)
     }
 
     /// Returns true if enough droplets serve without these ones.
     pub fn can_spare_all(&self, ids: &BTreeSet<DropletId>, min: usize) -> bool {
         let is_healthy = |m: &Member| m.health == Health::Healthy;
-        // A new droplet whose health is not known yet may not respond. Without any results, all are taken for healthy.
+        // A new droplet whose health is not known yet may not respond. Without any results, all are
+        // taken for healthy.
         let is_health_known = self.members.iter().any(is_healthy);
-        let others = self.serving().filter(|m| !ids.contains(&m.droplet.id) && (is_healthy(m) || !is_health_known));
+        let others = self
+            .serving()
+            .filter(|m| !ids.contains(&m.droplet.id) && (is_healthy(m) || !is_health_known));
         others.take(min.max(1)).count() == min.max(1)
     }
 
@@ -270,40 +295,61 @@ impl Observation {
         self.load_balancer.as_ref().is_some_and(|balancer| balancer.selects(&spec.tag))
     }
 
-    /// The clones that scaling down may remove. Those that someone powered off or detached are only removed on request. A new droplet
-    /// of a release and its predecessor stay until the release removes one of them.
-    pub fn removable(&self, spec: &ClusterSpec, is_requested: bool) -> impl Iterator<Item = &Member> {
+    /// The clones that scaling down may remove. Those that someone powered off or detached are only
+    /// removed on request. A new droplet of a release and its predecessor stay until the release
+    /// removes one of them.
+    pub fn removable(
+        &self,
+        spec: &ClusterSpec,
+        is_requested: bool,
+    ) -> impl Iterator<Item = &Member> {
         let is_removable = move |m: &&Member| match m.stage() {
             // It would be chosen first, only because it does not serve during its reboot.
             _ if m.droplet.has_tag(REBOOTING_TAG) => false,
             Stage::InService => true,
             Stage::Off => is_requested,
             stage @ Stage::Out(_) => is_requested && stage.is_detached(),
-            Stage::Creating | Stage::Joining | Stage::Finishing | Stage::Leaving | Stage::Abandoned => false,
+            Stage::Creating
+            | Stage::Joining
+            | Stage::Finishing
+            | Stage::Leaving
+            | Stage::Abandoned => false,
         };
         let pairs = self.replacements().flat_map(|m| [Some(m.droplet.id), m.replaces]);
         let kept = self.kept_clone(spec).filter(|_| !is_requested);
         let in_release: BTreeSet<DropletId> = pairs.chain([kept]).flatten().collect();
-        let is_free = move |m: &&Member| !m.droplet.is_protected(spec) && !in_release.contains(&m.droplet.id);
+        let is_free =
+            move |m: &&Member| !m.droplet.is_protected(spec) && !in_release.contains(&m.droplet.id);
         self.members.iter().filter(|m| m.role == Role::Clone).filter(is_removable).filter(is_free)
     }
 
-    /// The clone that scaling down removes first. One that does not serve comes before all others: one that is off, then the one
-    /// that has failed its health check for longest, then a detached one. Among serving clones it is the newest of an old version,
-    /// or the newest of all.
+    /// The clone that scaling down removes first. One that does not serve comes before all others:
+    /// one that is off, then the one that has failed its health check for longest, then a detached
+    /// one. Among serving clones it is the newest of an old version, or the newest of all.
     pub fn next_to_remove(&self, spec: &ClusterSpec, is_requested: bool) -> Option<&Member> {
         self.removable(spec, is_requested).max_by_key(|m| {
             let failing_since = m.failing_since.map(Reverse);
             let is_outdated = self.is_outdated(m, spec);
-            (m.is_off(), failing_since, !m.attached, is_outdated, m.droplet.created_at, m.droplet.id)
+            (
+                m.is_off(),
+                failing_since,
+                !m.attached,
+                is_outdated,
+                m.droplet.created_at,
+                m.droplet.id,
+            )
         })
     }
 
     /// The machine that scales the cluster: of several, the one that was seen last.
     pub fn scaled_by(&self) -> Option<&Presence> {
-        // Only a machine's newest tag counts, because it can stop without deleting the previous one.
+        // Only a machine's newest tag counts, because it can stop without deleting the previous
+        // one.
         let mut hosts = BTreeSet::new();
-        self.presences.iter().rev().find(|presence| hosts.insert(&presence.host) && presence.is_alive(self.at))
+        self.presences
+            .iter()
+            .rev()
+            .find(|presence| hosts.insert(&presence.host) && presence.is_alive(self.at))
     }
 
     /// The locks that have not expired, oldest first.
@@ -311,14 +357,19 @@ impl Observation {
         self.locks.iter().filter(|lock| !lock.is_expired(self.at))
     }
 
-    /// The current lock: the newest that has not expired, since a lock that is being renewed exists twice.
+    /// The current lock: the newest that has not expired, since a lock that is being renewed exists
+    /// twice.
     pub fn lock(&self) -> Option<&Lock> {
         self.live_locks().last()
     }
 
     /// The time of the last scaling. Markers dated in the future are ignored.
     pub fn last_scaled_at(&self) -> Option<Timestamp> {
-        self.markers.iter().filter(|marker| !marker.is_in_future(self.at)).map(|marker| marker.at).max()
+        self.markers
+            .iter()
+            .filter(|marker| !marker.is_in_future(self.at))
+            .map(|marker| marker.at)
+            .max()
     }
 
     /// The rest of the cooldown.
@@ -326,10 +377,13 @@ impl Observation {
         self.markers.iter().filter_map(|m| m.remaining(self.at, interval)).max()
     }
 
-    /// The backoff that delays automatic operations, and the rest of it. One that ends later than any backoff can was
-    /// written with a wrong clock and does not count.
+    /// The backoff that delays automatic operations, and the rest of it. One that ends later than
+    /// any backoff can was written with a wrong clock and does not count.
     pub fn backoff(&self, timing: &Timing) -> Option<(&Backoff, Duration)> {
-        let backoff = self.backoffs.iter().rfind(|backoff| !backoff.ends_too_late(self.at, timing.backoff_max))?;
+        let backoff = self
+            .backoffs
+            .iter()
+            .rfind(|backoff| !backoff.ends_too_late(self.at, timing.backoff_max))?;
         Some((backoff, backoff.remaining(self.at)?))
     }
 
@@ -343,13 +397,15 @@ impl Observation {
         self.limits.last().filter(|limits| limits.until > self.at)
     }
 
-    /// The mean of a metric over the serving members that have a value, the time of the oldest of these values, and
-    /// their number. For a metric of the load balancer, its value. `None` if there is no value.
+    /// The mean of a metric over the serving members that have a value, the time of the oldest of
+    /// these values, and their number. For a metric of the load balancer, its value. `None` if
+    /// there is no value.
     pub fn cluster_reading(&self, metric: Metric) -> Option<(Reading, usize)> {
         if let Some(reading) = self.cluster_readings.get(&metric) {
             return Some((*reading, self.serving().count()));
         }
-        let readings: Vec<Reading> = self.serving().filter_map(|m| m.readings.get(&metric).copied()).collect();
+        let readings: Vec<Reading> =
+            self.serving().filter_map(|m| m.readings.get(&metric).copied()).collect();
         let at = readings.iter().map(|r| r.at).min()?;
         let value = readings.iter().map(|r| r.value).sum::<f64>() / readings.len() as f64;
         Some((Reading { value, at }, readings.len()))
@@ -357,14 +413,19 @@ impl Observation {
 
     /// The droplet with the fullest disk, and its usage in percent.
     pub(crate) fn fullest_disk(&self) -> Option<(&Member, f64)> {
-        let known = self.members.iter().filter_map(|member| Some((member, member.readings.get(&Metric::Disk)?.value)));
+        let known = self
+            .members
+            .iter()
+            .filter_map(|member| Some((member, member.readings.get(&Metric::Disk)?.value)));
         known.max_by(|a, b| a.1.total_cmp(&b.1))
     }
 
-    /// Returns when a droplet has first booted. The API's time of creation is that of the request, which can be half an hour earlier.
-    /// All clones are taken to have needed as long as the newest one.
+    /// Returns when a droplet has first booted. The API's time of creation is that of the request,
+    /// which can be half an hour earlier. All clones are taken to have needed as long as the newest
+    /// one.
     pub(crate) fn booted_at(&self, member: &Member) -> Timestamp {
-        let creation = self.creation_time.filter(|_| member.role == Role::Clone).unwrap_or_default();
+        let creation =
+            self.creation_time.filter(|_| member.role == Role::Clone).unwrap_or_default();
         member.droplet.created_at.checked_add(creation).unwrap_or(member.droplet.created_at)
     }
 
@@ -377,7 +438,10 @@ impl Observation {
     /// The responses of the last three samples, as far as they are recent.
     pub(crate) fn recent_responses(&self, timing: &Timing) -> Option<&[super::Responses]> {
         let last = super::last(self.responses.as_deref()?, 3);
-        Some(&last[last.partition_point(|step| elapsed(step.at, self.at) > timing.metrics_step * 5)..])
+        Some(
+            &last[last
+                .partition_point(|step| elapsed(step.at, self.at) > timing.metrics_step * 5)..],
+        )
     }
 
     /// The price of a new clone, if it is known.
@@ -388,14 +452,16 @@ impl Observation {
         }
     }
 
-    /// The highest price of a new clone, since only a fallback size may be available. `None` if a price is unknown.
+    /// The highest price of a new clone, since only a fallback size may be available. `None` if a
+    /// price is unknown.
     pub fn highest_clone_price(&self, spec: &ClusterSpec) -> Option<Price> {
         self.highest_price(self.clone_price(spec), &spec.clone.fallback_sizes)
     }
 
     /// The highest of a price and those of these sizes. `None` if one is unknown.
     pub(crate) fn highest_price(&self, price: Option<Price>, sizes: &[String]) -> Option<Price> {
-        let prices: Option<Vec<Price>> = sizes.iter().map(|slug| self.size(slug)?.price).chain([price]).collect();
+        let prices: Option<Vec<Price>> =
+            sizes.iter().map(|slug| self.size(slug)?.price).chain([price]).collect();
         prices?.into_iter().max_by(|a, b| a.monthly.total_cmp(&b.monthly))
     }
 

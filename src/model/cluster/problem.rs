@@ -1,5 +1,5 @@
-//! Reasons why a cluster is only partly known: names in the configuration that match nothing, tags of a later version, and
-//! failed requests.
+//! Reasons why a cluster is only partly known: names in the configuration that match nothing, tags
+//! of a later version, and failed requests.
 
 use std::fmt;
 
@@ -60,7 +60,8 @@ pub enum Problem {
         /// The id of the newest.
         newest: u64,
     },
-    /// The load balancer does not forward HTTP, so it has no data for some metrics of the configuration.
+    /// The load balancer does not forward HTTP, so it has no data for some metrics of the
+    /// configuration.
     NoHttpMetrics {
         /// The load balancer.
         name: String,
@@ -70,7 +71,8 @@ pub enum Problem {
     OwnMetric { name: String, error: String },
     /// `clone.check` cannot be started.
     CheckCannotRun { error: String },
-    /// A tag demands what this machine cannot do. A later version of dropscale may be managing the cluster.
+    /// A tag demands what this machine cannot do. A later version of dropscale may be managing the
+    /// cluster.
     UnknownTag {
         /// The tag that this version cannot read.
         tag: String,
@@ -89,26 +91,44 @@ impl Problem {
     pub fn what(&self) -> String {
         match self {
             Self::UnusedTag { tag } => format!("no droplet has the tag {tag:?}"),
-            Self::NoBaseDroplet { name, tag } => format!("there is no base droplet {name:?} with the tag {tag:?}"),
+            Self::NoBaseDroplet { name, tag } => {
+                format!("there is no base droplet {name:?} with the tag {tag:?}")
+            }
             Self::NoLoadBalancer { name, .. } => format!("there is no load balancer {name:?}"),
-            Self::WithoutLoadBalancer => "this needs a load balancer, and the cluster has none".to_owned(),
-            Self::SeveralLoadBalancers { name, count } => format!("{count} load balancers are named {name:?}"),
+            Self::WithoutLoadBalancer => {
+                "this needs a load balancer, and the cluster has none".to_owned()
+            }
+            Self::SeveralLoadBalancers { name, count } => {
+                format!("{count} load balancers are named {name:?}")
+            }
             Self::NoSnapshot { name, .. } => format!("there is no snapshot {name:?}"),
-            Self::SnapshotDeleted { id, .. } => format!("the snapshot of the last release was deleted (ID {id})"),
+            Self::SnapshotDeleted { id, .. } => {
+                format!("the snapshot of the last release was deleted (ID {id})")
+            }
             Self::NotReleased { name, .. } => format!("there is a newer snapshot {name:?}"),
-            Self::SeveralSnapshots { name, count, .. } => format!("{count} snapshots are named {name:?}"),
+            Self::SeveralSnapshots { name, count, .. } => {
+                format!("{count} snapshots are named {name:?}")
+            }
             Self::NoHttpMetrics { name, metrics } => format!(
                 "the load balancer {name:?} only forwards TCP or UDP, so scaling by {} cannot work",
                 short_list(metrics, |metric| metric.key())
             ),
             Self::UnknownTag { tag } if parse_preparation(tag).is_some() => {
-                "the clones of this cluster need `clone.prepare`, which is not set on this machine".to_owned()
+                "the clones of this cluster need `clone.prepare`, which is not set on this machine"
+                    .to_owned()
             }
-            Self::UnknownTag { tag } if tag == UNPREPARED_TAG => "`clone.prepare` has not succeeded on it".to_owned(),
+            Self::UnknownTag { tag } if tag == UNPREPARED_TAG => {
+                "`clone.prepare` has not succeeded on it".to_owned()
+            }
             Self::UnknownTag { tag } => {
-                format!("the tag {tag:?} is unknown, so a newer version of dropscale may be managing the cluster")
+                format!(
+                    "the tag {tag:?} is unknown, so a newer version of dropscale may be managing \
+                     the cluster"
+                )
             }
-            Self::OwnMetric { name, error } => format!("cannot rely on the metric {name} ({error})"),
+            Self::OwnMetric { name, error } => {
+                format!("cannot rely on the metric {name} ({error})")
+            }
             Self::CheckCannotRun { error } => format!("cannot run `clone.check` ({error})"),
             Self::SnapshotsUnread { error } => format!("cannot read the snapshots: {error}"),
             Self::MetricsUnread { sources, error } => {
@@ -122,61 +142,89 @@ impl Problem {
         match self {
             Self::UnusedTag { .. } | Self::NoBaseDroplet { .. } => "The cluster cannot be scaled.",
             Self::NoLoadBalancer { .. } => "Droplets get no traffic, and none can be added.",
-            Self::SeveralLoadBalancers { .. } => "dropscale does not know which one to use, so it changes nothing.",
+            Self::SeveralLoadBalancers { .. } => {
+                "dropscale does not know which one to use, so it changes nothing."
+            }
             Self::NoSnapshot { .. } => "No droplets can be added.",
             Self::SnapshotDeleted { .. } => "New droplets run the version before it.",
             Self::NotReleased { .. } => "It is not used until you release it.",
             Self::SeveralSnapshots { .. } => "New droplets are created from the newest one.",
-            Self::NoHttpMetrics { .. } | Self::OwnMetric { .. } => "Missing data prevents scaling down.",
-            Self::UnknownTag { tag } if parse_preparation(tag).is_some() => "This machine changes nothing.",
+            Self::NoHttpMetrics { .. } | Self::OwnMetric { .. } => {
+                "Missing data prevents scaling down."
+            }
+            Self::UnknownTag { tag } if parse_preparation(tag).is_some() => {
+                "This machine changes nothing."
+            }
             Self::UnknownTag { .. } => "This version changes nothing.",
-            Self::WithoutLoadBalancer | Self::SnapshotsUnread { .. } | Self::MetricsUnread { .. } => "",
-            Self::CheckCannotRun { .. } => "The health of the droplets is unknown, so none is replaced.",
+            Self::WithoutLoadBalancer
+            | Self::SnapshotsUnread { .. }
+            | Self::MetricsUnread { .. } => "",
+            Self::CheckCannotRun { .. } => {
+                "The health of the droplets is unknown, so none is replaced."
+            }
         }
     }
 
     /// Describes what to do. Empty if dropscale tries again.
     pub fn solution(&self) -> String {
         match self {
-            Self::UnusedTag { .. } => "correct `tag` in the configuration, or tag the droplets".to_owned(),
+            Self::UnusedTag { .. } => {
+                "correct `tag` in the configuration, or tag the droplets".to_owned()
+            }
             Self::NoBaseDroplet { .. } => {
                 "tag it, or name another droplet as `base_droplet` in the configuration".to_owned()
             }
-            Self::NoLoadBalancer { name, .. } if ["false", "none", "no", "off"].contains(&&*name.to_lowercase()) => {
+            Self::NoLoadBalancer { name, .. }
+                if ["false", "none", "no", "off"].contains(&&*name.to_lowercase()) =>
+            {
                 "if the cluster has none, write `load_balancer = false` without quotes".to_owned()
             }
             Self::NoLoadBalancer { closest: Some(closest), .. } => {
                 format!("set `load_balancer = \"{closest}\"` in the configuration")
             }
-            Self::NoLoadBalancer { .. } => "create it, or correct `load_balancer` in the configuration".to_owned(),
+            Self::NoLoadBalancer { .. } => {
+                "create it, or correct `load_balancer` in the configuration".to_owned()
+            }
             Self::SeveralLoadBalancers { .. } => {
                 "set `load_balancer` to an ID from `doctl compute load-balancer list`".to_owned()
             }
             Self::NoSnapshot { closest: Some(closest), .. } => {
                 format!("set `snapshot = \"{closest}\"` in the configuration")
             }
-            Self::NoSnapshot { .. } => {
-                "create it from the base droplet, or correct `snapshot` in the configuration".to_owned()
-            }
+            Self::NoSnapshot { .. } => "create it from the base droplet, or correct `snapshot` in \
+                                        the configuration"
+                .to_owned(),
             Self::SnapshotDeleted { earlier, .. } => {
                 format!("until you release another one with `dropscale deploy`, {earlier} is used")
             }
-            Self::NotReleased { newest, .. } => format!("release it with `dropscale deploy {newest}`"),
+            Self::NotReleased { newest, .. } => {
+                format!("release it with `dropscale deploy {newest}`")
+            }
             Self::SeveralSnapshots { newest, .. } => {
                 format!("delete the others, or set `snapshot = \"{newest}\"` in the configuration")
             }
             Self::NoHttpMetrics { .. } => "use another metric, such as `cpu`".to_owned(),
             Self::UnknownTag { tag } if parse_preparation(tag).is_some() => {
-                format!("set it, or run `doctl compute tag delete {tag}` once no machine has it any more")
+                format!(
+                    "set it, or run `doctl compute tag delete {tag}` once no machine has it any \
+                     more"
+                )
             }
             Self::UnknownTag { tag } if tag == UNPREPARED_TAG => {
                 format!("remove the clone, or prepare it yourself and remove its tag {tag}")
             }
             Self::UnknownTag { tag } => {
-                format!("upgrade this one, or run `doctl compute tag delete {tag}` if nothing uses the tag")
+                format!(
+                    "upgrade this one, or run `doctl compute tag delete {tag}` if nothing uses \
+                     the tag"
+                )
             }
-            Self::WithoutLoadBalancer | Self::SnapshotsUnread { .. } | Self::MetricsUnread { .. } => String::new(),
-            Self::OwnMetric { name, .. } => format!("check its source and `metrics.{name}` in the configuration"),
+            Self::WithoutLoadBalancer
+            | Self::SnapshotsUnread { .. }
+            | Self::MetricsUnread { .. } => String::new(),
+            Self::OwnMetric { name, .. } => {
+                format!("check its source and `metrics.{name}` in the configuration")
+            }
             Self::CheckCannotRun { .. } => "correct it in the configuration".to_owned(),
         }
     }

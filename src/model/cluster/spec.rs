@@ -50,7 +50,8 @@ impl ClusterSpec {
         !self.has_load_balancer() && !self.clone.check.is_empty()
     }
 
-    /// Describes a group that is only watched. It names no resource, so no operation can be planned with it.
+    /// Describes a group that is only watched. It names no resource, so no operation can be planned
+    /// with it.
     pub(crate) fn watched(name: &str, timing: Timing) -> Self {
         Self {
             name: name.to_owned(),
@@ -104,7 +105,8 @@ pub struct CloneSpec {
     pub ipv6: Option<bool>,
     /// The UUID of its project. `None` means the load balancer's.
     pub project: Option<String>,
-    /// Ids or fingerprints of SSH keys to install. The API does not report those of the base droplet.
+    /// Ids or fingerprints of SSH keys to install. The API does not report those of the base
+    /// droplet.
     pub ssh_keys: Vec<String>,
     /// The user data for cloud-init.
     pub user_data: Option<String>,
@@ -112,9 +114,11 @@ pub struct CloneSpec {
     pub monitoring: bool,
     /// More tags, besides the cluster's.
     pub extra_tags: Vec<String>,
-    /// A program and its arguments, which must succeed before the clone gets requests. Empty if there is none.
+    /// A program and its arguments, which must succeed before the clone gets requests. Empty if
+    /// there is none.
     pub check: Vec<String>,
-    /// Without a load balancer: a program that stops the clone from taking jobs, and succeeds once it is idle. Empty if there is none.
+    /// Without a load balancer: a program that stops the clone from taking jobs, and succeeds once
+    /// it is idle. Empty if there is none.
     pub drain: Vec<String>,
     /// After this time, a clone that is still not idle is reported.
     pub drain_timeout: Duration,
@@ -199,19 +203,22 @@ impl Default for Timing {
 }
 
 impl Timing {
-    /// The longest time until a droplet is known to pass the health check. The newest result can be almost two steps old.
+    /// The longest time until a droplet is known to pass the health check. The newest result can be
+    /// almost two steps old.
     pub fn health_known(&self) -> Duration {
         self.health + self.metrics_step * 2
     }
 
-    /// The longest time by which a read may be late. The rest of `attach` is left for the change itself.
+    /// The longest time by which a read may be late. The rest of `attach` is left for the change
+    /// itself.
     pub(crate) fn longest_lag(&self) -> Duration {
         self.attach * 2 / 3
     }
 
     /// The longest time that an operation takes, including its undo, while the API responds.
     pub fn longest_operation(&self) -> Duration {
-        let up = self.lock_settle * 10 + self.create + self.boot + self.attach + self.health_known();
+        let up =
+            self.lock_settle * 10 + self.create + self.boot + self.attach + self.health_known();
         let down = self.attach + self.drain + self.shutdown + self.delete;
         (up + down) + self.step_poll * 10
     }

@@ -1,11 +1,17 @@
-//! Where a droplet is in its life. The stage follows from its role, tags and status, so every machine sees the same one.
+//! Where a droplet is in its life. The stage follows from its role, tags and status, so every
+//! machine sees the same one.
 //!
-//! Match on it without a wildcard, so that the compiler names every place that a new stage concerns.
+//! Match on it without a wildcard, so that the compiler names every place that a new stage
+//! concerns.
 
 use super::tags::operation::binding_value;
-use super::{DETACHED_TAG, Droplet, DropletStatus, Member, REBOOTING_TAG, RETIRED_TAG, ROLLING_TAG, Role, TagValue};
+use super::{
+    DETACHED_TAG, Droplet, DropletStatus, Member, REBOOTING_TAG, RETIRED_TAG, ROLLING_TAG, Role,
+    TagValue,
+};
 
-/// The stage of a droplet. Operation tags take precedence over the status, and only count on clones.
+/// The stage of a droplet. Operation tags take precedence over the status, and only count on
+/// clones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stage {
     /// An operation adds it, and DigitalOcean is still creating it. It cannot even be deleted.
@@ -81,7 +87,8 @@ impl Stage {
         !self.is_pending() && !self.is_going()
     }
 
-    /// Returns true if an operation has to add or remove it. Without a lock, that operation was interrupted.
+    /// Returns true if an operation has to add or remove it. Without a lock, that operation was
+    /// interrupted.
     pub(crate) fn needs_operation(self) -> bool {
         match self {
             Self::Creating | Self::Joining | Self::Leaving | Self::Abandoned => true,
@@ -141,9 +148,10 @@ impl Member {
         }
     }
 
-    /// Returns true if an operation has to put it back. This is no stage: the droplet has the tag before it leaves, while it is off,
-    /// and until it has passed the health check again.
+    /// Returns true if an operation has to put it back. This is no stage: the droplet has the tag
+    /// before it leaves, while it is off, and until it has passed the health check again.
     pub(crate) fn is_rolling(&self) -> bool {
-        self.role != Role::Guest && [ROLLING_TAG, REBOOTING_TAG].iter().any(|tag| self.droplet.has_tag(tag))
+        self.role != Role::Guest
+            && [ROLLING_TAG, REBOOTING_TAG].iter().any(|tag| self.droplet.has_tag(tag))
     }
 }

@@ -1,4 +1,5 @@
-//! Ages. A metric is never used or shown without its age, so values from the cloud travel as a [`Reading`].
+//! Ages. A metric is never used or shown without its age, so values from the cloud travel as a
+//! [`Reading`].
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Certificates that need a person. [`super::FindingKind`] is released, so they have a type of their own.
+//! Certificates that need a person. [`super::FindingKind`] is released, so they have a type of
+//! their own.
 
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// Buying and installing a certificate can take weeks.
 const NOTICE: Duration = DAY.saturating_mul(30);
 
-/// Let's Encrypt's certificates are renewed about 30 days before their end, so this is ten days overdue.
+/// Let's Encrypt's certificates are renewed about 30 days before their end, so this is ten days
+/// overdue.
 const MANAGED_NOTICE: Duration = DAY.saturating_mul(20);
 
 const URGENT: Duration = DAY.saturating_mul(7);
@@ -29,13 +31,18 @@ impl CertificateProblem {
     pub fn find(certificate: &Certificate, now: Timestamp) -> Option<Self> {
         let Certificate { name, expires_at, is_managed, has_failed } = certificate;
         let left = expires_at.map(|at| elapsed(now, at));
-        if !has_failed && left.is_none_or(|left| left > if *is_managed { MANAGED_NOTICE } else { NOTICE }) {
+        if !has_failed
+            && left.is_none_or(|left| left > if *is_managed { MANAGED_NOTICE } else { NOTICE })
+        {
             return None;
         }
         let end = expires_at.map(|at| match (elapsed(now, at), at.strftime("%Y-%m-%d")) {
             (Duration::ZERO, day) => format!("expired on {day}"),
             (left, _) if left < DAY => {
-                format!("expires in {}", format_duration(Duration::from_secs(left.as_secs() / 60 * 60)))
+                format!(
+                    "expires in {}",
+                    format_duration(Duration::from_secs(left.as_secs() / 60 * 60))
+                )
             }
             (left, day) => format!("expires in {}, on {day}", plural(whole_days(left), "day")),
         });
@@ -47,7 +54,11 @@ impl CertificateProblem {
         };
         let state: Vec<&str> = cause.into_iter().chain(end.as_deref()).collect();
         Some(Self {
-            level: if left.is_none_or(|left| left <= URGENT) { Level::Error } else { Level::Warning },
+            level: if left.is_none_or(|left| left <= URGENT) {
+                Level::Error
+            } else {
+                Level::Warning
+            },
             what: format!("the certificate {name} {}", state.join(" and ")),
             solution: if *is_managed {
                 "check that DigitalOcean still manages the DNS of its domains, or create a new one"
@@ -82,8 +93,18 @@ mod tests {
             (31 * 24, false, false, ""),
             (30 * 24, false, false, "Warning: expires in 30 days, on 2026-12-31"),
             (25 * 24, true, false, ""),
-            (20 * 24, true, false, "Warning: was not renewed and expires in 20 days, on 2026-12-21"),
-            (28 * 24, true, true, "Warning: could not be renewed and expires in 28 days, on 2026-12-29"),
+            (
+                20 * 24,
+                true,
+                false,
+                "Warning: was not renewed and expires in 20 days, on 2026-12-21",
+            ),
+            (
+                28 * 24,
+                true,
+                true,
+                "Warning: could not be renewed and expires in 28 days, on 2026-12-29",
+            ),
             (5, false, false, "Error: expires in 5h"),
             (-24, false, false, "Error: expired on 2026-11-30"),
         ] {
@@ -92,7 +113,8 @@ mod tests {
                 &Certificate { name: "a".to_owned(), expires_at, is_managed, has_failed },
                 now,
             );
-            let found = found.map(|it| format!("{:?}: {}", it.level, it.what.replace("the certificate a ", "")));
+            let found = found
+                .map(|it| format!("{:?}: {}", it.level, it.what.replace("the certificate a ", "")));
             assert_eq!(found.unwrap_or_default(), expected);
         }
     }

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use super::droplet::{check_disk, check_droplet, check_metrics, check_serving, power_on_command};
 use super::{Finding, FindingKind, release};
-use crate::model::cluster::{ClusterSpec, DropletId, Member, Observation, ReleaseKind, Responses, elapsed};
+use crate::model::cluster::{
+    ClusterSpec, DropletId, Member, Observation, ReleaseKind, Responses, elapsed,
+};
 use crate::model::policy::{Limits, Policy};
 use crate::model::release::Deployment;
 use crate::util::sort::Sort;
@@ -32,10 +34,20 @@ pub fn findings(observation: &Observation, spec: &ClusterSpec, policy: &Policy) 
         .chain(check_health(observation))
         .chain(firewall_gaps(observation, spec))
         .collect();
-    findings.extend(observation.members.iter().flat_map(|member| check_droplet(member, observation, spec, policy)));
-    // One clone may have been taken out in the control panel. Several at once are the work of a program.
-    let stray: BTreeSet<DropletId> = observation.stray_clones(spec).map(|clone| clone.droplet.id).collect();
-    for finding in findings.iter_mut().filter(|finding| finding.kind == FindingKind::Detached && stray.len() > 1) {
+    findings.extend(
+        observation
+            .members
+            .iter()
+            .flat_map(|member| check_droplet(member, observation, spec, policy)),
+    );
+    // One clone may have been taken out in the control panel. Several at once are the work of a
+    // program.
+    let stray: BTreeSet<DropletId> =
+        observation.stray_clones(spec).map(|clone| clone.droplet.id).collect();
+    for finding in findings
+        .iter_mut()
+        .filter(|finding| finding.kind == FindingKind::Detached && stray.len() > 1)
+    {
         if finding.droplet.is_some_and(|id| stray.contains(&id)) {
             finding.kind = FindingKind::DetachedTogether;
         }
@@ -44,8 +56,13 @@ pub fn findings(observation: &Observation, spec: &ClusterSpec, policy: &Policy) 
     findings
 }
 
-/// Returns what is wrong with a group that is only watched. None of the solutions needs a configuration.
-pub(crate) fn watched_findings(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<Finding> {
+/// Returns what is wrong with a group that is only watched. None of the solutions needs a
+/// configuration.
+pub(crate) fn watched_findings(
+    observation: &Observation,
+    spec: &ClusterSpec,
+    policy: &Policy,
+) -> Vec<Finding> {
     let of_droplet = |member: &Member| {
         let droplet = &member.droplet;
         let kinds = [
@@ -56,7 +73,9 @@ pub(crate) fn watched_findings(observation: &Observation, spec: &ClusterSpec, po
         let finding = |kind| {
             let command = match kind {
                 FindingKind::Off => Some(power_on_command(droplet.id)),
-                FindingKind::NoMetrics { silent_for: None } => Some(droplet.install_agent_command()),
+                FindingKind::NoMetrics { silent_for: None } => {
+                    Some(droplet.install_agent_command())
+                }
                 _ => None,
             };
             Finding { command, ..Finding::for_droplet(kind, droplet, false) }
@@ -78,39 +97,60 @@ fn check_cluster(observation: &Observation, policy: &Policy) -> Vec<FindingKind>
         *names.entry(&member.droplet.name).or_default() += 1;
     }
     let duplicates = names.into_iter().filter(|(_, count)| *count > 1);
-    found.extend(duplicates.map(|(name, count)| FindingKind::DuplicateName { name: name.to_owned(), count }));
+    found.extend(
+        duplicates.map(|(name, count)| FindingKind::DuplicateName { name: name.to_owned(), count }),
+    );
     found
 }
 
 fn check_live(observation: &Observation) -> Option<FindingKind> {
-    let live = observation.live.as_ref().filter(|live| live.failing * 2 >= live.sampled || live.is_new_silent)?;
+    let live = observation
+        .live
+        .as_ref()
+        .filter(|live| live.failing * 2 >= live.sampled || live.is_new_silent)?;
     Some(FindingKind::NoLiveSamples { error: live.error.clone()? })
 }
 
 /// Returns who scaled the cluster last, if nothing does now.
 fn check_presences(observation: &Observation) -> Option<FindingKind> {
     let last = observation.presences.last().filter(|_| observation.scaled_by().is_none())?;
-    Some(FindingKind::NobodyScales { host: last.host.clone(), since: last.at, has_stopped: !last.is_on })
+    Some(FindingKind::NobodyScales {
+        host: last.host.clone(),
+        since: last.at,
+        has_stopped: !last.is_on,
+    })
 }
 
 /// Returns the machine that scales the cluster with other limits than this configuration.
 pub fn other_limits(observation: &Observation, configured: &Policy) -> Option<Finding> {
     let (scaler, own) = (observation.scaled_by()?, (configured.min, configured.max));
     let limits = (scaler.min, scaler.max);
-    let finding = || Finding::for_cluster(FindingKind::OtherLimits { host: scaler.host.clone(), limits, own });
+    let finding = || {
+        Finding::for_cluster(FindingKind::OtherLimits { host: scaler.host.clone(), limits, own })
+    };
     (limits != own).then(finding)
 }
 
 /// Finds server errors that have lasted for three samples.
-fn check_errors(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Option<FindingKind> {
-    let (recent, limit) = (observation.recent_responses(&spec.timing)?, policy.warn_errors? / 100.0);
+fn check_errors(
+    observation: &Observation,
+    spec: &ClusterSpec,
+    policy: &Policy,
+) -> Option<FindingKind> {
+    let (recent, limit) =
+        (observation.recent_responses(&spec.timing)?, policy.warn_errors? / 100.0);
     let is_lasting = recent.len() == 3 && recent.iter().all(|step| step.error_share() > limit);
-    let percent =
-        Responses::sum(recent).filter(|sum| is_lasting && sum.server_errors >= FEW_ERRORS)?.error_share() * 100.0;
+    let percent = Responses::sum(recent)
+        .filter(|sum| is_lasting && sum.server_errors >= FEW_ERRORS)?
+        .error_share()
+        * 100.0;
     let release = observation.release_record().filter(|record| {
-        let is_recent = record.ended_at().is_some_and(|end| elapsed(end, observation.at) <= RECENT_RELEASE);
+        let is_recent =
+            record.ended_at().is_some_and(|end| elapsed(end, observation.at) <= RECENT_RELEASE);
         let is_suspect = record.kind == ReleaseKind::Release && !record.has_failed();
-        is_suspect && (is_recent || observation.releasing.is_some()) && Deployment::is_undo_advisable(observation)
+        is_suspect
+            && (is_recent || observation.releasing.is_some())
+            && Deployment::is_undo_advisable(observation)
     });
     Some(FindingKind::ServerErrors {
         percent,
@@ -119,46 +159,75 @@ fn check_errors(observation: &Observation, spec: &ClusterSpec, policy: &Policy) 
 }
 
 fn check_load_balancer(observation: &Observation, spec: &ClusterSpec) -> Option<Finding> {
-    let known: BTreeSet<DropletId> = observation.members.iter().map(|member| member.droplet.id).collect();
-    let load_balancer_droplets = observation.load_balancer.iter().flat_map(|balancer| &balancer.members);
-    let droplets: Vec<DropletId> = load_balancer_droplets.filter(|id| !known.contains(id)).copied().collect();
+    let known: BTreeSet<DropletId> =
+        observation.members.iter().map(|member| member.droplet.id).collect();
+    let load_balancer_droplets =
+        observation.load_balancer.iter().flat_map(|balancer| &balancer.members);
+    let droplets: Vec<DropletId> =
+        load_balancer_droplets.filter(|id| !known.contains(id)).copied().collect();
     let command = Some(format!("doctl compute droplet tag ID --tag-name {}", spec.tag));
     let is_found = !droplets.is_empty();
-    is_found.then(|| Finding { command, ..Finding::for_cluster(FindingKind::DropletsOutsideCluster { droplets }) })
+    is_found.then(|| Finding {
+        command,
+        ..Finding::for_cluster(FindingKind::DropletsOutsideCluster { droplets })
+    })
 }
 
 fn check_health(observation: &Observation) -> Option<Finding> {
     let failure = observation.mass_failure()?;
-    let failing = observation.members.iter().find(|member| member.is_in_rotation() && !member.serves())?;
-    let command = observation.load_balancer.as_ref().map(|balancer| balancer.health_check_command(&failing.droplet));
+    let failing =
+        observation.members.iter().find(|member| member.is_in_rotation() && !member.serves())?;
+    let command = observation
+        .load_balancer
+        .as_ref()
+        .map(|balancer| balancer.health_check_command(&failing.droplet));
     Some(Finding { command, ..Finding::for_cluster(FindingKind::MassFailure(failure)) })
 }
 
 /// Returns the firewalls that protect the base droplet, but not every clone for as long as it runs.
-pub(crate) fn firewall_gaps(observation: &Observation, spec: &ClusterSpec) -> impl Iterator<Item = Finding> {
+pub(crate) fn firewall_gaps(
+    observation: &Observation,
+    spec: &ClusterSpec,
+) -> impl Iterator<Item = Finding> {
     let balancer = observation.load_balancer.as_ref();
-    let open = observation.firewalls.iter().filter(move |firewall| !firewall.covers_clones(spec, balancer));
+    let open = observation
+        .firewalls
+        .iter()
+        .filter(move |firewall| !firewall.covers_clones(spec, balancer));
     open.map(move |firewall| {
         let protects_serving = firewall.covers_clones(spec, None)
-            || firewall.tags.iter().any(|tag| balancer.is_some_and(|balancer| balancer.selects(tag)));
+            || firewall
+                .tags
+                .iter()
+                .any(|tag| balancer.is_some_and(|balancer| balancer.selects(tag)));
         let (id, tag) = (&firewall.id, spec.ownership_tag());
-        let command =
-            format!("doctl compute tag create {tag} && doctl compute firewall add-tags {id} --tag-names {tag}");
+        let command = format!(
+            "doctl compute tag create {tag} && doctl compute firewall add-tags {id} --tag-names \
+             {tag}"
+        );
         let kind = FindingKind::FirewallGap { name: firewall.name.clone(), protects_serving };
         Finding { command: Some(command), ..Finding::for_cluster(kind) }
     })
 }
 
-fn check_base_tags(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<FindingKind> {
+fn check_base_tags(
+    observation: &Observation,
+    spec: &ClusterSpec,
+    policy: &Policy,
+) -> Vec<FindingKind> {
     let future = observation.markers.iter().filter(|marker| marker.is_in_future(observation.at));
-    let mut found: Vec<FindingKind> = future.map(|marker| FindingKind::FutureMarker { at: marker.at }).collect();
+    let mut found: Vec<FindingKind> =
+        future.map(|marker| FindingKind::FutureMarker { at: marker.at }).collect();
     found.extend(observation.pause().map(|remaining| FindingKind::Paused { remaining }));
     found.extend(observation.temporary_limits().map(|limits| FindingKind::TemporaryLimits {
         limits: Limits { min: limits.min, max: limits.max },
         until: policy.schedule.format(limits.until),
     }));
-    let recent_markers =
-        observation.markers.iter().filter(|m| m.remaining(observation.at, policy.scaling_interval).is_some()).count();
+    let recent_markers = observation
+        .markers
+        .iter()
+        .filter(|m| m.remaining(observation.at, policy.scaling_interval).is_some())
+        .count();
     if recent_markers > 1 {
         found.push(FindingKind::ScaledRepeatedly { times: recent_markers });
     }
@@ -167,8 +236,10 @@ fn check_base_tags(observation: &Observation, spec: &ClusterSpec, policy: &Polic
     if count > 1 {
         found.push(FindingKind::SeveralLocks { count });
     }
-    let invalid =
-        observation.backoffs.iter().filter(|backoff| backoff.ends_too_late(observation.at, spec.timing.backoff_max));
+    let invalid = observation
+        .backoffs
+        .iter()
+        .filter(|backoff| backoff.ends_too_late(observation.at, spec.timing.backoff_max));
     found.extend(invalid.map(|backoff| FindingKind::InvalidBackoff { until: backoff.until }));
     found
 }
@@ -180,8 +251,8 @@ mod tests {
     use super::*;
     use crate::control::scaling::tests::{policy, spec};
     use crate::model::cluster::{
-        Backoff, DETACHED_TAG, Droplet, DropletStatus, FailureClass, Health, LoadBalancer, Lock, Marker, Membership,
-        Nonce, OperationTag, PROTECT_TAG, Role, Timing,
+        Backoff, DETACHED_TAG, Droplet, DropletStatus, FailureClass, Health, LoadBalancer, Lock,
+        Marker, Membership, Nonce, OperationTag, PROTECT_TAG, Role, Timing,
     };
     use crate::model::findings::Level;
 
@@ -196,7 +267,10 @@ mod tests {
     }
 
     fn texts(observation: &Observation) -> Vec<String> {
-        findings(observation, &spec(), &policy()).into_iter().map(|finding| finding.text()).collect()
+        findings(observation, &spec(), &policy())
+            .into_iter()
+            .map(|finding| finding.text())
+            .collect()
     }
 
     #[test]
@@ -204,21 +278,32 @@ mod tests {
         let nonce = Nonce::new;
         let mut observation = Observation::empty(at(0));
         observation.markers = vec![Marker { at: at(-5) }];
-        observation.locks = vec![Lock::new(at(-5), nonce(1)), Lock::new(at(0) - Lock::LEASE * 2, nonce(2))];
-        observation.backoffs = vec![Backoff::after(FailureClass::Boot, 1, at(0), &Timing::default())];
-        assert_eq!(texts(&observation), [""; 0], "one valid tag of each kind and an expired lock are normal");
+        observation.locks =
+            vec![Lock::new(at(-5), nonce(1)), Lock::new(at(0) - Lock::LEASE * 2, nonce(2))];
+        observation.backoffs =
+            vec![Backoff::after(FailureClass::Boot, 1, at(0), &Timing::default())];
+        assert_eq!(
+            texts(&observation),
+            [""; 0],
+            "one valid tag of each kind and an expired lock are normal"
+        );
         observation.markers.extend([Marker { at: at(-1) }, Marker { at: at(9000) }]);
         observation.locks.push(Lock::new(at(-4), nonce(3)));
         observation.backoffs.push(Backoff { until: at(900_000), ..observation.backoffs[0] });
         let texts = texts(&observation);
-        let expected = ["dated in the future", "ends too late", "scaled 2 times", "2 operations are starting"];
+        let expected =
+            ["dated in the future", "ends too late", "scaled 2 times", "2 operations are starting"];
         assert_eq!(texts.len(), expected.len(), "{texts:?}");
         assert!(texts.iter().zip(expected).all(|(text, part)| text.contains(part)), "{texts:?}");
     }
 
     #[test]
     fn a_clone_that_never_became_active_is_reported_with_its_price() {
-        let new = Droplet { status: DropletStatus::New, created_at: at(-240), ..droplet(&["web".to_owned()]) };
+        let new = Droplet {
+            status: DropletStatus::New,
+            created_at: at(-240),
+            ..droplet(&["web".to_owned()])
+        };
         let mut observation = Observation::empty(at(0));
         observation.members = vec![Member::new(new, Role::Clone, false)];
         assert_eq!(texts(&observation), [""; 0], "it may still boot");
@@ -242,11 +327,15 @@ mod tests {
         observation.members = vec![Member::new(off, Role::Clone, true)];
         let what = "web007 is off and still billed ($12/mo)";
         let power_on = format!("{what}: power it on with `dropscale power-on web007`");
-        assert_eq!(texts(&observation), [format!("{power_on}, or remove it with `dropscale down web007`")]);
+        assert_eq!(
+            texts(&observation),
+            [format!("{power_on}, or remove it with `dropscale down web007`")]
+        );
         observation.members[0].droplet.tags.push(PROTECT_TAG.to_owned());
         assert_eq!(texts(&observation), [power_on], "it is protected");
         observation.members[0].role = Role::Guest;
-        let power_on = format!("{what}: power it on with `doctl compute droplet-action power-on 7`");
+        let power_on =
+            format!("{what}: power it on with `doctl compute droplet-action power-on 7`");
         assert_eq!(texts(&observation)[0], power_on, "dropscale does not change it");
     }
 
@@ -256,13 +345,42 @@ mod tests {
         let taken_out = "web007 was taken out of the load balancer";
         let (tags, by_tag) = ([DETACHED_TAG, PROTECT_TAG], Membership::ByTag("lb".to_owned()));
         for (role, tags, membership, level, what, command) in [
-            (Role::Clone, &tags[..0], &Membership::ById, Level::Warning, detached, "dropscale attach web007"),
-            (Role::Clone, &tags[..], &Membership::ById, Level::Info, taken_out, "dropscale attach web007"),
+            (
+                Role::Clone,
+                &tags[..0],
+                &Membership::ById,
+                Level::Warning,
+                detached,
+                "dropscale attach web007",
+            ),
+            (
+                Role::Clone,
+                &tags[..],
+                &Membership::ById,
+                Level::Info,
+                taken_out,
+                "dropscale attach web007",
+            ),
             (Role::Clone, &tags[..], &by_tag, Level::Info, taken_out, "dropscale attach web007"),
-            (Role::Guest, &tags[..0], &Membership::ById, Level::Warning, detached, "add-droplets lb-1 --droplet-ids 7"),
-            (Role::Guest, &tags[..0], &by_tag, Level::Warning, detached, "doctl compute droplet tag 7 --tag-name lb"),
+            (
+                Role::Guest,
+                &tags[..0],
+                &Membership::ById,
+                Level::Warning,
+                detached,
+                "add-droplets lb-1 --droplet-ids 7",
+            ),
+            (
+                Role::Guest,
+                &tags[..0],
+                &by_tag,
+                Level::Warning,
+                detached,
+                "doctl compute droplet tag 7 --tag-name lb",
+            ),
         ] {
-            let tags: Vec<String> = tags.iter().map(|tag| (*tag).to_owned()).chain(["web".to_owned()]).collect();
+            let tags: Vec<String> =
+                tags.iter().map(|tag| (*tag).to_owned()).chain(["web".to_owned()]).collect();
             let mut observation = Observation::empty(at(0));
             observation.load_balancer = Some(LoadBalancer::example(membership.clone()));
             observation.members = vec![Member::new(droplet(&tags), role, false)];
@@ -276,12 +394,17 @@ mod tests {
     fn a_droplet_whose_metrics_were_not_fetched_is_not_silent() {
         let old = Droplet { created_at: at(-90_000), ..droplet(&["web".to_owned()]) };
         let mut observation = Observation::empty(at(0));
-        observation.members = vec![Member { last_sample: None, ..Member::new(old, Role::Clone, true) }];
+        observation.members =
+            vec![Member { last_sample: None, ..Member::new(old, Role::Clone, true) }];
         assert_eq!(texts(&observation), [""; 0], "its metrics were not fetched yet");
         observation.members[0].metrics_fetched_at = Some(at(-5));
         assert!(texts(&observation)[0].contains("sends no metrics"), "{:?}", texts(&observation));
         observation.members[0].last_sample = Some(at(-3605));
-        assert!(texts(&observation)[0].contains("has sent no metrics for 1h"), "{:?}", texts(&observation));
+        assert!(
+            texts(&observation)[0].contains("has sent no metrics for 1h"),
+            "{:?}",
+            texts(&observation)
+        );
         observation.members[0].metrics_fetched_at = Some(at(-3600));
         assert_eq!(texts(&observation), [""; 0], "it was sending when its metrics were fetched");
     }
@@ -290,7 +413,8 @@ mod tests {
     fn an_operation_tag_on_a_droplet_that_is_not_ours_is_reported() {
         let draining = OperationTag { at: at(-90), nonce: Nonce::new(1) }.draining();
         let mut observation = Observation::empty(at(0));
-        observation.members = vec![Member::new(droplet(&["web".to_owned(), draining.clone()]), Role::Guest, true)];
+        observation.members =
+            vec![Member::new(droplet(&["web".to_owned(), draining.clone()]), Role::Guest, true)];
         assert!(
             texts(&observation)[0].contains(&format!("untag 7 --tag-name {draining}`")),
             "{:?}",
@@ -301,7 +425,9 @@ mod tests {
     #[test]
     fn an_unfinished_clone_is_reported_unless_an_operation_is_running() {
         let operation = OperationTag { at: at(-90), nonce: Nonce::new(1) };
-        for (tag, text) in [(operation.draining(), "partly removed"), (operation.pending(), "partly created")] {
+        for (tag, text) in
+            [(operation.draining(), "partly removed"), (operation.pending(), "partly created")]
+        {
             let mut observation = Observation::empty(at(0));
             observation.members = vec![Member::new(droplet(&[tag]), Role::Clone, false)];
             let found = findings(&observation, &spec(), &policy());
@@ -319,7 +445,11 @@ mod tests {
             let droplet = Droplet::example(id, &format!("web{id:03}"));
             observation.members.push(Member { health, ..Member::new(droplet, Role::Clone, true) });
         }
-        assert!(texts(&observation)[0].starts_with("2 of 3 droplets fail"), "{:?}", texts(&observation));
+        assert!(
+            texts(&observation)[0].starts_with("2 of 3 droplets fail"),
+            "{:?}",
+            texts(&observation)
+        );
         observation.members[0].health = Health::Healthy;
         assert!(!texts(&observation)[0].starts_with("1 of 3"), "{:?}", texts(&observation));
     }

@@ -1,4 +1,5 @@
-//! The end of a problem. A finding also disappears while nothing checks it, such as during a reboot, so its end needs evidence.
+//! The end of a problem. A finding also disappears while nothing checks it, such as during a
+//! reboot, so its end needs evidence.
 
 use super::{Finding, FindingGroup, FindingKind, RESOLVED, ReleaseFinding, release};
 use crate::model::cluster::{ClusterSpec, Health, Member, Metric, Observation, elapsed};
@@ -6,9 +7,16 @@ use crate::model::policy::Policy;
 
 impl Finding {
     /// Returns true if the cluster shows that a problem which is no longer found has really ended.
-    pub(crate) fn has_ended(&self, observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> bool {
+    pub(crate) fn has_ended(
+        &self,
+        observation: &Observation,
+        spec: &ClusterSpec,
+        policy: &Policy,
+    ) -> bool {
         if let Some(id) = self.droplet {
-            return observation.member(id).is_none_or(|member| self.has_ended_on(member, observation, spec));
+            return observation
+                .member(id)
+                .is_none_or(|member| self.has_ended_on(member, observation, spec));
         }
         match &self.kind {
             FindingKind::MassFailure(_) => observation.members.iter().any(is_healthy),
@@ -20,16 +28,17 @@ impl Finding {
             FindingKind::Release(ReleaseFinding::BaseServesRejected { .. }) => {
                 release::check_base(observation, spec).is_none()
             }
-            FindingKind::Release(ReleaseFinding::NotServed { .. } | ReleaseFinding::ClonesFail { .. }) => {
-                observation.releasing.is_none()
-            }
+            FindingKind::Release(
+                ReleaseFinding::NotServed { .. } | ReleaseFinding::ClonesFail { .. },
+            ) => observation.releasing.is_none(),
             _ => true,
         }
     }
 
     /// Returns true if it is an earlier problem under another name, which must not end twice.
     pub(crate) fn continues(&self, earlier: &Self) -> bool {
-        let is_detached = |it: &Self| matches!(it.kind, FindingKind::Detached | FindingKind::DetachedTogether);
+        let is_detached =
+            |it: &Self| matches!(it.kind, FindingKind::Detached | FindingKind::DetachedTogether);
         self.droplet == earlier.droplet && is_detached(self) && is_detached(earlier)
     }
 
@@ -39,11 +48,13 @@ impl Finding {
             _ if member.is_unfinished() || member.is_rolling() => false,
             FindingKind::Unhealthy | FindingKind::FailsCheck => is_healthy(member),
             FindingKind::Off | FindingKind::NeverActive => member.is_active(),
-            FindingKind::Detached | FindingKind::DetachedTogether | FindingKind::Untagged { .. } => member.attached,
+            FindingKind::Detached
+            | FindingKind::DetachedTogether
+            | FindingKind::Untagged { .. } => member.attached,
             FindingKind::DiskFull { .. } => member.readings.contains_key(&Metric::Disk),
-            FindingKind::NoMetrics { .. } => {
-                member.last_sample.is_some_and(|at| elapsed(at, observation.at) <= spec.timing.metrics_silent)
-            }
+            FindingKind::NoMetrics { .. } => member
+                .last_sample
+                .is_some_and(|at| elapsed(at, observation.at) <= spec.timing.metrics_silent),
             FindingKind::Outdated => observation.releasing.is_none(),
             _ => true,
         }
@@ -68,16 +79,22 @@ impl FindingGroup<'_> {
             FindingKind::Untagged { .. } => format!("{who} {has} the cluster's tag again"),
             FindingKind::DiskFull { .. } => format!("{who} {has} enough disk space again"),
             FindingKind::NoMetrics { .. } => format!("{who} {is} sending metrics now"),
-            FindingKind::Outdated => format!("{who} {} the version in use now", self.number("runs", "run")),
+            FindingKind::Outdated => {
+                format!("{who} {} the version in use now", self.number("runs", "run"))
+            }
             FindingKind::LeftOut | FindingKind::PartlyCreated | FindingKind::PartlyRemoved => {
                 format!("the interrupted operation on {who} has ended")
             }
             FindingKind::NotDrained(_) => format!("the removal of {who} is no longer stuck"),
             FindingKind::MassFailure(_) => "droplets pass the health check again".to_owned(),
             FindingKind::ServerErrors { .. } => "server errors are rare again".to_owned(),
-            FindingKind::TooManyDroplets { .. } => "the cluster is within its maximum again".to_owned(),
+            FindingKind::TooManyDroplets { .. } => {
+                "the cluster is within its maximum again".to_owned()
+            }
             FindingKind::NobodyScales { .. } => "a machine scales this cluster again".to_owned(),
-            FindingKind::Release(ReleaseFinding::Blocked(_)) => "the release is no longer blocked".to_owned(),
+            FindingKind::Release(ReleaseFinding::Blocked(_)) => {
+                "the release is no longer blocked".to_owned()
+            }
             FindingKind::Release(ReleaseFinding::BaseServesRejected { base, version, .. }) => {
                 format!("{base} no longer serves {version}")
             }

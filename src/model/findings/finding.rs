@@ -8,7 +8,9 @@ use super::{FindingGroup, FindingKind, ReleaseFinding};
 use crate::model::cluster::{Droplet, DropletId, Problem};
 
 /// The importance of a message.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
 #[serde(rename_all = "lowercase")]
 pub enum Level {
     /// Good to know.
@@ -49,12 +51,25 @@ pub struct FindingKey {
 impl Finding {
     /// A finding about the whole cluster.
     pub fn for_cluster(kind: FindingKind) -> Self {
-        Self { kind, droplet: None, name: String::new(), price: None, command: None, is_removable: false }
+        Self {
+            kind,
+            droplet: None,
+            name: String::new(),
+            price: None,
+            command: None,
+            is_removable: false,
+        }
     }
 
     pub fn for_droplet(kind: FindingKind, droplet: &Droplet, is_removable: bool) -> Self {
         let price = droplet.size.price.map(|price| price.monthly);
-        Self { droplet: Some(droplet.id), name: droplet.name.clone(), price, is_removable, ..Self::for_cluster(kind) }
+        Self {
+            droplet: Some(droplet.id),
+            name: droplet.name.clone(),
+            price,
+            is_removable,
+            ..Self::for_cluster(kind)
+        }
     }
 
     /// Returns what identifies this finding in the next refresh.
@@ -62,10 +77,20 @@ impl Finding {
         FindingKey {
             droplet: self.droplet,
             kind: discriminant(&self.kind),
-            problem: if let FindingKind::Problem(problem) = &self.kind { Some(discriminant(problem)) } else { None },
-            release: if let FindingKind::Release(found) = &self.kind { Some(discriminant(found)) } else { None },
+            problem: if let FindingKind::Problem(problem) = &self.kind {
+                Some(discriminant(problem))
+            } else {
+                None
+            },
+            release: if let FindingKind::Release(found) = &self.kind {
+                Some(discriminant(found))
+            } else {
+                None
+            },
             name: match &self.kind {
-                FindingKind::DuplicateName { name, .. } | FindingKind::FirewallGap { name, .. } => Some(name.clone()),
+                FindingKind::DuplicateName { name, .. } | FindingKind::FirewallGap { name, .. } => {
+                    Some(name.clone())
+                }
                 _ => None,
             },
         }
@@ -77,9 +102,13 @@ impl Finding {
             FindingKind::MassFailure(_)
             | FindingKind::DetachedTogether
             | FindingKind::ServerErrors { .. }
-            | FindingKind::Problem(Problem::UnknownTag { .. } | Problem::SnapshotDeleted { .. }) => Level::Error,
+            | FindingKind::Problem(Problem::UnknownTag { .. } | Problem::SnapshotDeleted { .. }) => {
+                Level::Error
+            }
             FindingKind::Problem(problem) if problem.is_misconfiguration() => Level::Error,
-            FindingKind::Problem(Problem::SeveralSnapshots { .. } | Problem::NotReleased { .. })
+            FindingKind::Problem(
+                Problem::SeveralSnapshots { .. } | Problem::NotReleased { .. },
+            )
             | FindingKind::Paused { .. }
             | FindingKind::TemporaryLimits { .. }
             | FindingKind::NobodyScales { has_stopped: true, .. }
@@ -111,7 +140,8 @@ impl Finding {
         )
     }
 
-    /// The droplet's price per month, if it is billed without getting traffic and the price is known.
+    /// The droplet's price per month, if it is billed without getting traffic and the price is
+    /// known.
     pub fn monthly(&self) -> Option<f64> {
         self.price.filter(|_| self.is_wasted())
     }

@@ -134,7 +134,8 @@ pub enum FindingKind {
     Detached,
     /// The clone is one of several that have left the load balancer without being asked to.
     DetachedTogether,
-    /// `dropscale detach` has taken the clone out of the load balancer, or a release the base droplet.
+    /// `dropscale detach` has taken the clone out of the load balancer, or a release the base
+    /// droplet.
     TakenOut,
     /// The clone has an earlier version than the last release.
     Outdated,
@@ -156,7 +157,8 @@ pub enum FindingKind {
 }
 
 impl FindingKind {
-    /// Returns true if its solution is to put the droplet back into service. For a rejected version, it has no command.
+    /// Returns true if its solution is to put the droplet back into service. For a rejected
+    /// version, it has no command.
     pub(crate) fn is_out_of_service(&self) -> bool {
         matches!(self, Self::Off | Self::Detached | Self::TakenOut | Self::Untagged { .. })
     }

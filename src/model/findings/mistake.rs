@@ -36,10 +36,13 @@ impl SetupMistake {
         Self {
             kind: MistakeKind::HealthCheck,
             droplet: None,
-            what: "no more clones are added, because the newest fails the health check too, and the load is low"
+            what: "no more clones are added, because the newest fails the health check too, and \
+                   the load is low"
                 .to_owned(),
             consequence: "More clones would be billed without serving.",
-            solution: "correct the check or the application, or try another clone with `dropscale up`".to_owned(),
+            solution: "correct the check or the application, or try another clone with `dropscale \
+                       up`"
+            .to_owned(),
         }
     }
 
@@ -56,11 +59,14 @@ impl SetupMistake {
         Some(Self {
             kind: MistakeKind::BusyBase,
             droplet: Some(base.id),
-            what: format!("{} is busy ({usage}) beside idle clones, so your domain may still point at it", base.name),
+            what: format!(
+                "{} is busy ({usage}) beside idle clones, so your domain may still point at it",
+                base.name
+            ),
             consequence: "Clones only get the requests that go through the load balancer.",
             solution: format!(
-                "point the domain at the load balancer ({address}), and check for an old AAAA record. If that is \
-                 done, find the busy program with `dropscale top`"
+                "point the domain at the load balancer ({address}), and check for an old AAAA \
+                 record. If that is done, find the busy program with `dropscale top`"
             ),
         })
     }
@@ -76,7 +82,8 @@ pub(crate) mod tests {
 
     use super::*;
     use crate::model::cluster::{
-        Droplet, Estimate, Health, LoadBalancer, LoadSample, Member, Membership, Metric, Reading, Role,
+        Droplet, Estimate, Health, LoadBalancer, LoadSample, Member, Membership, Metric, Reading,
+        Role,
     };
 
     pub fn policy() -> Policy {
@@ -89,7 +96,9 @@ pub(crate) mod tests {
         let mut observation = Observation::empty(at);
         observation.base = Some(DropletId(1));
         observation.load_balancer = Some(LoadBalancer::example(Membership::ById));
-        for (id, name, role, value) in [(1, "base", Role::Base, base_cpu), (2, "web001", Role::Clone, clone_cpu)] {
+        for (id, name, role, value) in
+            [(1, "base", Role::Base, base_cpu), (2, "web001", Role::Clone, clone_cpu)]
+        {
             let mut member = Member::new(Droplet::example(id, name), role, true);
             member.health = Health::Healthy;
             member.readings.insert(Metric::Cpu, Reading { value, at });
@@ -98,7 +107,13 @@ pub(crate) mod tests {
         for step in (0..15).rev() {
             let at = at - Duration::from_secs(step * 120);
             let values = [(Metric::Cpu, Estimate::exact(base_cpu.midpoint(clone_cpu)))].into();
-            observation.history.push(LoadSample { at, serving: 2.0, reporting: 2, missing: 0, values });
+            observation.history.push(LoadSample {
+                at,
+                serving: 2.0,
+                reporting: 2,
+                missing: 0,
+                values,
+            });
         }
         observation
     }
@@ -120,6 +135,11 @@ pub(crate) mod tests {
         assert!(!is_named(|seen| seen.members[1].health = Health::Unhealthy), "a failing clone");
         assert!(!is_named(|seen| seen.members[1].readings.clear()), "a silent clone");
         assert!(!is_named(|seen| seen.members[1].droplet.size.vcpus *= 8), "a larger clone");
-        assert!(!is_named(|seen| seen.history[..10].clone_from_slice(&cluster(12.0, 12.0).history[..10])), "a spike");
+        assert!(
+            !is_named(
+                |seen| seen.history[..10].clone_from_slice(&cluster(12.0, 12.0).history[..10])
+            ),
+            "a spike"
+        );
     }
 }

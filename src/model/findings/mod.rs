@@ -1,7 +1,7 @@
 //! What is wrong with a cluster, and what to do about it. Pure functions of an observation.
 //!
-//! `kind` lists the problems, `check` and `droplet` find them, and `text` has their words. `release` has all three for releases, and
-//! `end` knows when a problem is over.
+//! `kind` lists the problems, `check` and `droplet` find them, and `text` has their words.
+//! `release` has all three for releases, and `end` knows when a problem is over.
 
 mod certificate;
 mod check;

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use super::{FindingKind, Level};
-use crate::model::cluster::{Backoff, ClusterSpec, FailureClass, Observation, Role, elapsed, format_time_left};
+use crate::model::cluster::{
+    Backoff, ClusterSpec, FailureClass, Observation, Role, elapsed, format_time_left,
+};
 use crate::model::policy::{Limits, Policy};
 use crate::model::release::{
     Blockage, Deployment, NextStep, Rollout, command_to_retire_base, deploy_command, next_step,
@@ -27,19 +29,30 @@ pub enum ReleaseFinding {
 }
 
 /// Finds these problems, and a running release.
-pub(super) fn check(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<FindingKind> {
+pub(super) fn check(
+    observation: &Observation,
+    spec: &ClusterSpec,
+    policy: &Policy,
+) -> Vec<FindingKind> {
     let rollout = Rollout::running(observation, spec, policy);
     // A release that retires the base droplet is about to solve that.
-    let base = check_base(observation, spec).filter(|_| !rollout.as_ref().is_some_and(Rollout::must_retire_base));
+    let base = check_base(observation, spec)
+        .filter(|_| !rollout.as_ref().is_some_and(Rollout::must_retire_base));
     let step = match next_step(observation, spec, policy, None) {
-        NextStep::Blocked(blockage) if observation.releasing.is_some() => Some(ReleaseFinding::Blocked(blockage)),
+        NextStep::Blocked(blockage) if observation.releasing.is_some() => {
+            Some(ReleaseFinding::Blocked(blockage))
+        }
         NextStep::Ended if base.is_none() => check_served(observation, spec),
         _ => None,
     };
     let running = rollout.map(|rollout| {
         let clones = || observation.members.iter().filter(|member| member.role == Role::Clone);
         let new = clones().filter(|clone| rollout.has_target(clone)).count();
-        FindingKind::Releasing { snapshot: observation.version_name(rollout.target()), new, all: clones().count() }
+        FindingKind::Releasing {
+            snapshot: observation.version_name(rollout.target()),
+            new,
+            all: clones().count(),
+        }
     });
     step.into_iter()
         .chain(base)
@@ -61,7 +74,10 @@ pub(super) fn check_base(observation: &Observation, spec: &ClusterSpec) -> Optio
 }
 
 /// Finds a version in use that no droplet serves.
-pub(super) fn check_served(observation: &Observation, spec: &ClusterSpec) -> Option<ReleaseFinding> {
+pub(super) fn check_served(
+    observation: &Observation,
+    spec: &ClusterSpec,
+) -> Option<ReleaseFinding> {
     let in_use = observation.outdated_base().and(observation.release.as_ref())?.in_use.image;
     observation.kept_clone(spec).is_none().then(|| ReleaseFinding::NotServed {
         version: observation.image_name(in_use),
@@ -69,20 +85,30 @@ pub(super) fn check_served(observation: &Observation, spec: &ClusterSpec) -> Opt
     })
 }
 
-/// Finds an accepted version whose clones do not work. Scaling keeps trying, because the cause may be elsewhere, such as a database.
+/// Finds an accepted version whose clones do not work. Scaling keeps trying, because the cause may
+/// be elsewhere, such as a database.
 fn check_new_clones(observation: &Observation, spec: &ClusterSpec) -> Option<ReleaseFinding> {
     let release = observation.release.as_ref().filter(|_| observation.releasing.is_none())?;
     let backoff = observation.backoffs.last()?;
     let is_recent = elapsed(backoff.until, observation.at) <= spec.timing.longest_operation();
     let has_newer_clone = observation.serving().any(|member| {
-        let attempt = Backoff::after(backoff.class, backoff.failures, member.droplet.created_at, &spec.timing);
+        let attempt = Backoff::after(
+            backoff.class,
+            backoff.failures,
+            member.droplet.created_at,
+            &spec.timing,
+        );
         member.role == Role::Clone && attempt.until > backoff.until
     });
-    if backoff.class != FailureClass::Health || backoff.failures < SUSPICIOUS_FAILURES || !is_recent || has_newer_clone
+    if backoff.class != FailureClass::Health
+        || backoff.failures < SUSPICIOUS_FAILURES
+        || !is_recent
+        || has_newer_clone
     {
         return None;
     }
-    let previous = observation.previous_version().filter(|previous| previous.image != release.in_use.image);
+    let previous =
+        observation.previous_version().filter(|previous| previous.image != release.in_use.image);
     let can_undo = previous.and_then(|previous| observation.image(previous.image)).is_some()
         && Deployment::is_undo_advisable(observation);
     let command = if can_undo { "dropscale deploy --undo" } else { "dropscale deploy" };
@@ -94,18 +120,27 @@ fn check_lost(observation: &Observation) -> impl Iterator<Item = ReleaseFinding>
     let version = lost.version.as_ref().map(|version| ReleaseFinding::VersionLost {
         version: observation.image_name(version.image),
         command: match observation.image(version.image) {
-            Some(image) => format!("{} --size {}", deploy_command(image.id, observation), version.size),
+            Some(image) => {
+                format!("{} --size {}", deploy_command(image.id, observation), version.size)
+            }
             None => "dropscale deploy".to_owned(),
         },
-        configured: observation.snapshot.as_ref().map(|image| deploy_command(image.id, observation)),
+        configured: observation
+            .snapshot
+            .as_ref()
+            .map(|image| deploy_command(image.id, observation)),
     });
     let pause = lost.pauses.iter().max().filter(|_| observation.pause().is_none());
     let limits = lost.limits.last().filter(|_| observation.temporary_limits().is_none());
     let found = [
         (!lost.restorable.is_empty()).then_some(ReleaseFinding::TagsLost),
         version,
-        pause.map(|pause| ReleaseFinding::PauseLost { remaining: elapsed(observation.at, pause.until) }),
-        limits.map(|limits| ReleaseFinding::LimitsLost { limits: Limits { min: limits.min, max: limits.max } }),
+        pause.map(|pause| ReleaseFinding::PauseLost {
+            remaining: elapsed(observation.at, pause.until),
+        }),
+        limits.map(|limits| ReleaseFinding::LimitsLost {
+            limits: Limits { min: limits.min, max: limits.max },
+        }),
     ];
     found.into_iter().flatten()
 }
@@ -113,9 +148,10 @@ fn check_lost(observation: &Observation) -> impl Iterator<Item = ReleaseFinding>
 impl ReleaseFinding {
     pub(super) fn level(&self) -> Level {
         match self {
-            Self::Blocked(_) | Self::BaseServesRejected { .. } | Self::ClonesFail { .. } | Self::VersionLost { .. } => {
-                Level::Error
-            }
+            Self::Blocked(_)
+            | Self::BaseServesRejected { .. }
+            | Self::ClonesFail { .. }
+            | Self::VersionLost { .. } => Level::Error,
             _ => Level::Warning,
         }
     }
@@ -126,16 +162,25 @@ impl ReleaseFinding {
             Self::BaseServesRejected { base, version, .. } => {
                 format!("{base} still serves {version}, which was rolled back")
             }
-            Self::NotServed { version, .. } => format!("no droplet serves {version}, the version in use"),
-            Self::ClonesFail { version, .. } => format!("new clones of {version} keep failing the health check"),
+            Self::NotServed { version, .. } => {
+                format!("no droplet serves {version}, the version in use")
+            }
+            Self::ClonesFail { version, .. } => {
+                format!("new clones of {version} keep failing the health check")
+            }
             Self::TagsLost => "the base droplet has lost the tags of the release".to_owned(),
             Self::VersionLost { version, .. } => {
                 format!("the base droplet has lost the release of {version}, and no clone runs it")
             }
             Self::PauseLost { remaining } => {
-                format!("the base droplet has lost a pause of another {}", format_time_left(*remaining))
+                format!(
+                    "the base droplet has lost a pause of another {}",
+                    format_time_left(*remaining)
+                )
             }
-            Self::LimitsLost { limits } => format!("the base droplet has lost temporary limits ({limits})"),
+            Self::LimitsLost { limits } => {
+                format!("the base droplet has lost temporary limits ({limits})")
+            }
         }
     }
 
@@ -154,15 +199,23 @@ impl ReleaseFinding {
     pub(super) fn solution(&self) -> String {
         match self {
             Self::Blocked(blockage) => blockage.way_out(),
-            Self::BaseServesRejected { command: None, .. } => "correct it and run `dropscale deploy`".to_owned(),
+            Self::BaseServesRejected { command: None, .. } => {
+                "correct it and run `dropscale deploy`".to_owned()
+            }
             Self::BaseServesRejected { command: Some(command), .. } => {
                 format!("let a clone take its place with `{command} --retire-base`")
             }
             Self::NotServed { command, .. } => format!("add a clone with `{command}`"),
-            Self::ClonesFail { command, .. } => format!("if the snapshot is the cause, replace it with `{command}`"),
-            Self::TagsLost => "the next operation puts them back, and so does `dropscale doctor --fix`".to_owned(),
+            Self::ClonesFail { command, .. } => {
+                format!("if the snapshot is the cause, replace it with `{command}`")
+            }
+            Self::TagsLost => {
+                "the next operation puts them back, and so does `dropscale doctor --fix`".to_owned()
+            }
             Self::VersionLost { command, configured, .. } => {
-                let keep = configured.as_ref().map(|command| format!(", or keep the configured one with `{command}`"));
+                let keep = configured
+                    .as_ref()
+                    .map(|command| format!(", or keep the configured one with `{command}`"));
                 format!("release it again with `{command}`{}", keep.unwrap_or_default())
             }
             Self::PauseLost { remaining } => {
@@ -171,7 +224,9 @@ impl ReleaseFinding {
                     remaining.as_secs().div_ceil(60)
                 )
             }
-            Self::LimitsLost { .. } => "set them again, or forget them with `dropscale limits --end`".to_owned(),
+            Self::LimitsLost { .. } => {
+                "set them again, or forget them with `dropscale limits --end`".to_owned()
+            }
         }
     }
 }

@@ -1,9 +1,12 @@
-//! The words of findings: problem, consequence and solution. The same finding on many droplets takes one line.
+//! The words of findings: problem, consequence and solution. The same finding on many droplets
+//! takes one line.
 
 use std::mem::discriminant;
 
 use super::{Finding, FindingKind, Level};
-use crate::model::cluster::{StuckDrain, dollars, format_duration, format_time_left, plural, short_list};
+use crate::model::cluster::{
+    StuckDrain, dollars, format_duration, format_time_left, plural, short_list,
+};
 use crate::util::advice;
 
 /// What stands before a problem that has ended, and before that of a droplet that was deleted.
@@ -15,7 +18,9 @@ pub const GONE: &str = "Gone with the droplet";
 pub struct FindingGroup<'a>(pub(super) Vec<&'a Finding>);
 
 /// Groups droplets with the same finding and solution, in the order of the first one.
-pub fn group_findings<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Vec<FindingGroup<'a>> {
+pub fn group_findings<'a>(
+    findings: impl IntoIterator<Item = &'a Finding>,
+) -> Vec<FindingGroup<'a>> {
     let mut groups: Vec<FindingGroup> = Vec::new();
     for finding in findings {
         let is_same = |group: &&mut FindingGroup| {
@@ -62,45 +67,72 @@ impl FindingGroup<'_> {
                     0 => String::new(),
                     _ => format!(" ({guests} of them not created by dropscale)"),
                 };
-                format!("the cluster has {}{guests}, more than the maximum of {max}", plural(*count, "droplet"))
+                format!(
+                    "the cluster has {}{guests}, more than the maximum of {max}",
+                    plural(*count, "droplet")
+                )
             }
             FindingKind::MassFailure(failure) => failure.to_string(),
             FindingKind::ServerErrors { percent, released } => {
-                let after =
-                    released.as_ref().map(|version| format!(" after the release of {version}")).unwrap_or_default();
+                let after = released
+                    .as_ref()
+                    .map(|version| format!(" after the release of {version}"))
+                    .unwrap_or_default();
                 format!("{percent:.1}% of all responses are server errors{after}")
             }
-            FindingKind::DuplicateName { name, count } => format!("{count} droplets are named {name}"),
+            FindingKind::DuplicateName { name, count } => {
+                format!("{count} droplets are named {name}")
+            }
             FindingKind::DropletsOutsideCluster { droplets } => {
-                format!("the load balancer has droplets outside the cluster ({})", short_list(droplets, |id| *id))
+                format!(
+                    "the load balancer has droplets outside the cluster ({})",
+                    short_list(droplets, |id| *id)
+                )
             }
             FindingKind::FirewallGap { name, protects_serving: false } => {
                 format!("the firewall {name:?} protects the base droplet, but not its clones")
             }
             FindingKind::FirewallGap { name, .. } => {
-                format!("the firewall {name:?} does not protect clones that are leaving the load balancer")
+                format!(
+                    "the firewall {name:?} does not protect clones that are leaving the load \
+                     balancer"
+                )
             }
-            FindingKind::FutureMarker { at } => format!("ignoring a cooldown tag dated in the future ({at})"),
-            FindingKind::InvalidBackoff { until } => format!("ignoring a backoff that ends too late ({until})"),
+            FindingKind::FutureMarker { at } => {
+                format!("ignoring a cooldown tag dated in the future ({at})")
+            }
+            FindingKind::InvalidBackoff { until } => {
+                format!("ignoring a backoff that ends too late ({until})")
+            }
             FindingKind::Paused { remaining } => {
                 format!("autoscaling is paused for another {}", format_time_left(*remaining))
             }
-            FindingKind::TemporaryLimits { limits, until } => format!("other limits apply until {until}: {limits}"),
+            FindingKind::TemporaryLimits { limits, until } => {
+                format!("other limits apply until {until}: {limits}")
+            }
             FindingKind::NobodyScales { host, since, .. } => {
                 let since = since.strftime("%a %Y-%m-%d %H:%M UTC");
                 format!("nothing has scaled this cluster since {since} ({host})")
             }
             FindingKind::OtherLimits { host, limits: (min, max), own: (own_min, own_max) } => {
-                format!("{host} keeps {min} to {max} droplets, and this machine {own_min} to {own_max}")
+                format!(
+                    "{host} keeps {min} to {max} droplets, and this machine {own_min} to {own_max}"
+                )
             }
             FindingKind::Releasing { snapshot, new, all } => {
-                format!("{snapshot} is being released: it runs on {new} of {}", plural(*all, "clone"))
+                format!(
+                    "{snapshot} is being released: it runs on {new} of {}",
+                    plural(*all, "clone")
+                )
             }
             FindingKind::ScaledRepeatedly { times } => {
                 format!("the cluster was scaled {times} times within its cooldown")
             }
             FindingKind::SeveralLocks { count } => {
-                format!("{count} operations are starting simultaneously: one of them continues, the others stop")
+                format!(
+                    "{count} operations are starting simultaneously: one of them continues, the \
+                     others stop"
+                )
             }
             FindingKind::NoLiveSamples { error } => {
                 format!("the fast path cannot read enough droplets over SSH ({error})")
@@ -112,7 +144,10 @@ impl FindingGroup<'_> {
     pub(super) fn who(&self) -> String {
         match self.0.len() {
             1 => self.0[0].name.clone(),
-            count => format!("{count} droplets ({})", short_list(&self.0, |finding| finding.name.clone())),
+            count => format!(
+                "{count} droplets ({})",
+                short_list(&self.0, |finding| finding.name.clone())
+            ),
         }
     }
 
@@ -124,9 +159,13 @@ impl FindingGroup<'_> {
                 format!("the disk of {who} is {percent:.0}% full")
             }
             FindingKind::DiskFull { .. } => format!("the disks of {who} are nearly full"),
-            FindingKind::LeftOut => format!("a reboot or a rolling command was interrupted on {who}"),
+            FindingKind::LeftOut => {
+                format!("a reboot or a rolling command was interrupted on {who}")
+            }
             FindingKind::BeingCreated { since, usual } => {
-                let usual = usual.map_or_else(String::new, |usual| format!(", usually {}", format_duration(usual)));
+                let usual = usual.map_or_else(String::new, |usual| {
+                    format!(", usually {}", format_duration(usual))
+                });
                 format!("{who} {is} being created ({} so far{usual})", format_duration(*since))
             }
             FindingKind::Finishing { since } => {
@@ -136,15 +175,25 @@ impl FindingGroup<'_> {
                     format_duration(*since)
                 )
             }
-            FindingKind::Drained => format!("{who} {} no jobs left, and can be removed", self.number("has", "have")),
-            FindingKind::NotDrained(why) => format!("{who} did not drain and {is} still billed{cost}, because {why}"),
-            FindingKind::PartlyCreated => format!("{who} {is} only partly created and {is} being billed{cost}"),
-            FindingKind::PartlyRemoved => format!("{who} {is} only partly removed and {is} still billed{cost}"),
+            FindingKind::Drained => {
+                format!("{who} {} no jobs left, and can be removed", self.number("has", "have"))
+            }
+            FindingKind::NotDrained(why) => {
+                format!("{who} did not drain and {is} still billed{cost}, because {why}")
+            }
+            FindingKind::PartlyCreated => {
+                format!("{who} {is} only partly created and {is} being billed{cost}")
+            }
+            FindingKind::PartlyRemoved => {
+                format!("{who} {is} only partly removed and {is} still billed{cost}")
+            }
             FindingKind::ForeignOperationTag { .. } => {
                 let (has, it) = (self.number("has", "have"), self.number("it", "them"));
                 format!("{who} {has} the tag of an operation, but dropscale did not create {it}")
             }
-            FindingKind::FailsCheck => format!("{who} {} `clone.check`", self.number("fails", "fail")),
+            FindingKind::FailsCheck => {
+                format!("{who} {} `clone.check`", self.number("fails", "fail"))
+            }
             FindingKind::Off => format!("{who} {is} off and still billed{cost}"),
             FindingKind::NeverActive => format!("{who} {is} still not active{cost}"),
             FindingKind::Detached | FindingKind::DetachedTogether => {
@@ -164,8 +213,12 @@ impl FindingGroup<'_> {
             FindingKind::NoMetrics { silent_for: Some(time) } if self.0.len() == 1 => {
                 format!("{who} has sent no metrics for {}", format_duration(*time))
             }
-            FindingKind::NoMetrics { .. } => format!("{who} {} no metrics", self.number("sends", "send")),
-            FindingKind::Guest => format!("{who} {was} not created by dropscale and will not be changed{cost}"),
+            FindingKind::NoMetrics { .. } => {
+                format!("{who} {} no metrics", self.number("sends", "send"))
+            }
+            FindingKind::Guest => {
+                format!("{who} {was} not created by dropscale and will not be changed{cost}")
+            }
             // `what` describes the findings about the whole cluster.
             _ => who,
         }
@@ -177,48 +230,69 @@ impl FindingGroup<'_> {
             FindingKind::Problem(problem) => problem.consequence(),
             FindingKind::Release(found) => found.consequence(),
             FindingKind::DetachedTogether => {
-                "They get no requests. Terraform does this with `droplet_ids`, but not with `droplet_tag`."
+                "They get no requests. Terraform does this with `droplet_ids`, but not with \
+                 `droplet_tag`."
             }
-            FindingKind::TooManyDroplets { .. } => "Autoscaling removes clones until the maximum is reached.",
+            FindingKind::TooManyDroplets { .. } => {
+                "Autoscaling removes clones until the maximum is reached."
+            }
             FindingKind::MassFailure(_) => "Autoscaling removes nothing until it passes.",
-            FindingKind::NoLiveSamples { .. } => "Scaling by the metrics of DigitalOcean continues.",
+            FindingKind::NoLiveSamples { .. } => {
+                "Scaling by the metrics of DigitalOcean continues."
+            }
             FindingKind::ServerErrors { .. } => "Requests of users fail.",
             FindingKind::DiskFull { .. } => "Writing will fail soon.",
             FindingKind::LeftOut => "The reboot or the command may have run, and is not repeated.",
             FindingKind::DuplicateName { .. } => "Commands need an ID to tell them apart.",
-            FindingKind::DropletsOutsideCluster { .. } => "They get requests, but are neither counted nor measured.",
-            FindingKind::FirewallGap { protects_serving: true, .. } => "A clone still runs while its connections end.",
-            FindingKind::FirewallGap { .. } => "Everything that listens on a clone can be reached from the internet.",
+            FindingKind::DropletsOutsideCluster { .. } => {
+                "They get requests, but are neither counted nor measured."
+            }
+            FindingKind::FirewallGap { protects_serving: true, .. } => {
+                "A clone still runs while its connections end."
+            }
+            FindingKind::FirewallGap { .. } => {
+                "Everything that listens on a clone can be reached from the internet."
+            }
             FindingKind::FutureMarker { .. } | FindingKind::InvalidBackoff { .. } => {
                 "A machine that manages this cluster has a wrong clock."
             }
             FindingKind::BeingCreated { .. } => {
-                "Restoring a large snapshot takes up to half an hour. Autoscaling or the next command will continue."
+                "Restoring a large snapshot takes up to half an hour. Autoscaling or the next \
+                 command will continue."
             }
-            FindingKind::PartlyCreated | FindingKind::PartlyRemoved => "An operation was interrupted.",
+            FindingKind::PartlyCreated | FindingKind::PartlyRemoved => {
+                "An operation was interrupted."
+            }
             FindingKind::Finishing { .. } | FindingKind::Drained => {
                 "Autoscaling or `dropscale doctor --fix` continues the removal."
             }
             FindingKind::NotDrained(StuckDrain::Fails) => {
-                "Autoscaling removes no other clone meanwhile, unless a single clone is stuck and also fails `clone.check`. \
-                 `dropscale doctor --fix` shows the error."
+                "Autoscaling removes no other clone meanwhile, unless a single clone is stuck and \
+                 also fails `clone.check`. `dropscale doctor --fix` shows the error."
             }
             FindingKind::NotDrained(StuckDrain::TimedOut) => {
-                "Autoscaling removes no other clone meanwhile, unless a single clone is stuck and also fails `clone.check`."
+                "Autoscaling removes no other clone meanwhile, unless a single clone is stuck and \
+                 also fails `clone.check`."
             }
             FindingKind::NotDrained(_) => "Autoscaling removes no other clone meanwhile.",
             FindingKind::ForeignOperationTag { .. } => "dropscale ignores the tag.",
-            FindingKind::Off | FindingKind::NeverActive | FindingKind::Detached | FindingKind::Unhealthy => {
+            FindingKind::Off
+            | FindingKind::NeverActive
+            | FindingKind::Detached
+            | FindingKind::Unhealthy => {
                 self.number("It gets no requests.", "They get no requests.")
             }
             FindingKind::TakenOut if self.0[0].command.is_none() => {
-                "A base droplet must not be deleted. Once it is corrected, `dropscale deploy` lets it return."
+                "A base droplet must not be deleted. Once it is corrected, `dropscale deploy` lets \
+                 it return."
             }
             FindingKind::TakenOut => {
                 self.number("Autoscaling does not remove it.", "Autoscaling does not remove them.")
             }
             FindingKind::BaseNotReplaced => "It may run another version than the clones.",
-            FindingKind::Untagged { .. } => "Droplets without the tag get requests, but do not count as serving.",
+            FindingKind::Untagged { .. } => {
+                "Droplets without the tag get requests, but do not count as serving."
+            }
             FindingKind::NoMetrics { .. } => "Missing data prevents scaling down.",
             _ => "",
         }
@@ -236,52 +310,70 @@ impl FindingGroup<'_> {
         }
     }
 
-    /// Describes what to do, without the commands to run on the droplet itself. They do not fit a line.
+    /// Describes what to do, without the commands to run on the droplet itself. They do not fit a
+    /// line.
     fn short_solution(&self) -> String {
         let them = self.number("it", "them");
         match &self.0[0].kind {
             kind if kind.is_out_of_service() && self.0[0].command.is_none() => {
                 let runs = self.number("it runs", "they run");
-                self.or_remove(&format!("leave {them} out of service while {runs} a version that is not in use"))
+                self.or_remove(&format!(
+                    "leave {them} out of service while {runs} a version that is not in use"
+                ))
             }
             FindingKind::Problem(problem) => problem.solution(),
             FindingKind::Release(found) => found.solution(),
-            FindingKind::DetachedTogether => "put them back with `dropscale attach --all`".to_owned(),
+            FindingKind::DetachedTogether => {
+                "put them back with `dropscale attach --all`".to_owned()
+            }
             FindingKind::TooManyDroplets { count, .. } => {
                 format!("to keep them, set `max = {count}` in the configuration")
             }
             FindingKind::NotDrained(StuckDrain::Kept) => {
                 self.with_command("start the workers again, and end the removal")
             }
-            FindingKind::NotDrained(_) => self
-                .with_command(&format!("check the command and the jobs, or give the jobs up by powering {them} off")),
+            FindingKind::NotDrained(_) => self.with_command(&format!(
+                "check the command and the jobs, or give the jobs up by powering {them} off"
+            )),
             FindingKind::MassFailure(_) if self.0[0].command.is_none() => {
-                "correct `clone.check`, or the droplets. If all fail, a new clone included, only a metric adds more"
+                "correct `clone.check`, or the droplets. If all fail, a new clone included, only a \
+                 metric adds more"
                     .to_owned()
             }
-            FindingKind::MassFailure(_) => "correct the load balancer's settings, or the servers".to_owned(),
-            FindingKind::DuplicateName { .. } => {
-                "rename all but one with `doctl compute droplet-action rename ID --droplet-name NAME`".to_owned()
+            FindingKind::MassFailure(_) => {
+                "correct the load balancer's settings, or the servers".to_owned()
             }
-            FindingKind::DropletsOutsideCluster { .. } => self.with_command("detach them, or tag them"),
+            FindingKind::DuplicateName { .. } => "rename all but one with `doctl compute \
+                                                  droplet-action rename ID --droplet-name NAME`"
+                .to_owned(),
+            FindingKind::DropletsOutsideCluster { .. } => {
+                self.with_command("detach them, or tag them")
+            }
             FindingKind::FirewallGap { .. } => self.with_command("attach it to their tag"),
             FindingKind::FutureMarker { .. } | FindingKind::InvalidBackoff { .. } => {
-                "run `sudo timedatectl set-ntp true` on the machine that wrote it, then `dropscale doctor --fix`"
+                "run `sudo timedatectl set-ntp true` on the machine that wrote it, then `dropscale \
+                 doctor --fix`"
                     .to_owned()
             }
             FindingKind::NobodyScales { has_stopped: true, .. } => {
                 "to scale automatically, run `dropscale auto --watch`".to_owned()
             }
-            FindingKind::NobodyScales { host, .. } => format!("check `dropscale auto --watch` on {host}"),
+            FindingKind::NobodyScales { host, .. } => {
+                format!("check `dropscale auto --watch` on {host}")
+            }
             FindingKind::ServerErrors { released: Some(_), .. } => {
                 "to roll back, run `dropscale deploy --undo`".to_owned()
             }
             FindingKind::ServerErrors { .. } => "find the cause with `dropscale logs`".to_owned(),
             FindingKind::DiskFull { .. } => self.with_command("free some space"),
             FindingKind::LeftOut => format!("run `dropscale doctor --fix` to put {them} back"),
-            FindingKind::OtherLimits { .. } => "use the same `min` and `max` on both machines".to_owned(),
+            FindingKind::OtherLimits { .. } => {
+                "use the same `min` and `max` on both machines".to_owned()
+            }
             FindingKind::Paused { .. } => "run `dropscale resume` to end the pause".to_owned(),
-            FindingKind::TemporaryLimits { .. } => "run `dropscale limits --end` to end them now".to_owned(),
+            FindingKind::TemporaryLimits { .. } => {
+                "run `dropscale limits --end` to end them now".to_owned()
+            }
             FindingKind::PartlyCreated | FindingKind::PartlyRemoved => {
                 format!("run `dropscale doctor --fix` to finish or remove {them}")
             }
@@ -290,19 +382,36 @@ impl FindingGroup<'_> {
             FindingKind::NeverActive => {
                 self.or_remove(&format!("check {them} at https://cloud.digitalocean.com/droplets"))
             }
-            FindingKind::Detached => self.or_remove(&self.with_command(&format!("put {them} back"))),
+            FindingKind::Detached => {
+                self.or_remove(&self.with_command(&format!("put {them} back")))
+            }
             FindingKind::Outdated => {
-                format!("run `{}` to replace {them}", self.0[0].command.as_deref().unwrap_or("dropscale deploy"))
+                format!(
+                    "run `{}` to replace {them}",
+                    self.0[0].command.as_deref().unwrap_or("dropscale deploy")
+                )
             }
             FindingKind::TakenOut => self.with_command(&format!("put {them} back")),
-            FindingKind::BaseNotReplaced if self.0[0].command.is_none() => "update it by hand".to_owned(),
+            FindingKind::BaseNotReplaced if self.0[0].command.is_none() => {
+                "update it by hand".to_owned()
+            }
             FindingKind::BaseNotReplaced => self.with_command("let a clone take its place"),
             FindingKind::Untagged { .. } => self.with_command("add the tag"),
-            FindingKind::NoLiveSamples { .. } => "check that `dropscale top` works for this user".to_owned(),
-            FindingKind::FailsCheck => self.or_remove(&format!("check {them} with `dropscale ssh`")),
-            FindingKind::Unhealthy => self.or_remove(self.number("check its server", "check their servers")),
-            FindingKind::NoMetrics { silent_for: Some(_) } => format!("restart the metrics agent on {them}"),
-            FindingKind::NoMetrics { silent_for: None } => format!("install the metrics agent on {them}"),
+            FindingKind::NoLiveSamples { .. } => {
+                "check that `dropscale top` works for this user".to_owned()
+            }
+            FindingKind::FailsCheck => {
+                self.or_remove(&format!("check {them} with `dropscale ssh`"))
+            }
+            FindingKind::Unhealthy => {
+                self.or_remove(self.number("check its server", "check their servers"))
+            }
+            FindingKind::NoMetrics { silent_for: Some(_) } => {
+                format!("restart the metrics agent on {them}")
+            }
+            FindingKind::NoMetrics { silent_for: None } => {
+                format!("install the metrics agent on {them}")
+            }
             FindingKind::Guest => self.with_command(&format!("let dropscale manage {them}")),
             _ => String::new(),
         }
@@ -318,7 +427,9 @@ impl FindingGroup<'_> {
         match &self.0[..] {
             [first, ..] if !first.is_removable => solution.to_owned(),
             [only] => {
-                let clone = only.droplet.map_or_else(|| only.name.clone(), |id| advice::name_or_id(&only.name, id));
+                let clone = only
+                    .droplet
+                    .map_or_else(|| only.name.clone(), |id| advice::name_or_id(&only.name, id));
                 format!("{solution}, or remove it with `{}`", advice::command(["down", &clone]))
             }
             _ => format!("{solution}, or remove them"),
@@ -333,7 +444,11 @@ impl FindingGroup<'_> {
     fn cost(&self) -> String {
         let known: Vec<f64> = self.0.iter().filter_map(|finding| finding.price).collect();
         let at_least = if known.len() < self.0.len() { "at least " } else { "" };
-        if known.is_empty() { String::new() } else { format!(" ({at_least}{}/mo)", dollars(known.iter().sum())) }
+        if known.is_empty() {
+            String::new()
+        } else {
+            format!(" ({at_least}{}/mo)", dollars(known.iter().sum()))
+        }
     }
 }
 
@@ -347,7 +462,11 @@ mod tests {
     fn findings(kind: &FindingKind, droplets: std::ops::RangeInclusive<u64>) -> Vec<Finding> {
         let finding = |id| Finding {
             command: kind.is_out_of_service().then(|| "on".to_owned()),
-            ..Finding::for_droplet(kind.clone(), &Droplet::example(id, &format!("web{id:03}")), true)
+            ..Finding::for_droplet(
+                kind.clone(),
+                &Droplet::example(id, &format!("web{id:03}")),
+                true,
+            )
         };
         droplets.map(finding).collect()
     }
@@ -360,17 +479,21 @@ mod tests {
         assert_eq!(
             texts,
             [
-                "1000 droplets (web001, web002 … web1000) are off and still billed ($12000/mo): power them on, starting \
-                 with `on`, or remove them",
+                "1000 droplets (web001, web002 … web1000) are off and still billed ($12000/mo): \
+                 power them on, starting with `on`, or remove them",
                 "web1001 sends no metrics: install the metrics agent on it",
             ]
         );
-        let command = |finding: Finding| Finding { command: Some(format!("adopt {}", finding.name)), ..finding };
-        let guests: Vec<Finding> = findings(&FindingKind::Guest, 4..=5).into_iter().map(command).collect();
+        let command = |finding: Finding| Finding {
+            command: Some(format!("adopt {}", finding.name)),
+            ..finding
+        };
+        let guests: Vec<Finding> =
+            findings(&FindingKind::Guest, 4..=5).into_iter().map(command).collect();
         assert_eq!(
             group_findings(&guests)[0].text(),
-            "2 droplets (web004, web005) were not created by dropscale and will not be changed ($24/mo): \
-             let dropscale manage them, starting with `adopt web004`"
+            "2 droplets (web004, web005) were not created by dropscale and will not be changed \
+             ($24/mo): let dropscale manage them, starting with `adopt web004`"
         );
     }
 
@@ -383,20 +506,26 @@ mod tests {
             texts,
             [
                 "web001 is off and still billed ($12/mo): power it on with `on`",
-                "2 droplets (web002, web003) are off and still billed ($24/mo): power them on, starting with `on`, or remove them",
+                "2 droplets (web002, web003) are off and still billed ($24/mo): power them on, \
+                 starting with `on`, or remove them",
             ]
         );
     }
 
     #[test]
     fn a_finding_is_recognised_when_its_numbers_change() {
-        let silent = |minutes: u64| FindingKind::NoMetrics { silent_for: Some(Duration::from_secs(minutes * 60)) };
+        let silent = |minutes: u64| FindingKind::NoMetrics {
+            silent_for: Some(Duration::from_secs(minutes * 60)),
+        };
         let [first, later, other] = [(silent(12), 1), (silent(13), 1), (silent(12), 2)]
             .map(|(kind, id)| findings(&kind, id..=id).remove(0).key());
         assert_eq!(first, later);
         assert_ne!(first, other);
         let unread = |source: &str| {
-            let problem = Problem::MetricsUnread { sources: vec![source.to_owned()], error: source.to_owned() };
+            let problem = Problem::MetricsUnread {
+                sources: vec![source.to_owned()],
+                error: source.to_owned(),
+            };
             Finding::for_cluster(FindingKind::Problem(problem)).key()
         };
         assert_eq!(unread("web001"), unread("web002"));

@@ -1,4 +1,5 @@
-//! The result of a decision, with every reason. The screen, `status`, `auto` and the journal all show this value.
+//! The result of a decision, with every reason. The screen, `status`, `auto` and the journal all
+//! show this value.
 
 use std::fmt;
 use std::time::Duration;
@@ -105,9 +106,14 @@ impl Rule {
         self.compare(self.down, side, format)
     }
 
-    fn compare(&self, threshold: Option<f64>, side: &str, format: impl Fn(Metric, f64) -> String) -> String {
-        let [value, threshold] =
-            [self.value, threshold].map(|v| v.map_or_else(|| "unknown".to_owned(), |v| format(self.metric, v)));
+    fn compare(
+        &self,
+        threshold: Option<f64>,
+        side: &str,
+        format: impl Fn(Metric, f64) -> String,
+    ) -> String {
+        let [value, threshold] = [self.value, threshold]
+            .map(|v| v.map_or_else(|| "unknown".to_owned(), |v| format(self.metric, v)));
         // The two can look the same after rounding.
         let just = if value == threshold && !side.starts_with("not") { "just " } else { "" };
         format!("{} {value} is {just}{side} {threshold}", self.metric.title())
@@ -119,7 +125,8 @@ impl Rule {
 pub struct Projected {
     /// The expected mean.
     pub value: f64,
-    /// Returns true if it is so close to the scale-up threshold that the removal would soon be undone.
+    /// Returns true if it is so close to the scale-up threshold that the removal would soon be
+    /// undone.
     pub too_busy: bool,
 }
 
@@ -150,8 +157,8 @@ pub struct Need {
 }
 
 impl Need {
-    /// Says why a metric that is above its target adds no droplet now. `None` if it is not above its target, or if the number
-    /// of droplets can be calculated.
+    /// Says why a metric that is above its target adds no droplet now. `None` if it is not above
+    /// its target, or if the number of droplets can be calculated.
     pub fn explain_patience(&self) -> Option<&'static str> {
         let is_busy = super::stepwise::applies_to(self.metric) && self.value > self.target;
         is_busy.then_some(match self.droplets {
@@ -162,8 +169,8 @@ impl Need {
         })
     }
 
-    /// Returns the value below which the metric must stay until a droplet is removed. `None` if the number of droplets can be
-    /// calculated instead.
+    /// Returns the value below which the metric must stay until a droplet is removed. `None` if the
+    /// number of droplets can be calculated instead.
     pub fn calm_below(&self) -> Option<f64> {
         super::stepwise::calm_below(self.metric, self.target)
     }
@@ -271,7 +278,8 @@ pub struct Decision {
     pub forecast: Option<Forecast>,
     /// How many droplets serve or soon will.
     pub current: usize,
-    /// What `current` should become with this decision. It respects the limits and the largest step.
+    /// What `current` should become with this decision. It respects the limits and the largest
+    /// step.
     pub desired: usize,
     /// How many droplets the cluster has.
     pub count: usize,
@@ -288,7 +296,11 @@ impl Decision {
     /// How many droplets to add or remove now.
     pub fn change(&self) -> usize {
         // Removing a clone that does not serve changes nothing else.
-        if self.action == ScalingAction::NoChange { 0 } else { self.desired.abs_diff(self.current).max(1) }
+        if self.action == ScalingAction::NoChange {
+            0
+        } else {
+            self.desired.abs_diff(self.current).max(1)
+        }
     }
 
     /// The reason in a few characters, for a scaling record.
@@ -296,7 +308,11 @@ impl Decision {
         match &self.reason {
             Reason::Target { need } => {
                 let need = self.named_need(need);
-                RecordedReason::Target(need.metric, need.expected(self).unwrap_or(need.value), need.target)
+                RecordedReason::Target(
+                    need.metric,
+                    need.expected(self).unwrap_or(need.value),
+                    need.target,
+                )
             }
             Reason::Busy { metrics } => {
                 let rule = self.rules.iter().find(|rule| metrics.contains(&rule.metric));

@@ -4,46 +4,80 @@ use jiff::Timestamp;
 
 use super::target::TargetRecommendation;
 use super::{Policy, Projected, Rule, Thresholds, Vote};
-use crate::model::cluster::{Busy, Estimate, Member, Metric, Observation, Projection, Reading, Scope};
+use crate::model::cluster::{
+    Busy, Estimate, Member, Metric, Observation, Projection, Reading, Scope,
+};
 
 /// How far the expected mean must stay from the scale-up threshold for a droplet to be removed.
 const PROJECTION_MARGIN: f64 = 0.1;
 
 /// A member's reading of a metric, unless it is too old.
-pub(super) fn fresh_reading(member: &Member, metric: Metric, now: Timestamp, policy: &Policy) -> Option<Reading> {
+pub(super) fn fresh_reading(
+    member: &Member,
+    metric: Metric,
+    now: Timestamp,
+    policy: &Policy,
+) -> Option<Reading> {
     member.readings.get(&metric).copied().filter(|reading| reading.age(now) <= policy.stale_after)
 }
 
-pub(super) fn compare_with_thresholds(metric: Metric, observation: &Observation, policy: &Policy) -> Rule {
+pub(super) fn compare_with_thresholds(
+    metric: Metric,
+    observation: &Observation,
+    policy: &Policy,
+) -> Rule {
     let now = observation.at;
     let population = observation.serving().count();
     let up = policy.scale_up.get(&metric).copied();
     let down = policy.scale_down.get(&metric).copied();
     let (estimate, at, known, serving) = match metric.scope() {
         Scope::Droplet => {
-            let read: Vec<&Member> = observation.serving().filter(|member| member.is_sampled).collect();
-            let readings: Vec<Reading> =
-                read.iter().filter_map(|member| fresh_reading(member, metric, now, policy)).collect();
+            let read: Vec<&Member> =
+                observation.serving().filter(|member| member.is_sampled).collect();
+            let readings: Vec<Reading> = read
+                .iter()
+                .filter_map(|member| fresh_reading(member, metric, now, policy))
+                .collect();
             let values: Vec<f64> = readings.iter().map(|reading| reading.value).collect();
             // Failed readings are no reason for a margin: they prevent scaling down.
-            let estimate = Estimate::from_sample(&values, if read.len() < population { population } else { 0 });
+            let estimate = Estimate::from_sample(
+                &values,
+                if read.len() < population { population } else { 0 },
+            );
             (estimate, readings.iter().map(|r| r.at).min(), readings.len(), read.len())
         }
         Scope::LoadBalancer | Scope::Own => {
-            let reading = observation.cluster_readings.get(&metric).filter(|r| r.age(now) <= policy.stale_after);
+            let reading = observation
+                .cluster_readings
+                .get(&metric)
+                .filter(|r| r.age(now) <= policy.stale_after);
             let known = if reading.is_some() { population } else { 0 };
             (reading.map(|r| Estimate::exact(r.value)), reading.map(|r| r.at), known, population)
         }
     };
     let value = estimate.map(|estimate| estimate.value);
     let is_ignored = up.is_some_and(|up| is_unreachable(metric, up, observation));
-    let vote = if is_ignored { Vote::Ignored } else { vote(metric, estimate, (known, serving), up, down) };
+    let vote =
+        if is_ignored { Vote::Ignored } else { vote(metric, estimate, (known, serving), up, down) };
     let projected = match (value, up) {
         (Some(value), Some(up)) if !is_ignored => project(metric, value, up, observation),
         _ => None,
     };
     let margin = estimate.map_or(0.0, |estimate| estimate.margin);
-    Rule { metric, value, margin, at, known, serving, target: None, need: None, up, down, vote, projected }
+    Rule {
+        metric,
+        value,
+        margin,
+        at,
+        known,
+        serving,
+        target: None,
+        need: None,
+        up,
+        down,
+        vote,
+        projected,
+    }
 }
 
 pub(super) fn compare_with_target(
@@ -54,7 +88,8 @@ pub(super) fn compare_with_target(
     observation: &Observation,
     policy: &Policy,
 ) -> Rule {
-    let without_thresholds = Policy { scale_up: Thresholds::new(), scale_down: Thresholds::new(), ..policy.clone() };
+    let without_thresholds =
+        Policy { scale_up: Thresholds::new(), scale_down: Thresholds::new(), ..policy.clone() };
     let need = tracked.needs.iter().find(|need| need.metric == metric);
     let vote = match need {
         Some(need) if need.droplets > current => Vote::Up,
@@ -81,7 +116,9 @@ fn vote(
     down: Option<f64>,
 ) -> Vote {
     // At least half of the serving droplets must have data.
-    let Some(mean) = estimate.filter(|_| serving > 0 && known * 2 >= serving) else { return Vote::Unknown };
+    let Some(mean) = estimate.filter(|_| serving > 0 && known * 2 >= serving) else {
+        return Vote::Unknown;
+    };
     let (calmest, busiest) = match metric.busy() {
         Busy::High => (mean.value - mean.margin, mean.value + mean.margin),
         Busy::Low => (mean.value + mean.margin, mean.value - mean.margin),
@@ -99,7 +136,8 @@ fn vote(
 
 /// Returns true if even an idle droplet would cross this scale-up threshold.
 fn is_unreachable(metric: Metric, up: f64, observation: &Observation) -> bool {
-    metric == Metric::FreeMemory && observation.serving().any(|m| up >= m.droplet.size.idle_free_memory_mb())
+    metric == Metric::FreeMemory
+        && observation.serving().any(|m| up >= m.droplet.size.idle_free_memory_mb())
 }
 
 /// Returns true if this metric is only busy until the clones that are being created serve.
@@ -112,14 +150,21 @@ pub(super) fn will_be_relieved(rule: &Rule, observation: &Observation) -> bool {
             .is_none_or(|value| !rule.metric.is_busier(value, up))
 }
 
-/// Calculates the mean of a metric if this many droplets shared the load. `None` if it does not depend on their number.
-fn mean_with(droplets: usize, metric: Metric, value: f64, observation: &Observation) -> Option<f64> {
+/// Calculates the mean of a metric if this many droplets shared the load. `None` if it does not
+/// depend on their number.
+fn mean_with(
+    droplets: usize,
+    metric: Metric,
+    value: f64,
+    observation: &Observation,
+) -> Option<f64> {
     let serving = observation.serving().count() as f64;
     let growth = serving / droplets as f64;
     match metric.projection() {
         Projection::Shared => Some(value * growth),
         Projection::Remaining => {
-            let total = observation.serving().map(|m| m.droplet.size.memory_mb()).sum::<f64>() / serving;
+            let total =
+                observation.serving().map(|m| m.droplet.size.memory_mb()).sum::<f64>() / serving;
             Some(total - (total - value) * growth)
         }
         Projection::None => None,

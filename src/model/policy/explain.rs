@@ -1,5 +1,5 @@
-//! The sentence of a decision, for the screen, `status`, the log and notifications. It starts with the change and its cause, and fits
-//! one line: `8 → 7: requests fell to 144/s, CPU 25%`.
+//! The sentence of a decision, for the screen, `status`, the log and notifications. It starts with
+//! the change and its cause, and fits one line: `8 → 7: requests fell to 144/s, CPU 25%`.
 
 use std::fmt;
 
@@ -9,8 +9,8 @@ use super::refusal::titles;
 use super::target::round_up;
 use super::{Decision, Reason, Refusal, Rule, ScalingAction, Vote, stepwise};
 use crate::model::cluster::{
-    Absence, Health, Loss, Member, Metric, Observation, RecordedReason, Role, Stage, elapsed, format_duration,
-    format_time_left, short_list,
+    Absence, Health, Loss, Member, Metric, Observation, RecordedReason, Role, Stage, elapsed,
+    format_duration, format_time_left, short_list,
 };
 use crate::util::text::{fit, fit_name};
 
@@ -22,7 +22,8 @@ pub(super) const NAME_WIDTH: usize = 24;
 /// What a decision changes and why, in words and for its scaling record.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Explanation {
-    /// The numbers of droplets before and after. As in a scaling record, they include droplets that do not serve.
+    /// The numbers of droplets before and after. As in a scaling record, they include droplets that
+    /// do not serve.
     counts: [usize; 2],
     pub cause: String,
     pub recorded: RecordedReason,
@@ -39,7 +40,9 @@ impl fmt::Display for Explanation {
 
 /// Returns the first text that fits, or else the start of the last one.
 pub(super) fn first_fitting<const N: usize>(texts: [String; N]) -> String {
-    let text = texts.into_iter().reduce(|text, next| if text.width() <= CAUSE_WIDTH { text } else { next });
+    let text = texts
+        .into_iter()
+        .reduce(|text, next| if text.width() <= CAUSE_WIDTH { text } else { next });
     text.map(|text| fit(&text, CAUSE_WIDTH)).unwrap_or_default()
 }
 
@@ -54,11 +57,17 @@ impl Decision {
         self.cause(None, &format)
     }
 
-    /// With the observation, the cause can be a change of the traffic, or a droplet that has stopped serving.
+    /// With the observation, the cause can be a change of the traffic, or a droplet that has
+    /// stopped serving.
     pub(crate) fn explain(&self, observation: Option<&Observation>) -> Explanation {
-        let leaving = observation.map_or(0, |seen| seen.members.iter().filter(|it| it.is_draining()).count());
+        let leaving =
+            observation.map_or(0, |seen| seen.members.iter().filter(|it| it.is_draining()).count());
         let (from, change) = (self.count.saturating_sub(leaving), self.change());
-        let to = if self.action == ScalingAction::Up { from + change } else { from.saturating_sub(change) };
+        let to = if self.action == ScalingAction::Up {
+            from + change
+        } else {
+            from.saturating_sub(change)
+        };
         let (cause, recorded) = match observation.and_then(|seen| self.explain_loss(seen)) {
             Some(explained) => explained,
             None => (self.cause(observation, &Metric::format), self.logged_reason()),
@@ -66,22 +75,32 @@ impl Decision {
         Explanation { counts: [from, to], cause, recorded }
     }
 
-    fn cause(&self, observation: Option<&Observation>, format: &dyn Fn(Metric, f64) -> String) -> String {
+    fn cause(
+        &self,
+        observation: Option<&Observation>,
+        format: &dyn Fn(Metric, f64) -> String,
+    ) -> String {
         let list = |is_named: &dyn Fn(&Rule) -> bool, explain: &dyn Fn(&Rule) -> String| {
             let texts = self.rules.iter().filter(|rule| is_named(rule)).map(explain);
-            texts.reduce(|all, next| first_fitting([format!("{all}, {next}"), all])).unwrap_or_default()
+            texts
+                .reduce(|all, next| first_fitting([format!("{all}, {next}"), all]))
+                .unwrap_or_default()
         };
         match &self.reason {
-            Reason::Busy { metrics } => list(&|rule| metrics.contains(&rule.metric), &|rule| rule.explain_busy(format)),
-            Reason::Calm => list(&|rule| rule.vote == Vote::Down, &|rule| rule.explain_calm(format)),
+            Reason::Busy { metrics } => {
+                list(&|rule| metrics.contains(&rule.metric), &|rule| rule.explain_busy(format))
+            }
+            Reason::Calm => {
+                list(&|rule| rule.vote == Vote::Down, &|rule| rule.explain_calm(format))
+            }
             Reason::Between => "all metrics are between their thresholds".to_owned(),
             Reason::NotAllCalm { others, .. } => {
                 list(&|rule| others.contains(&rule.metric), &|rule| rule.explain_not_calm(format))
             }
             Reason::Target { need } => self.named_need(need).explain(self, observation),
-            Reason::Forecast { forecast } => {
-                forecast.explain_growth().unwrap_or_else(|| format!("the forecast needs {}", forecast.droplets))
-            }
+            Reason::Forecast { forecast } => forecast
+                .explain_growth()
+                .unwrap_or_else(|| format!("the forecast needs {}", forecast.droplets)),
             Reason::Surge { surge } if surge.droplets > self.desired => {
                 format!("{surge}, needs {} droplets", surge.droplets)
             }
@@ -89,8 +108,12 @@ impl Decision {
             Reason::BelowMinimum { min } if self.desired > *min => {
                 format!("the load needs more than the minimum of {min}")
             }
-            Reason::BelowMinimum { min } => format!("fewer droplets are serving than the minimum of {min}"),
-            Reason::AboveMaximum { max } => format!("there are more droplets than the maximum of {max}"),
+            Reason::BelowMinimum { min } => {
+                format!("fewer droplets are serving than the minimum of {min}")
+            }
+            Reason::AboveMaximum { max } => {
+                format!("there are more droplets than the maximum of {max}")
+            }
             Reason::Unhealthy { name, failing_for, .. } => {
                 format!(
                     "{} has failed its health check for {}",
@@ -100,7 +123,10 @@ impl Decision {
             }
             Reason::Unknown { metrics, droplets } => explain_missing_data(metrics, droplets),
             Reason::WaitingForSamples { metrics, until } => {
-                let waiting = format!("waiting up to {} for new samples", format_time_left(elapsed(self.at, *until)));
+                let waiting = format!(
+                    "waiting up to {} for new samples",
+                    format_time_left(elapsed(self.at, *until))
+                );
                 first_fitting([format!("{waiting} of {}", titles(metrics)), waiting])
             }
             Reason::NoThresholds => "no thresholds are set".to_owned(),
@@ -121,14 +147,19 @@ impl Decision {
         };
         // One that has been off for long does not explain a higher load.
         let is_cause = |loss: &Loss| is_load_same || *loss == Loss::Failed;
-        let missing = observation.members.iter().filter_map(|member| Some((member, loss(member).filter(is_cause)?)));
+        let missing = observation
+            .members
+            .iter()
+            .filter_map(|member| Some((member, loss(member).filter(is_cause)?)));
         let missing: Vec<(&Member, Loss)> = missing.collect();
         let (_, loss) = *missing.first()?;
         if self.wanted != ScalingAction::Up || needed > self.current + missing.len() {
             return None;
         }
-        let loss = if missing.iter().all(|(_, other)| *other == loss) { loss } else { Loss::Various };
-        let names: Vec<&str> = missing.iter().map(|(member, _)| member.droplet.name.as_str()).collect();
+        let loss =
+            if missing.iter().all(|(_, other)| *other == loss) { loss } else { Loss::Various };
+        let names: Vec<&str> =
+            missing.iter().map(|(member, _)| member.droplet.name.as_str()).collect();
         let recorded = RecordedReason::loss(&names, loss);
         Some((first_fitting([format!("{recorded}, {effect}"), recorded.to_string()]), recorded))
     }
@@ -143,7 +174,9 @@ impl Decision {
         match self.explain_refusals() {
             // What prevents the action comes first, because narrow screens cut off the end.
             Some(refusals) => format!("{refusals} (would {}: {})", self.wanted, explanation.cause),
-            None if self.action == ScalingAction::NoChange => format!("{}: {}", self.action, explanation.cause),
+            None if self.action == ScalingAction::NoChange => {
+                format!("{}: {}", self.action, explanation.cause)
+            }
             None => explanation.to_string(),
         }
     }
@@ -172,7 +205,8 @@ fn loss(member: &Member) -> Option<Loss> {
 }
 
 fn explain_missing_data(metrics: &[Metric], droplets: &[String]) -> String {
-    let (metrics, names) = (titles(metrics), short_list(droplets, |name| fit_name(name, NAME_WIDTH)));
+    let (metrics, names) =
+        (titles(metrics), short_list(droplets, |name| fit_name(name, NAME_WIDTH)));
     if droplets.is_empty() {
         return first_fitting([format!("no data for {metrics}")]);
     }

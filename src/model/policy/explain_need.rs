@@ -1,4 +1,5 @@
-//! The words and numbers for a metric with a target. Sentences, tables and charts all take its value from here.
+//! The words and numbers for a metric with a target. Sentences, tables and charts all take its
+//! value from here.
 
 use super::explain::{NAME_WIDTH, first_fitting};
 use super::forecast::planned_limit;
@@ -43,30 +44,38 @@ impl Need {
         !stepwise::applies_to(self.metric)
     }
 
-    /// Returns the mean for the droplets that serve now, if their number has changed since the sample.
+    /// Returns the mean for the droplets that serve now, if their number has changed since the
+    /// sample.
     pub(crate) fn expected(&self, decision: &Decision) -> Option<f64> {
         let (metric, serving) = (self.metric, decision.serving as f64);
-        let has_changed = self.is_shared() && serving > 0.0 && (self.serving - serving).abs() > 0.01;
-        let value = has_changed.then(|| self.value * hidden_load(metric, self.value) * self.serving / serving)?;
+        let has_changed =
+            self.is_shared() && serving > 0.0 && (self.serving - serving).abs() > 0.01;
+        let value = has_changed
+            .then(|| self.value * hidden_load(metric, self.value) * self.serving / serving)?;
         let value = if metric == Metric::Cpu { value.min(100.0) } else { value };
         (metric.format(value) != metric.format(self.value)).then_some(value)
     }
 
     /// Returns the droplets for the newest sample alone: without peaks, growth or patience.
     pub(crate) fn plain_count(&self) -> usize {
-        let by_target = || self.value * hidden_load(self.metric, self.value) * self.serving / self.target;
+        let by_target =
+            || self.value * hidden_load(self.metric, self.value) * self.serving / self.target;
         round_up(self.forecast.map_or_else(by_target, |forecast| forecast.work))
     }
 
-    /// Returns the mean that droplets are planned for. With a full forecast, it is above the target.
+    /// Returns the mean that droplets are planned for. With a full forecast, it is above the
+    /// target.
     pub(crate) fn limit(&self) -> f64 {
         if self.forecast.is_some() { planned_limit(self.metric, self.target) } else { self.target }
     }
 
-    /// Estimates the mean from which another droplet is needed. Peaks and the usual growth lower it.
+    /// Estimates the mean from which another droplet is needed. Peaks and the usual growth lower
+    /// it.
     pub(crate) fn ceiling(&self) -> f64 {
-        let by_peak = |peak: f64| (peak / self.value.max(f64::MIN_POSITIVE)).min(2.0) / PEAK_ALLOWANCE;
-        let reserve = self.forecast.map(|forecast| 1.0 + forecast.growth).or(self.peak.map(by_peak));
+        let by_peak =
+            |peak: f64| (peak / self.value.max(f64::MIN_POSITIVE)).min(2.0) / PEAK_ALLOWANCE;
+        let reserve =
+            self.forecast.map(|forecast| 1.0 + forecast.growth).or(self.peak.map(by_peak));
         self.limit() / reserve.unwrap_or(1.0).max(1.0)
     }
 
@@ -75,7 +84,8 @@ impl Need {
     }
 
     fn format_value(&self, decision: &Decision) -> String {
-        let expected = self.expected(decision).map(|value| format!("{} expected", self.metric.format(value)));
+        let expected =
+            self.expected(decision).map(|value| format!("{} expected", self.metric.format(value)));
         expected.unwrap_or_else(|| self.metric.format(self.value))
     }
 
@@ -96,9 +106,15 @@ impl Need {
         let (measured, is_up) = (self.measured(decision), decision.wanted == ScalingAction::Up);
         let fits_now = is_up && self.is_shared() && self.plain_count() <= decision.current;
         let (now, before) = (decision.serving, round_up(self.serving));
-        let (head, tail) = match self.forecast.filter(|forecast| forecast.is_usual).and_then(|it| it.explain_growth()) {
+        let (head, tail) = match self
+            .forecast
+            .filter(|forecast| forecast.is_usual)
+            .and_then(|it| it.explain_growth())
+        {
             Some(growth) if fits_now => (growth, Some(measured)),
-            _ if fits_now && self.forecast.is_none() => (format!("{measured} needs room for peaks"), None),
+            _ if fits_now && self.forecast.is_none() => {
+                (format!("{measured} needs room for peaks"), None)
+            }
             _ if is_up && self.is_shared() && self.droplets <= before => {
                 (format!("the load of {before} droplets is now on {now}"), Some(measured))
             }
@@ -119,7 +135,11 @@ impl Need {
         };
         let head = match observation.and_then(|seen| Trend::find(self, decision.wanted, seen)) {
             Some(Trend::Requests(rate)) => {
-                let effect = if self.metric == Metric::Requests { format!("{value} per droplet") } else { measured };
+                let effect = if self.metric == Metric::Requests {
+                    format!("{value} per droplet")
+                } else {
+                    measured
+                };
                 format!("requests {verb} to {}, {effect}", Metric::Requests.format(rate))
             }
             _ if value == target => {
@@ -131,7 +151,10 @@ impl Need {
             }
             _ => with_target(measured),
         };
-        first_fitting([remark.map_or_else(|| head.clone(), |remark| format!("{head}, {remark}")), head])
+        first_fitting([
+            remark.map_or_else(|| head.clone(), |remark| format!("{head}, {remark}")),
+            head,
+        ])
     }
 
     /// Says why the new count is not the one that follows from the value and the target.
@@ -142,7 +165,9 @@ impl Need {
         }
         let remark = match self.forecast {
             _ if !self.is_shared() => return None,
-            _ if self.droplets > decision.desired => return Some(format!("needs {} droplets", self.droplets)),
+            _ if self.droplets > decision.desired => {
+                return Some(format!("needs {} droplets", self.droplets));
+            }
             _ if is_saturated(self.metric, self.value) => "and a full CPU hides some load",
             _ if self.droplets <= self.plain_count() => return None,
             Some(forecast) if forecast.is_usual => "and the load usually rises further",
@@ -162,13 +187,17 @@ impl Need {
                 Some(later) => (&measured, format!(", but {later} droplets may be needed soon")),
                 None => (&measured, ", but it is too early to scale down".to_owned()),
             },
-            _ if self.plain_count() > decision.current => (&with_target, ": waiting for more samples".to_owned()),
+            _ if self.plain_count() > decision.current => {
+                (&with_target, ": waiting for more samples".to_owned())
+            }
             Some(_) => (&measured, format!(", and the forecast needs {needed}")),
             None if self.recent > self.droplets => {
                 let ago = format_duration(elapsed(self.recent_at, decision.at));
                 (&measured, format!(", but {} droplets were needed {ago} ago", self.recent))
             }
-            None if self.droplets > self.plain_count() => (&measured, format!(" needs {needed} with room for peaks")),
+            None if self.droplets > self.plain_count() => {
+                (&measured, format!(" needs {needed} with room for peaks"))
+            }
             None => (&with_target, format!(", needs {}", plural(self.plain_count(), "droplet"))),
         };
         first_fitting([format!("{head}{tail}"), format!("{measured}{tail}")])
@@ -182,8 +211,10 @@ impl Need {
             (None, None) => "this target only adds droplets",
             _ if decision.current <= 1 => "one droplet is enough",
             (None, Some(limit)) => {
-                let (verb, more) = if self.value < limit { ("stay", " longer") } else { ("fall", "") };
-                let condition = format!("{measured} must {verb} below {}{more}", self.metric.format(limit));
+                let (verb, more) =
+                    if self.value < limit { ("stay", " longer") } else { ("fall", "") };
+                let condition =
+                    format!("{measured} must {verb} below {}{more}", self.metric.format(limit));
                 return first_fitting([format!("{condition} to scale down"), condition]);
             }
         };

@@ -1,8 +1,9 @@
 //! The forecast: earlier moments that were like this one show how the traffic usually goes on.
 //!
-//! Earlier moments are this minute of every hour of the last week, and this time of each of the last 14 days. They are compared by how far
-//! the requests were above the mean of the hour before. From the half that is most like now follows how much more will be needed. CPU
-//! usage only tells how much work there is now, because it is unknown for droplets that no longer exist.
+//! Earlier moments are this minute of every hour of the last week, and this time of each of the
+//! last 14 days. They are compared by how far the requests were above the mean of the hour before.
+//! From the half that is most like now follows how much more will be needed. CPU usage only tells
+//! how much work there is now, because it is unknown for droplets that no longer exist.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -13,7 +14,9 @@ use serde::Serialize;
 
 use super::Policy;
 use super::target::round_up;
-use crate::model::cluster::{LoadSample, Metric, Observation, Series, elapsed, format_duration, plural};
+use crate::model::cluster::{
+    LoadSample, Metric, Observation, Series, elapsed, format_duration, plural,
+};
 
 /// How far back the forecast looks.
 pub const FORECAST_RANGE: Duration = Duration::from_secs(14 * 86_400);
@@ -22,23 +25,29 @@ const HOUR_S: i64 = 3600;
 /// How many hours and how many days the forecast looks back.
 const HOURS: i64 = 7 * 24;
 const DAYS: i64 = 14;
-/// The weight of this time of day. Most traffic follows the day more than the hour, so 14 days count as much as all other hours.
+/// The weight of this time of day. Most traffic follows the day more than the hour, so 14 days
+/// count as much as all other hours.
 const DAY_WEIGHT: f64 = 12.0;
 
 /// How far back the droplets' metrics are used.
 const LOOKBACK: Duration = Duration::from_secs(90 * 60);
 /// A moment is compared with this time before it, which contains every hourly job once.
 const HOUR_BEFORE: Duration = Duration::from_secs(60 * 60);
-/// A droplet that is added now serves within this time. If droplets are created slowly, it takes longer.
+/// A droplet that is added now serves within this time. If droplets are created slowly, it takes
+/// longer.
 const UNTIL_SERVING: Duration = Duration::from_secs(6 * 60);
-/// What a reaction takes besides the creation. An addition covers the highest work of that long, up to when the droplet serves.
+/// What a reaction takes besides the creation. An addition covers the highest work of that long, up
+/// to when the droplet serves.
 const REACTION_TIME: Duration = Duration::from_secs(4 * 60);
-/// A droplet that is needed again within this time is not removed: keeping it costs less than a new one.
+/// A droplet that is needed again within this time is not removed: keeping it costs less than a new
+/// one.
 const BEFORE_REMOVAL: Duration = Duration::from_secs(16 * 60);
-/// How long the last samples must agree before a droplet is removed, and how long if the past is hardly known.
+/// How long the last samples must agree before a droplet is removed, and how long if the past is
+/// hardly known.
 const AGREEMENT: Duration = Duration::from_secs(6 * 60);
 const AGREEMENT_IF_UNKNOWN: Duration = Duration::from_secs(8 * 60);
-/// Samples that must agree are this far apart. With short steps, a forecast from each of them would take too long.
+/// Samples that must agree are this far apart. With short steps, a forecast from each of them would
+/// take too long.
 const SAMPLE_SPACING: Duration = Duration::from_secs(2 * 60);
 
 /// The share of similar moments that an addition covers, and a removal.
@@ -49,22 +58,23 @@ const MIN_OCCURRENCES: usize = 3;
 /// With fewer earlier moments, the plain target counts as well.
 const ENOUGH_MOMENTS: f64 = 24.0;
 
-/// Known moments may exceed the target by half, but are planned for at most this CPU usage. Responses get slow from about 90% on, and
-/// the rest is room for what the forecast misses.
+/// Known moments may exceed the target by half, but are planned for at most this CPU usage.
+/// Responses get slow from about 90% on, and the rest is room for what the forecast misses.
 const PEAK_ALLOWANCE: f64 = 1.5;
 const MAX_CPU: f64 = 80.0;
-/// From this CPU usage on, a part of the work is hidden: at 100%, half as much again is assumed. It is above `MAX_CPU`, or
-/// noise would add droplets.
+/// From this CPU usage on, a part of the work is hidden: at 100%, half as much again is assumed. It
+/// is above `MAX_CPU`, or noise would add droplets.
 const CROWDED_CPU: f64 = 85.0;
 /// From this CPU usage on, the load balancer's requests are only a lower bound.
 const SATURATED_CPU: f64 = 93.0;
 
 /// The smallest rise over the previous hour's mean that can count as a spike.
 const MIN_SPIKE_RISE: f64 = 0.2;
-/// A fall below this share of the hour before may be an outage, after which everyone returns at once. A fall to a third is ordinary
-/// when an event ends.
+/// A fall below this share of the hour before may be an outage, after which everyone returns at
+/// once. A fall to a third is ordinary when an event ends.
 const OUTAGE: f64 = 0.25;
-/// Droplets are added only if they are needed by this margin, so that noise changes little. A plan for 80% CPU tolerates 85%.
+/// Droplets are added only if they are needed by this margin, so that noise changes little. A plan
+/// for 80% CPU tolerates 85%.
 const TOLERANCE: f64 = 0.06;
 /// Nothing is removed until the newest clone is this old.
 const SETTLED_AFTER: Duration = Duration::from_secs(16 * 60);
@@ -85,7 +95,8 @@ pub struct Forecast {
     pub growth: f64,
     /// False if too little is known about moments like this one, so that the plain target counts.
     pub is_usual: bool,
-    /// The most droplets that are needed until a removal has paid off. `None` if nothing may be removed now.
+    /// The most droplets that are needed until a removal has paid off. `None` if nothing may be
+    /// removed now.
     pub later: Option<usize>,
 }
 
@@ -100,7 +111,10 @@ impl Forecast {
     /// Explains why droplets are removed.
     pub fn explain_removal(&self) -> String {
         let later = plural(self.later.unwrap_or(self.droplets), "droplet");
-        format!("the load usually needs at most {later} in the next {}", format_duration(BEFORE_REMOVAL))
+        format!(
+            "the load usually needs at most {later} in the next {}",
+            format_duration(BEFORE_REMOVAL)
+        )
     }
 
     pub(super) fn explain_growth(&self) -> Option<String> {
@@ -112,7 +126,11 @@ impl Forecast {
 
 /// Returns the mean that known moments are planned for.
 pub(super) fn planned_limit(metric: Metric, target: f64) -> f64 {
-    if metric == Metric::Cpu { (target * PEAK_ALLOWANCE).min(MAX_CPU).max(target) } else { target * PEAK_ALLOWANCE }
+    if metric == Metric::Cpu {
+        (target * PEAK_ALLOWANCE).min(MAX_CPU).max(target)
+    } else {
+        target * PEAK_ALLOWANCE
+    }
 }
 
 /// Returns the CPU targets for which the forecast plans alike, because they all reach its cap.
@@ -120,7 +138,8 @@ pub(crate) fn capped_cpu_targets() -> RangeInclusive<f64> {
     (MAX_CPU / PEAK_ALLOWANCE).ceil()..=MAX_CPU
 }
 
-/// Forecasts what a metric with a target will need, given the number of droplets that serve or soon will. `None` if the requests are unknown.
+/// Forecasts what a metric with a target will need, given the number of droplets that serve or soon
+/// will. `None` if the requests are unknown.
 pub fn forecast(
     observation: &Observation,
     metric: Metric,
@@ -131,7 +150,9 @@ pub fn forecast(
     let past = PastRequests::new(&observation.requests, policy)?;
     let work = Work::new(&observation.history, metric, target, &past, observation.at)?;
     let last = work.levels.last()?;
-    let creation = past.whole_steps(observation.creation_time.unwrap_or_default() + observation.preparation_time());
+    let creation = past.whole_steps(
+        observation.creation_time.unwrap_or_default() + observation.preparation_time(),
+    );
     let until = past.steps(UNTIL_SERVING).max(creation + past.steps(REACTION_TIME));
     let window = (until - past.steps(REACTION_TIME), until);
     let soon = |level: &WorkLevel| {
@@ -173,7 +194,8 @@ struct WorkLevel {
 }
 
 impl WorkLevel {
-    /// Returns the droplets that are needed, as far as the past can be trusted. Surprises get the target.
+    /// Returns the droplets that are needed, as far as the past can be trusted. Surprises get the
+    /// target.
     fn needed(&self, work: f64, expected: f64, trust: f64) -> f64 {
         work.max(expected) * trust + work * self.reserve * (1.0 - trust)
     }
@@ -188,7 +210,13 @@ struct Work {
 }
 
 impl Work {
-    fn new(history: &[LoadSample], metric: Metric, target: f64, past: &PastRequests, now: Timestamp) -> Option<Self> {
+    fn new(
+        history: &[LoadSample],
+        metric: Metric,
+        target: f64,
+        past: &PastRequests,
+        now: Timestamp,
+    ) -> Option<Self> {
         let is_cpu = metric == Metric::Cpu;
         let limit = planned_limit(metric, target);
         let recent = history.iter().filter(|sample| elapsed(sample.at, now) <= LOOKBACK);
@@ -210,19 +238,33 @@ impl Work {
         let per_request = *ratios.get(ratios.len() / 2)?;
         let levels = samples.into_iter().map(|(sample, estimate, step, rate)| {
             let droplets = sample.serving / limit;
-            let hidden =
-                if is_cpu { 0.5 * (estimate.value - CROWDED_CPU).max(0.0) / (100.0 - CROWDED_CPU) } else { 0.0 };
+            let hidden = if is_cpu {
+                0.5 * (estimate.value - CROWDED_CPU).max(0.0) / (100.0 - CROWDED_CPU)
+            } else {
+                0.0
+            };
             let measured = estimate.value * (1.0 + hidden) * droplets;
             let noise = target * 0.05 * droplets;
             let explained = rate.map(|rate| rate * per_request);
             let by_requests = explained.filter(|_| !is_saturated(estimate.value));
             // Requests are measured more exactly than CPU usage.
-            let value = by_requests.map_or(measured, |work| work.clamp(measured - noise, measured + noise));
-            let unexplained = explained.map_or(0.0, |work| estimate.value * droplets - work * 1.05 - noise).max(0.0);
+            let value =
+                by_requests.map_or(measured, |work| work.clamp(measured - noise, measured + noise));
+            let unexplained = explained
+                .map_or(0.0, |work| estimate.value * droplets - work * 1.05 - noise)
+                .max(0.0);
             let margin = estimate.margin * droplets;
-            // The hidden work is a guess for the same unknown rise as the reserve, so only the larger one counts.
+            // The hidden work is a guess for the same unknown rise as the reserve, so only the
+            // larger one counts.
             let reserve = (limit / target / (1.0 + hidden)).max(1.0);
-            WorkLevel { step, value, low: value - margin, high: value + margin, unexplained, reserve }
+            WorkLevel {
+                step,
+                value,
+                low: value - margin,
+                high: value + margin,
+                unexplained,
+                reserve,
+            }
         });
         let levels: Vec<WorkLevel> = levels.collect();
         (!levels.is_empty()).then_some(Self { levels, per_request })
@@ -237,15 +279,20 @@ impl Work {
     fn needed_later(&self, past: &PastRequests, trust: f64, policy: &Policy) -> usize {
         let agreement = if trust >= 1.0 { AGREEMENT } else { AGREEMENT_IF_UNKNOWN };
         let last = self.levels.last().map_or(0, |level| level.step);
-        let within = |steps: i64| self.levels.iter().rev().take_while(move |level| last - level.step < steps);
-        let jobs = within(past.steps(HOUR_BEFORE)).map(|level| level.unexplained).fold(0.0, f64::max);
+        let within = |steps: i64| {
+            self.levels.iter().rev().take_while(move |level| last - level.step < steps)
+        };
+        let jobs =
+            within(past.steps(HOUR_BEFORE)).map(|level| level.unexplained).fold(0.0, f64::max);
         let by_past = self.latest(count(past.steps(agreement)), past).map(|level| {
             let ago = last - level.step;
             let window = (ago + 1, ago + past.steps(BEFORE_REMOVAL));
-            let (expected, trust) = past.expect(level, self.per_request, window, COVERED_AFTER_REMOVAL);
+            let (expected, trust) =
+                past.expect(level, self.per_request, window, COVERED_AFTER_REMOVAL);
             level.needed(level.high, expected, trust) + jobs
         });
-        let recent = within(past.whole_steps(policy.stabilization_down) + 1).map(|level| level.high);
+        let recent =
+            within(past.whole_steps(policy.stabilization_down) + 1).map(|level| level.high);
         round_up(by_past.chain(recent).fold(0.0, f64::max))
     }
 }
@@ -270,7 +317,9 @@ impl PastRequests {
         let count = usize::try_from(step(last) - first + 1).ok()?;
         let mut rates = vec![f64::NAN; count];
         for sample in requests.samples() {
-            if let Some(rate) = usize::try_from(step(sample.at) - first).ok().and_then(|index| rates.get_mut(index)) {
+            if let Some(rate) =
+                usize::try_from(step(sample.at) - first).ok().and_then(|index| rates.get_mut(index))
+            {
                 *rate = sample.value;
             }
         }
@@ -309,7 +358,8 @@ impl PastRequests {
 
     /// Returns the mean of the hour that ends with a step.
     fn hour(&self, step: i64) -> f64 {
-        let index = |step: i64| usize::try_from(step - self.first).unwrap_or(0).min(self.rates.len());
+        let index =
+            |step: i64| usize::try_from(step - self.first).unwrap_or(0).min(self.rates.len());
         let (from, before) = self.sums[index(step + 1 - self.steps(HOUR_BEFORE))];
         let (to, after) = self.sums[index(step + 1)];
         if after > before { (to - from) / (after - before) } else { 0.0 }
@@ -321,8 +371,15 @@ impl PastRequests {
         (rate * per_request - mean) / spread(mean)
     }
 
-    /// Returns the work that is expected in a window of later steps, and how far the past can be trusted about it: 1 if completely.
-    fn expect(&self, level: &WorkLevel, per_request: f64, (first, last): (i64, i64), covered: f64) -> (f64, f64) {
+    /// Returns the work that is expected in a window of later steps, and how far the past can be
+    /// trusted about it: 1 if completely.
+    fn expect(
+        &self,
+        level: &WorkLevel,
+        per_request: f64,
+        (first, last): (i64, i64),
+        covered: f64,
+    ) -> (f64, f64) {
         let Some(now) = self.rate(level.step) else { return (level.value, 0.0) };
         let jump = self.jump(level.step, now, per_request);
         let mut cases: Vec<(f64, f64, f64)> = Vec::with_capacity(self.moments.len());
@@ -330,14 +387,16 @@ impl PastRequests {
         for (back, weight) in &self.moments {
             let then = level.step - back;
             let Some(rate) = self.rate(then) else { continue };
-            let highest = (then + first..=then + last).filter_map(|step| self.rate(step)).reduce(f64::max);
+            let highest =
+                (then + first..=then + last).filter_map(|step| self.rate(step)).reduce(f64::max);
             let Some(highest) = highest else { continue };
             let difference = self.jump(then, rate, per_request) - jump;
             as_high += usize::from(difference >= 0.0);
             let rise = (highest - rate) * per_request / spread(rate * per_request);
             cases.push((difference.abs(), rise, *weight));
         }
-        let is_spike = as_high < MIN_OCCURRENCES && now > self.hour(level.step) * (1.0 + MIN_SPIKE_RISE);
+        let is_spike =
+            as_high < MIN_OCCURRENCES && now > self.hour(level.step) * (1.0 + MIN_SPIKE_RISE);
         let trust = if is_spike { 0.0 } else { (cases.len() as f64 / ENOUGH_MOMENTS).min(1.0) };
         (level.value + rise(&mut cases, covered) * spread(level.value), trust)
     }
@@ -345,7 +404,8 @@ impl PastRequests {
     /// Returns false right after a change, and after what may be an outage.
     fn may_remove(&self, last: &WorkLevel, observation: &Observation) -> bool {
         let is_new = |created_at: Timestamp| elapsed(created_at, observation.at) < SETTLED_AFTER;
-        let mut members = observation.members.iter().filter(|member| Some(member.droplet.id) != observation.base);
+        let mut members =
+            observation.members.iter().filter(|member| Some(member.droplet.id) != observation.base);
         self.rate(last.step).is_some()
             && !members.any(|member| is_new(member.droplet.created_at))
             && !(last.step - self.steps(HOUR_BEFORE)..=last.step).any(|step| self.is_outage(step))
@@ -355,12 +415,16 @@ impl PastRequests {
     fn is_outage(&self, step: i64) -> bool {
         let fall = |step: i64| Some(self.rate(step)? / self.hour(step).max(f64::MIN_POSITIVE));
         let Some(now) = fall(step).filter(|share| *share < OUTAGE) else { return false };
-        self.moments.iter().filter(|(back, _)| fall(step - back).is_some_and(|share| share <= now)).count()
+        self.moments
+            .iter()
+            .filter(|(back, _)| fall(step - back).is_some_and(|share| share <= now))
+            .count()
             < MIN_OCCURRENCES
     }
 }
 
-/// Returns the steps back to each earlier moment, with its weight. The time of day follows the clocks of the time zone.
+/// Returns the steps back to each earlier moment, with its weight. The time of day follows the
+/// clocks of the time zone.
 fn moments(now: Timestamp, step_s: i64, policy: &Policy) -> Vec<(i64, f64)> {
     let offset = |at: Timestamp| i64::from(policy.schedule.time_zone.to_offset(at).seconds());
     let moment = |hours: i64| {
@@ -373,7 +437,8 @@ fn moments(now: Timestamp, step_s: i64, policy: &Policy) -> Vec<(i64, f64)> {
     (1..=DAYS * 24).filter_map(moment).collect()
 }
 
-/// Returns the rise that was not exceeded in this share of the half of all cases that are most like now.
+/// Returns the rise that was not exceeded in this share of the half of all cases that are most like
+/// now.
 fn rise(cases: &mut [(f64, f64, f64)], covered: f64) -> f64 {
     cases.sort_by(|(a, ..), (b, ..)| a.total_cmp(b));
     let half = (cases.len() / 2 + 1).min(cases.len());

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use super::evaluate::fresh_reading;
 use super::{Decision, Policy, Reason, Refusal, Rule, ScalingAction, Vote};
-use crate::model::cluster::{ClusterSpec, Health, MassFailure, Member, Metric, Observation, Role, elapsed};
+use crate::model::cluster::{
+    ClusterSpec, Health, MassFailure, Member, Metric, Observation, Role, elapsed,
+};
 
 /// Shares of a droplet's processors.
 const IDLE_SHARE: f64 = 0.15;
@@ -32,7 +34,8 @@ impl Policy {
 impl Decision {
     /// Returns true if no clone is added because the last one fails the health check, too.
     pub(crate) fn is_held_by_health_check(&self) -> bool {
-        let is_mass_failure = self.blocked_by.iter().any(|refusal| matches!(refusal, Refusal::MassFailure(_)));
+        let is_mass_failure =
+            self.blocked_by.iter().any(|refusal| matches!(refusal, Refusal::MassFailure(_)));
         self.wanted == ScalingAction::Up && is_mass_failure
     }
 }
@@ -52,7 +55,8 @@ pub(super) fn failure_without_load(
     observation.load_balancer.as_ref()?;
     let failure = observation.mass_failure()?;
 
-    let is_rest_busy = observation.serving().next().is_some() && rules.iter().any(|rule| rule.vote == Vote::Up);
+    let is_rest_busy =
+        observation.serving().next().is_some() && rules.iter().any(|rule| rule.vote == Vote::Up);
     if is_rest_busy || !has_new_clone_failed(observation, spec, policy) {
         return None;
     }
@@ -61,32 +65,51 @@ pub(super) fn failure_without_load(
     if metrics.is_empty() {
         metrics.push(Metric::Cpu);
     }
-    metrics.into_iter().all(|metric| is_low_everywhere(metric, observation, spec, policy)).then_some(failure)
+    metrics
+        .into_iter()
+        .all(|metric| is_low_everywhere(metric, observation, spec, policy))
+        .then_some(failure)
 }
 
 /// Returns true if the newest clone was created during the failure, and has failed from its start.
 fn has_new_clone_failed(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> bool {
     let checked = || observation.members.iter().filter(|member| member.is_in_rotation());
     let clones = checked().filter(|member| member.role == Role::Clone);
-    let Some(newest) = clones.max_by_key(|clone| (clone.droplet.created_at, clone.droplet.id)) else { return false };
+    let Some(newest) = clones.max_by_key(|clone| (clone.droplet.created_at, clone.droplet.id))
+    else {
+        return false;
+    };
     let Some(failing_since) = newest.failing_since else { return false };
     if elapsed(failing_since, observation.at) >= policy.paced(LONG_FAILURE) {
         return true;
     }
 
-    let is_new = checked().filter_map(|member| member.failing_since).any(|at| at <= newest.droplet.created_at);
-    let time_to_join = spec.timing.boot + observation.preparation_time() + spec.timing.health_known();
+    let is_new = checked()
+        .filter_map(|member| member.failing_since)
+        .any(|at| at <= newest.droplet.created_at);
+    let time_to_join =
+        spec.timing.boot + observation.preparation_time() + spec.timing.health_known();
     is_new && elapsed(observation.booted_at(newest), failing_since) <= time_to_join
 }
 
 /// Returns true if every droplet is known to have little load. A silent one may be overloaded.
-fn is_low_everywhere(metric: Metric, observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> bool {
+fn is_low_everywhere(
+    metric: Metric,
+    observation: &Observation,
+    spec: &ClusterSpec,
+    policy: &Policy,
+) -> bool {
     let configured = if policy.targets.is_empty() { &policy.scale_up } else { &policy.targets };
-    let limit = configured.get(&metric).map_or(LOW_SHARE, |value| processor_share(metric, *value).min(LOW_SHARE));
+    let limit = configured
+        .get(&metric)
+        .map_or(LOW_SHARE, |value| processor_share(metric, *value).min(LOW_SHARE));
 
     let mut is_measured = false;
-    for member in observation.members.iter().filter(|member| member.is_in_rotation() && member.is_sampled) {
-        let awaits_first_sample = elapsed(observation.booted_at(member), observation.at) <= spec.timing.metrics_silent;
+    for member in
+        observation.members.iter().filter(|member| member.is_in_rotation() && member.is_sampled)
+    {
+        let awaits_first_sample =
+            elapsed(observation.booted_at(member), observation.at) <= spec.timing.metrics_silent;
         match last_value(member, metric, observation, policy) {
             Some(value) if processor_share(metric, value) < limit => is_measured = true,
             None if awaits_first_sample => {}
@@ -98,12 +121,20 @@ fn is_low_everywhere(metric: Metric, observation: &Observation, spec: &ClusterSp
 
 /// Returns a droplet's reading. Serving droplets have none just after scaling, so their last
 /// complete mean stands in.
-fn last_value(member: &Member, metric: Metric, observation: &Observation, policy: &Policy) -> Option<f64> {
+fn last_value(
+    member: &Member,
+    metric: Metric,
+    observation: &Observation,
+    policy: &Policy,
+) -> Option<f64> {
     if let Some(reading) = fresh_reading(member, metric, observation.at, policy) {
         return Some(reading.value);
     }
     let sample = observation.history.last()?;
-    if !member.serves() || sample.missing > 0 || elapsed(sample.at, observation.at) > policy.stale_after {
+    if !member.serves()
+        || sample.missing > 0
+        || elapsed(sample.at, observation.at) > policy.stale_after
+    {
         return None;
     }
     Some(sample.values.get(&metric)?.value)
@@ -123,7 +154,10 @@ pub(crate) struct BusyBase<'a> {
 
 impl<'a> BusyBase<'a> {
     pub fn find(observation: &'a Observation, policy: &Policy) -> Option<Self> {
-        policy.processor_metrics().into_iter().find_map(|metric| Self::find_by(metric, observation, policy))
+        policy
+            .processor_metrics()
+            .into_iter()
+            .find_map(|metric| Self::find_by(metric, observation, policy))
     }
 
     fn find_by(metric: Metric, observation: &'a Observation, policy: &Policy) -> Option<Self> {
@@ -156,10 +190,13 @@ impl<'a> BusyBase<'a> {
         let clones = settled_clones(observation, policy);
         policy.processor_metrics().into_iter().all(|metric| {
             let share = |member: &Member| {
-                fresh_reading(member, metric, observation.at, policy).map(|it| processor_share(metric, it.value))
+                fresh_reading(member, metric, observation.at, policy)
+                    .map(|it| processor_share(metric, it.value))
             };
             // The margins keep a value near its limit from being reported again and again.
-            let has_work = |clone: &&Member| share(clone).is_some_and(|share| !is_idle(clone, base, share / 2.0));
+            let has_work = |clone: &&Member| {
+                share(clone).is_some_and(|share| !is_idle(clone, base, share / 2.0))
+            };
             share(base).is_some_and(|share| share < LOW_SHARE) || clones.iter().any(has_work)
         })
     }
@@ -170,7 +207,9 @@ impl<'a> BusyBase<'a> {
         let Some(newest) = observation.history.last() else { return false };
         for sample in observation.history.iter().rev() {
             let Some(mean) = sample.values.get(&self.metric) else { return false };
-            if processor_share(self.metric, mean.value * sample.serving - self.clones_total) < LOW_SHARE {
+            if processor_share(self.metric, mean.value * sample.serving - self.clones_total)
+                < LOW_SHARE
+            {
                 return false;
             }
             if elapsed(sample.at, newest.at) >= policy.paced(LASTING_TIME) {
@@ -187,7 +226,11 @@ impl<'a> BusyBase<'a> {
         {
             return false;
         }
-        decision.rules.iter().filter(|rule| rule.vote == Vote::Up).all(|rule| self.have_clones_room(rule))
+        decision
+            .rules
+            .iter()
+            .filter(|rule| rule.vote == Vote::Up)
+            .all(|rule| self.have_clones_room(rule))
     }
 
     fn have_clones_room(&self, rule: &Rule) -> bool {
@@ -197,7 +240,10 @@ impl<'a> BusyBase<'a> {
         }
         let Some(limit) = rule.target.or(rule.up) else { return false };
         self.clones.iter().all(|clone| {
-            clone.readings.get(&rule.metric).is_some_and(|reading| rule.metric.is_calmer(reading.value, limit))
+            clone
+                .readings
+                .get(&rule.metric)
+                .is_some_and(|reading| rule.metric.is_calmer(reading.value, limit))
         })
     }
 }
@@ -206,13 +252,16 @@ fn settled_clones<'a>(observation: &'a Observation, policy: &Policy) -> Vec<&'a 
     let settling_time = policy.paced(SETTLING_TIME) + observation.preparation_time();
     observation
         .serving()
-        .filter(|member| member.role == Role::Clone && member.health == Health::Healthy && member.is_sampled)
+        .filter(|member| {
+            member.role == Role::Clone && member.health == Health::Healthy && member.is_sampled
+        })
         .filter(|clone| elapsed(observation.booted_at(clone), observation.at) >= settling_time)
         .collect()
 }
 
 /// A clone with more processors than the base droplet does the same work with a smaller share.
 fn is_idle(clone: &Member, base: &Member, share: f64) -> bool {
-    let size_ratio = f64::from(clone.droplet.size.vcpus) / f64::from(base.droplet.size.vcpus.max(1));
+    let size_ratio =
+        f64::from(clone.droplet.size.vcpus) / f64::from(base.droplet.size.vcpus.max(1));
     share * size_ratio.max(1.0) <= IDLE_SHARE
 }

@@ -1,4 +1,5 @@
-//! The number of droplets that can be added: up to the maximum, and as many as the spending limit allows.
+//! The number of droplets that can be added: up to the maximum, and as many as the spending limit
+//! allows.
 
 use super::{Policy, Refusal};
 use crate::model::cluster::{ClusterSpec, MAX_MEMBERS_BY_ID, Membership, Observation, Price};
@@ -9,13 +10,18 @@ impl Policy {
         self.room_for(observation.highest_clone_price(spec), 0, observation)
     }
 
-    /// Returns how many clones can be added within all limits, and why not more. Decisions and plans must agree on that.
-    pub(crate) fn room_for_clones(&self, observation: &Observation, spec: &ClusterSpec) -> (usize, Refusal) {
+    /// Returns how many clones can be added within all limits, and why not more. Decisions and
+    /// plans must agree on that.
+    pub(crate) fn room_for_clones(
+        &self,
+        observation: &Observation,
+        spec: &ClusterSpec,
+    ) -> (usize, Refusal) {
         self.free_places(observation.highest_clone_price(spec), 0, observation)
     }
 
-    /// Returns how many droplets of this price can be added if `extra` more than the maximum are allowed, and why not more. The limits of
-    /// the account and the load balancer count, too.
+    /// Returns how many droplets of this price can be added if `extra` more than the maximum are
+    /// allowed, and why not more. The limits of the account and the load balancer count, too.
     pub(crate) fn free_places(
         &self,
         price: Option<Price>,
@@ -24,28 +30,49 @@ impl Policy {
     ) -> (usize, Refusal) {
         let count = observation.count() + observation.other_droplets.unwrap_or_default();
         let account = observation.droplet_limit.map(|limit| {
-            (usize::try_from(limit).unwrap_or(usize::MAX).saturating_sub(count), Refusal::DropletLimit { limit })
+            (
+                usize::try_from(limit).unwrap_or(usize::MAX).saturating_sub(count),
+                Refusal::DropletLimit { limit },
+            )
         });
-        let by_id = observation.load_balancer.iter().filter(|balancer| balancer.membership == Membership::ById);
+        let by_id = observation
+            .load_balancer
+            .iter()
+            .filter(|balancer| balancer.membership == Membership::ById);
         let load_balancer = by_id.map(|balancer| {
             let count = balancer.members.len();
-            (MAX_MEMBERS_BY_ID.saturating_sub(count), Refusal::LoadBalancerFull { name: balancer.name.clone(), count })
+            (
+                MAX_MEMBERS_BY_ID.saturating_sub(count),
+                Refusal::LoadBalancerFull { name: balancer.name.clone(), count },
+            )
         });
         let others = account.into_iter().chain(load_balancer);
-        others.fold(self.room_for(price, extra, observation), |least, next| if next.0 < least.0 { next } else { least })
+        others.fold(self.room_for(price, extra, observation), |least, next| {
+            if next.0 < least.0 { next } else { least }
+        })
     }
 
-    fn room_for(&self, price: Option<Price>, extra: usize, observation: &Observation) -> (usize, Refusal) {
+    fn room_for(
+        &self,
+        price: Option<Price>,
+        extra: usize,
+        observation: &Observation,
+    ) -> (usize, Refusal) {
         let room = (self.max + extra).saturating_sub(observation.count());
         let affordable = self.max_monthly_cost.map(|limit| affordable(limit, price, observation));
-        affordable
-            .filter(|(affordable, _)| *affordable < room)
-            .unwrap_or_else(|| (room, Refusal::AtMaximum { max: self.max, off: observation.count_off() }))
+        affordable.filter(|(affordable, _)| *affordable < room).unwrap_or_else(|| {
+            (room, Refusal::AtMaximum { max: self.max, off: observation.count_off() })
+        })
     }
 }
 
-/// Returns how many droplets can be added for this many dollars a month in total: none while a price is unknown.
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the quotient is between 0 and 10^9")]
+/// Returns how many droplets can be added for this many dollars a month in total: none while a
+/// price is unknown.
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "the quotient is between 0 and 10^9"
+)]
 fn affordable(limit: u32, price: Option<Price>, observation: &Observation) -> (usize, Refusal) {
     let cost = observation.cost();
     let price = price.filter(|_| cost.unknown == 0);
@@ -66,13 +93,19 @@ mod tests {
     /// Droplets for $12 a month.
     fn observation(count: u64) -> Observation {
         let role = |id| if id == 1 { Role::Base } else { Role::Clone };
-        let members = (1..=count).map(|id| Member::new(Droplet::example(id, &format!("web{id}")), role(id), true));
+        let members = (1..=count)
+            .map(|id| Member::new(Droplet::example(id, &format!("web{id}")), role(id), true));
         let members = members.collect();
-        Observation { base: Some(DropletId(1)), members, ..Observation::empty(Timestamp::UNIX_EPOCH) }
+        Observation {
+            base: Some(DropletId(1)),
+            members,
+            ..Observation::empty(Timestamp::UNIX_EPOCH)
+        }
     }
 
     fn room(limit: u32, observation: &Observation) -> (usize, Refusal) {
-        Policy { max: 9, max_monthly_cost: Some(limit), ..Policy::default() }.room(observation, &spec())
+        Policy { max: 9, max_monthly_cost: Some(limit), ..Policy::default() }
+            .room(observation, &spec())
     }
 
     #[test]
@@ -90,7 +123,8 @@ mod tests {
         spec.clone.fallback_sizes = vec!["large".to_owned()];
         let mut observation = observation(2);
         let price = Some(Price { hourly: 0.036, monthly: 24.0 });
-        let large = Size { slug: "large".to_owned(), price, ..observation.members[0].droplet.size.clone() };
+        let large =
+            Size { slug: "large".to_owned(), price, ..observation.members[0].droplet.size.clone() };
         let policy = Policy { max: 9, max_monthly_cost: Some(60), ..Policy::default() };
         assert_eq!(policy.room(&observation, &spec).0, 0, "its price is unknown");
         observation.clone_sizes = vec![large];
@@ -101,6 +135,9 @@ mod tests {
     fn an_unknown_price_is_not_zero() {
         let mut observation = observation(3);
         observation.members[2].droplet.size.price = None;
-        assert_eq!(room(500, &observation), (0, Refusal::SpendingLimit { limit: 500, is_price_known: false }));
+        assert_eq!(
+            room(500, &observation),
+            (0, Refusal::SpendingLimit { limit: 500, is_price_known: false })
+        );
     }
 }

@@ -1,5 +1,5 @@
-//! Decides whether to scale: an [`Observation`](crate::model::cluster::Observation) and a [`Policy`] give a [`Decision`].
-//! Pure functions without I/O or clock.
+//! Decides whether to scale: an [`Observation`](crate::model::cluster::Observation) and a
+//! [`Policy`] give a [`Decision`]. Pure functions without I/O or clock.
 
 mod decide;
 mod decision;

@@ -6,8 +6,8 @@ use jiff::Timestamp;
 use serde::{Serialize, Serializer};
 
 use crate::model::cluster::{
-    ClusterSpec, FailureClass, Lock, MassFailure, Metric, Observation, Problem, SERVING, elapsed, format_time_left,
-    plural, seconds_left, short_list,
+    ClusterSpec, FailureClass, Lock, MassFailure, Metric, Observation, Problem, SERVING, elapsed,
+    format_time_left, plural, seconds_left, short_list,
 };
 
 /// The reason why an operation is not started, or ended early on purpose.
@@ -64,7 +64,8 @@ pub enum Refusal {
     SnapshotElsewhere { snapshot: String, region: String },
     /// The load balancer lists its droplets by id and has as many as it can.
     #[error(
-        "the load balancer {name:?} has {count} droplets, the most it can list by ID: let it select droplets by tag"
+        "the load balancer {name:?} has {count} droplets, the most it can list by ID: let it \
+         select droplets by tag"
     )]
     LoadBalancerFull {
         name: String,
@@ -124,7 +125,10 @@ pub enum Refusal {
     #[error("without {droplets}, fewer than the minimum of {min} would serve. {}", make_room(*min))]
     NoneToSpare { droplets: String, min: usize },
     /// Nothing tells when a clone has finished its jobs.
-    #[error("without `clone.drain`, removing a clone could interrupt its jobs: set it in the configuration")]
+    #[error(
+        "without `clone.drain`, removing a clone could interrupt its jobs: set it in the \
+         configuration"
+    )]
     NoDrainCommand,
     /// The removal of these clones is stuck.
     #[error(
@@ -164,7 +168,9 @@ pub enum NotRemovable {
     Unknown,
     #[error("it is the base droplet")]
     Base,
-    #[error("another machine uses it as the base droplet; set the same `base_droplet` on every machine")]
+    #[error(
+        "another machine uses it as the base droplet; set the same `base_droplet` on every machine"
+    )]
     BaseElsewhere,
     #[error("dropscale did not create it; run `dropscale adopt` to let dropscale manage it")]
     Guest,
@@ -178,7 +184,10 @@ pub enum NotRemovable {
     Disowned,
     #[error("it was taken out of the cluster")]
     LeftCluster,
-    #[error("it was detached from the load balancer; attach it again, or remove it by name with `dropscale down`")]
+    #[error(
+        "it was detached from the load balancer; attach it again, or remove it by name with \
+         `dropscale down`"
+    )]
     Detached,
     #[error("the tag of the operation was removed")]
     Untagged,
@@ -204,8 +213,9 @@ pub enum NotChanged {
     #[error("it is off. Power it on first")]
     Off,
     #[error(
-        "the load balancer selects droplets by the tag {tag:?}, which the base droplet must keep. To switch without downtime, give \
-         all serving droplets the tag {SERVING}{tag}, and then let the load balancer select that one"
+        "the load balancer selects droplets by the tag {tag:?}, which the base droplet must keep. \
+         To switch without downtime, give all serving droplets the tag {SERVING}{tag}, and then \
+         let the load balancer select that one"
     )]
     NeedsTag { tag: String },
 }
@@ -215,7 +225,9 @@ pub enum NotChanged {
 #[serde(rename_all = "snake_case")]
 #[expect(missing_docs, reason = "each text says what the variant means")]
 pub enum NotReleased {
-    #[error("a release is running. Wait for its end, or roll it back with `dropscale deploy --undo`")]
+    #[error(
+        "a release is running. Wait for its end, or roll it back with `dropscale deploy --undo`"
+    )]
     Running,
     #[error("no release is running")]
     NotRunning,
@@ -229,11 +241,14 @@ pub enum NotReleased {
     SnapshotDeleted { id: u64 },
     #[error("there is no size {size:?}{suggestion}")]
     UnknownSize { size: String, suggestion: String },
-    #[error("the snapshot needs a disk of {needs_gib} GB, but {size} has {disk_gib} GB. Choose another --size")]
+    #[error(
+        "the snapshot needs a disk of {needs_gib} GB, but {size} has {disk_gib} GB. Choose \
+         another --size"
+    )]
     DiskTooSmall { size: String, disk_gib: u64, needs_gib: u64 },
     #[error(
-        "the cluster would cost up to ${monthly}/mo, more than the spending limit of ${limit}/mo. Raise `max_monthly_cost`, remove \
-         clones, or choose a smaller --size"
+        "the cluster would cost up to ${monthly}/mo, more than the spending limit of ${limit}/mo. \
+         Raise `max_monthly_cost`, remove clones, or choose a smaller --size"
     )]
     TooExpensive { monthly: String, limit: u32 },
     #[error("the new droplet {name} is not behind the load balancer")]
@@ -244,9 +259,14 @@ pub enum NotReleased {
     GaveUp { failures: u32, class: FailureClass },
     #[error("{why}. {way_out}")]
     Blocked { why: Box<Refusal>, way_out: String },
-    #[error("the version could not be checked, because {0}. Set `clone.check`, and leave out --strict")]
+    #[error(
+        "the version could not be checked, because {0}. Set `clone.check`, and leave out --strict"
+    )]
     Unchecked(crate::model::cluster::Unchecked),
-    #[error("{version} is in use already. To replace its clones all the same, run `dropscale deploy --renew`")]
+    #[error(
+        "{version} is in use already. To replace its clones all the same, run `dropscale deploy \
+         --renew`"
+    )]
     InUse { version: String },
 }
 
@@ -282,13 +302,17 @@ impl Refusal {
         )
     }
 
-    /// Names the workers that take up room although they are being removed, if it is for lack of room.
+    /// Names the workers that take up room although they are being removed, if it is for lack of
+    /// room.
     pub(crate) fn describe_leavers(&self, observation: &Observation) -> Option<String> {
         let lacks_room = matches!(
             self,
-            Self::AtMaximum { .. } | Self::SpendingLimit { is_price_known: true, .. } | Self::DropletLimit { .. }
+            Self::AtMaximum { .. }
+                | Self::SpendingLimit { is_price_known: true, .. }
+                | Self::DropletLimit { .. }
         );
-        let names: Vec<&str> = observation.finishing().map(|member| member.droplet.name.as_str()).collect();
+        let names: Vec<&str> =
+            observation.finishing().map(|member| member.droplet.name.as_str()).collect();
         match names[..] {
             _ if !lacks_room => None,
             [] => None,
@@ -302,7 +326,8 @@ impl Refusal {
 
     /// Describes it, with the droplets that are its cause.
     pub(crate) fn explain(&self, observation: &Observation) -> String {
-        self.describe_leavers(observation).map_or_else(|| self.to_string(), |leavers| format!("{self}; {leavers}"))
+        self.describe_leavers(observation)
+            .map_or_else(|| self.to_string(), |leavers| format!("{self}; {leavers}"))
     }
 
     /// Returns the refusal that follows from the flags the program was started with.
@@ -312,7 +337,9 @@ impl Refusal {
 
     /// Returns why no clone may be removed without a person's request.
     pub(crate) fn of_drains(observation: &Observation, spec: &ClusterSpec) -> Option<Self> {
-        let stuck = observation.finishing().filter(|member| observation.stuck_drain(member, spec).is_some());
+        let stuck = observation
+            .finishing()
+            .filter(|member| observation.stuck_drain(member, spec).is_some());
         let droplets: Vec<String> = stuck.map(|member| member.droplet.name.clone()).collect();
         if droplets.is_empty() || observation.frozen_clone(spec).is_some() {
             spec.lacks_drain().then_some(Self::NoDrainCommand)
@@ -326,10 +353,8 @@ impl Refusal {
         observation: &Observation,
         spec: &ClusterSpec,
     ) -> impl Iterator<Item = Self> + use<> {
-        let backoff = observation.backoff(&spec.timing).map(|(backoff, remaining)| Self::BackingOff {
-            remaining,
-            failures: backoff.failures,
-            class: backoff.class,
+        let backoff = observation.backoff(&spec.timing).map(|(backoff, remaining)| {
+            Self::BackingOff { remaining, failures: backoff.failures, class: backoff.class }
         });
         observation.pause().map(|remaining| Self::Paused { remaining }).into_iter().chain(backoff)
     }
@@ -378,14 +403,17 @@ fn guests_stay(guests: usize) -> String {
     match guests {
         0 => String::new(),
         1 => ": the other droplet was not created by dropscale (see `dropscale adopt`)".to_owned(),
-        _ => format!(": the other {guests} droplets were not created by dropscale (see `dropscale adopt`)"),
+        _ => format!(
+            ": the other {guests} droplets were not created by dropscale (see `dropscale adopt`)"
+        ),
     }
 }
 
 fn holder(host: Option<&str>, lock_expires_in: Option<Duration>) -> String {
     let host = host.map(|host| format!("started on {host}"));
-    let expiry =
-        lock_expires_in.map(|left| format!("if it was interrupted, its lock expires in {}", format_time_left(left)));
+    let expiry = lock_expires_in.map(|left| {
+        format!("if it was interrupted, its lock expires in {}", format_time_left(left))
+    });
     let all: Vec<String> = host.into_iter().chain(expiry).collect();
     if all.is_empty() { String::new() } else { format!(" ({})", all.join("; ")) }
 }
@@ -395,11 +423,17 @@ pub(super) fn titles(metrics: &[Metric]) -> String {
 }
 
 /// Serializes a remaining time as whole seconds.
-pub(super) fn in_seconds<S: Serializer>(remaining: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
+pub(super) fn in_seconds<S: Serializer>(
+    remaining: &Duration,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     serializer.serialize_u64(seconds_left(*remaining))
 }
 
 #[expect(clippy::ref_option, reason = "serde passes a reference to the field")]
-fn optional_seconds<S: Serializer>(remaining: &Option<Duration>, serializer: S) -> Result<S::Ok, S::Error> {
+fn optional_seconds<S: Serializer>(
+    remaining: &Option<Duration>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     remaining.map(seconds_left).serialize(serializer)
 }

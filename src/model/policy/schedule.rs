@@ -51,8 +51,13 @@ pub enum SchedulePeriod {
 
 impl fmt::Display for Limits {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [min, max] = [self.min, self.max]
-            .map(|count| if count == TemporaryLimits::OPEN { "as scheduled".to_owned() } else { count.to_string() });
+        let [min, max] = [self.min, self.max].map(|count| {
+            if count == TemporaryLimits::OPEN {
+                "as scheduled".to_owned()
+            } else {
+                count.to_string()
+            }
+        });
         write!(f, "min {min}, max {max}")
     }
 }
@@ -77,7 +82,8 @@ impl Schedule {
             for entry in &self.entries {
                 let SchedulePeriod::Weekly { days, time } = &entry.period else { continue };
                 if days.contains(&date.weekday()) {
-                    // If daylight saving skips the time, the entry starts later. If it repeats the time, the entry starts the first time.
+                    // If daylight saving skips the time, the entry starts later. If it repeats the
+                    // time, the entry starts the first time.
                     let at = date.to_datetime(*time).to_zoned_datetime(self.time_zone.clone());
                     found.extend(at.map(|at| (at.timestamp(), *time, entry)));
                 }
@@ -89,9 +95,12 @@ impl Schedule {
 
     /// Returns the entries for dates, with their start and end.
     fn dates(&self) -> impl Iterator<Item = ((Timestamp, Timestamp), &ScheduleEntry)> {
-        let resolve = |time: DateTime| Some(time.to_zoned_datetime(self.time_zone.clone()).ok()?.timestamp());
+        let resolve =
+            |time: DateTime| Some(time.to_zoned_datetime(self.time_zone.clone()).ok()?.timestamp());
         self.entries.iter().filter_map(move |entry| match entry.period {
-            SchedulePeriod::Dates { from, until } => Some(((resolve(from)?, resolve(until)?), entry)),
+            SchedulePeriod::Dates { from, until } => {
+                Some(((resolve(from)?, resolve(until)?), entry))
+            }
             SchedulePeriod::Weekly { .. } => None,
         })
     }
@@ -110,7 +119,8 @@ impl Policy {
     /// Returns all limits of the configuration, whenever they apply.
     pub fn all_limits(&self) -> impl Iterator<Item = Limits> {
         let usual = self.usual_limits();
-        let scheduled = self.schedule.entries.iter().map(move |entry| Self::limits_with(entry, usual));
+        let scheduled =
+            self.schedule.entries.iter().map(move |entry| Self::limits_with(entry, usual));
         std::iter::once(usual).chain(scheduled)
     }
 
@@ -128,8 +138,14 @@ impl Policy {
     }
 
     fn scheduled_limits(&self, now: Timestamp) -> Limits {
-        let weekly = self.schedule.starts(now).into_iter().rfind(|(at, _)| *at <= now).map(|(_, entry)| entry);
-        let dates = self.schedule.dates().filter(|((from, until), _)| (*from..*until).contains(&now));
+        let weekly = self
+            .schedule
+            .starts(now)
+            .into_iter()
+            .rfind(|(at, _)| *at <= now)
+            .map(|(_, entry)| entry);
+        let dates =
+            self.schedule.dates().filter(|((from, until), _)| (*from..*until).contains(&now));
         let entries = weekly.into_iter().chain(dates.map(|(_, entry)| entry));
         entries.fold(self.usual_limits(), |limits, entry| Self::limits_with(entry, limits))
     }
@@ -138,7 +154,8 @@ impl Policy {
     fn limits_at(&self, at: Timestamp, temporary: Option<&TemporaryLimits>) -> Limits {
         let temporary = temporary.filter(|limits| at < limits.until);
         let usual = self.scheduled_limits(at);
-        let (min, max) = temporary.map_or((usual.min, usual.max), |limits| limits.or(usual.min, usual.max));
+        let (min, max) =
+            temporary.map_or((usual.min, usual.max), |limits| limits.or(usual.min, usual.max));
         Limits { min: min.min(max), max }
     }
 
@@ -147,10 +164,14 @@ impl Policy {
         let (now, temporary) = (observation.at, observation.temporary_limits());
         let dates = self.schedule.dates().flat_map(|((from, until), _)| [from, until]);
         let starts = self.schedule.starts(now).into_iter().map(|(at, _)| at);
-        let mut changes: Vec<Timestamp> = starts.chain(dates).chain(temporary.map(|limits| limits.until)).collect();
+        let mut changes: Vec<Timestamp> =
+            starts.chain(dates).chain(temporary.map(|limits| limits.until)).collect();
         changes.stable_sort();
         let current = self.limits_at(now, temporary);
-        let later = changes.into_iter().filter(|at| *at > now).map(|at| (at, self.limits_at(at, temporary)));
+        let later = changes
+            .into_iter()
+            .filter(|at| *at > now)
+            .map(|at| (at, self.limits_at(at, temporary)));
         let (at, limits) = later.into_iter().find(|(_, limits)| *limits != current)?;
         Some((at.to_zoned_datetime(self.schedule.time_zone.clone()), limits))
     }
@@ -166,7 +187,11 @@ mod tests {
         [Weekday::Monday, Weekday::Tuesday, Weekday::Wednesday, Weekday::Thursday, Weekday::Friday];
 
     fn entry(days: &[Weekday], time: Time, min: usize) -> ScheduleEntry {
-        ScheduleEntry { period: SchedulePeriod::Weekly { days: days.to_vec(), time }, min: Some(min), max: None }
+        ScheduleEntry {
+            period: SchedulePeriod::Weekly { days: days.to_vec(), time },
+            min: Some(min),
+            max: None,
+        }
     }
 
     fn policy(zone: &str, entries: Vec<ScheduleEntry>) -> Policy {
@@ -184,7 +209,10 @@ mod tests {
 
     #[test]
     fn an_entry_is_valid_until_the_next_one_begins() {
-        let policy = policy("UTC", vec![entry(&WORKDAYS, time(8, 0, 0, 0), 4), entry(&WORKDAYS, time(20, 0, 0, 0), 2)]);
+        let policy = policy(
+            "UTC",
+            vec![entry(&WORKDAYS, time(8, 0, 0, 0), 4), entry(&WORKDAYS, time(20, 0, 0, 0), 2)],
+        );
         // 2025-11-24 is a Monday.
         for (now, expected) in [
             ("2025-11-24T07:59:59Z", 2),
@@ -198,7 +226,9 @@ mod tests {
         }
         let next = |now: &str| {
             let observation = Observation::empty(now.parse().unwrap());
-            policy.next_limits(&observation).map(|(at, limits)| (at.timestamp().to_string(), limits.min))
+            policy
+                .next_limits(&observation)
+                .map(|(at, limits)| (at.timestamp().to_string(), limits.min))
         };
         assert_eq!(next("2025-11-24T08:00:00Z"), Some(("2025-11-24T20:00:00Z".to_owned(), 2)));
         assert_eq!(next("2025-11-28T21:00:00Z"), Some(("2025-12-01T08:00:00Z".to_owned(), 4)));
@@ -208,23 +238,38 @@ mod tests {
     fn without_another_entry_the_limits_never_change() {
         let weekly = policy("UTC", vec![entry(&[Weekday::Monday], Time::midnight(), 3)]);
         let sunday = "2025-11-30T23:59:59Z";
-        assert_eq!((min(&weekly, sunday), weekly.next_limits(&Observation::empty(sunday.parse().unwrap()))), (3, None));
+        assert_eq!(
+            (
+                min(&weekly, sunday),
+                weekly.next_limits(&Observation::empty(sunday.parse().unwrap()))
+            ),
+            (3, None)
+        );
         assert_eq!(min(&policy("UTC", Vec::new()), sunday), 1);
     }
 
     #[test]
     fn dates_and_temporary_limits_take_precedence() {
         let date = |text: &str| text.parse().unwrap();
-        let friday = SchedulePeriod::Dates { from: date("2025-11-28 00:00"), until: date("2025-11-29 06:00") };
+        let friday = SchedulePeriod::Dates {
+            from: date("2025-11-28 00:00"),
+            until: date("2025-11-29 06:00"),
+        };
         let friday = ScheduleEntry { period: friday, min: None, max: Some(30) };
         let policy = policy("UTC", vec![entry(&WORKDAYS, time(8, 0, 0, 0), 4), friday]);
         let mut observation = Observation::empty(date_time("2025-11-27T12:00:00Z"));
         let next = |observation: &Observation| {
-            policy.next_limits(observation).map(|(at, Limits { min, max })| (at.timestamp(), min, max))
+            policy
+                .next_limits(observation)
+                .map(|(at, Limits { min, max })| (at.timestamp(), min, max))
         };
         assert_eq!(next(&observation), Some((date_time("2025-11-28T00:00:00Z"), 4, 30)));
         observation.at = date_time("2025-11-28T09:00:00Z");
-        assert_eq!(policy.limits(observation.at), Limits { min: 4, max: 30 }, "the weekly minimum still applies");
+        assert_eq!(
+            policy.limits(observation.at),
+            Limits { min: 4, max: 30 },
+            "the weekly minimum still applies"
+        );
         assert_eq!(next(&observation), Some((date_time("2025-11-29T06:00:00Z"), 4, 9)));
         let until = date_time("2025-12-24T00:00:00Z");
         observation.limits = vec![TemporaryLimits { at: observation.at, until, min: 2, max: 3 }];
@@ -237,7 +282,11 @@ mod tests {
     #[test]
     fn times_follow_daylight_saving_and_the_day_of_the_time_zone() {
         let daily = |hour, min| {
-            entry(&[WORKDAYS.as_slice(), &[Weekday::Saturday, Weekday::Sunday]].concat(), time(hour, 0, 0, 0), min)
+            entry(
+                &[WORKDAYS.as_slice(), &[Weekday::Saturday, Weekday::Sunday]].concat(),
+                time(hour, 0, 0, 0),
+                min,
+            )
         };
         let day = policy("Europe/Berlin", vec![daily(8, 4), daily(20, 2)]);
         for (now, expected) in [
@@ -252,10 +301,14 @@ mod tests {
         }
         let monday = policy(
             "Asia/Tokyo",
-            vec![entry(&[Weekday::Monday], Time::midnight(), 5), entry(&[Weekday::Tuesday], Time::midnight(), 1)],
+            vec![
+                entry(&[Weekday::Monday], Time::midnight(), 5),
+                entry(&[Weekday::Tuesday], Time::midnight(), 1),
+            ],
         );
         assert_eq!(
-            ["2025-11-23T14:59:59Z", "2025-11-23T15:00:00Z", "2025-11-24T15:00:00Z"].map(|now| min(&monday, now)),
+            ["2025-11-23T14:59:59Z", "2025-11-23T15:00:00Z", "2025-11-24T15:00:00Z"]
+                .map(|now| min(&monday, now)),
             [1, 5, 1]
         );
     }
@@ -265,10 +318,14 @@ mod tests {
         let sunday = |hour, minute, min| entry(&[Weekday::Sunday], time(hour, minute, 0, 0), min);
         let night = policy("Europe/Berlin", vec![sunday(2, 30, 4), sunday(3, 30, 2)]);
         // On 2026-03-29, 02:30 becomes 03:30, so that the later entry wins immediately.
-        assert_eq!(["2026-03-29T01:29:59Z", "2026-03-29T01:30:00Z"].map(|now| min(&night, now)), [2, 2]);
+        assert_eq!(
+            ["2026-03-29T01:29:59Z", "2026-03-29T01:30:00Z"].map(|now| min(&night, now)),
+            [2, 2]
+        );
         // On 2026-10-25, 02:30 happens at 00:30Z and 01:30Z.
         assert_eq!(
-            ["2026-10-25T00:30:00Z", "2026-10-25T01:30:00Z", "2026-10-25T02:30:00Z"].map(|now| min(&night, now)),
+            ["2026-10-25T00:30:00Z", "2026-10-25T01:30:00Z", "2026-10-25T02:30:00Z"]
+                .map(|now| min(&night, now)),
             [4, 4, 2]
         );
     }

@@ -1,4 +1,5 @@
-//! The fast path: adds droplets as soon as live samples show that the CPUs are full. It never removes any.
+//! The fast path: adds droplets as soon as live samples show that the CPUs are full. It never
+//! removes any.
 
 use std::fmt;
 
@@ -7,7 +8,8 @@ use serde::Serialize;
 use super::target::round_up;
 use crate::model::cluster::{LiveCpu, LiveLoad};
 
-/// The cluster's CPU usage must be above this in both periods. The ordinary rule plans well below it.
+/// The cluster's CPU usage must be above this in both periods. The ordinary rule plans well below
+/// it.
 const TRIGGER_PERCENT: f64 = 90.0;
 
 /// The CPU usage that the added droplets lead to.
@@ -30,7 +32,8 @@ pub struct Surge {
 impl Surge {
     /// Returns the surge that this many serving droplets have, if any.
     pub(crate) fn find(live: &LiveLoad, serving: usize) -> Option<Self> {
-        let (all, new) = (|| live.measured.iter(), || live.measured.iter().filter(|droplet| droplet.is_new));
+        let (all, new) =
+            (|| live.measured.iter(), || live.measured.iter().filter(|droplet| droplet.is_new));
         // Until the new droplets are busy, too, the last addition may be enough.
         let awaits_new = live.awaits_new || serving > live.serving;
         let is_repeated_too_soon = awaits_new || (new().next().is_some() && !is_busy(&new()));
@@ -38,9 +41,11 @@ impl Surge {
             return None;
         }
         let cpu = mean(all(), 1);
-        let is_saturated =
-            all().filter(|droplet| droplet.percent[1] >= SATURATED_PERCENT).count() * 2 > live.measured.len();
-        let droplets = if is_saturated { serving * 2 } else { round_up(serving as f64 * cpu / GOAL_PERCENT) };
+        let is_saturated = all().filter(|droplet| droplet.percent[1] >= SATURATED_PERCENT).count()
+            * 2
+            > live.measured.len();
+        let droplets =
+            if is_saturated { serving * 2 } else { round_up(serving as f64 * cpu / GOAL_PERCENT) };
         Some(Self { cpu, is_saturated, droplets })
     }
 }
@@ -50,7 +55,8 @@ fn is_busy<'a>(droplets: &(impl Iterator<Item = &'a LiveCpu> + Clone)) -> bool {
 }
 
 fn mean<'a>(droplets: impl Iterator<Item = &'a LiveCpu>, period: usize) -> f64 {
-    let (sum, count) = droplets.fold((0.0, 0.0), |(sum, count), droplet| (sum + droplet.percent[period], count + 1.0));
+    let (sum, count) = droplets
+        .fold((0.0, 0.0), |(sum, count), droplet| (sum + droplet.percent[period], count + 1.0));
     sum / count
 }
 
@@ -65,10 +71,20 @@ impl fmt::Display for Surge {
 mod tests {
     use super::*;
 
-    fn needed(old: &[[f64; 2]], new: &[[f64; 2]], change: impl FnOnce(&mut LiveLoad)) -> Option<usize> {
+    fn needed(
+        old: &[[f64; 2]],
+        new: &[[f64; 2]],
+        change: impl FnOnce(&mut LiveLoad),
+    ) -> Option<usize> {
         let cpu = |is_new| move |percent: &[f64; 2]| LiveCpu { percent: *percent, is_new };
-        let measured: Vec<LiveCpu> = old.iter().map(cpu(false)).chain(new.iter().map(cpu(true))).collect();
-        let mut live = LiveLoad { serving: measured.len(), sampled: measured.len(), measured, ..LiveLoad::default() };
+        let measured: Vec<LiveCpu> =
+            old.iter().map(cpu(false)).chain(new.iter().map(cpu(true))).collect();
+        let mut live = LiveLoad {
+            serving: measured.len(),
+            sampled: measured.len(),
+            measured,
+            ..LiveLoad::default()
+        };
         change(&mut live);
         Surge::find(&live, live.sampled).map(|surge| surge.droplets)
     }
@@ -77,7 +93,11 @@ mod tests {
     fn two_busy_periods_add_what_reaches_the_goal_and_saturation_doubles() {
         assert_eq!(needed(&[[92.0, 93.0]; 8], &[], |_| {}), Some(10));
         assert_eq!(needed(&[[92.0, 99.0]; 8], &[], |_| {}), Some(16));
-        assert_eq!(needed(&[[99.0; 2], [99.0; 2], [90.0; 2], [90.0; 2]], &[], |_| {}), Some(6), "half is not most");
+        assert_eq!(
+            needed(&[[99.0; 2], [99.0; 2], [90.0; 2], [90.0; 2]], &[], |_| {}),
+            Some(6),
+            "half is not most"
+        );
         assert_eq!(needed(&[[80.0, 100.0]; 8], &[], |_| {}), None);
         assert_eq!(needed(&[[100.0, 90.0]; 8], &[], |_| {}), None);
     }
@@ -92,7 +112,11 @@ mod tests {
     #[test]
     fn it_acts_again_only_if_the_new_droplets_are_busy_too() {
         assert_eq!(needed(&[[100.0; 2]; 9], &[], |live| live.awaits_new = true), None);
-        assert_eq!(needed(&[[100.0; 2]; 9], &[], |live| live.sampled = 10), None, "one has just started to serve");
+        assert_eq!(
+            needed(&[[100.0; 2]; 9], &[], |live| live.sampled = 10),
+            None,
+            "one has just started to serve"
+        );
         assert_eq!(needed(&[[100.0; 2]; 9], &[[60.0; 2]], |_| {}), None);
         assert_eq!(needed(&[[100.0; 2]; 9], &[[99.0; 2]], |_| {}), Some(20));
     }

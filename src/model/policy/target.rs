@@ -1,8 +1,9 @@
 //! Target tracking: how many droplets keep the metrics at their targets.
 //!
-//! The mean of a metric × the droplets that served is the load of the whole cluster. It stays the same when droplets are
-//! added or removed, so samples from before a change remain valid. Everything is calculated from the samples, so a single
-//! run decides exactly like a program that runs for weeks.
+//! The mean of a metric × the droplets that served is the load of the whole cluster. It stays the
+//! same when droplets are added or removed, so samples from before a change remain valid.
+//! Everything is calculated from the samples, so a single run decides exactly like a program that
+//! runs for weeks.
 
 use std::time::Duration;
 
@@ -46,8 +47,13 @@ pub struct TargetRecommendation {
     pub unknown: Vec<Metric>,
 }
 
-/// Recommends a number of droplets, given the past load and the number of droplets that serve or soon will.
-pub fn recommend(observation: &Observation, current: usize, policy: &Policy) -> TargetRecommendation {
+/// Recommends a number of droplets, given the past load and the number of droplets that serve or
+/// soon will.
+pub fn recommend(
+    observation: &Observation,
+    current: usize,
+    policy: &Policy,
+) -> TargetRecommendation {
     let (history, now) = (&observation.history, observation.at);
     let lookback = policy.paced(LOOKBACK);
     let start = history.partition_point(|sample| elapsed(sample.at, now) > lookback);
@@ -59,14 +65,18 @@ pub fn recommend(observation: &Observation, current: usize, policy: &Policy) -> 
             stepwise::need(history, metric, target, current, policy)
         } else {
             let is_full = policy.forecast == ForecastMode::Full && metric.own_kind().is_none();
-            let forecast = is_full.then(|| forecast(observation, metric, target, current, policy)).flatten();
+            let forecast =
+                is_full.then(|| forecast(observation, metric, target, current, policy)).flatten();
             need(history, metric, target, policy).map(|need| need.with_forecast(forecast, current))
         };
         let need = need.filter(|need| elapsed(need.at, now) <= policy.stale_after);
         let is_early = |need: &Need| {
-            need.recent < current && enough_history_at(history, metric, policy).is_some_and(|at| at > need.at)
+            need.recent < current
+                && enough_history_at(history, metric, policy).is_some_and(|at| at > need.at)
         };
-        if metric != Metric::Memory && need.as_ref().is_none_or(|need| !need.is_complete || is_early(need)) {
+        if metric != Metric::Memory
+            && need.as_ref().is_none_or(|need| !need.is_complete || is_early(need))
+        {
             unknown.push(metric);
         }
         needs.extend(need);
@@ -76,26 +86,42 @@ pub fn recommend(observation: &Observation, current: usize, policy: &Policy) -> 
     let can_shrink = unknown.is_empty() && down > 0;
     let desired = if up > current || !can_shrink { up.max(current) } else { down.min(current) };
     needs.stable_sort_by_key(|need| {
-        std::cmp::Reverse(if up > current { (need.droplets, 0) } else { (need.recent, need.droplets) })
+        std::cmp::Reverse(if up > current {
+            (need.droplets, 0)
+        } else {
+            (need.recent, need.droplets)
+        })
     });
     TargetRecommendation { desired, needs, unknown }
 }
 
-/// Returns when the samples of a user's metric cover `scale_down_after`. Unlike the API, its source may not know the past.
-pub(super) fn enough_history_at(history: &[LoadSample], metric: Metric, policy: &Policy) -> Option<Timestamp> {
+/// Returns when the samples of a user's metric cover `scale_down_after`. Unlike the API, its source
+/// may not know the past.
+pub(super) fn enough_history_at(
+    history: &[LoadSample],
+    metric: Metric,
+    policy: &Policy,
+) -> Option<Timestamp> {
     metric.own_kind()?;
     let first = history.iter().find(|sample| sample.values.contains_key(&metric))?;
     // Older samples are not kept.
     first.at.checked_add(policy.stabilization_down.min(policy.paced(CHANGE_WINDOW))).ok()
 }
 
-/// Returns how many droplets would have kept a metric at its target. `None` without a target, or if more droplets may not help.
-pub fn droplets_at_target(policy: &Policy, metric: Metric, value: f64, serving: f64) -> Option<f64> {
+/// Returns how many droplets would have kept a metric at its target. `None` without a target, or if
+/// more droplets may not help.
+pub fn droplets_at_target(
+    policy: &Policy,
+    metric: Metric,
+    value: f64,
+    serving: f64,
+) -> Option<f64> {
     let target = policy.targets.get(&metric).filter(|_| !stepwise::applies_to(metric))?;
     Some(value * serving * hidden_load(metric, value) / target)
 }
 
-/// The load of a saturated cluster cannot be measured, so it is estimated as a multiple of the measured one.
+/// The load of a saturated cluster cannot be measured, so it is estimated as a multiple of the
+/// measured one.
 pub(super) fn hidden_load(metric: Metric, value: f64) -> f64 {
     if is_saturated(metric, value) { HIDDEN_LOAD } else { 1.0 }
 }
@@ -118,7 +144,12 @@ fn load(sample: &LoadSample, metric: Metric) -> Option<Load> {
     let estimate = sample.values.get(&metric)?;
     let scale = sample.serving * hidden_load(metric, estimate.value);
     let (value, margin) = (estimate.value, estimate.margin);
-    Some(Load { at: sample.at, total: value * scale, low: (value - margin) * scale, high: (value + margin) * scale })
+    Some(Load {
+        at: sample.at,
+        total: value * scale,
+        low: (value - margin) * scale,
+        high: (value + margin) * scale,
+    })
 }
 
 /// The loads of a metric, oldest first, and how to turn them into droplets.
@@ -135,7 +166,9 @@ impl PastLoad {
         let loads: Vec<Load> = history.iter().filter_map(|sample| load(sample, metric)).collect();
         let reaction_time = policy.paced(REACTION_TIME);
         let change = |load: &Load| {
-            let earlier = loads.partition_point(|other| elapsed(other.at, load.at) >= reaction_time).checked_sub(1)?;
+            let earlier = loads
+                .partition_point(|other| elapsed(other.at, load.at) >= reaction_time)
+                .checked_sub(1)?;
             let before = &loads[earlier];
             // After a gap, nothing is known about the change within the reaction time.
             (elapsed(before.at, load.at) < reaction_time * 2).then_some(load.total - before.total)
@@ -146,8 +179,13 @@ impl PastLoad {
         Self { loads, changes, target, change_window: policy.paced(CHANGE_WINDOW) }
     }
 
-    /// The number of droplets needed after each step that ended since `start`, and the end of the step.
-    fn counts(&self, start: Timestamp, bound: fn(&Load) -> f64) -> impl Iterator<Item = (usize, Timestamp)> {
+    /// The number of droplets needed after each step that ended since `start`, and the end of the
+    /// step.
+    fn counts(
+        &self,
+        start: Timestamp,
+        bound: fn(&Load) -> f64,
+    ) -> impl Iterator<Item = (usize, Timestamp)> {
         let first = self.loads.partition_point(|load| load.at < start);
         (first..self.loads.len()).map(move |i| {
             let (load, at) = (bound(&self.loads[i]), self.loads[i].at);
@@ -158,12 +196,14 @@ impl PastLoad {
         })
     }
 
-    /// The root mean square of the changes within the reaction time, up to the load with this index.
+    /// The root mean square of the changes within the reaction time, up to the load with this
+    /// index.
     fn usual_change(&self, last: usize) -> f64 {
         let at = self.loads[last].at;
         let first = self.loads.partition_point(|load| elapsed(load.at, at) >= self.change_window);
         let changes = self.changes[first..=last].iter().flatten();
-        let (sum, count) = changes.fold((0.0, 0.0), |(sum, count), change| (sum + change * change, count + 1.0));
+        let (sum, count) =
+            changes.fold((0.0, 0.0), |(sum, count), change| (sum + change * change, count + 1.0));
         f64::sqrt(sum / f64::max(count, 1.0))
     }
 }
@@ -174,7 +214,8 @@ fn need(history: &[LoadSample], metric: Metric, target: f64, policy: &Policy) ->
     let past = PastLoad::new(history, metric, target, policy);
     let since = |period: Duration| sample.at.checked_sub(period).unwrap_or(sample.at);
     let (droplets, _) = past.counts(since(policy.stabilization_up), |load| load.low).min()?;
-    let (recent, recent_at) = past.counts(since(policy.stabilization_down), |load| load.high).max()?;
+    let (recent, recent_at) =
+        past.counts(since(policy.stabilization_down), |load| load.high).max()?;
     let known = sample.share_known(metric);
     let total = past.loads.last()?.total;
     let expected_peak = total + PEAK_CHANGES * past.usual_change(past.loads.len() - 1);
@@ -195,7 +236,11 @@ fn need(history: &[LoadSample], metric: Metric, target: f64, policy: &Policy) ->
 }
 
 /// Rounds up to at least one droplet. The tolerance only absorbs rounding errors.
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "positive and far below the limit")]
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "positive and far below the limit"
+)]
 pub(super) fn round_up(droplets: f64) -> usize {
     (droplets - 1e-6).ceil().max(1.0) as usize
 }

@@ -83,7 +83,8 @@ pub struct Policy {
     pub warn_errors: Option<f64>,
     /// The percentage from which a disk is nearly full.
     pub warn_disk: Option<f64>,
-    /// Whether droplets drain for as long as the load balancer lets a request take, instead of `Timing::drain`.
+    /// Whether droplets drain for as long as the load balancer lets a request take, instead of
+    /// `Timing::drain`.
     pub drains_like_balancer: bool,
 }
 
@@ -92,7 +93,8 @@ pub struct Policy {
 pub struct ReleasePolicy {
     /// Whether a base droplet that runs another version leaves the load balancer.
     pub retires_base: bool,
-    /// By how many percentage points the new droplets' server errors may rise. Like each limit, `None` if it is off.
+    /// By how many percentage points the new droplets' server errors may rise. Like each limit,
+    /// `None` if it is off.
     pub error_rise: Option<f64>,
     /// The percentage of server errors that only a repair may have.
     pub max_errors: Option<f64>,
@@ -165,18 +167,20 @@ impl Policy {
         }
     }
 
-    /// Adapts a window of the rule to a cloud with another pace than DigitalOcean's, such as that of the demo.
+    /// Adapts a window of the rule to a cloud with another pace than DigitalOcean's, such as that
+    /// of the demo.
     pub(super) fn paced(&self, window: Duration) -> Duration {
-        let (step, usual) = (self.metrics_step.as_millis(), Timing::default().metrics_step.as_millis());
+        let (step, usual) =
+            (self.metrics_step.as_millis(), Timing::default().metrics_step.as_millis());
         Duration::from_millis(u64::try_from(window.as_millis() * step / usual).unwrap_or(u64::MAX))
     }
 
     /// The metrics that decisions depend on: those with a target, or else those with a threshold.
     pub fn metrics(&self) -> impl Iterator<Item = Metric> {
-        let has_threshold = |m: &Metric| self.scale_up.contains_key(m) || self.scale_down.contains_key(m);
-        Metric::ALL
-            .into_iter()
-            .chain(self.own_metrics.keys().copied())
-            .filter(move |m| if self.targets.is_empty() { has_threshold(m) } else { self.targets.contains_key(m) })
+        let has_threshold =
+            |m: &Metric| self.scale_up.contains_key(m) || self.scale_down.contains_key(m);
+        Metric::ALL.into_iter().chain(self.own_metrics.keys().copied()).filter(move |m| {
+            if self.targets.is_empty() { has_threshold(m) } else { self.targets.contains_key(m) }
+        })
     }
 }

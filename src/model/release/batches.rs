@@ -1,4 +1,5 @@
-//! How many clones a release replaces at a time: one for the trial, then a twentieth, and then a fifth.
+//! How many clones a release replaces at a time: one for the trial, then a twentieth, and then a
+//! fifth.
 
 use std::time::Duration;
 
@@ -20,7 +21,8 @@ pub fn release_step_duration(timing: &Timing) -> Duration {
     timing.boot / 6 + timing.metrics_step * 5 + timing.drain + timing.shutdown
 }
 
-/// Returns how many clones to replace next, if there are this many and some have been replaced already.
+/// Returns how many clones to replace next, if there are this many and some have been replaced
+/// already.
 pub fn next_batch(clones: usize, replaced: usize) -> usize {
     let part = if replaced * 20 < clones { 20 } else { 5 };
     clones.div_ceil(part).min(clones - replaced)

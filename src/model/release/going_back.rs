@@ -1,4 +1,5 @@
-//! Going back is urgent, because requests fail meanwhile: bad clones leave as soon as the others can do without them.
+//! Going back is urgent, because requests fail meanwhile: bad clones leave as soon as the others
+//! can do without them.
 
 use std::collections::BTreeSet;
 
@@ -14,10 +15,13 @@ impl Rollout<'_> {
         !self.is_judged() && self.record.kind != ReleaseKind::Repair
     }
 
-    /// Returns true if a clone may leave before its successor serves. If most droplets fail whatever their version, none does.
+    /// Returns true if a clone may leave before its successor serves. If most droplets fail
+    /// whatever their version, none does.
     fn may_remove_first(&self) -> bool {
         let observation = self.observation;
-        let is_bad = |m: &Member| m.role == Role::Clone && observation.image_of(m) == Some(self.release.other.image);
+        let is_bad = |m: &Member| {
+            m.role == Role::Clone && observation.image_of(m) == Some(self.release.other.image)
+        };
         let among_others = MassFailure::find(
             observation.members.iter().filter(|member| !is_bad(member)),
             observation.load_balancer.as_ref(),
@@ -34,11 +38,12 @@ impl Rollout<'_> {
             balancer.members.retain(|member| *member != id);
         }
         let has_room = Rollout::running(&without, self.spec, self.policy)?.room(false).is_ok();
-        (has_room && (!clone.serves() || self.observation.can_spare(id, self.policy.min))).then_some(id)
+        (has_room && (!clone.serves() || self.observation.can_spare(id, self.policy.min)))
+            .then_some(id)
     }
 
-    /// Returns the limit that forces a bad worker to leave first. It keeps its place until its last job has ended, so its removal
-    /// is a step of its own.
+    /// Returns the limit that forces a bad worker to leave first. It keeps its place until its last
+    /// job has ended, so its removal is a step of its own.
     pub fn must_drain_for_room(&self) -> Option<Refusal> {
         let limit = self.room(false).err().filter(|_| !self.spec.has_load_balancer())?;
         self.clone_to_make_room().map(|_| limit)
@@ -48,8 +53,10 @@ impl Rollout<'_> {
     pub(super) fn addition(&self, replaced: Vec<DropletId>, needless: &[DropletId]) -> NextStep {
         let mut leaving: BTreeSet<DropletId> = needless.iter().copied().collect();
         let is_full = self.room(false).is_err();
-        let old =
-            self.outdated().into_iter().filter(|old| self.may_remove_first() && replaced.contains(&old.droplet.id));
+        let old = self
+            .outdated()
+            .into_iter()
+            .filter(|old| self.may_remove_first() && replaced.contains(&old.droplet.id));
         for Member { droplet, .. } in old {
             leaving.insert(droplet.id);
             if !is_full && !self.can_do_without(&leaving) {
@@ -76,7 +83,8 @@ impl Rollout<'_> {
     fn can_do_without(&self, ids: &BTreeSet<DropletId>) -> bool {
         let observation = self.observation;
         let rest = observation.serving().filter(|member| !ids.contains(&member.droplet.id)).count();
-        let is_bearable = |cpu: f64| cpu * observation.serving().count() as f64 <= BEARABLE_CPU * rest as f64;
+        let is_bearable =
+            |cpu: f64| cpu * observation.serving().count() as f64 <= BEARABLE_CPU * rest as f64;
         let cpu = observation.trial.as_ref().and_then(|trial| trial.good_cpu);
         // After a failure, it is doubtful that the successors will work.
         cpu.is_some_and(is_bearable)

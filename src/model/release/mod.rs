@@ -1,8 +1,10 @@
-//! Releases a version to all clones. Pure functions without I/O or clock: `scaling` carries the steps out, and `worker` drives them.
+//! Releases a version to all clones. Pure functions without I/O or clock: `scaling` carries the
+//! steps out, and `worker` drives them.
 //!
-//! `request` checks what a person asks for, before anything is written. `step` is the state machine, `rollout` knows which droplets it
-//! has to replace, and `verdict` judges the new ones against a `baseline`, or holds a `suspicion`. `going_back` hurries after a failure.
-//! `blockage` finds the way out where it cannot go on, and `progress` has the words.
+//! `request` checks what a person asks for, before anything is written. `step` is the state
+//! machine, `rollout` knows which droplets it has to replace, and `verdict` judges the new ones
+//! against a `baseline`, or holds a `suspicion`. `going_back` hurries after a failure. `blockage`
+//! finds the way out where it cannot go on, and `progress` has the words.
 
 mod baseline;
 pub(crate) mod batches;

@@ -5,8 +5,8 @@ use serde::Serialize;
 use super::verdict::{CHECKS, passed_checks, remark_on_times};
 use super::{Deployment, NextStep, StepAction, Waiting, command_to_retire_base, next_step};
 use crate::model::cluster::{
-    ClusterSpec, DropletId, Observation, ReleaseKind, ReleaseRecord, ReleaseState, Role, Verdict, Version,
-    format_time_left, plural, short_list,
+    ClusterSpec, DropletId, Observation, ReleaseKind, ReleaseRecord, ReleaseState, Role, Verdict,
+    Version, format_time_left, plural, short_list,
 };
 use crate::model::policy::Policy;
 use crate::util::sort::Sort;
@@ -38,7 +38,12 @@ impl ReleaseProgress {
     pub fn new(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Self {
         let step = next_step(observation, spec, policy, None);
         let verdict = observation.release_record().and_then(|record| record.verdict);
-        Self { text: step.describe(observation, spec), step, verdict, versions: served_versions(observation) }
+        Self {
+            text: step.describe(observation, spec),
+            step,
+            verdict,
+            versions: served_versions(observation),
+        }
     }
 
     /// Says how many serving droplets run what.
@@ -54,13 +59,19 @@ impl ReleaseProgress {
             )
         };
         let all: Vec<String> = self.versions.iter().map(describe).collect();
-        if all.is_empty() { "No droplet is serving".to_owned() } else { format!("Serving: {}", all.join(", ")) }
+        if all.is_empty() {
+            "No droplet is serving".to_owned()
+        } else {
+            format!("Serving: {}", all.join(", "))
+        }
     }
 }
 
 fn served_versions(observation: &Observation) -> Vec<ServedVersion> {
-    let mut serving: Vec<_> =
-        observation.serving().map(|m| ((observation.image_of(m), &m.droplet.size.slug), &m.droplet.name)).collect();
+    let mut serving: Vec<_> = observation
+        .serving()
+        .map(|m| ((observation.image_of(m), &m.droplet.size.slug), &m.droplet.name))
+        .collect();
     serving.stable_sort_by_key(|(version, _)| std::cmp::Reverse(*version));
     let versions = serving.chunk_by(|a, b| a.0 == b.0).map(|same| {
         let (image, size) = same[0].0;
@@ -109,9 +120,18 @@ impl PastRelease {
                 None => "done",
             };
             let (image, is_release) = (record.version.image, record.kind == ReleaseKind::Release);
-            let rejection = observation.rejection(image).filter(|_| !record.has_failed()).map(|it| it.to_string());
+            let rejection = observation
+                .rejection(image)
+                .filter(|_| !record.has_failed())
+                .map(|it| it.to_string());
             let is_renewal = is_release && before.as_ref() == Some(&record.version);
-            Self { record: record.clone(), snapshot: observation.image_name(image), result, is_renewal, rejection }
+            Self {
+                record: record.clone(),
+                snapshot: observation.image_name(image),
+                result,
+                is_renewal,
+                rejection,
+            }
         };
         observation.records_with_version_before().map(entry).collect()
     }
@@ -133,7 +153,9 @@ impl PastRelease {
 
 /// Names some droplets of a cluster.
 pub(crate) fn droplet_names(ids: &[DropletId], observation: &Observation) -> String {
-    short_list(ids, |id| observation.droplet(*id).map_or_else(|| id.to_string(), |droplet| droplet.name.clone()))
+    short_list(ids, |id| {
+        observation.droplet(*id).map_or_else(|| id.to_string(), |droplet| droplet.name.clone())
+    })
 }
 
 impl NextStep {
@@ -141,15 +163,22 @@ impl NextStep {
     pub(crate) fn describe(&self, observation: &Observation, spec: &ClusterSpec) -> String {
         let names = |ids: &[DropletId]| droplet_names(ids, observation);
         let base = names(observation.base.as_slice());
-        let target = observation.release.as_ref().map(|release| observation.version_name(release.target()));
+        let target =
+            observation.release.as_ref().map(|release| observation.version_name(release.target()));
         let target = target.unwrap_or_default();
         match self {
-            Self::Do(StepAction::Restore) => format!("Putting the tags of the release back on {base}"),
+            Self::Do(StepAction::Restore) => {
+                format!("Putting the tags of the release back on {base}")
+            }
             Self::Do(StepAction::Recover) => "Resuming an earlier operation".to_owned(),
             Self::Do(StepAction::Add { replaced, leaving, .. }) => {
-                let place = if replaced == observation.base.as_slice() { "beside" } else { "to replace" };
-                let removal =
-                    if leaving.is_empty() { String::new() } else { format!(", and removing {} now", names(leaving)) };
+                let place =
+                    if replaced == observation.base.as_slice() { "beside" } else { "to replace" };
+                let removal = if leaving.is_empty() {
+                    String::new()
+                } else {
+                    format!(", and removing {} now", names(leaving))
+                };
                 format!(
                     "Starting {} of {target} {place} {}{removal}",
                     plural(replaced.len(), "droplet"),
@@ -163,13 +192,16 @@ impl NextStep {
                 format!("Rejecting {target}: {}", verdict.reason())
             }
             Self::Do(StepAction::Judge(_)) => format!("Accepting {target}"),
-            Self::Do(StepAction::Remove(ids) | StepAction::Discard(ids)) | Self::Wait(Waiting::Removal(ids)) => {
+            Self::Do(StepAction::Remove(ids) | StepAction::Discard(ids))
+            | Self::Wait(Waiting::Removal(ids)) => {
                 format!("Removing {}", names(ids))
             }
             Self::Wait(Waiting::Jobs(ids)) => format!("Waiting for the jobs on {}", names(ids)),
             Self::Do(StepAction::Keep(ids)) => format!("Keeping {}", names(ids)),
             Self::Do(StepAction::RetireBase) => format!("Taking {base} out of the load balancer"),
-            Self::Do(StepAction::ReturnBase) => format!("Putting {base} back behind the load balancer"),
+            Self::Do(StepAction::ReturnBase) => {
+                format!("Putting {base} back behind the load balancer")
+            }
             Self::Do(StepAction::Finish) => "Cleaning up".to_owned(),
             Self::Wait(Waiting::Pause(left)) => {
                 format!(
@@ -181,14 +213,20 @@ impl NextStep {
             Self::Wait(Waiting::Start(ids)) => format!("Waiting for {} to start", names(ids)),
             Self::Wait(Waiting::Doubt(why)) => format!("Watching {target} longer: {why}"),
             Self::Wait(Waiting::Verdict)
-                if observation.release.as_ref().is_some_and(|r| r.state == ReleaseState::Rejected) =>
+                if observation
+                    .release
+                    .as_ref()
+                    .is_some_and(|r| r.state == ReleaseState::Rejected) =>
             {
                 "Waiting for the health check".to_owned()
             }
             Self::Wait(Waiting::Verdict) => {
-                let new: Vec<DropletId> = observation.replacements().map(|new| new.droplet.id).collect();
-                let passed = observation.replacements().map(|new| passed_checks(new, observation)).min();
-                let (passed, remark) = (passed.unwrap_or_default().min(CHECKS), remark_on_times(observation));
+                let new: Vec<DropletId> =
+                    observation.replacements().map(|new| new.droplet.id).collect();
+                let passed =
+                    observation.replacements().map(|new| passed_checks(new, observation)).min();
+                let (passed, remark) =
+                    (passed.unwrap_or_default().min(CHECKS), remark_on_times(observation));
                 format!("{}: {passed} of {CHECKS} health checks passed{remark}", names(&new))
             }
             Self::Blocked(blockage) => format!("The release is blocked: {blockage}"),
@@ -199,26 +237,33 @@ impl NextStep {
 
 /// Says how the last release has ended.
 pub(crate) fn describe_end(observation: &Observation, spec: &ClusterSpec) -> String {
-    let Some((release, record)) = observation.release.as_ref().zip(observation.release_record()) else {
+    let Some((release, record)) = observation.release.as_ref().zip(observation.release_record())
+    else {
         return "no version has been released".to_owned();
     };
     let name = observation.version_name(&release.in_use);
     let clones = || observation.members.iter().filter(|member| member.role == Role::Clone);
-    let (all, current) = (clones().count(), clones().filter(|clone| !observation.is_outdated(clone, spec)).count());
+    let (all, current) =
+        (clones().count(), clones().filter(|clone| !observation.is_outdated(clone, spec)).count());
     let is_renewal = observation.renewal().is_some();
     let result = match (&record.verdict, record.kind) {
         (Some(Verdict::Fails(why)), _) if is_renewal => {
             format!(
-                "the renewal has stopped: {why}. Check what has changed for new clones, since scaling creates them alike"
+                "the renewal has stopped: {why}. Check what has changed for new clones, since \
+                 scaling creates them alike"
             )
         }
-        (_, ReleaseKind::Cancel) if is_renewal => format!("the renewal was stopped, and {name} stays in use"),
+        (_, ReleaseKind::Cancel) if is_renewal => {
+            format!("the renewal was stopped, and {name} stays in use")
+        }
         (Some(Verdict::Fails(why @ crate::model::cluster::ReleaseFailure::Strict)), _) => {
             format!("{name} stays in use: {why}")
         }
         (Some(Verdict::Fails(why)), _) => {
             let failed = observation.version_name(&record.version);
-            format!("the new version does not work, so {name} is in use again. With {failed}, {why}")
+            format!(
+                "the new version does not work, so {name} is in use again. With {failed}, {why}"
+            )
         }
         (_, ReleaseKind::Cancel | ReleaseKind::Undo) => format!("{name} is in use again"),
         _ if all == 0 => format!("{name} is in use"),
@@ -230,10 +275,14 @@ pub(crate) fn describe_end(observation: &Observation, spec: &ClusterSpec) -> Str
         _ => result,
     };
     let Some(base) = observation.outdated_base() else { return result };
-    let other = observation.base_image().map_or_else(|| "its own version".to_owned(), |id| observation.image_name(id));
+    let other = observation
+        .base_image()
+        .map_or_else(|| "its own version".to_owned(), |id| observation.image_name(id));
     let result = format!("{result}. The base droplet {} still serves {other}", base.droplet.name);
     match command_to_retire_base(observation, spec).filter(|_| observation.runs_rejected(base)) {
-        Some(command) => format!("{result}. To let a clone take its place, run `{command} --retire-base`"),
+        Some(command) => {
+            format!("{result}. To let a clone take its place, run `{command} --retire-base`")
+        }
         None => result,
     }
 }
@@ -243,11 +292,15 @@ impl Deployment {
     pub(crate) fn describe_failure(&self, observation: &Observation, spec: &ClusterSpec) -> String {
         let (name, record) = (&self.snapshot, observation.release_record());
         match record.as_ref().map(|record| (record, record.version == *self.version())) {
-            None => format!("{name} is not in use: the base droplet has lost the tags of the release"),
+            None => {
+                format!("{name} is not in use: the base droplet has lost the tags of the release")
+            }
             Some((record, true)) if record.has_failed() || observation.renewal().is_some() => {
                 describe_end(observation, spec)
             }
-            Some((_, true)) => format!("{name} is in use, but does not serve everywhere. `dropscale doctor` says why"),
+            Some((_, true)) => format!(
+                "{name} is in use, but does not serve everywhere. `dropscale doctor` says why"
+            ),
             Some((record, false)) => {
                 let who = if record.host.is_empty() { "another machine" } else { &record.host };
                 format!(

@@ -1,8 +1,11 @@
-//! A renewal replaces the clones by new ones of the version in use, for example to spread new SSH keys. It is a release whose two versions
-//! are the same, so its start tells old clones from new ones.
+//! A renewal replaces the clones by new ones of the version in use, for example to spread new SSH
+//! keys. It is a release whose two versions are the same, so its start tells old clones from new
+//! ones.
 
 use super::{Deployment, Rollout};
-use crate::model::cluster::{Member, Observation, Release, ReleaseKind, ReleaseRecord, ReleaseState};
+use crate::model::cluster::{
+    Member, Observation, Release, ReleaseKind, ReleaseRecord, ReleaseState,
+};
 
 impl Deployment {
     /// Asks for a renewal if its version is in use. Any other version replaces all clones anyway.
@@ -13,7 +16,11 @@ impl Deployment {
             return self;
         }
         // It names the release with which it ends.
-        Self { release: Release { state: ReleaseState::Accepted, ..self.release }, is_from_base: false, ..self }
+        Self {
+            release: Release { state: ReleaseState::Accepted, ..self.release },
+            is_from_base: false,
+            ..self
+        }
     }
 
     pub(crate) fn is_renewal(&self) -> bool {
@@ -22,7 +29,8 @@ impl Deployment {
 }
 
 impl Observation {
-    /// Returns the record of the last release if that is a renewal, also one that has failed or was cancelled.
+    /// Returns the record of the last release if that is a renewal, also one that has failed or was
+    /// cancelled.
     pub(crate) fn renewal(&self) -> Option<ReleaseRecord> {
         let release = self.release.as_ref().filter(|release| release.in_use == release.other)?;
         self.release_record().filter(|record| is_renewal(release, record))
@@ -30,7 +38,8 @@ impl Observation {
 }
 
 fn is_renewal(release: &Release, record: &ReleaseRecord) -> bool {
-    release.in_use == release.other && matches!(record.kind, ReleaseKind::Release | ReleaseKind::Cancel)
+    release.in_use == release.other
+        && matches!(record.kind, ReleaseKind::Release | ReleaseKind::Cancel)
 }
 
 impl Rollout<'_> {
@@ -38,11 +47,12 @@ impl Rollout<'_> {
         is_renewal(self.release, &self.record)
     }
 
-    /// Returns true if a renewal does not want a clone. One that has stopped only drops those that have not replaced theirs yet: any
-    /// successor would be created like them.
+    /// Returns true if a renewal does not want a clone. One that has stopped only drops those that
+    /// have not replaced theirs yet: any successor would be created like them.
     pub(super) fn is_dropped_by_renewal(&self, clone: &Member) -> bool {
         let is_successor = clone.replaces.is_some();
         let is_older = clone.droplet.created_at.as_second() < self.record.at.as_second();
-        self.is_renewal() && if self.is_withdrawal() { is_successor } else { is_older && !is_successor }
+        self.is_renewal()
+            && if self.is_withdrawal() { is_successor } else { is_older && !is_successor }
     }
 }

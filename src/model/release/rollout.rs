@@ -2,13 +2,14 @@
 
 use super::batches::next_batch;
 use crate::model::cluster::{
-    ClusterSpec, DropletId, Image, Member, Observation, Price, Problem, Release, ReleaseKind, ReleaseRecord,
-    ReleaseState, Role, Version,
+    ClusterSpec, DropletId, Image, Member, Observation, Price, Problem, Release, ReleaseKind,
+    ReleaseRecord, ReleaseState, Role, Version,
 };
 use crate::model::policy::{NotChanged, NotReleased, Policy, Refusal};
 use crate::util::sort::Sort;
 
-/// Returns true for clones that a release replaces. Those that a person has protected, powered off or detached stay.
+/// Returns true for clones that a release replaces. Those that a person has protected, powered off
+/// or detached stay.
 pub fn is_replaceable(member: &Member, spec: &ClusterSpec) -> bool {
     member.is_in_rotation() && is_removable(member, spec)
 }
@@ -28,7 +29,11 @@ pub(crate) struct Rollout<'a> {
 }
 
 impl<'a> Rollout<'a> {
-    pub fn running(observation: &'a Observation, spec: &'a ClusterSpec, policy: &'a Policy) -> Option<Self> {
+    pub fn running(
+        observation: &'a Observation,
+        spec: &'a ClusterSpec,
+        policy: &'a Policy,
+    ) -> Option<Self> {
         let started = observation.releasing?;
         // A start can be interrupted before the release is written.
         let release = observation.release.as_ref().filter(|release| release.number >= started)?;
@@ -48,7 +53,8 @@ impl<'a> Rollout<'a> {
         self.release.state == ReleaseState::Trial
     }
 
-    /// Returns true while the version can be rejected. One that was in use before needs only its health check.
+    /// Returns true while the version can be rejected. One that was in use before needs only its
+    /// health check.
     pub fn is_judged(&self) -> bool {
         self.record.kind == ReleaseKind::Release && self.release.state != ReleaseState::Rejected
     }
@@ -59,7 +65,8 @@ impl<'a> Rollout<'a> {
             && matches!(self.record.kind, ReleaseKind::Release | ReleaseKind::Cancel)
     }
 
-    /// The sizes that new droplets may have instead. Who asks for another size gets exactly that one.
+    /// The sizes that new droplets may have instead. Who asks for another size gets exactly that
+    /// one.
     pub fn fallback_sizes(&self) -> &'a [String] {
         if self.observation.is_resized() { &[] } else { &self.spec.clone.fallback_sizes }
     }
@@ -68,7 +75,8 @@ impl<'a> Rollout<'a> {
     fn differs(&self, clone: &Member, version: &Version) -> bool {
         let size = &clone.droplet.size.slug;
         let is_other_size = *size != version.size && !self.fallback_sizes().contains(size);
-        is_other_size || self.observation.image_of(clone).is_some_and(|image| image != version.image)
+        is_other_size
+            || self.observation.image_of(clone).is_some_and(|image| image != version.image)
     }
 
     pub fn has_target(&self, clone: &Member) -> bool {
@@ -76,13 +84,15 @@ impl<'a> Rollout<'a> {
     }
 
     pub fn is_outdated(&self, clone: &Member) -> bool {
-        let is_concerned = !self.is_withdrawal() || self.release.other.is_of(&clone.droplet, self.spec) == Some(true);
+        let is_concerned = !self.is_withdrawal()
+            || self.release.other.is_of(&clone.droplet, self.spec) == Some(true);
         is_concerned && !self.has_target(clone)
     }
 
     /// The clones to replace. Those that do not serve come first.
     pub fn outdated(&self) -> Vec<&'a Member> {
-        let clones = self.observation.members.iter().filter(|member| is_replaceable(member, self.spec));
+        let clones =
+            self.observation.members.iter().filter(|member| is_replaceable(member, self.spec));
         let mut outdated: Vec<&Member> =
             clones.filter(|clone| clone.replaces.is_none() && self.is_outdated(clone)).collect();
         outdated.stable_sort_by_key(|clone| clone.serves());
@@ -99,14 +109,16 @@ impl<'a> Rollout<'a> {
         self.record.retires_base && self.other_base().is_some()
     }
 
-    /// Returns true if the cluster needs one more clone for good: in place of the base droplet, or so that anything serves the version.
+    /// Returns true if the cluster needs one more clone for good: in place of the base droplet, or
+    /// so that anything serves the version.
     pub fn needs_lasting_clone(&self) -> bool {
         let counts = |member: &Member| match member.role {
             Role::Base => self.other_base().is_none(),
             Role::Clone => self.has_target(member) || is_replaceable(member, self.spec),
             Role::Guest => false,
         };
-        let will_serve = self.observation.members.iter().any(|member| member.is_in_rotation() && counts(member));
+        let will_serve =
+            self.observation.members.iter().any(|member| member.is_in_rotation() && counts(member));
         self.must_retire_base() || !(will_serve || self.is_withdrawal() || self.record.returns_base)
     }
 
@@ -115,7 +127,8 @@ impl<'a> Rollout<'a> {
         self.observation.size(&self.target().size)?.price
     }
 
-    /// Returns for how many new droplets there is room, at least one. The place that `--extra` allows ends with the release.
+    /// Returns for how many new droplets there is room, at least one. The place that `--extra`
+    /// allows ends with the release.
     pub fn room(&self, is_lasting: bool) -> Result<usize, Refusal> {
         let price = self.observation.highest_price(self.price(), self.fallback_sizes());
         let extra = usize::from(self.release.has_extra && !is_lasting);
@@ -127,13 +140,24 @@ impl<'a> Rollout<'a> {
     pub fn require_image(&self) -> Result<&'a Image, Refusal> {
         let (observation, id) = (self.observation, self.target().image);
         let Some(image) = observation.image(id) else {
-            let unread = observation.problems.iter().find(|problem| matches!(problem, Problem::SnapshotsUnread { .. }));
+            let unread = observation
+                .problems
+                .iter()
+                .find(|problem| matches!(problem, Problem::SnapshotsUnread { .. }));
             let deleted = || NotReleased::SnapshotDeleted { id }.into();
             return Err(unread.cloned().map_or_else(deleted, Refusal::from));
         };
-        let region = self.spec.clone.region.as_ref().unwrap_or(&observation.require_base(self.spec)?.droplet.region);
+        let region = self
+            .spec
+            .clone
+            .region
+            .as_ref()
+            .unwrap_or(&observation.require_base(self.spec)?.droplet.region);
         if !image.regions.is_empty() && !image.regions.contains(region) {
-            return Err(Refusal::SnapshotElsewhere { snapshot: image.name.clone(), region: region.clone() });
+            return Err(Refusal::SnapshotElsewhere {
+                snapshot: image.name.clone(),
+                region: region.clone(),
+            });
         }
         Ok(image)
     }
@@ -150,7 +174,8 @@ impl<'a> Rollout<'a> {
         Err(Refusal::NotChanged { name, why: NotChanged::NeedsTag { tag: self.spec.tag.clone() } })
     }
 
-    /// Chooses the droplets that get a successor next. Without a clone to replace, that is the base droplet.
+    /// Chooses the droplets that get a successor next. Without a clone to replace, that is the base
+    /// droplet.
     pub fn next_replaced(&self) -> Result<Vec<DropletId>, Refusal> {
         let outdated = self.outdated();
         if outdated.is_empty() && !self.is_trial() && !self.needs_lasting_clone() {
@@ -166,11 +191,20 @@ impl<'a> Rollout<'a> {
             Ok(room) => room,
             Err(limit) => return self.clone_to_make_room().map(|id| vec![id]).ok_or(limit),
         };
-        let all = self.observation.members.iter().filter(|member| is_replaceable(member, self.spec)).count();
+        let all = self
+            .observation
+            .members
+            .iter()
+            .filter(|member| is_replaceable(member, self.spec))
+            .count();
         let ids = outdated.iter().map(|clone| clone.droplet.id);
         if self.is_going_back() {
-            let can_retire = self.must_retire_base() && self.check_base_can_leave().and(self.room(true)).is_ok();
-            return Ok(ids.chain(self.observation.base.filter(|_| can_retire)).take(room).collect());
+            let can_retire =
+                self.must_retire_base() && self.check_base_can_leave().and(self.room(true)).is_ok();
+            return Ok(ids
+                .chain(self.observation.base.filter(|_| can_retire))
+                .take(room)
+                .collect());
         }
         let batch = if self.is_trial() { 1 } else { next_batch(all, all - outdated.len()) };
         Ok(ids.take(batch.min(room)).collect())

@@ -1,13 +1,13 @@
-//! Which snapshots a cluster no longer needs, and which of those it may delete. A deleted snapshot is gone for good, so every doubt
-//! keeps it.
+//! Which snapshots a cluster no longer needs, and which of those it may delete. A deleted snapshot
+//! is gone for good, so every doubt keeps it.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Deployment, ReleaseStart, is_replaceable};
 use crate::model::cluster::{
-    ClusterSpec, Droplet, DropletId, Image, Observation, ReleaseKind, ReleaseRecord, ReleaseState, SnapshotProof, Tag,
-    TagValue, plural,
+    ClusterSpec, Droplet, DropletId, Image, Observation, ReleaseKind, ReleaseRecord, ReleaseState,
+    SnapshotProof, Tag, TagValue, plural,
 };
 use crate::model::policy::Policy;
 use crate::util::sort::Sort;
@@ -38,7 +38,8 @@ pub(crate) struct SnapshotUses {
     pub pool_images: Vec<String>,
 }
 
-/// A snapshot that was taken from the cluster's base droplet or released to it, and that nothing uses.
+/// A snapshot that was taken from the cluster's base droplet or released to it, and that nothing
+/// uses.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct UnneededSnapshot {
     pub image: Image,
@@ -48,26 +49,35 @@ pub(crate) struct UnneededSnapshot {
 }
 
 impl SnapshotUses {
-    /// Returns the snapshots that nothing needs, oldest first. Those that the configuration keeps are not among them.
+    /// Returns the snapshots that nothing needs, oldest first. Those that the configuration keeps
+    /// are not among them.
     pub fn unneeded(
         &self,
         observation: &Observation,
         spec: &ClusterSpec,
         retention: &SnapshotRetention,
     ) -> Vec<UnneededSnapshot> {
-        let proofs = self.tags.iter().filter_map(|tag| SnapshotProof::parse(&spec.clone_prefix, tag));
-        let proofs: BTreeMap<u64, SnapshotProof> =
-            proofs.filter(|proof| Some(proof.base) == observation.base).map(|proof| (proof.image, proof)).collect();
-        let proof = |image: &Image| SnapshotProof::of(image).filter(|proof| proofs.get(&image.id) == Some(proof));
+        let proofs =
+            self.tags.iter().filter_map(|tag| SnapshotProof::parse(&spec.clone_prefix, tag));
+        let proofs: BTreeMap<u64, SnapshotProof> = proofs
+            .filter(|proof| Some(proof.base) == observation.base)
+            .map(|proof| (proof.image, proof))
+            .collect();
+        let proof = |image: &Image| {
+            SnapshotProof::of(image).filter(|proof| proofs.get(&image.id) == Some(proof))
+        };
         let is_related = |image: &&Image| {
-            observation.is_of_base(image) || observation.release_records.iter().any(|it| it.version.image == image.id)
+            observation.is_of_base(image)
+                || observation.release_records.iter().any(|it| it.version.image == image.id)
         };
         let mut related: Vec<&Image> = self.snapshots.iter().filter(is_related).collect();
         related.stable_sort_by_key(|image| Reverse((image.created_at, image.id)));
 
         let history = self.with_earlier_records(observation, spec);
-        let takes_place = |image: &Image| proof(image).is_some() && history.rejection(image.id).is_none();
-        let newest = related.iter().filter(|image| takes_place(image)).take(retention.keep.unwrap_or(0));
+        let takes_place =
+            |image: &Image| proof(image).is_some() && history.rejection(image.id).is_none();
+        let newest =
+            related.iter().filter(|image| takes_place(image)).take(retention.keep.unwrap_or(0));
         let needed: BTreeSet<u64> = (newest.map(|image| image.id))
             .chain(needed_by_cluster(observation))
             .chain(self.protected.iter().copied())
@@ -95,8 +105,11 @@ impl SnapshotUses {
     /// Adds the records of earlier releases, which not every observation has read.
     fn with_earlier_records(&self, observation: &Observation, spec: &ClusterSpec) -> Observation {
         let mut complete = observation.clone();
-        if let (Some(release), Some(first)) = (&observation.release, observation.release_records.first()) {
-            let records = self.tags.iter().filter_map(|tag| ReleaseRecord::parse(&spec.clone_prefix, tag));
+        if let (Some(release), Some(first)) =
+            (&observation.release, observation.release_records.first())
+        {
+            let records =
+                self.tags.iter().filter_map(|tag| ReleaseRecord::parse(&spec.clone_prefix, tag));
             let earlier = records.filter(|record| record.id < first.id);
             complete.release_records = ReleaseRecord::history(earlier, first.origin, release);
             complete.release_records.extend(observation.release_records.iter().cloned());
@@ -171,10 +184,14 @@ impl SnapshotUses {
             after.release = Some(accepted);
         }
         let mut uses = self.clone();
-        uses.droplets.retain(|id, _| observation.member(*id).is_none_or(|member| !is_replaceable(member, spec)));
+        uses.droplets.retain(|id, _| {
+            observation.member(*id).is_none_or(|member| !is_replaceable(member, spec))
+        });
         after.members.retain(|member| !is_replaceable(member, spec));
         // The new snapshot counts as one of those that are kept.
-        if let Some(new) = after.image(deployment.version().image).filter(|_| deployment.lacks_snapshot()) {
+        if let Some(new) =
+            after.image(deployment.version().image).filter(|_| deployment.lacks_snapshot())
+        {
             uses.tags.extend(SnapshotProof::of(new).map(|proof| proof.tag(&spec.clone_prefix)));
             uses.snapshots.push(new.clone());
         }
@@ -186,9 +203,13 @@ impl SnapshotUses {
         uses.deletable(&after, spec, &SnapshotRetention { keep: Some(0), ..retention.clone() })
     }
 
-    /// Returns the images in the releases and release records of other clusters. Those can have the same clone prefix.
+    /// Returns the images in the releases and release records of other clusters. Those can have the
+    /// same clone prefix.
     fn released_elsewhere(&self, observation: &Observation, spec: &ClusterSpec) -> Vec<u64> {
-        let (base, origin) = (observation.base_member(), observation.release_record().map(|it| it.origin.as_second()));
+        let (base, origin) = (
+            observation.base_member(),
+            observation.release_record().map(|it| it.origin.as_second()),
+        );
         let images = |text: &String| {
             let tag = Tag::parse(text)?;
             let has_prefix = tag.prefix == Some(&spec.clone_prefix);
@@ -196,8 +217,14 @@ impl SnapshotUses {
                 TagValue::Release(release) if !(has_prefix && base?.droplet.has_tag(text)) => {
                     Some([Some(release.in_use.image), Some(release.other.image), None])
                 }
-                TagValue::ReleaseRecord(record) if !(has_prefix && Some(record.origin.as_second()) == origin) => {
-                    Some([Some(record.version.image), record.previous.map(|it| it.image), record.base_image])
+                TagValue::ReleaseRecord(record)
+                    if !(has_prefix && Some(record.origin.as_second()) == origin) =>
+                {
+                    Some([
+                        Some(record.version.image),
+                        record.previous.map(|it| it.image),
+                        record.base_image,
+                    ])
                 }
                 _ => None,
             }
@@ -214,22 +241,32 @@ pub(crate) fn has_ended_well(observation: &Observation) -> bool {
 
 /// Returns the images that the cluster uses, runs, or goes back to.
 fn needed_by_cluster(observation: &Observation) -> impl Iterator<Item = u64> {
-    let released = observation.release.iter().flat_map(|release| [release.in_use.image, release.other.image]);
+    let released =
+        observation.release.iter().flat_map(|release| [release.in_use.image, release.other.image]);
     let previous = observation.previous_version().map(|version| version.image);
     let built_from = |droplet: &Droplet| droplet.image.as_ref().map(|image| image.id);
-    let running = observation.members.iter().flat_map(move |it| [observation.image_of(it), built_from(&it.droplet)]);
+    let running = observation
+        .members
+        .iter()
+        .flat_map(move |it| [observation.image_of(it), built_from(&it.droplet)]);
     released.chain(previous).chain(running.flatten())
 }
 
-/// Returns the snapshots of the base droplet that this cluster has released and no longer needs. Others may still use them.
-pub(crate) fn unused_snapshots<'a>(observation: &'a Observation, spec: &ClusterSpec) -> Vec<&'a Image> {
+/// Returns the snapshots of the base droplet that this cluster has released and no longer needs.
+/// Others may still use them.
+pub(crate) fn unused_snapshots<'a>(
+    observation: &'a Observation,
+    spec: &ClusterSpec,
+) -> Vec<&'a Image> {
     if observation.release.is_none() || observation.releasing.is_some() {
         return Vec::new();
     }
     let needed: BTreeSet<u64> = needed_by_cluster(observation).collect();
-    let records = observation.release_records.iter().filter(|record| record.kind == ReleaseKind::Release);
+    let records =
+        observation.release_records.iter().filter(|record| record.kind == ReleaseKind::Release);
     let released: BTreeSet<u64> = records.map(|record| record.version.image).collect();
-    let is_configured = |image: &Image| [&image.name, &image.id.to_string()].contains(&&spec.snapshot);
+    let is_configured =
+        |image: &Image| [&image.name, &image.id.to_string()].contains(&&spec.snapshot);
     let unused = released.difference(&needed).filter_map(|id| observation.image(*id));
     unused.filter(|image| observation.is_of_base(image) && !is_configured(image)).collect()
 }
@@ -245,8 +282,9 @@ impl UnneededSnapshot {
     }
 
     pub fn delete_command<'a>(all: impl IntoIterator<Item = &'a Self>) -> String {
-        all.into_iter()
-            .fold("doctl compute snapshot delete".to_owned(), |command, it| format!("{command} {}", it.image.id))
+        all.into_iter().fold("doctl compute snapshot delete".to_owned(), |command, it| {
+            format!("{command} {}", it.image.id)
+        })
     }
 
     /// Returns what they cost each month, as far as that is known.
@@ -266,7 +304,11 @@ impl UnneededSnapshot {
     pub fn describe_deletion(all: &[Self]) -> Option<String> {
         let (count, cost) = (plural(all.len(), "older snapshot"), Self::describe_cost(all));
         let names = Self::names(all);
-        (!all.is_empty())
-            .then(|| format!("If the release ends well, it deletes {count} for good, which saves {cost}: {names}."))
+        (!all.is_empty()).then(|| {
+            format!(
+                "If the release ends well, it deletes {count} for good, which saves {cost}: \
+                 {names}."
+            )
+        })
     }
 }

@@ -1,5 +1,6 @@
-//! The state machine of a release. The next step follows from the cluster, its limits and the prices, so that any machine can make it:
-//! new droplets each name the one that they replace, are judged, and then the old ones leave.
+//! The state machine of a release. The next step follows from the cluster, its limits and the
+//! prices, so that any machine can make it: new droplets each name the one that they replace, are
+//! judged, and then the old ones leave.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,15 +9,16 @@ use super::rollout::is_removable;
 use super::verdict::Evidence;
 use super::{Blockage, Rollout, is_replaceable};
 use crate::model::cluster::{
-    Backoff, ClusterSpec, DropletId, FailureClass, Member, Nonce, Observation, RETIRED_TAG, ReleaseFailure,
-    ReleaseState, UNPREPARED_TAG, Verdict, Version,
+    Backoff, ClusterSpec, DropletId, FailureClass, Member, Nonce, Observation, RETIRED_TAG,
+    ReleaseFailure, ReleaseState, UNPREPARED_TAG, Verdict, Version,
 };
 use crate::model::policy::{NotReleased, Policy, Refusal};
 
 /// After this many failures in a row, a release creates no more droplets until a person asks again.
 const MAX_FAILURES: u32 = 3;
 
-/// About how many API requests the replacement of a clone takes, and how many of an hour stay for scaling.
+/// About how many API requests the replacement of a clone takes, and how many of an hour stay for
+/// scaling.
 const REQUESTS_PER_CLONE: usize = 30;
 const RESERVED_REQUESTS: usize = 500;
 
@@ -105,7 +107,9 @@ pub(crate) fn next_step(
         Some(rollout) => rollout.unfinished_step(lock.is_some()).unwrap_or_else(|| rollout.step()),
     };
     match (step, lock) {
-        (NextStep::Do(_), Some(lock)) => NextStep::Wait(Waiting::Lock(Refusal::in_flight(lock, observation.at))),
+        (NextStep::Do(_), Some(lock)) => {
+            NextStep::Wait(Waiting::Lock(Refusal::in_flight(lock, observation.at)))
+        }
         (step, _) => step,
     }
 }
@@ -121,12 +125,15 @@ fn backing_off(backoff: &Backoff, remaining: Duration) -> Refusal {
 impl Rollout<'_> {
     /// The step while droplets are being added or removed, by the release or by scaling.
     fn unfinished_step(&self, is_locked: bool) -> Option<NextStep> {
-        let (leaving, joining): (Vec<&Member>, _) = self.observation.unfinished().partition(|m| m.is_draining());
+        let (leaving, joining): (Vec<&Member>, _) =
+            self.observation.unfinished().partition(|m| m.is_draining());
         Some(match (is_locked, self.observation.backoff(&self.spec.timing)) {
             _ if leaving.is_empty() && joining.is_empty() => return None,
             (true, _) if joining.is_empty() => NextStep::Wait(Waiting::Removal(ids(leaving))),
             (true, _) => NextStep::Wait(Waiting::Start(ids(joining))),
-            (false, Some((backoff, remaining))) => NextStep::Blocked(backing_off(backoff, remaining).into()),
+            (false, Some((backoff, remaining))) => {
+                NextStep::Blocked(backing_off(backoff, remaining).into())
+            }
             (false, None) => NextStep::Do(StepAction::Recover),
         })
     }
@@ -134,48 +141,68 @@ impl Rollout<'_> {
     /// The next step, without regard to pauses and other operations.
     pub(crate) fn step(&self) -> NextStep {
         let step = self.choose_step().and_then(|step| self.check_backoff(&step).map(|()| step));
-        self.wait_for_jobs(&step)
-            .unwrap_or_else(|| step.unwrap_or_else(|refusal| NextStep::Blocked(self.blockage(refusal))))
+        self.wait_for_jobs(&step).unwrap_or_else(|| {
+            step.unwrap_or_else(|refusal| NextStep::Blocked(self.blockage(refusal)))
+        })
     }
 
-    /// Delays or blocks a step while clones finish their jobs. They count for `max`, and may run the old version.
+    /// Delays or blocks a step while clones finish their jobs. They count for `max`, and may run
+    /// the old version.
     fn wait_for_jobs(&self, step: &Result<NextStep, Refusal>) -> Option<NextStep> {
         let refusal = Refusal::of_drains(self.observation, self.spec);
         let finishing = self.observation.finishing();
         let pending = match step {
-            Ok(NextStep::Do(StepAction::Finish)) => ids(finishing.filter(|clone| self.is_outdated(clone))),
-            Err(Refusal::AtMaximum { .. } | Refusal::SpendingLimit { .. } | Refusal::DropletLimit { .. }) => {
-                ids(finishing)
+            Ok(NextStep::Do(StepAction::Finish)) => {
+                ids(finishing.filter(|clone| self.is_outdated(clone)))
             }
+            Err(
+                Refusal::AtMaximum { .. }
+                | Refusal::SpendingLimit { .. }
+                | Refusal::DropletLimit { .. },
+            ) => ids(finishing),
             // A bad version is withdrawn wherever the command works.
-            Ok(NextStep::Do(StepAction::Add { .. } | StepAction::Remove(_) | StepAction::Discard(_))) => {
-                let refusal = refusal.filter(|refusal| *refusal == Refusal::NoDrainCommand || !self.is_going_back());
+            Ok(NextStep::Do(
+                StepAction::Add { .. } | StepAction::Remove(_) | StepAction::Discard(_),
+            )) => {
+                let refusal = refusal
+                    .filter(|refusal| *refusal == Refusal::NoDrainCommand || !self.is_going_back());
                 return refusal.map(|refusal| NextStep::Blocked(refusal.into()));
             }
             _ => return None,
         };
         // A frozen clone holds the release up only when nothing else is left to wait for.
-        let frozen = self.observation.frozen_clone(self.spec).filter(|frozen| pending == [frozen.droplet.id]);
-        let refusal =
-            frozen.map(|clone| Refusal::DrainStuck { droplets: vec![clone.droplet.name.clone()] }).or(refusal);
+        let frozen = self
+            .observation
+            .frozen_clone(self.spec)
+            .filter(|frozen| pending == [frozen.droplet.id]);
+        let refusal = frozen
+            .map(|clone| Refusal::DrainStuck { droplets: vec![clone.droplet.name.clone()] })
+            .or(refusal);
         (!pending.is_empty()).then(|| {
-            refusal.map_or(NextStep::Wait(Waiting::Jobs(pending)), |refusal| NextStep::Blocked(refusal.into()))
+            refusal.map_or(NextStep::Wait(Waiting::Jobs(pending)), |refusal| {
+                NextStep::Blocked(refusal.into())
+            })
         })
     }
 
     fn choose_step(&self) -> Result<NextStep, Refusal> {
         let observation = self.observation;
-        let (starting, ready): (Vec<&Member>, _) = observation.replacements().partition(|new| new.is_unfinished());
-        let (new, needless): (Vec<&Member>, _) = ready.into_iter().partition(|new| self.has_target(new));
+        let (starting, ready): (Vec<&Member>, _) =
+            observation.replacements().partition(|new| new.is_unfinished());
+        let (new, needless): (Vec<&Member>, _) =
+            ready.into_iter().partition(|new| self.has_target(new));
         if !needless.is_empty() {
-            let step = self.settle(needless.into_iter().map(|new| (new, new)), StepAction::Remove)?;
+            let step =
+                self.settle(needless.into_iter().map(|new| (new, new)), StepAction::Remove)?;
             return Ok(self
                 .combine_with_addition(&step)
                 .filter(|both| self.check_backoff(both).is_ok())
                 .unwrap_or(step));
         }
         match self.evidence() {
-            Evidence::Against(failure) => return Ok(NextStep::Do(StepAction::Judge(Verdict::Fails(failure)))),
+            Evidence::Against(failure) => {
+                return Ok(NextStep::Do(StepAction::Judge(Verdict::Fails(failure))));
+            }
             Evidence::Doubt(why) if new.iter().all(|new| new.serves()) => {
                 return self.wait_for_metrics(Waiting::Doubt(why));
             }
@@ -190,11 +217,17 @@ impl Rollout<'_> {
         let mut replaced = self.next_replaced()?;
         if let Some(left) = observation.requests_left.filter(|_| replaced.len() > 1) {
             // With few requests left, it goes on more slowly.
-            replaced.truncate(((left as usize).saturating_sub(RESERVED_REQUESTS) / REQUESTS_PER_CLONE).max(1));
+            replaced.truncate(
+                ((left as usize).saturating_sub(RESERVED_REQUESTS) / REQUESTS_PER_CLONE).max(1),
+            );
         }
         if let Some(limit) = self.must_drain_for_room() {
             let is_room_coming = observation.finishing().next().is_some();
-            return if is_room_coming { Err(limit) } else { Ok(NextStep::Do(StepAction::Remove(replaced))) };
+            return if is_room_coming {
+                Err(limit)
+            } else {
+                Ok(NextStep::Do(StepAction::Remove(replaced)))
+            };
         }
         if !replaced.is_empty() {
             // A further batch could not be judged.
@@ -207,28 +240,40 @@ impl Rollout<'_> {
         if !late.is_empty() {
             return Ok(NextStep::Wait(Waiting::Start(late)));
         }
-        Ok(NextStep::Do(if self.must_return_base() { StepAction::ReturnBase } else { StepAction::Finish }))
+        Ok(NextStep::Do(if self.must_return_base() {
+            StepAction::ReturnBase
+        } else {
+            StepAction::Finish
+        }))
     }
 
     fn must_return_base(&self) -> bool {
-        let is_out =
-            |base: &Member| base.stage().is_detached() || (base.is_in_rotation() && base.droplet.has_tag(RETIRED_TAG));
+        let is_out = |base: &Member| {
+            base.stage().is_detached()
+                || (base.is_in_rotation() && base.droplet.has_tag(RETIRED_TAG))
+        };
         let is_accepted = self.release.state == ReleaseState::Accepted;
-        is_accepted && self.record.returns_base && self.observation.base_member().is_some_and(is_out)
+        is_accepted
+            && self.record.returns_base
+            && self.observation.base_member().is_some_and(is_out)
     }
 
     /// The step for new droplets that have started.
     fn examine(&self, new: &[&Member]) -> Result<NextStep, Refusal> {
         if let Some(detached) = new.iter().find(|new| new.stage().is_detached()) {
-            // A person has taken it over before it was prepared. It cannot be put back, so another one has to be created.
+            // A person has taken it over before it was prepared. It cannot be put back, so another
+            // one has to be created.
             if detached.droplet.has_tag(UNPREPARED_TAG) {
                 return Ok(NextStep::Do(StepAction::Keep(vec![detached.droplet.id])));
             }
             let (name, id) = (detached.droplet.name.clone(), detached.droplet.id);
             let has_balancer = self.spec.has_load_balancer();
-            return Err(
-                if has_balancer { NotReleased::Detached { name } } else { NotReleased::Untagged { name, id } }.into()
-            );
+            return Err(if has_balancer {
+                NotReleased::Detached { name }
+            } else {
+                NotReleased::Untagged { name, id }
+            }
+            .into());
         }
         if self.is_judged() {
             return match self.judge(new) {
@@ -239,7 +284,9 @@ impl Rollout<'_> {
             };
         }
         let health = |new: &Member| self.check_health(new, true).map(|health| health.is_ok());
-        let those = |wanted| new.iter().copied().filter(|new| health(new) == Some(wanted)).collect::<Vec<_>>();
+        let those = |wanted| {
+            new.iter().copied().filter(|new| health(new) == Some(wanted)).collect::<Vec<_>>()
+        };
         match (those(true), those(false)) {
             (healthy, _) if !healthy.is_empty() => self.hand_over(&healthy),
             (_, failed) if !failed.is_empty() => {
@@ -254,7 +301,8 @@ impl Rollout<'_> {
         Ok(NextStep::Wait(waiting))
     }
 
-    /// Lets the predecessors of working droplets leave. Where one has to stay, both do, unless that exceeds the maximum.
+    /// Lets the predecessors of working droplets leave. Where one has to stay, both do, unless that
+    /// exceeds the maximum.
     fn hand_over(&self, new: &[&Member]) -> Result<NextStep, Refusal> {
         let (observation, mut pairs) = (self.observation, Vec::new());
         for &new in new {
@@ -262,8 +310,13 @@ impl Rollout<'_> {
                 Some(old) if is_replaceable(old, self.spec) => pairs.push((new, old)),
                 Some(old) if observation.base == new.replaces && self.must_retire_base() => {
                     self.check_base_can_leave()?;
-                    let is_spare = !old.serves() || observation.can_spare(old.droplet.id, self.policy.min);
-                    return if is_spare { Ok(NextStep::Do(StepAction::RetireBase)) } else { self.fill_minimum(new) };
+                    let is_spare =
+                        !old.serves() || observation.can_spare(old.droplet.id, self.policy.min);
+                    return if is_spare {
+                        Ok(NextStep::Do(StepAction::RetireBase))
+                    } else {
+                        self.fill_minimum(new)
+                    };
                 }
                 _ if observation.count() > self.policy.max => pairs.push((new, new)),
                 _ => return Ok(NextStep::Do(StepAction::Keep(vec![new.droplet.id]))),
@@ -272,7 +325,8 @@ impl Rollout<'_> {
         self.settle(pairs, StepAction::Remove)
     }
 
-    /// Removes the second droplet of each pair, as far as the minimum allows. The first one is the new droplet.
+    /// Removes the second droplet of each pair, as far as the minimum allows. The first one is the
+    /// new droplet.
     fn settle<'m>(
         &self,
         pairs: impl IntoIterator<Item = (&'m Member, &'m Member)>,
@@ -284,7 +338,10 @@ impl Rollout<'_> {
                 return Ok(NextStep::Do(StepAction::Keep(vec![new.droplet.id])));
             }
             let is_added = removed.insert(leaving.droplet.id);
-            if is_added && leaving.serves() && !self.observation.can_spare_all(&removed, self.policy.min) {
+            if is_added
+                && leaving.serves()
+                && !self.observation.can_spare_all(&removed, self.policy.min)
+            {
                 removed.remove(&leaving.droplet.id);
                 needed = Some(new);
             }
@@ -295,7 +352,8 @@ impl Rollout<'_> {
         }
     }
 
-    /// In a cluster below its minimum, a new droplet fills the gap, and the old one gets another successor.
+    /// In a cluster below its minimum, a new droplet fills the gap, and the old one gets another
+    /// successor.
     fn fill_minimum(&self, new: &Member) -> Result<NextStep, Refusal> {
         let Policy { min, max, .. } = *self.policy;
         if self.observation.serving().count() > min || self.observation.count() > max {
@@ -307,7 +365,9 @@ impl Rollout<'_> {
     /// Refuses a step that would fail like the last ones.
     fn check_backoff(&self, step: &NextStep) -> Result<(), Refusal> {
         use FailureClass::{Api, Boot, Health, Limit, Refused};
-        let (NextStep::Do(action), Some(backoff)) = (step, self.observation.release_backoffs.last()) else {
+        let (NextStep::Do(action), Some(backoff)) =
+            (step, self.observation.release_backoffs.last())
+        else {
             return Ok(());
         };
         let (Backoff { failures, class, .. }, now) = (*backoff, self.observation.at);
@@ -317,8 +377,9 @@ impl Rollout<'_> {
             return Err(NotReleased::GaveUp { failures, class }.into());
         }
         let applies = is_addition || !matches!(class, Boot | Health | Limit);
-        let remaining =
-            backoff.remaining(now).filter(|_| applies && !backoff.ends_too_late(now, self.spec.timing.backoff_max));
+        let remaining = backoff
+            .remaining(now)
+            .filter(|_| applies && !backoff.ends_too_late(now, self.spec.timing.backoff_max));
         remaining.map_or(Ok(()), |remaining| Err(backing_off(backoff, remaining)))
     }
 }

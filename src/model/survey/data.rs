@@ -37,33 +37,39 @@ const MAX_PATHS: usize = 4;
 
 /// Folders whose contents can be lost, wherever they are.
 const DISPOSABLE_FOLDERS: &str = "log logs backup backups test tests fixtures testdata compiled \
-    letsencrypt certbot caddy caddy_data caddy_config acme snap";
+                                  letsencrypt certbot caddy caddy_data caddy_config acme snap";
 
 /// Folders in `/var/lib` and `/opt` in which a machine keeps its own state.
-const SYSTEM_FOLDERS: &str = "alloy apache2 apport apt aptitude chrony clamav cloud collectd colord \
-    command-not-found containerd crowdsec datadog-agent dbus dhcp dhcpcd digitalocean dnf exim4 fail2ban \
-    filebeat fluent-bit fwupd geoip grub haproxy landscape logrotate man-db misc mlocate monit munin \
-    netdata networkmanager nginx ntp ntpsec packagekit pam plocate plymouth postfix prometheus promtail \
-    rkhunter rpm rsyslog selinux snapd sss sudo systemd tailscale ubuntu-advantage \
-    ubuntu-release-upgrader ucf unattended-upgrades update-manager update-notifier varnish vector \
-    vnstat wtmpdb lastlog yum zerotier-one";
+const SYSTEM_FOLDERS: &str = "alloy apache2 apport apt aptitude chrony clamav cloud collectd colord command-not-found \
+     containerd crowdsec datadog-agent dbus dhcp dhcpcd digitalocean dnf exim4 fail2ban filebeat \
+     fluent-bit fwupd geoip grub haproxy landscape logrotate man-db misc mlocate monit munin \
+     netdata networkmanager nginx ntp ntpsec packagekit pam plocate plymouth postfix prometheus \
+     promtail rkhunter rpm rsyslog selinux snapd sss sudo systemd tailscale ubuntu-advantage \
+     ubuntu-release-upgrader ucf unattended-upgrades update-manager update-notifier varnish \
+     vector vnstat wtmpdb lastlog yum zerotier-one";
 
 /// Hidden folders of tools that keep SQLite files.
-const TOOL_FOLDERS: &str = ".vscode-server .cursor-server .ipython .pki .gnupg .config .svn .docker atuin";
+const TOOL_FOLDERS: &str =
+    ".vscode-server .cursor-server .ipython .pki .gnupg .config .svn .docker atuin";
 
 /// Folders that a build fills.
-const BUILD_FOLDERS: &str = "static staticfiles assets build dist target bin lib venv languages locale";
+const BUILD_FOLDERS: &str =
+    "static staticfiles assets build dist target bin lib venv languages locale";
 
 /// Where Laravel, Ghost, Drupal and Paperclip keep uploads.
-const UPLOAD_PATHS: [&str; 4] = ["/storage/app/", "/content/images/", "/sites/default/files/", "/public/system/"];
+const UPLOAD_PATHS: [&str; 4] =
+    ["/storage/app/", "/content/images/", "/sites/default/files/", "/public/system/"];
 
 pub fn judge_base(facts: &Facts, report: &mut Report) {
     find_database_servers(facts, report);
 
-    let databases = sqlite_files(facts).map(|path| format!("{} is an SQLite database", place(facts, path)));
+    let databases =
+        sqlite_files(facts).map(|path| format!("{} is an SQLite database", place(facts, path)));
     add_limited(report, &DATABASE, databases.collect());
 
-    let files = describe_folders(facts, "file", "in 30 days", |folder| count_application_files(facts, folder));
+    let files = describe_folders(facts, "file", "in 30 days", |folder| {
+        count_application_files(facts, folder)
+    });
     add_limited(report, &FILES, files);
 
     let sessions = describe_folders(facts, "session", "in 30 days", count_sessions);
@@ -76,8 +82,9 @@ pub fn judge_base(facts: &Facts, report: &mut Report) {
 /// Any file counts on a clone, because no person works there.
 pub fn judge_clone(facts: &Facts, report: &mut Report) {
     let period = "since the clone was created";
-    let mut evidence: Vec<String> =
-        sqlite_files(facts).map(|path| format!("{} was written {period}", place(facts, path))).collect();
+    let mut evidence: Vec<String> = sqlite_files(facts)
+        .map(|path| format!("{} was written {period}", place(facts, path)))
+        .collect();
 
     evidence.extend(describe_folders(facts, "file", period, |folder| {
         if holds_sessions(folder) || holds_uploads(facts, folder) {
@@ -130,7 +137,11 @@ fn find_database_servers(facts: &Facts, report: &mut Report) {
         match process.saved_keys {
             Some(0) => continue,
             Some(keys) => {
-                let _ = write!(server, ", and saves {}", plural(keys.try_into().unwrap_or(usize::MAX), "key"));
+                let _ = write!(
+                    server,
+                    ", and saves {}",
+                    plural(keys.try_into().unwrap_or(usize::MAX), "key")
+                );
             }
             None if may_be_cache && process.data_bytes.is_none() => continue,
             None => {}
@@ -157,7 +168,10 @@ fn format_size(bytes: u64) -> String {
 }
 
 fn sqlite_files(facts: &Facts) -> impl Iterator<Item = &String> {
-    facts.sqlite_files.iter().filter(|path| !is_disposable(facts, path) && !has_part(path, TOOL_FOLDERS))
+    facts
+        .sqlite_files
+        .iter()
+        .filter(|path| !is_disposable(facts, path) && !has_part(path, TOOL_FOLDERS))
 }
 
 fn count_sessions(folder: &Folder) -> u32 {
@@ -176,7 +190,8 @@ fn count_application_files(facts: &Facts, folder: &Folder) -> u32 {
     if is_work_folder(facts, folder) || has_part(&folder.path, "postgresql mysql") {
         return 0;
     }
-    let has_writer = facts.processes.values().any(|process| may_have_written(facts, process, folder));
+    let has_writer =
+        facts.processes.values().any(|process| may_have_written(facts, process, folder));
     if has_writer { count_beside_sqlite(facts, folder) } else { 0 }
 }
 
@@ -206,7 +221,8 @@ fn may_have_written(facts: &Facts, process: &Process, folder: &Folder) -> bool {
 
 fn holds_sessions(folder: &Folder) -> bool {
     let name = folder.path.rsplit('/').next().unwrap_or_default();
-    let has_telling_name = has_part(name, "session sessions flask_session") && !folder.path.contains("/.");
+    let has_telling_name =
+        has_part(name, "session sessions flask_session") && !folder.path.contains("/.");
     folder.has_sessions || (has_telling_name && folder.files_apart > 0)
 }
 
@@ -214,7 +230,10 @@ fn holds_uploads(facts: &Facts, folder: &Folder) -> bool {
     let path = format!("{}/", folder.path);
     has_part(&path, "upload uploads uploaded uploaded_files user_uploads userfiles attachments")
         || UPLOAD_PATHS.iter().any(|known| path.contains(known))
-        || facts.django_projects.iter().any(|project| path.starts_with(&format!("{project}/media/")))
+        || facts
+            .django_projects
+            .iter()
+            .any(|project| path.starts_with(&format!("{project}/media/")))
 }
 
 /// Returns true for the folders of builds, tools and temporary files.
@@ -233,10 +252,14 @@ fn is_disposable(facts: &Facts, path: &str) -> bool {
     let parts: Vec<&str> = path.split('/').skip(1).collect();
     match parts[..] {
         // Compose puts the project's name before that of a volume.
-        ["var", "lib", "docker", "volumes", volume, ..] => {
-            has_part(&volume.replace(['_', '-'], "/"), "log logs caddy certs certbot letsencrypt acme")
-        }
-        [] | ["var", "lib"] | ["var", "lib", "php", "modules", ..] | ["var", "spool" | "mail" | "crash", ..] => true,
+        ["var", "lib", "docker", "volumes", volume, ..] => has_part(
+            &volume.replace(['_', '-'], "/"),
+            "log logs caddy certs certbot letsencrypt acme",
+        ),
+        []
+        | ["var", "lib"]
+        | ["var", "lib", "php", "modules", ..]
+        | ["var", "spool" | "mail" | "crash", ..] => true,
         ["var", "lib", program, ..] | ["opt", program, ..] => has_part(program, SYSTEM_FOLDERS),
         _ => false,
     }
@@ -258,13 +281,20 @@ fn place(facts: &Facts, path: &str) -> String {
     }
     match path.strip_prefix("/var/lib/docker/volumes/").and_then(|rest| rest.split_once("/_data")) {
         Some((volume, "")) => format!("the volume {volume}"),
-        Some((volume, inside)) => format!("{} in the volume {volume}", inside.trim_start_matches('/')),
+        Some((volume, inside)) => {
+            format!("{} in the volume {volume}", inside.trim_start_matches('/'))
+        }
         None => path.to_owned(),
     }
 }
 
 /// Describes the folders in which files count, the fullest first. Each includes its subfolders.
-fn describe_folders(facts: &Facts, noun: &str, period: &str, count: impl Fn(&Folder) -> u32) -> Vec<String> {
+fn describe_folders(
+    facts: &Facts,
+    noun: &str,
+    period: &str,
+    count: impl Fn(&Folder) -> u32,
+) -> Vec<String> {
     let mut folders: Vec<&Folder> = facts.folders.iter().collect();
     folders.stable_sort_by_key(|folder| Path::new(&folder.path));
 
@@ -275,14 +305,18 @@ fn describe_folders(facts: &Facts, noun: &str, period: &str, count: impl Fn(&Fol
             continue;
         }
         match totals.last_mut() {
-            Some((parent, total)) if Path::new(&folder.path).starts_with(*parent) => *total += files,
+            Some((parent, total)) if Path::new(&folder.path).starts_with(*parent) => {
+                *total += files
+            }
             _ => totals.push((&folder.path, files)),
         }
     }
 
     totals.stable_sort_by_key(|(_, total)| Reverse(*total));
     let at_least = if facts.finished.contains(&Section::Files) { "" } else { "at least " };
-    let describe = |(path, total)| format!("{} got {at_least}{} {period}", place(facts, path), plural(total, noun));
+    let describe = |(path, total)| {
+        format!("{} got {at_least}{} {period}", place(facts, path), plural(total, noun))
+    };
     totals.into_iter().map(describe).collect()
 }
 

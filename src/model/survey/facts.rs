@@ -43,12 +43,15 @@ impl Process {
     /// Returns the systemd service that runs it. What a login has started has none.
     pub fn service(&self) -> Option<&str> {
         let service = self.cgroup.rsplit('/').find(|part| part.ends_with(".service"))?;
-        let is_login = ["user@", "ssh.", "sshd.", "ssh@"].iter().any(|start| service.starts_with(start));
+        let is_login =
+            ["user@", "ssh.", "sshd.", "ssh@"].iter().any(|start| service.starts_with(start));
         if is_login { None } else { Some(service) }
     }
 
     pub fn is_in_container(&self) -> bool {
-        ["/docker-", "/docker/", "/libpod-", "/kubepods", "/lxc"].iter().any(|part| self.cgroup.contains(part))
+        ["/docker-", "/docker/", "/libpod-", "/kubepods", "/lxc"]
+            .iter()
+            .any(|part| self.cgroup.contains(part))
     }
 }
 
@@ -178,7 +181,8 @@ impl Facts {
 
     /// Returns a process, its parent, and so on.
     pub(super) fn lineage<'a>(&'a self, process: &'a Process) -> impl Iterator<Item = &'a Process> {
-        std::iter::successors(Some(process), |child| self.processes.get(&child.parent)).take(MAX_ANCESTORS)
+        std::iter::successors(Some(process), |child| self.processes.get(&child.parent))
+            .take(MAX_ANCESTORS)
     }
 
     pub(super) fn container_of(&self, process: &Process) -> Option<&Container> {
@@ -220,14 +224,18 @@ impl Facts {
             "network-off" => self.network_switches.push(fields.rest()),
             "ufw" => self.firewall_rules.push(fields.firewall_rule()?),
 
-            "cron" => self.cron_tables.push(CronTable { jobs: fields.value()?, path: fields.rest() }),
+            "cron" => {
+                self.cron_tables.push(CronTable { jobs: fields.value()?, path: fields.rest() })
+            }
             "timer" => {
                 self.timers.insert(fields.rest());
             }
             "one-host" => {
                 self.units_for_one_host.insert(fields.rest());
             }
-            "vpn-key" => self.vpn_keys.push(VpnKey { service: fields.value()?, path: fields.rest() }),
+            "vpn-key" => {
+                self.vpn_keys.push(VpnKey { service: fields.value()?, path: fields.rest() })
+            }
             "first-boot" => self.first_boot_scripts.push(fields.rest()),
 
             "visit" => self.visits.push(fields.visit()?),
@@ -341,7 +349,11 @@ impl<'a> Fields<'a> {
     }
 
     fn response(&mut self) -> Option<Response> {
-        Some(Response { status: self.value()?, is_default_page: self.word()? == "default", location: self.rest() })
+        Some(Response {
+            status: self.value()?,
+            is_default_page: self.word()? == "default",
+            location: self.rest(),
+        })
     }
 
     fn folder(&mut self) -> Option<Folder> {

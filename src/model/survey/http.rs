@@ -26,7 +26,8 @@ const BLIND_CHECK: Risk = Risk {
     consequence: "A clone whose application is down would get requests.",
     remedy: "Let the application answer the check, which has no domain",
 };
-const FAILING_CHECK: Risk = Risk { consequence: "No droplet would count as healthy.", ..BLIND_CHECK };
+const FAILING_CHECK: Risk =
+    Risk { consequence: "No droplet would count as healthy.", ..BLIND_CHECK };
 
 /// The script follows no more redirects than this.
 const MAX_REDIRECTS: usize = 3;
@@ -35,7 +36,10 @@ pub fn judge(facts: &Facts, forwarding: &Forwarding, report: &mut Report) {
     if let Some(site) = forwarding.site {
         judge_visits(facts, site.port, report);
         if serves_https(facts) && !forwarding.offers_https {
-            report.add(&NO_HTTPS, format!("{} serves HTTPS, but the load balancer does not", server_on(facts, 443)));
+            report.add(
+                &NO_HTTPS,
+                format!("{} serves HTTPS, but the load balancer does not", server_on(facts, 443)),
+            );
         }
         report.conclude(Topic::Https, &format!("found no redirect loop on port {}", site.port));
     }
@@ -52,7 +56,10 @@ fn judge_visits(facts: &Facts, port: u16, report: &mut Report) {
     let looping = facts.visits.iter().filter(|visit| leads_to_itself(facts, visit));
     if let Some(visit) = looping.min_by_key(|visit| (visit.host.len(), &visit.host)) {
         let server = server_on(facts, port);
-        report.add(&REDIRECT_LOOP, format!("{server} redirects {} to itself on port {port}", visit.host));
+        report.add(
+            &REDIRECT_LOOP,
+            format!("{server} redirects {} to itself on port {port}", visit.host),
+        );
         return;
     }
     if !facts.finished.contains(&Section::Requests) {
@@ -60,15 +67,24 @@ fn judge_visits(facts: &Facts, port: u16, report: &mut Report) {
         return;
     }
     if facts.visits.iter().all(|visit| visit.response.status == 0) {
-        report.add_gap(Topic::Https, &format!("port {port} did not answer"), "Run this again when it does");
+        report.add_gap(
+            Topic::Https,
+            &format!("port {port} did not answer"),
+            "Run this again when it does",
+        );
         return;
     }
     if !serves_https(facts) {
         return;
     }
 
-    let Some(first) = facts.visits.iter().find(|visit| visit.host.contains(char::is_alphabetic)) else {
-        report.add_gap(Topic::Https, "found no domain to request", "Pass it to `init` with --domain");
+    let Some(first) = facts.visits.iter().find(|visit| visit.host.contains(char::is_alphabetic))
+    else {
+        report.add_gap(
+            Topic::Https,
+            "found no domain to request",
+            "Pass it to `init` with --domain",
+        );
         return;
     };
     if facts.visits.iter().all(|visit| visit.response.is_default_page) {
@@ -100,7 +116,9 @@ fn redirect_target<'a>(response: &'a Response, own_host: &'a str) -> Option<(&'a
     if !(300..400).contains(&response.status) {
         return None;
     }
-    let Some((_, url)) = response.location.split_once("://") else { return Some((own_host, &response.location)) };
+    let Some((_, url)) = response.location.split_once("://") else {
+        return Some((own_host, &response.location));
+    };
     let (host, path) = match url.find('/') {
         Some(slash) => url.split_at(slash),
         None => (url, "/"),
@@ -129,9 +147,15 @@ fn judge_health_check(facts: &Facts, check: &HealthCheck, report: &mut Report) {
         }
         300.. => {
             let reason = format!("{request} gets status {status}, which may not count as healthy");
-            report.add_gap(Topic::HealthCheck, &reason, "Check a path that answers with status 200");
+            report.add_gap(
+                Topic::HealthCheck,
+                &reason,
+                "Check a path that answers with status 200",
+            );
         }
-        _ if response.is_default_page => report.add(&BLIND_CHECK, format!("{request} gets a default page")),
+        _ if response.is_default_page => {
+            report.add(&BLIND_CHECK, format!("{request} gets a default page"))
+        }
         _ => {
             if let Some(visit) = facts.visits.first()
                 && facts.visits.iter().all(|visit| visit.response.status >= 500)

@@ -13,7 +13,8 @@ const NO_LISTENER: Risk = Risk {
     remedy: "Start the application, or send requests to its port",
 };
 const LOOPBACK: Risk = Risk { remedy: "Listen on 0.0.0.0", ..NO_LISTENER };
-const FIXED_ADDRESS: Risk = Risk { consequence: "A clone has another address, so it could not listen.", ..LOOPBACK };
+const FIXED_ADDRESS: Risk =
+    Risk { consequence: "A clone has another address, so it could not listen.", ..LOOPBACK };
 const UFW: Risk = Risk { remedy: "Allow the port for your VPC with `ufw allow`", ..NO_LISTENER };
 const FIXED_NETWORK: Risk = Risk {
     topic: Topic::Network,
@@ -37,7 +38,8 @@ pub fn judge(facts: &Facts, base: &Droplet, forwarding: Option<&Forwarding>, rep
     }
 
     for listener in &facts.listeners {
-        let is_own_address = base.addresses.iter().any(|own| own.ip.parse() == Ok(listener.address));
+        let is_own_address =
+            base.addresses.iter().any(|own| own.ip.parse() == Ok(listener.address));
         // Name servers look for the addresses when they start.
         if is_own_address && listener.port != 53 {
             report.add(&FIXED_ADDRESS, describe(facts, listener));
@@ -62,7 +64,8 @@ pub(super) fn server_on(facts: &Facts, port: u16) -> &str {
 }
 
 fn judge_port(facts: &Facts, port: u16, report: &mut Report) {
-    let listeners: Vec<&Listener> = facts.listeners.iter().filter(|listener| listener.port == port).collect();
+    let listeners: Vec<&Listener> =
+        facts.listeners.iter().filter(|listener| listener.port == port).collect();
     if listeners.iter().any(|listener| listener.address.is_unspecified()) {
         return;
     }
@@ -83,7 +86,12 @@ fn judge_port(facts: &Facts, port: u16, report: &mut Report) {
 }
 
 fn describe(facts: &Facts, listener: &Listener) -> String {
-    format!("{} listens on {}, port {}", server_on(facts, listener.port), listener.address, listener.port)
+    format!(
+        "{} listens on {}, port {}",
+        server_on(facts, listener.port),
+        listener.address,
+        listener.port
+    )
 }
 
 fn is_blocked(facts: &Facts, port: u16) -> bool {
@@ -92,7 +100,8 @@ fn is_blocked(facts: &Facts, port: u16) -> bool {
         let process = facts.processes.get(&listener.pid);
         listener.port == port && process.is_some_and(|process| process.name.starts_with("docker"))
     });
-    let deciding_rule = facts.firewall_rules.iter().find(|rule| applies_to_load_balancer(rule, port));
+    let deciding_rule =
+        facts.firewall_rules.iter().find(|rule| applies_to_load_balancer(rule, port));
     !is_published && deciding_rule.is_some_and(|rule| !rule.allows)
 }
 

@@ -30,12 +30,28 @@ const SCHEDULERS: [&str; 8] = [
     "supercronic",
     "ofelia",
 ];
-const TUNNELS: [&str; 9] =
-    ["tailscaled", "zerotier-one", "openvpn", "cloudflared", "ngrok", "frpc", "nebula", "netbird", "autossh"];
+const TUNNELS: [&str; 9] = [
+    "tailscaled",
+    "zerotier-one",
+    "openvpn",
+    "cloudflared",
+    "ngrok",
+    "frpc",
+    "nebula",
+    "netbird",
+    "autossh",
+];
 
 /// How the names of files begin that installers write, without listing them in a package.
-const INSTALLED_FILES: [&str; 7] =
-    ["snap.", "do-agent", "droplet-agent", "machine_id", "popularity-contest", "netdata", "cloudflared-update"];
+const INSTALLED_FILES: [&str; 7] = [
+    "snap.",
+    "do-agent",
+    "droplet-agent",
+    "machine_id",
+    "popularity-contest",
+    "netdata",
+    "cloudflared-update",
+];
 
 pub fn judge(facts: &Facts, report: &mut Report) {
     find_jobs(facts, report);
@@ -59,7 +75,8 @@ fn find_jobs(facts: &Facts, report: &mut Report) {
 
     for timer in &facts.timers {
         let service = timer.replace(".timer", ".service");
-        let is_limited = facts.units_for_one_host.contains(timer) || facts.units_for_one_host.contains(&service);
+        let is_limited =
+            facts.units_for_one_host.contains(timer) || facts.units_for_one_host.contains(&service);
         if !is_limited && !is_from_installer(timer) {
             report.add(&JOB, format!("{timer} is enabled"));
         }
@@ -84,7 +101,8 @@ fn find_identities(facts: &Facts, report: &mut Report) {
         }
     }
     for process in unlimited_processes(facts) {
-        let is_named_by_key = facts.vpn_keys.iter().any(|key| key.service.starts_with(&process.name));
+        let is_named_by_key =
+            facts.vpn_keys.iter().any(|key| key.service.starts_with(&process.name));
         if TUNNELS.contains(&process.name.as_str()) && !is_named_by_key {
             report.add(&IDENTITY, format!("{} keeps a tunnel open", process.name));
         }

@@ -126,7 +126,11 @@ impl Report {
         match self.gaps.iter_mut().find(|gap| gap.reason == reason) {
             Some(gap) if gap.topics.contains(&topic) => {}
             Some(gap) => gap.topics.push(topic),
-            None => self.gaps.push(Gap { topics: vec![topic], reason: reason.to_owned(), remedy: remedy.to_owned() }),
+            None => self.gaps.push(Gap {
+                topics: vec![topic],
+                reason: reason.to_owned(),
+                remedy: remedy.to_owned(),
+            }),
         }
     }
 
@@ -153,13 +157,20 @@ impl Report {
 
     pub(super) fn add_unfinished(&mut self, topic: Topic, section: Section) {
         let (reason, remedy) = match section {
-            Section::Listeners => ("`ss` is missing or did not answer", "Install iproute2, and run this again"),
-            Section::Requests => ("`curl` is missing or did not finish", "Install curl, and run this again"),
-            Section::Units => ("systemd did not answer", "Reboot the droplet to see what starts"),
-            Section::Containers => ("Docker did not answer", "Run this again when `docker ps` works"),
-            Section::Files => {
-                ("not all files could be searched in time", "Look for data in the largest folders yourself")
+            Section::Listeners => {
+                ("`ss` is missing or did not answer", "Install iproute2, and run this again")
             }
+            Section::Requests => {
+                ("`curl` is missing or did not finish", "Install curl, and run this again")
+            }
+            Section::Units => ("systemd did not answer", "Reboot the droplet to see what starts"),
+            Section::Containers => {
+                ("Docker did not answer", "Run this again when `docker ps` works")
+            }
+            Section::Files => (
+                "not all files could be searched in time",
+                "Look for data in the largest folders yourself",
+            ),
             Section::Processes | Section::Network | Section::Jobs => {
                 ("the survey did not finish", "Run this again when the droplet is less busy")
             }

@@ -8,16 +8,21 @@ use super::report::{Report, Risk, Topic};
 use crate::model::cluster::short_list;
 
 const MISSING_ON_CLONES: &str = "It would not run on a clone.";
-const BY_HAND: Risk =
-    Risk { topic: Topic::Starts, consequence: MISSING_ON_CLONES, remedy: "Run it as an enabled systemd service" };
+const BY_HAND: Risk = Risk {
+    topic: Topic::Starts,
+    consequence: MISSING_ON_CLONES,
+    remedy: "Run it as an enabled systemd service",
+};
 const NOT_ENABLED: Risk = Risk { remedy: "Enable it with `systemctl enable`", ..BY_HAND };
 const NO_LINGERING: Risk = Risk { remedy: "Run `loginctl enable-linger` as its user", ..BY_HAND };
 const PM2_NOT_SAVED: Risk = Risk { remedy: "Run `pm2 startup` and `pm2 save`", ..BY_HAND };
-const NO_RESTART_POLICY: Risk = Risk { remedy: "Give it the restart policy `unless-stopped`", ..BY_HAND };
+const NO_RESTART_POLICY: Risk =
+    Risk { remedy: "Give it the restart policy `unless-stopped`", ..BY_HAND };
 
 /// How the names of servers begin that belong to the machine or to a person's session.
-const TOOLS: &str = "ssh systemd init dbus tmux screen SCREEN mosh gpg dirmngr keyboxd editor nvim emacs \
-    containerd docker snapd fail2ban exim master rpc chronyd multipathd lxd uuidd PM2 supervisord memcached";
+const TOOLS: &str = "ssh systemd init dbus tmux screen SCREEN mosh gpg dirmngr keyboxd editor \
+                     nvim emacs containerd docker snapd fail2ban exim master rpc chronyd \
+                     multipathd lxd uuidd PM2 supervisord memcached";
 
 /// How the names of programs begin that fetch their own work.
 const QUEUE_WORKERS: &str = "celery [celery sidekiq queue:work rq dramatiq huey";
@@ -29,7 +34,8 @@ const MAX_STARTER_DEPTH: usize = 3;
 pub fn judge(facts: &Facts, is_queue_worker: bool, report: &mut Report) {
     judge_containers(facts, report);
 
-    let mut programs: BTreeSet<&str> = facts.containers.iter().map(|container| container.name.as_str()).collect();
+    let mut programs: BTreeSet<&str> =
+        facts.containers.iter().map(|container| container.name.as_str()).collect();
     if facts.finished.contains(&Section::Units) {
         for process in facts.processes.values() {
             if must_start(facts, process, is_queue_worker) {
@@ -53,14 +59,19 @@ pub fn judge(facts: &Facts, is_queue_worker: bool, report: &mut Report) {
 
 /// Returns true if a process can run the user's code.
 pub(super) fn is_application(facts: &Facts, process: &Process) -> bool {
-    if is_named(process, TOOLS) || is_named(process, "nginx caddy haproxy") || database_product(process).is_some() {
+    if is_named(process, TOOLS)
+        || is_named(process, "nginx caddy haproxy")
+        || database_product(process).is_some()
+    {
         return false;
     }
-    if process.is_in_container() || is_named(process, QUEUE_WORKERS) || has_own_unit(facts, process) {
+    if process.is_in_container() || is_named(process, QUEUE_WORKERS) || has_own_unit(facts, process)
+    {
         return true;
     }
     // The workers of a server share its socket, for which the script names only one process.
-    let is_server = facts.lineage(process).take(2).any(|it| it.is_server && it.name == process.name);
+    let is_server =
+        facts.lineage(process).take(2).any(|it| it.is_server && it.name == process.name);
     is_server || is_under_pm2(facts, process)
 }
 
@@ -74,7 +85,8 @@ fn is_under_pm2(facts: &Facts, process: &Process) -> bool {
 
 fn has_own_unit(facts: &Facts, process: &Process) -> bool {
     let Some(service) = process.service() else { return false };
-    let is_agent = matches!(service, "do-agent.service" | "droplet-agent.service") || service.starts_with("snap.");
+    let is_agent = matches!(service, "do-agent.service" | "droplet-agent.service")
+        || service.starts_with("snap.");
     !is_agent && facts.units.get(service).is_some_and(|unit| unit.is_own)
 }
 
@@ -140,7 +152,10 @@ fn judge_containers(facts: &Facts, report: &mut Report) {
     }
     for container in &facts.containers {
         if !container.restarts {
-            report.add(&NO_RESTART_POLICY, format!("the container {} does not restart at boot", container.name));
+            report.add(
+                &NO_RESTART_POLICY,
+                format!("the container {} does not restart at boot", container.name),
+            );
         }
     }
     // Its socket alone would only start Docker for the first command.

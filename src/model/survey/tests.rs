@@ -8,7 +8,11 @@ const STATELESS: &str = include_str!("../../../tests/surveys/stateless.txt");
 fn judge(output: &str) -> Report {
     let forwarding = Forwarding {
         site: Some(Endpoint { port: 80, uses_tls: false }),
-        health_check: Some(HealthCheck { protocol: "http".to_owned(), port: 80, path: "/".to_owned() }),
+        health_check: Some(HealthCheck {
+            protocol: "http".to_owned(),
+            port: 80,
+            path: "/".to_owned(),
+        }),
         offers_https: true,
         uses_proxy_protocol: false,
     };
@@ -43,12 +47,18 @@ fn a_stateless_site_passes_every_topic() {
 fn what_was_not_seen_never_passes() {
     for end in STATELESS.lines().filter(|line| line.starts_with("done")) {
         let report = judge(&STATELESS.replace(end, ""));
-        assert!(report.findings.is_empty() && report.gaps.len() == 1 && report.passed.len() < 6, "{end}: {report:?}");
+        assert!(
+            report.findings.is_empty() && report.gaps.len() == 1 && report.passed.len() < 6,
+            "{end}: {report:?}"
+        );
     }
     assert!(judge("user 0").passed.is_empty());
 
     let without_root = judge(&STATELESS.replace("user 0", "user 1000"));
-    assert_eq!(without_root.passed.into_keys().collect::<Vec<_>>(), [Topic::Https, Topic::HealthCheck]);
+    assert_eq!(
+        without_root.passed.into_keys().collect::<Vec<_>>(),
+        [Topic::Https, Topic::HealthCheck]
+    );
 }
 
 #[test]
@@ -61,7 +71,10 @@ fn local_data_is_found() {
         "process 30 1 999 mysqld /system.slice/docker-abc.scope; container abc always /db",
         "MySQL runs in the container db",
     );
-    assert_finds("process 30 1 106 redis-server /; saved-keys 30 2", "Redis runs here, and saves 2 keys");
+    assert_finds(
+        "process 30 1 106 redis-server /; saved-keys 30 2",
+        "Redis runs here, and saves 2 keys",
+    );
     assert_finds(
         "sqlite /var/www/shop/my shop.db; files 1 1 other 33 /var/www/shop",
         "/var/www/shop/my shop.db is an SQLite database",
@@ -74,8 +87,14 @@ fn local_data_is_found() {
         "files 4 0 other 0 /srv/uploads/big; files 3 0 other 0 /srv/uploads",
         "/srv/uploads got 7 files in 30 days",
     );
-    assert_finds("files 5 2 other 33 /var/lib/shop/orders", "/var/lib/shop/orders got 2 files in 30 days");
-    assert_finds("files 3 3 session 33 /var/lib/php/sessions", "/var/lib/php/sessions got 3 sessions in 30 days");
+    assert_finds(
+        "files 5 2 other 33 /var/lib/shop/orders",
+        "/var/lib/shop/orders got 2 files in 30 days",
+    );
+    assert_finds(
+        "files 3 3 session 33 /var/lib/php/sessions",
+        "/var/lib/php/sessions got 3 sessions in 30 days",
+    );
     assert_finds(
         "layer /var/lib/containerd/1/fs; files 1 1 other 0 /var/lib/containerd/1/fs/app/uploads",
         "/app/uploads in a container got 1 file in 30 days",
@@ -86,14 +105,19 @@ fn local_data_is_found() {
 fn caches_logs_and_deployments_are_no_data() {
     assert_harmless("process 30 1 106 redis-server /; saved-keys 30 0");
     assert_harmless("sqlite /var/lib/fail2ban/fail2ban.sqlite3; sqlite /var/backups/shop.db");
-    assert_harmless("files 9 9 other 33 /var/www/shop/page_cache; files 9 9 other 33 /var/www/shop/logs");
-    assert_harmless("files 9 0 other 33 /var/www/shop/media; files 9 9 other 33 /var/www/shop/static/media");
+    assert_harmless(
+        "files 9 9 other 33 /var/www/shop/page_cache; files 9 9 other 33 /var/www/shop/logs",
+    );
+    assert_harmless(
+        "files 9 0 other 33 /var/www/shop/media; files 9 9 other 33 /var/www/shop/static/media",
+    );
     assert_harmless("files 1 1 other 0 /root/notes; files 9 9 other 33 /var/lib/nginx/proxy");
 }
 
 #[test]
 fn any_new_file_on_a_clone_is_data() {
-    let output = "user 0\nfiles 2 2 other 0 /srv/x/ledger\nfiles 9 9 other 0 /var/lib/cloud/data\ndone files";
+    let output = "user 0\nfiles 2 2 other 0 /srv/x/ledger\nfiles 9 9 other 0 \
+                  /var/lib/cloud/data\ndone files";
     let report = judge_clone(&Facts::parse(output.lines()));
     assert_eq!(evidence(&report), "/srv/x/ledger got 2 files since the clone was created");
 }
@@ -103,8 +127,14 @@ fn only_a_redirect_that_returns_is_a_loop() {
     let found = "nginx redirects a.com to itself on port 80";
     assert_finds("visit a.com / 301 own https://a.com/", found);
     assert_finds("visit a.com / 308 own https://a.com:443", found);
-    assert_finds("visit a.com / 302 own /login; visit a.com /login 301 own https://a.com/login", found);
-    assert_finds("visit a.com / 301 own https://www.a.com/; visit www.a.com / 301 own https://a.com/", found);
+    assert_finds(
+        "visit a.com / 302 own /login; visit a.com /login 301 own https://a.com/login",
+        found,
+    );
+    assert_finds(
+        "visit a.com / 301 own https://www.a.com/; visit www.a.com / 301 own https://a.com/",
+        found,
+    );
     assert_harmless("visit a.com / 301 own https://www.a.com/; visit www.a.com / 200 own");
     assert_harmless("visit a.com / 302 own https://a.com/en/");
     assert_harmless("visit a.com / 302 own https://a.com/?");
@@ -113,10 +143,16 @@ fn only_a_redirect_that_returns_is_a_loop() {
 #[test]
 fn a_health_check_must_reach_the_application() {
     assert_finds("health 200 default", "GET / without a domain gets a default page");
-    assert_finds("health 308 own https://10.0.0.2/", "GET / without a domain is redirected to HTTPS");
+    assert_finds(
+        "health 308 own https://10.0.0.2/",
+        "GET / without a domain is redirected to HTTPS",
+    );
     assert_finds("health 400 own", "GET / without a domain gets status 400");
     let report = judge(&STATELESS.replace("/ 200", "/ 502"));
-    assert_eq!(evidence(&report), "GET / without a domain passes, but shop.example.com gets status 502");
+    assert_eq!(
+        evidence(&report),
+        "GET / without a domain passes, but shop.example.com gets status 502"
+    );
 }
 
 #[test]
@@ -125,7 +161,8 @@ fn what_nothing_starts_is_found() {
     assert_finds(in_session, "node was started by hand");
     assert_harmless(&format!("{in_session}; label 40 editor"));
 
-    let under_pm2 = format!("process 39 1 0 PM2 /user.slice/session-1.scope; {in_session}; pm2-saved");
+    let under_pm2 =
+        format!("process 39 1 0 PM2 /user.slice/session-1.scope; {in_session}; pm2-saved");
     assert_finds(&under_pm2, "pm2 does not restore its applications at boot");
     assert_harmless(&format!("{under_pm2}; enabled pm2-root.service"));
 
@@ -143,7 +180,10 @@ fn what_keeps_the_load_balancer_out_is_found() {
     assert_finds("ufw allow 80 public any; ufw allow 443 any any; ufw deny any any any", blocked);
     assert_finds("ufw limit 80 any any", blocked);
     assert_harmless("ufw allow 22,79:81 private any; ufw deny any any any");
-    assert_finds("network-off /etc/cloud/x.cfg", "/etc/cloud/x.cfg turns off cloud-init's networking");
+    assert_finds(
+        "network-off /etc/cloud/x.cfg",
+        "/etc/cloud/x.cfg turns off cloud-init's networking",
+    );
     for address in ["127.0.0.1", "203.0.113.5"] {
         let report = judge(&STATELESS.replace("0.0.0.0", address));
         assert_eq!(evidence(&report), format!("nginx listens on {address}, port 80"));
@@ -156,22 +196,42 @@ fn what_must_exist_once_is_found_until_it_is_tied_to_a_host() {
     for (lines, unit, found) in [
         ("timer invoices.timer", "invoices.service", "invoices.timer is enabled"),
         (scheduler, "beat.service", "the scheduler celery-beat runs here"),
-        ("vpn-key wg-quick@wg0.service /etc/wg0.conf", "wg-quick@wg0.service", "/etc/wg0.conf has the key of a VPN"),
+        (
+            "vpn-key wg-quick@wg0.service /etc/wg0.conf",
+            "wg-quick@wg0.service",
+            "/etc/wg0.conf has the key of a VPN",
+        ),
     ] {
         assert_finds(lines, found);
         assert_harmless(&format!("{lines}; one-host {unit}"));
     }
     assert_finds("cron 2 /etc/cron.d/shop", "/etc/cron.d/shop has 2 cron jobs");
     assert_finds("first-boot /001_onboot", "/001_onboot runs on every new droplet");
-    assert_harmless("cron 0 /etc/crontab; cron 1 /etc/cron.daily/do-agent; timer snap.certbot.renew.timer");
+    assert_harmless(
+        "cron 0 /etc/crontab; cron 1 /etc/cron.daily/do-agent; timer snap.certbot.renew.timer",
+    );
 }
 
 #[test]
 fn each_remedy_has_its_section() {
     use Topic::*;
     let page = include_str!("../../../docs/preparing.md").to_lowercase().replace(' ', "-");
-    for topic in [Droplet, Data, Https, HealthCheck, Starts, Network, RunsOnce, Snapshot, Firewalls, Databases] {
-        assert!(page.contains(&topic.link().replace(&format!("{REMEDIES_PAGE}#"), "\n##-")), "{topic:?}");
+    for topic in [
+        Droplet,
+        Data,
+        Https,
+        HealthCheck,
+        Starts,
+        Network,
+        RunsOnce,
+        Snapshot,
+        Firewalls,
+        Databases,
+    ] {
+        assert!(
+            page.contains(&topic.link().replace(&format!("{REMEDIES_PAGE}#"), "\n##-")),
+            "{topic:?}"
+        );
     }
 }
 

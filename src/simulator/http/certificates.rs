@@ -9,10 +9,15 @@ use crate::simulator::{ApiError, World};
 
 pub fn respond(world: &mut World, request: &Request) -> Result<Response, ApiError> {
     let now_ms = world.now_ms();
-    let one = |certificate: &Certificate| Some(json!({ "certificate": document(certificate, now_ms) }));
+    let one =
+        |certificate: &Certificate| Some(json!({ "certificate": document(certificate, now_ms) }));
     match (request.method, request.segments().as_slice()) {
-        ("GET", ["domains"]) => request.page("domains", &[DNS_ZONE], |name| json!({ "name": name, "ttl": 1800 })),
-        ("GET", ["certificates"]) => request.page("certificates", world.certificates(), |it| document(it, now_ms)),
+        ("GET", ["domains"]) => {
+            request.page("domains", &[DNS_ZONE], |name| json!({ "name": name, "ttl": 1800 }))
+        }
+        ("GET", ["certificates"]) => {
+            request.page("certificates", world.certificates(), |it| document(it, now_ms))
+        }
         ("GET", ["certificates", id]) => Ok((200, one(world.certificate(id)?))),
         ("POST", ["certificates"]) => Ok((201, one(&create(world, request)?))),
         _ => Err(ApiError::not_found()),
@@ -27,8 +32,12 @@ fn create(world: &mut World, request: &Request) -> Result<Certificate, ApiError>
         return world.create_certificate(name, &[]);
     }
 
-    let domains: Vec<&str> =
-        request.body["dns_names"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    let domains: Vec<&str> = request.body["dns_names"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str)
+        .collect();
     if domains.is_empty() {
         return Err(ApiError::unprocessable("dns_names is required"));
     }
@@ -38,9 +47,11 @@ fn create(world: &mut World, request: &Request) -> Result<Certificate, ApiError>
 /// Reads the settings from the request that creates a load balancer.
 pub fn tls_settings(request: &Request) -> TlsSettings {
     let mut rules = request.body["forwarding_rules"].as_array().into_iter().flatten();
-    let https = rules.find(|rule| rule["entry_protocol"] == "https" && rule["tls_passthrough"] != true);
+    let https =
+        rules.find(|rule| rule["entry_protocol"] == "https" && rule["tls_passthrough"] != true);
     TlsSettings {
-        certificate_id: https.map(|rule| rule["certificate_id"].as_str().unwrap_or_default().to_owned()),
+        certificate_id: https
+            .map(|rule| rule["certificate_id"].as_str().unwrap_or_default().to_owned()),
         redirects_http: request.body["redirect_http_to_https"] == true,
         disables_dns_records: request.body["disable_lets_encrypt_dns_records"] == true,
     }

@@ -81,10 +81,13 @@ pub fn droplet(droplet: &Droplet, world: &World) -> Value {
         let gateway = ip.rsplit_once('.').map_or_else(String::new, |(net, _)| format!("{net}.1"));
         json!({ "ip_address": ip, "netmask": NETMASK, "gateway": gateway, "type": kind })
     };
-    let (v6, v4): (Vec<_>, Vec<_>) = droplet.addresses().into_iter().partition(|(ip, _)| ip.contains(':'));
+    let (v6, v4): (Vec<_>, Vec<_>) =
+        droplet.addresses().into_iter().partition(|(ip, _)| ip.contains(':'));
     let v4: Vec<Value> = v4.into_iter().map(address).collect();
     let v6 = v6.into_iter().map(|(ip, _)| ip);
-    let v6 = v6.map(|ip| json!({ "ip_address": ip, "netmask": 64, "gateway": "2001:db8::1", "type": "public" }));
+    let v6 = v6.map(
+        |ip| json!({ "ip_address": ip, "netmask": 64, "gateway": "2001:db8::1", "type": "public" }),
+    );
     let v6: Vec<Value> = v6.collect();
     json!({
         "id": droplet.id, "name": droplet.name, "memory": droplet.size.memory_mib, "vcpus": droplet.size.vcpus,
@@ -100,7 +103,8 @@ pub fn droplet(droplet: &Droplet, world: &World) -> Value {
 
 pub fn action(action: &Action, world: &World) -> Value {
     let status = action.status(world.now_ms());
-    let completed_at = action.completed_at_ms.filter(|_| status == ActionStatus::Completed).map(time);
+    let completed_at =
+        action.completed_at_ms.filter(|_| status == ActionStatus::Completed).map(time);
     let slug = &world.scenario().region;
     json!({
         "id": action.id, "status": status, "type": action.kind,
@@ -172,7 +176,8 @@ pub fn pool_member(droplet: u64) -> Value {
 pub fn balancer(balancer: &Balancer, world: &World) -> Value {
     let (status, ip) = balancer.status(world.now_ms());
     let members: Vec<u64> = balancer.members.keys().copied().collect();
-    let (kind, protocol) = if balancer.is_network { ("REGIONAL_NETWORK", "tcp") } else { ("REGIONAL", "http") };
+    let (kind, protocol) =
+        if balancer.is_network { ("REGIONAL_NETWORK", "tcp") } else { ("REGIONAL", "http") };
 
     let tls = world.tls_settings(&balancer.id);
     let mut rules = vec![json!({

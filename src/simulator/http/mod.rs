@@ -1,7 +1,8 @@
 //! The simulation over HTTP.
 //!
-//! `server` receives requests and applies rate limits, faults and permissions. `routes` answers them, `documents` has the
-//! JSON of all resources, and `scopes` the permissions that requests need.
+//! `server` receives requests and applies rate limits, faults and permissions. `routes` answers
+//! them, `documents` has the JSON of all resources, and `scopes` the permissions that requests
+//! need.
 
 mod certificates;
 mod documents;

@@ -28,14 +28,23 @@ pub type Response = (u16, Option<Value>);
 pub const NO_CONTENT: Response = (204, None);
 
 impl Request {
-    pub fn parse(method: &str, path: &str, query: &str, body: &[u8], origin: String) -> Result<Self, ApiError> {
+    pub fn parse(
+        method: &str,
+        path: &str,
+        query: &str,
+        body: &[u8],
+        origin: String,
+    ) -> Result<Self, ApiError> {
         let method = ["GET", "POST", "DELETE", "PUT"].into_iter().find(|known| *known == method);
-        let decode = |part: &str| percent_encoding::percent_decode_str(part).decode_utf8_lossy().into_owned();
+        let decode = |part: &str| {
+            percent_encoding::percent_decode_str(part).decode_utf8_lossy().into_owned()
+        };
         let path = path.strip_prefix("/v2/").ok_or_else(ApiError::not_found)?;
         let body = match body {
             [] => Value::Null,
-            body => serde_json::from_slice(body)
-                .map_err(|error| ApiError::new(400, format!("the body is not valid JSON: {error}")))?,
+            body => serde_json::from_slice(body).map_err(|error| {
+                ApiError::new(400, format!("the body is not valid JSON: {error}"))
+            })?,
         };
         Ok(Self {
             method: method.ok_or_else(|| ApiError::new(405, "Method not allowed"))?,
@@ -59,19 +68,31 @@ impl Request {
     /// Returns a string from the body.
     pub fn text(&self, name: &str) -> Result<&str, ApiError> {
         let wrong = || ApiError::unprocessable(format!("{name} is required and must be a string"));
-        self.body.get(name).and_then(Value::as_str).filter(|text| !text.is_empty()).ok_or_else(wrong)
+        self.body
+            .get(name)
+            .and_then(Value::as_str)
+            .filter(|text| !text.is_empty())
+            .ok_or_else(wrong)
     }
 
     /// Returns the requested page of a list.
-    pub fn page<T>(&self, name: &str, all: &[T], document: impl FnMut(&T) -> Value) -> Result<Response, ApiError> {
+    pub fn page<T>(
+        &self,
+        name: &str,
+        all: &[T],
+        document: impl FnMut(&T) -> Value,
+    ) -> Result<Response, ApiError> {
         let page = self.page_parameter("page", 1)?;
         let size = self.page_parameter("per_page", DEFAULT_PAGE_SIZE)?.min(MAX_PAGE_SIZE);
         let last = all.len().div_ceil(size).max(1);
-        let items: Vec<Value> = all.iter().skip((page - 1).saturating_mul(size)).take(size).map(document).collect();
+        let items: Vec<Value> =
+            all.iter().skip((page - 1).saturating_mul(size)).take(size).map(document).collect();
         let mut links = Map::new();
         if last > 1 {
             let mut pages = Map::new();
-            let mut link = |name: &str, page: usize| pages.insert(name.to_owned(), json!(self.link_to_page(page)));
+            let mut link = |name: &str, page: usize| {
+                pages.insert(name.to_owned(), json!(self.link_to_page(page)))
+            };
             if page > 1 {
                 link("first", 1);
                 link("prev", (page - 1).min(last));

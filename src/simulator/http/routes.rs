@@ -34,17 +34,23 @@ pub fn respond(world: &mut World, request: &Request) -> Result<Response> {
         ("GET", ["customers", "my", "invoices", uuid]) => past_invoice(world, request, uuid),
         ("GET", ["droplets"]) => list_droplets(world, request),
         ("POST", ["droplets"]) => create_droplet(world, request),
-        ("GET", ["droplets", "autoscale"]) => request.page("autoscale_pools", &world.pools(), documents::pool),
+        ("GET", ["droplets", "autoscale"]) => {
+            request.page("autoscale_pools", &world.pools(), documents::pool)
+        }
         ("GET", ["droplets", "autoscale", _, "history"]) => {
             request.page("history", &world.pool_history(), documents::pool_event)
         }
         ("GET", ["droplets", "autoscale", _, "members"]) => {
             request.page("droplets", &world.pool_members(), |id| documents::pool_member(*id))
         }
-        ("GET", ["droplets", id]) => ok(json!({ "droplet": documents::droplet(world.droplet(parse_id(id)?)?, world) })),
+        ("GET", ["droplets", id]) => {
+            ok(json!({ "droplet": documents::droplet(world.droplet(parse_id(id)?)?, world) }))
+        }
         ("DELETE", ["droplets", id]) => world.delete_droplet(parse_id(id)?).map(|()| NO_CONTENT),
         ("GET", ["droplets", id, "actions"]) => {
-            request.page("actions", &world.actions(parse_id(id)?)?, |action| documents::action(action, world))
+            request.page("actions", &world.actions(parse_id(id)?)?, |action| {
+                documents::action(action, world)
+            })
         }
         ("POST", ["droplets", id, "actions"]) => {
             let id = parse_id(id)?;
@@ -55,7 +61,9 @@ pub fn respond(world: &mut World, request: &Request) -> Result<Response> {
                 "reboot" => world.reboot(id, RebootMethod::Graceful),
                 "power_cycle" => world.reboot(id, RebootMethod::PowerCycle),
                 "snapshot" => world.take_snapshot(id, request.text("name")?),
-                other => Err(ApiError::unprocessable(format!("the simulation does not support the action {other:?}"))),
+                other => Err(ApiError::unprocessable(format!(
+                    "the simulation does not support the action {other:?}"
+                ))),
             }?;
             Ok((201, Some(json!({ "action": documents::action(&action, world) }))))
         }
@@ -67,15 +75,21 @@ pub fn respond(world: &mut World, request: &Request) -> Result<Response> {
             ok(json!({ "action": documents::action(action, world) }))
         }
         ("GET", ["actions"]) => {
-            request.page("actions", &world.all_actions().collect::<Vec<_>>(), |action| documents::action(action, world))
+            request.page("actions", &world.all_actions().collect::<Vec<_>>(), |action| {
+                documents::action(action, world)
+            })
         }
-        ("GET", ["actions", id]) => ok(json!({ "action": documents::action(world.action(parse_id(id)?)?, world) })),
+        ("GET", ["actions", id]) => {
+            ok(json!({ "action": documents::action(world.action(parse_id(id)?)?, world) }))
+        }
         ("GET", ["snapshots"]) => request.page("snapshots", world.images(), documents::snapshot),
         ("DELETE", ["snapshots", id]) => world.remove_snapshot(parse_id(id)?).map(|()| NO_CONTENT),
         ("GET", ["sizes"]) => request.page("sizes", &SIZES, |size| documents::size(*size, &region)),
         ("GET", ["images"]) => request.page("images", world.images(), documents::image),
         ("GET", ["load_balancers"]) => {
-            request.page("load_balancers", world.balancers(), |balancer| documents::balancer(balancer, world))
+            request.page("load_balancers", world.balancers(), |balancer| {
+                documents::balancer(balancer, world)
+            })
         }
         ("POST", ["load_balancers"]) => create_load_balancer(world, request),
         ("GET", ["load_balancers", id]) => {
@@ -89,18 +103,24 @@ pub fn respond(world: &mut World, request: &Request) -> Result<Response> {
         }
         (_, ["certificates" | "domains", ..]) => certificates::respond(world, request),
         ("GET", ["databases"]) => ok(json!({ "databases": null })),
-        ("GET", ["firewalls"]) => request.page("firewalls", &world.firewalls(), documents::firewall),
+        ("GET", ["firewalls"]) => {
+            request.page("firewalls", &world.firewalls(), documents::firewall)
+        }
         ("POST", ["projects", project, "resources"]) => {
-            let resources =
-                request.body["resources"].as_array().ok_or_else(|| ApiError::unprocessable("no resources"))?;
+            let resources = request.body["resources"]
+                .as_array()
+                .ok_or_else(|| ApiError::unprocessable("no resources"))?;
             for resource in resources {
                 let id = resource.as_str().and_then(|urn| urn.strip_prefix("do:droplet:"));
-                let id = id.ok_or_else(|| ApiError::unprocessable("only droplets can be assigned"))?;
+                let id =
+                    id.ok_or_else(|| ApiError::unprocessable("only droplets can be assigned"))?;
                 world.assign_to_project(project, parse_id(id)?)?;
             }
             ok(json!({ "resources": [] }))
         }
-        ("GET", ["tags"]) => request.page("tags", &world.tags(), |(name, droplets)| documents::tag(name, *droplets)),
+        ("GET", ["tags"]) => {
+            request.page("tags", &world.tags(), |(name, droplets)| documents::tag(name, *droplets))
+        }
         ("POST", ["tags"]) => {
             let name = request.text("name")?;
             world.create_tag(name)?;
@@ -108,20 +128,29 @@ pub fn respond(world: &mut World, request: &Request) -> Result<Response> {
         }
         ("GET", ["tags", tag]) => ok(json!({ "tag": documents::tag(tag, world.tag(tag)?) })),
         ("DELETE", ["tags", tag]) => world.delete_tag(tag).map(|()| NO_CONTENT),
-        ("POST", ["tags", tag, "resources"]) => {
-            resources(request)?.into_iter().try_for_each(|id| world.tag_droplet(tag, id)).map(|()| NO_CONTENT)
+        ("POST", ["tags", tag, "resources"]) => resources(request)?
+            .into_iter()
+            .try_for_each(|id| world.tag_droplet(tag, id))
+            .map(|()| NO_CONTENT),
+        ("DELETE", ["tags", tag, "resources"]) => resources(request)?
+            .into_iter()
+            .try_for_each(|id| world.untag_droplet(tag, id))
+            .map(|()| NO_CONTENT),
+        ("GET", ["monitoring", "metrics", "droplet", name]) => {
+            droplet_metrics(world, request, name)
         }
-        ("DELETE", ["tags", tag, "resources"]) => {
-            resources(request)?.into_iter().try_for_each(|id| world.untag_droplet(tag, id)).map(|()| NO_CONTENT)
+        ("GET", ["monitoring", "metrics", "load_balancer", name]) => {
+            load_balancer_metrics(world, request, name)
         }
-        ("GET", ["monitoring", "metrics", "droplet", name]) => droplet_metrics(world, request, name),
-        ("GET", ["monitoring", "metrics", "load_balancer", name]) => load_balancer_metrics(world, request, name),
         _ => Err(ApiError::not_found()),
     }
 }
 
 fn past_invoice(world: &World, request: &Request, uuid: &str) -> Result<Response> {
-    let invoice = world.past_invoices().into_iter().find(|(start_ms, _)| documents::invoice_uuid(*start_ms) == uuid);
+    let invoice = world
+        .past_invoices()
+        .into_iter()
+        .find(|(start_ms, _)| documents::invoice_uuid(*start_ms) == uuid);
     request.page("invoice_items", &invoice.ok_or_else(ApiError::not_found)?.1, documents::charge)
 }
 
@@ -131,7 +160,8 @@ fn list_droplets(world: &World, request: &Request) -> Result<Response> {
         return request.page("droplets", &[], Value::clone);
     }
     let Some(tag) = request.query.get("tag_name") else {
-        let droplets: Vec<&Droplet> = world.droplets().filter(|droplet| world.is_visible(droplet)).collect();
+        let droplets: Vec<&Droplet> =
+            world.droplets().filter(|droplet| world.is_visible(droplet)).collect();
         return request.page("droplets", &droplets, |droplet| documents::droplet(droplet, world));
     };
     request.page("droplets", &world.droplets_tagged(tag), |droplet| {
@@ -165,7 +195,8 @@ fn create_droplet(world: &mut World, request: &Request) -> Result<Response> {
         ..NewDroplet::default()
     };
     let (id, action) = world.create_droplet(&new)?;
-    let created = world.droplets().find(|droplet| droplet.id == id).ok_or_else(ApiError::not_found)?;
+    let created =
+        world.droplets().find(|droplet| droplet.id == id).ok_or_else(ApiError::not_found)?;
     let droplet = documents::droplet(created, world);
     let href = format!("{}/v2/actions/{}", request.origin, action.id);
     let links = json!({ "actions": [{ "id": action.id, "rel": "create", "href": href }] });
@@ -175,7 +206,9 @@ fn create_droplet(world: &mut World, request: &Request) -> Result<Response> {
 /// Only load balancers with a tag can be created.
 fn create_load_balancer(world: &mut World, request: &Request) -> Result<Response> {
     let invalid = |name: &str| ApiError::unprocessable(format!("{name} is invalid"));
-    let port = |path: &str| request.body.pointer(path).and_then(Value::as_u64).and_then(|port| port.try_into().ok());
+    let port = |path: &str| {
+        request.body.pointer(path).and_then(Value::as_u64).and_then(|port| port.try_into().ok())
+    };
     let health_path = request.body.pointer("/health_check/path").and_then(Value::as_str);
     let new = NewLoadBalancer {
         name: request.text("name")?.to_owned(),
@@ -194,10 +227,12 @@ fn create_load_balancer(world: &mut World, request: &Request) -> Result<Response
 
 /// Returns the droplets in a request that changes a load balancer.
 fn droplet_ids(request: &Request) -> Result<Vec<u64>> {
-    let ids: Option<Vec<u64>> =
-        request.body["droplet_ids"].as_array().and_then(|ids| ids.iter().map(Value::as_u64).collect());
-    ids.filter(|ids| !ids.is_empty())
-        .ok_or_else(|| ApiError::unprocessable("need to provide either a tag or a list of droplets"))
+    let ids: Option<Vec<u64>> = request.body["droplet_ids"]
+        .as_array()
+        .and_then(|ids| ids.iter().map(Value::as_u64).collect());
+    ids.filter(|ids| !ids.is_empty()).ok_or_else(|| {
+        ApiError::unprocessable("need to provide either a tag or a list of droplets")
+    })
 }
 
 /// Returns the droplets in a request that adds or removes a tag. Their ids are strings here.
@@ -219,7 +254,12 @@ fn droplet_metrics(world: &World, request: &Request, name: &str) -> Result<Respo
             ("public", "inbound") => DropletSeries::PublicInbound,
             ("private", "outbound") => DropletSeries::PrivateOutbound,
             ("private", "inbound") => DropletSeries::PrivateInbound,
-            _ => return Err(ApiError::new(400, "interface must be public or private, direction inbound or outbound")),
+            _ => {
+                return Err(ApiError::new(
+                    400,
+                    "interface must be public or private, direction inbound or outbound",
+                ));
+            }
         },
         "cpu" => DropletSeries::Cpu,
         "load_1" => DropletSeries::Load1,

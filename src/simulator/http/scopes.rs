@@ -22,9 +22,13 @@ pub fn required(request: &Request) -> Vec<&'static str> {
                 ("vpc_uuid", "vpc:read"),
                 ("volumes", "block_storage:read"),
             ];
-            scopes.extend(references.into_iter().filter(|(name, _)| is_sent(name)).map(|(_, scope)| scope));
+            scopes.extend(
+                references.into_iter().filter(|(name, _)| is_sent(name)).map(|(_, scope)| scope),
+            );
         }
-        ("POST", ["droplets", _, "actions"]) if request.body["type"] == "snapshot" => scopes.push("image:create"),
+        ("POST", ["droplets", _, "actions"]) if request.body["type"] == "snapshot" => {
+            scopes.push("image:create")
+        }
         _ => {}
     }
     scopes

@@ -1,4 +1,5 @@
-//! Receives requests, applies rate limits, faults and permissions, and adds the headers that every response has.
+//! Receives requests, applies rate limits, faults and permissions, and adds the headers that every
+//! response has.
 
 use std::io;
 use std::time::{Duration, SystemTime};
@@ -68,10 +69,12 @@ async fn handle(world: &SharedWorld, request: HttpRequest<Incoming>) -> Result<R
     let body = Limited::new(body, MAX_BODY_BYTES).collect().await.map_err(|_| Closed)?.to_bytes();
     let host = head.headers.get("host").and_then(|host| host.to_str().ok()).unwrap_or_default();
     let (path, query) = (head.uri.path(), head.uri.query().unwrap_or_default());
-    let request = Request::parse(head.method.as_str(), path, query, &body, format!("http://{host}"));
+    let request =
+        Request::parse(head.method.as_str(), path, query, &body, format!("http://{host}"));
     let method = request.as_ref().map_or("GET", |request| request.method);
     let admission = world.with(|world| world.admit(0, method, path));
-    let respond = |status, content_type, body| response(world, &admission, status, content_type, body);
+    let respond =
+        |status, content_type, body| response(world, &admission, status, content_type, body);
     let latency = admission.latency / 2;
     sleep(latency).await;
     match &admission.fault {
@@ -98,9 +101,11 @@ async fn handle(world: &SharedWorld, request: HttpRequest<Incoming>) -> Result<R
         _ => {}
     }
     Ok(match result {
-        Ok((status, body)) => {
-            respond(status, "application/json", body.map(|body| body.to_string().into_bytes()).unwrap_or_default())
-        }
+        Ok((status, body)) => respond(
+            status,
+            "application/json",
+            body.map(|body| body.to_string().into_bytes()).unwrap_or_default(),
+        ),
         Err(error) => error_response(world, &admission, &error),
     })
 }
@@ -114,13 +119,16 @@ async fn sleep(duration: Duration) {
 
 fn authorize(world: &World, headers: &HeaderMap, request: &Request) -> Result<(), ApiError> {
     let header = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
-    let token = header.and_then(|value| value.strip_prefix("Bearer ")).filter(|token| !token.is_empty());
+    let token =
+        header.and_then(|value| value.strip_prefix("Bearer ")).filter(|token| !token.is_empty());
     let account = &world.scenario().account;
     if token.is_none_or(|token| account.token.as_ref().is_some_and(|valid| valid != token)) {
         return Err(ApiError::unauthorized());
     }
     match &account.scopes {
-        Some(scopes) if !scopes::required(request).iter().all(|scope| scopes.iter().any(|s| s == scope)) => {
+        Some(scopes)
+            if !scopes::required(request).iter().all(|scope| scopes.iter().any(|s| s == scope)) =>
+        {
             Err(ApiError::missing_scope())
         }
         _ => Ok(()),
@@ -150,14 +158,17 @@ fn response(
 ) -> Response {
     let has_body = !body.is_empty();
     let mut response = HttpResponse::new(Full::new(Bytes::from(body)));
-    *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    *response.status_mut() =
+        StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let headers = response.headers_mut();
     if has_body {
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     }
     let now = Duration::from_secs(u64::try_from(world.clock().now().as_second()).unwrap_or(0));
-    let mut texts =
-        vec![("x-request-id", request_id(admission)), ("date", httpdate::fmt_http_date(SystemTime::UNIX_EPOCH + now))];
+    let mut texts = vec![
+        ("x-request-id", request_id(admission)),
+        ("date", httpdate::fmt_http_date(SystemTime::UNIX_EPOCH + now)),
+    ];
     // Without a limit there are no headers: a client would take 0 for a limit that is reached.
     let limits = admission.headers;
     if limits.limit > 0 {

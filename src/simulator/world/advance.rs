@@ -1,5 +1,5 @@
-//! Advances time: droplets change their state, load balancers check their members and distribute the requests, and
-//! metrics are recorded.
+//! Advances time: droplets change their state, load balancers check their members and distribute
+//! the requests, and metrics are recorded.
 
 use std::collections::BTreeSet;
 
@@ -11,8 +11,8 @@ use crate::simulator::droplet::State;
 const MAX_STEP_MS: i64 = 15_000;
 /// The load is not calculated more often, since only samples show it.
 const MIN_LOAD_STEP_MS: i64 = 1000;
-/// Droplets and load balancers are updated at most once in a millisecond for each of this many droplets. Otherwise every request to a large
-/// account would update all of them.
+/// Droplets and load balancers are updated at most once in a millisecond for each of this many
+/// droplets. Otherwise every request to a large account would update all of them.
 const DROPLETS_PER_MS: usize = 100;
 /// The port on which the server of each droplet listens.
 const SERVER_PORT: u16 = 80;
@@ -55,8 +55,12 @@ impl World {
         let mut vanished = Vec::new();
         for droplet in self.droplets.values_mut() {
             match droplet.state {
-                State::New { active_at_ms: Some(at) } if at <= now && droplet.vanishes => vanished.push(droplet.id),
-                State::New { active_at_ms: Some(at) } | State::PoweringOn { active_at_ms: at } if at <= now => {
+                State::New { active_at_ms: Some(at) } if at <= now && droplet.vanishes => {
+                    vanished.push(droplet.id)
+                }
+                State::New { active_at_ms: Some(at) } | State::PoweringOn { active_at_ms: at }
+                    if at <= now =>
+                {
                     droplet.state = State::Active;
                     droplet.ready_at_ms = Some(at + ready_after);
                 }
@@ -79,7 +83,8 @@ impl World {
         let droplets = &self.droplets;
         for balancer in &mut self.balancers {
             if let Some(tag) = &balancer.tag {
-                let tagged = droplets.values().filter(|d| d.is_on() && d.tags.contains(tag)).map(|d| d.id);
+                let tagged =
+                    droplets.values().filter(|d| d.is_on() && d.tags.contains(tag)).map(|d| d.id);
                 balancer.set_members(tagged.collect::<Vec<_>>());
             }
             let is_right_port = balancer.health_port == SERVER_PORT;
@@ -88,14 +93,24 @@ impl World {
         }
     }
 
-    /// Distributes the requests evenly over the healthy members of the cluster's load balancer. Without a load balancer, users
-    /// reach the droplets directly.
+    /// Distributes the requests evenly over the healthy members of the cluster's load balancer.
+    /// Without a load balancer, users reach the droplets directly.
     fn distribute_requests(&mut self, seconds: f64) {
         let since_start = (self.now_ms - self.scenario_start_ms) as f64 / 1000.0;
         let total = self.workload.requests_per_second(since_start) * self.load_factor;
         let serving: BTreeSet<u64> = match self.balancers.last() {
-            Some(balancer) => balancer.members.iter().filter(|(_, member)| member.healthy).map(|(id, _)| *id).collect(),
-            None => self.droplets.values().filter(|droplet| droplet.is_ready(self.now_ms)).map(|d| d.id).collect(),
+            Some(balancer) => balancer
+                .members
+                .iter()
+                .filter(|(_, member)| member.healthy)
+                .map(|(id, _)| *id)
+                .collect(),
+            None => self
+                .droplets
+                .values()
+                .filter(|droplet| droplet.is_ready(self.now_ms))
+                .map(|d| d.id)
+                .collect(),
         };
         let share = total / serving.len().max(1) as f64;
         let mut responses = Vec::with_capacity(serving.len());
@@ -114,15 +129,24 @@ impl World {
     fn record_metrics(&mut self) {
         let at = self.now_ms / 1000;
         for droplet in self.droplets.values().filter(|droplet| droplet.is_on()) {
-            self.telemetry.record_droplet(at, droplet.id, (droplet.machine.snapshot(), droplet.agent_reports));
+            self.telemetry.record_droplet(
+                at,
+                droplet.id,
+                (droplet.machine.snapshot(), droplet.agent_reports),
+            );
         }
         let mut meter = self.meter.take();
         let measured = meter.as_mut().map(|meter| meter(self));
         self.meter = meter;
         // The other load balancers have no traffic.
         if let Some(balancer) = self.balancers.last() {
-            let health = balancer.members.iter().map(|(id, member)| (*id, member.healthy)).collect();
-            self.telemetry.record_balancer(at, &balancer.id, (measured.unwrap_or(balancer.traffic), health));
+            let health =
+                balancer.members.iter().map(|(id, member)| (*id, member.healthy)).collect();
+            self.telemetry.record_balancer(
+                at,
+                &balancer.id,
+                (measured.unwrap_or(balancer.traffic), health),
+            );
         }
     }
 }

@@ -43,7 +43,8 @@ impl World {
             members.extend(droplets.iter().filter(|id| !balancer.members.contains_key(id)));
             if members.len() > MAX_MEMBERS_BY_ID {
                 return Err(ApiError::unprocessable(format!(
-                    "a load balancer can have at most {MAX_MEMBERS_BY_ID} droplets by id; use a tag for more"
+                    "a load balancer can have at most {MAX_MEMBERS_BY_ID} droplets by id; use a \
+                     tag for more"
                 )));
             }
             balancer.set_members(members);
@@ -64,10 +65,15 @@ impl World {
         change: impl FnOnce(&mut Balancer) -> Result<(), ApiError>,
     ) -> Result<(), ApiError> {
         let (now, busy) = (self.now_ms, ms(self.scenario.load_balancer.busy));
-        let balancer = self.balancers.iter_mut().find(|balancer| balancer.id == id).ok_or_else(ApiError::not_found)?;
+        let balancer = self
+            .balancers
+            .iter_mut()
+            .find(|balancer| balancer.id == id)
+            .ok_or_else(ApiError::not_found)?;
         if balancer.tag.is_some() {
             return Err(ApiError::unprocessable(
-                "this load balancer selects its droplets by tag: they cannot be added or removed by id",
+                "this load balancer selects its droplets by tag: they cannot be added or removed \
+                 by id",
             ));
         }
         if balancer.busy_until_ms > now {

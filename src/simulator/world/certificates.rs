@@ -57,7 +57,12 @@ impl World {
 
     /// Adds a certificate without the API. One without domains counts as uploaded.
     #[doc(hidden)]
-    pub fn add_certificate(&mut self, name: &str, domains: &[&str], issued_at_ms: i64) -> Certificate {
+    pub fn add_certificate(
+        &mut self,
+        name: &str,
+        domains: &[&str],
+        issued_at_ms: i64,
+    ) -> Certificate {
         let certificate = Certificate {
             id: format!("ba9b9c18-6c59-46c2-99df-{:012x}", self.next_id()),
             name: name.to_owned(),
@@ -71,7 +76,10 @@ impl World {
     }
 
     pub(in crate::simulator) fn certificate(&self, id: &str) -> Result<&Certificate, ApiError> {
-        self.certificates().iter().find(|certificate| certificate.id == id).ok_or_else(ApiError::not_found)
+        self.certificates()
+            .iter()
+            .find(|certificate| certificate.id == id)
+            .ok_or_else(ApiError::not_found)
     }
 
     /// Orders a certificate from Let's Encrypt, or uploads one if there are no domains.
@@ -85,7 +93,9 @@ impl World {
         }
         for domain in domains {
             if *domain != DNS_ZONE && !domain.ends_with(&format!(".{DNS_ZONE}")) {
-                return Err(ApiError::unprocessable(format!("the domain {domain} is not managed by DigitalOcean")));
+                return Err(ApiError::unprocessable(format!(
+                    "the domain {domain} is not managed by DigitalOcean"
+                )));
             }
         }
         let delay_ms = if domains.is_empty() { 0 } else { ISSUE_TIME_MS };
@@ -101,7 +111,11 @@ impl World {
         }
     }
 
-    pub(in crate::simulator) fn set_tls(&mut self, balancer: &str, settings: TlsSettings) -> Result<(), ApiError> {
+    pub(in crate::simulator) fn set_tls(
+        &mut self,
+        balancer: &str,
+        settings: TlsSettings,
+    ) -> Result<(), ApiError> {
         if let Some(id) = &settings.certificate_id
             && !settings.disables_dns_records
         {

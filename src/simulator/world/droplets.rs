@@ -8,7 +8,9 @@ use jiff::Timestamp;
 use super::invoice::FormerDroplet;
 use super::{Action, Flaw, POOL_TAG, World, ms};
 use crate::io::cloud::{ActionStatus, NewDroplet, RebootMethod};
-use crate::model::cluster::{DropletId, Firewall, Health, MAX_NEW_DROPLETS, Metric, Pool, PoolEvent};
+use crate::model::cluster::{
+    DropletId, Firewall, Health, MAX_NEW_DROPLETS, Metric, Pool, PoolEvent,
+};
 use crate::simulator::balancer::PROJECT;
 use crate::simulator::droplet::{Blueprint, DEFAULT_PROJECT, Droplet, State};
 use crate::simulator::machine::Machine;
@@ -23,13 +25,20 @@ const SHUTDOWN_WITHOUT_EFFECT: Duration = Duration::from_secs(300);
 pub const DEFAULT_VPC: &str = "760e09ef-dc84-11e8-981e-3cfdfeaae000";
 
 impl World {
-    /// Returns the droplets with this tag, ordered by id. Like all lists, it is outdated by `consistency.list_lag`.
+    /// Returns the droplets with this tag, ordered by id. Like all lists, it is outdated by
+    /// `consistency.list_lag`.
     pub fn droplets_tagged(&self, tag: &str) -> Vec<&Droplet> {
         let at = self.listed_ms();
-        let deleted = self.deleted.iter().filter(|(deleted_at, _)| *deleted_at > at).map(|(_, droplet)| droplet);
-        let had_tag =
-            |droplet: &&Droplet| self.is_visible(droplet) && droplet.tags_at(at).is_some_and(|tags| tags.contains(tag));
-        let mut found: Vec<&Droplet> = self.droplets.values().chain(deleted).filter(had_tag).collect();
+        let deleted = self
+            .deleted
+            .iter()
+            .filter(|(deleted_at, _)| *deleted_at > at)
+            .map(|(_, droplet)| droplet);
+        let had_tag = |droplet: &&Droplet| {
+            self.is_visible(droplet) && droplet.tags_at(at).is_some_and(|tags| tags.contains(tag))
+        };
+        let mut found: Vec<&Droplet> =
+            self.droplets.values().chain(deleted).filter(had_tag).collect();
         found.stable_sort_by_key(|droplet| droplet.id);
         found
     }
@@ -44,19 +53,27 @@ impl World {
         self.droplets.values()
     }
 
-    /// Returns true if the API can find a droplet. New ones are missing for `consistency.droplet_found_after`.
+    /// Returns true if the API can find a droplet. New ones are missing for
+    /// `consistency.droplet_found_after`.
     pub fn is_visible(&self, droplet: &Droplet) -> bool {
         self.now_ms - droplet.created_at_ms >= ms(self.scenario.consistency.droplet_found_after)
     }
 
     /// Returns one droplet, if the API can find it.
     pub fn droplet(&self, id: u64) -> Result<&Droplet, ApiError> {
-        self.droplets.get(&id).filter(|droplet| self.is_visible(droplet)).ok_or_else(ApiError::not_found)
+        self.droplets
+            .get(&id)
+            .filter(|droplet| self.is_visible(droplet))
+            .ok_or_else(ApiError::not_found)
     }
 
     /// Creates a droplet and returns its id.
     pub fn create_droplet(&mut self, new: &NewDroplet) -> Result<(u64, Action), ApiError> {
-        let invalid = |what| ApiError::unprocessable(format!("You specified an invalid {what} for Droplet creation."));
+        let invalid = |what| {
+            ApiError::unprocessable(format!(
+                "You specified an invalid {what} for Droplet creation."
+            ))
+        };
         let size = size::by_slug(&new.size).ok_or_else(ApiError::invalid_size)?;
         if new.region != self.scenario.region {
             return Err(invalid("region"));
@@ -64,7 +81,9 @@ impl World {
         if !self.images.iter().any(|image| image.id == new.image) {
             return Err(invalid("image"));
         }
-        if new.name.is_empty() || !new.name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'.' || b == b'-') {
+        if new.name.is_empty()
+            || !new.name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'.' || b == b'-')
+        {
             return Err(ApiError::unprocessable(
                 "Only valid hostname characters are allowed. (a-z, A-Z, 0-9, . and -)",
             ));
@@ -73,12 +92,15 @@ impl World {
             return Err(ApiError::unprocessable(format!("Tag {tag} contains invalid characters")));
         }
         if new.is_private && new.has_ipv6 {
-            return Err(ApiError::unprocessable("ipv6 must be false if public_networking is false"));
+            return Err(ApiError::unprocessable(
+                "ipv6 must be false if public_networking is false",
+            ));
         }
         if self.droplets.len() >= self.scenario.account.droplet_limit {
             return Err(ApiError::droplet_limit());
         }
-        let are_created = |droplet: &&Droplet| matches!(droplet.state, State::New { active_at_ms: Some(_) });
+        let are_created =
+            |droplet: &&Droplet| matches!(droplet.state, State::New { active_at_ms: Some(_) });
         if self.droplets.values().filter(are_created).count() >= MAX_NEW_DROPLETS {
             return Err(ApiError::too_many_new_droplets());
         }
@@ -99,29 +121,41 @@ impl World {
 
     pub(super) fn add_droplet(&mut self, mut blueprint: Blueprint) -> u64 {
         let id = self.next_id();
-        blueprint.tags = blueprint.tags.into_iter().map(|tag| self.find_or_create_tag(tag)).collect();
+        blueprint.tags =
+            blueprint.tags.into_iter().map(|tag| self.find_or_create_tag(tag)).collect();
         let load_smoothing_s = self.scenario.metrics.load_smoothing.as_secs_f64();
         let size = blueprint.size;
-        let machine = Machine::new(size.vcpus, size.memory_mib, size.disk_gib, self.rng.u64(..), load_smoothing_s);
+        let machine = Machine::new(
+            size.vcpus,
+            size.memory_mib,
+            size.disk_gib,
+            self.rng.u64(..),
+            load_smoothing_s,
+        );
         self.droplets.insert(id, Droplet::new(id, self.now_ms, blueprint, machine));
         id
     }
 
-    /// Chooses random faults for a new droplet. Returns its boot time, or `None` if it never becomes active.
+    /// Chooses random faults for a new droplet. Returns its boot time, or `None` if it never
+    /// becomes active.
     fn start_boot(&mut self, id: u64) -> Option<i64> {
         let boot = &self.scenario.boot;
         let variation = 1.0 + boot.jitter * (self.rng.f64() * 2.0 - 1.0);
         let boot_ms = ms(boot.time.mul_f64(variation));
-        // The number of random numbers is always the same, so that one setting does not change the effect of others.
+        // The number of random numbers is always the same, so that one setting does not change the
+        // effect of others.
         let mut happens = |probability: f64| self.rng.f64() < probability;
-        let (stuck, vanishes, unhealthy) = (happens(boot.stuck), happens(boot.vanish), happens(boot.sick));
+        let (stuck, vanishes, unhealthy) =
+            (happens(boot.stuck), happens(boot.vanish), happens(boot.sick));
         let silent = happens(self.scenario.metrics.silent);
         let boot_ms = (!stuck).then_some(boot_ms);
         let active_at_ms = boot_ms.map(|boot_ms| self.now_ms + boot_ms);
         if let Some(droplet) = self.droplets.get_mut(&id) {
-            let flaw = self.images.iter().find(|image| image.id == droplet.image).map(|image| image.flaw);
+            let flaw =
+                self.images.iter().find(|image| image.id == droplet.image).map(|image| image.flaw);
             droplet.state = State::New { active_at_ms };
-            (droplet.vanishes, droplet.unhealthy) = (vanishes, unhealthy || flaw == Some(Flaw::Dead));
+            (droplet.vanishes, droplet.unhealthy) =
+                (vanishes, unhealthy || flaw == Some(Flaw::Dead));
             droplet.answers_errors = flaw == Some(Flaw::Errors);
             droplet.agent_reports &= !silent;
         }
@@ -143,7 +177,11 @@ impl World {
         let firewall = |config: &FirewallConfig| Firewall {
             id: "bb4b2611-3d72-467b-8602-280330ecd65c".to_owned(),
             name: config.name.clone(),
-            droplets: base.filter(|_| config.tag.is_none()).map(|base| DropletId(base.id)).into_iter().collect(),
+            droplets: base
+                .filter(|_| config.tag.is_none())
+                .map(|base| DropletId(base.id))
+                .into_iter()
+                .collect(),
             tags: config.tag.iter().cloned().collect(),
             rule_tags: config.source_tag.iter().cloned().collect(),
         };
@@ -151,7 +189,10 @@ impl World {
     }
 
     pub fn pool_members(&self) -> Vec<u64> {
-        self.droplets().filter(|droplet| droplet.tags.contains(POOL_TAG)).map(|droplet| droplet.id).collect()
+        self.droplets()
+            .filter(|droplet| droplet.tags.contains(POOL_TAG))
+            .map(|droplet| droplet.id)
+            .collect()
     }
 
     /// Returns the Autoscale Pool, if it has droplets.
@@ -159,8 +200,13 @@ impl World {
         let members: BTreeMap<_, _> =
             self.pool_members().into_iter().map(|id| (DropletId(id), Health::Healthy)).collect();
         let (id, name) = ("0d3db13e-a604-4944-9827-7ec2642d32ac".to_owned(), "pool".to_owned());
-        let pool =
-            Pool { id, name, limits: Some((1, members.len().max(5))), targets: [(Metric::Cpu, 50.0)].into(), members };
+        let pool = Pool {
+            id,
+            name,
+            limits: Some((1, members.len().max(5))),
+            targets: [(Metric::Cpu, 50.0)].into(),
+            members,
+        };
         Vec::from_iter((!pool.members.is_empty()).then_some(pool))
     }
 
@@ -185,7 +231,11 @@ impl World {
     /// Returns a droplet that can execute an action.
     pub(super) fn idle_droplet(&self, id: u64) -> Result<&Droplet, ApiError> {
         let droplet = self.droplet(id)?;
-        if droplet.is_locked() || self.has_running_action(id) { Err(self.pending_event()) } else { Ok(droplet) }
+        if droplet.is_locked() || self.has_running_action(id) {
+            Err(self.pending_event())
+        } else {
+            Ok(droplet)
+        }
     }
 
     /// Returns the error for a busy droplet. Its two wordings alternate from call to call.
@@ -210,8 +260,8 @@ impl World {
         self.deleted.push((self.now_ms, droplet));
     }
 
-    /// Shuts a droplet down. The request is also accepted if it has no effect, for example because the droplet is off. Then its
-    /// action blocks other changes for minutes.
+    /// Shuts a droplet down. The request is also accepted if it has no effect, for example because
+    /// the droplet is off. Then its action blocks other changes for minutes.
     pub fn shut_down(&mut self, id: u64) -> Result<Action, ApiError> {
         let is_off = self.idle_droplet(id)?.state == State::Off;
         if is_off || self.is_shutdown_ignored() {
@@ -230,7 +280,8 @@ impl World {
         ignored > 0.0 && self.rng.f64() < ignored
     }
 
-    /// Reboots a droplet, which cures its application unless the image is broken. Only a power cycle shows in its status.
+    /// Reboots a droplet, which cures its application unless the image is broken. Only a power
+    /// cycle shows in its status.
     pub(crate) fn reboot(&mut self, id: u64, method: RebootMethod) -> Result<Action, ApiError> {
         if !self.idle_droplet(id)?.is_on() {
             return Err(ApiError::unprocessable("Droplet is currently off."));
@@ -245,7 +296,8 @@ impl World {
             droplet.state = State::PoweringOn { active_at_ms };
         }
         droplet.ready_at_ms = Some(active_at_ms + ms(self.scenario.boot.ready_after));
-        droplet.unhealthy = self.images.iter().any(|image| image.id == droplet.image && image.flaw == Flaw::Dead);
+        droplet.unhealthy =
+            self.images.iter().any(|image| image.id == droplet.image && image.flaw == Flaw::Dead);
         droplet.machine.reboot();
         self.update_droplets();
         self.update_members();

@@ -42,7 +42,8 @@ impl World {
         &self.images
     }
 
-    /// Returns the image of a droplet. The base droplet has a public one, which is not in [`Self::images`].
+    /// Returns the image of a droplet. The base droplet has a public one, which is not in
+    /// [`Self::images`].
     pub fn droplet_image(&self, droplet: &Droplet) -> Image {
         let private = self.images.iter().find(|image| image.id == droplet.image);
         private.cloned().unwrap_or_else(|| Image {
@@ -85,6 +86,8 @@ impl World {
     /// Makes the snapshots available that are complete.
     pub(super) fn finish_images(&mut self) {
         let now = self.now_ms;
-        self.images.extend(self.unfinished_images.extract_if(.., |(at, _)| *at <= now).map(|(_, image)| image));
+        self.images.extend(
+            self.unfinished_images.extract_if(.., |(at, _)| *at <= now).map(|(_, image)| image),
+        );
     }
 }

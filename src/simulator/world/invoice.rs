@@ -10,7 +10,8 @@ use crate::simulator::size::Size;
 const DAY_MS: i64 = 86_400_000;
 
 fn month_start_ms(now_ms: i64) -> i64 {
-    let now = Timestamp::from_millisecond(now_ms).unwrap_or_default().to_zoned_datetime(TimeZone::UTC);
+    let now =
+        Timestamp::from_millisecond(now_ms).unwrap_or_default().to_zoned_datetime(TimeZone::UTC);
     let start = now.date().first_of_month().to_zoned_datetime(TimeZone::UTC);
     start.map_or(now_ms, |start| start.timestamp().as_millisecond())
 }
@@ -28,7 +29,13 @@ pub struct FormerDroplet {
 impl FormerDroplet {
     pub fn new(droplet: &Droplet, deleted_at_ms: i64) -> Self {
         let Droplet { id, name, size, created_at_ms, .. } = droplet;
-        Self { id: *id, name: name.clone(), size: *size, created_at_ms: *created_at_ms, deleted_at_ms }
+        Self {
+            id: *id,
+            name: name.clone(),
+            size: *size,
+            created_at_ms: *created_at_ms,
+            deleted_at_ms,
+        }
     }
 }
 
@@ -58,20 +65,37 @@ impl World {
 
     /// Returns the invoices of the months that have ended, the newest first, each with its start.
     pub(in crate::simulator) fn past_invoices(&self) -> Vec<(i64, Vec<Charge>)> {
-        let ends = std::iter::successors(Some(month_start_ms(self.now_ms)), |end_ms| Some(month_start_ms(end_ms - 1)));
-        let invoices =
-            ends.map(|end_ms| (month_start_ms(end_ms - 1), self.charges(month_start_ms(end_ms - 1), end_ms)));
+        let ends = std::iter::successors(Some(month_start_ms(self.now_ms)), |end_ms| {
+            Some(month_start_ms(end_ms - 1))
+        });
+        let invoices = ends.map(|end_ms| {
+            (month_start_ms(end_ms - 1), self.charges(month_start_ms(end_ms - 1), end_ms))
+        });
         invoices.take(12).filter(|(_, charges)| !charges.is_empty()).collect()
     }
 
     fn charges(&self, month_start_ms: i64, updated_ms: i64) -> Vec<Charge> {
-        let charge = |droplet, uuid, description, (from_ms, until_ms): (i64, i64), hourly: f64, monthly: f64| {
+        let charge = |droplet,
+                      uuid,
+                      description,
+                      (from_ms, until_ms): (i64, i64),
+                      hourly: f64,
+                      monthly: f64| {
             let (from_ms, until_ms) = (from_ms.max(month_start_ms), until_ms.min(updated_ms));
             let hours = (until_ms - from_ms) as f64 / 3_600_000.0;
             let amount = (hours * hourly).min(monthly);
-            (hours > 0.0).then_some(Charge { droplet, uuid, description, amount, hours, from_ms, until_ms })
+            (hours > 0.0).then_some(Charge {
+                droplet,
+                uuid,
+                description,
+                amount,
+                hours,
+                from_ms,
+                until_ms,
+            })
         };
-        let existing = self.droplets.values().map(|droplet| FormerDroplet::new(droplet, self.now_ms));
+        let existing =
+            self.droplets.values().map(|droplet| FormerDroplet::new(droplet, self.now_ms));
         let droplets = existing.chain(self.former_droplets.iter().cloned()).filter_map(|droplet| {
             let (size, time) = (droplet.size, (droplet.created_at_ms, droplet.deleted_at_ms));
             let description = format!("{} ({})", droplet.name, size.slug);

@@ -1,4 +1,5 @@
-//! Late reads. They are answered from an earlier state of the account, as by a replica that lags behind.
+//! Late reads. They are answered from an earlier state of the account, as by a replica that lags
+//! behind.
 
 use std::collections::BTreeMap;
 use std::mem::swap;
@@ -61,8 +62,10 @@ impl World {
 
     /// Chooses by how many milliseconds the response to a call is late.
     pub(super) fn choose_lag(&mut self, call: &Call) -> i64 {
-        let ConsistencyConfig { lag, late_share, lag_jitter, late_reads, .. } = self.scenario.consistency;
-        let is_affected = kind_of_read(call).is_some_and(|kind| [kind, LateReads::All].contains(&late_reads));
+        let ConsistencyConfig { lag, late_share, lag_jitter, late_reads, .. } =
+            self.scenario.consistency;
+        let is_affected =
+            kind_of_read(call).is_some_and(|kind| [kind, LateReads::All].contains(&late_reads));
         if lag.is_zero() || !is_affected || self.rng.f64() >= late_share {
             return 0;
         }
@@ -76,13 +79,15 @@ impl World {
         }
         let (now_ms, then_ms) = (self.now_ms, self.now_ms - lag_ms);
         let mut replicas = std::mem::take(&mut self.replicas);
-        let index = replicas.partition_point(|replica| replica.since_ms <= then_ms).saturating_sub(1);
+        let index =
+            replicas.partition_point(|replica| replica.since_ms <= then_ms).saturating_sub(1);
         let result = match replicas.get_mut(index).filter(|_| lag_ms > 0) {
             None => read(self),
             Some(replica) => {
                 // Before the first state, the account looks as it did at its start.
                 self.now_ms = then_ms.max(replica.since_ms);
-                let known = self.actions.partition_point(|action| action.started_at_ms <= self.now_ms);
+                let known =
+                    self.actions.partition_point(|action| action.started_at_ms <= self.now_ms);
                 let later_actions = self.actions.split_off(known);
                 replica.swap_with(self);
                 let result = read(self);
@@ -99,7 +104,8 @@ impl World {
 
 /// Returns `None` for changes, and for metrics, which have a lag of their own.
 fn kind_of_read(call: &Call) -> Option<LateReads> {
-    let path = call.path.split('?').next()?.strip_prefix("/v2/").filter(|_| call.method == "GET")?;
+    let path =
+        call.path.split('?').next()?.strip_prefix("/v2/").filter(|_| call.method == "GET")?;
     Some(match path.split('/').collect::<Vec<_>>()[..] {
         ["actions", ..] | ["droplets", _, "actions", ..] => LateReads::Actions,
         ["droplets" | "snapshots" | "images"] => LateReads::Lists,

@@ -29,7 +29,9 @@ impl World {
 
     /// Powers a droplet off, as in a crash. Returns false if it was off.
     pub fn power_off(&mut self, id: u64) -> bool {
-        let Some(droplet) = self.droplets.get_mut(&id).filter(|droplet| droplet.is_on()) else { return false };
+        let Some(droplet) = self.droplets.get_mut(&id).filter(|droplet| droplet.is_on()) else {
+            return false;
+        };
         droplet.state = State::Off;
         droplet.ready_at_ms = None;
         droplet.machine.reboot();
@@ -39,7 +41,8 @@ impl World {
 
     /// Adds a snapshot of the base droplet, and returns its id.
     pub fn add_snapshot(&mut self, name: &str, flaw: Flaw) -> u64 {
-        let base = self.droplets.values().find(|droplet| droplet.name == self.scenario.cluster.base);
+        let base =
+            self.droplets.values().find(|droplet| droplet.name == self.scenario.cluster.base);
         self.add_version(name, flaw, base.map_or(0, |base| base.id))
     }
 
@@ -95,7 +98,8 @@ impl World {
     /// Starts or stops a program that keeps a vCPU busy.
     pub fn toggle_runaway(&mut self, id: u64) {
         if let Some(droplet) = self.droplets.get_mut(&id) {
-            droplet.machine.runaway_since_s = droplet.machine.runaway_since_s.xor(Some(self.now_ms / 1000));
+            droplet.machine.runaway_since_s =
+                droplet.machine.runaway_since_s.xor(Some(self.now_ms / 1000));
         }
     }
 

@@ -1,4 +1,5 @@
-//! A simulated account. Its state depends only on the scenario, the seed, the time and the calls made.
+//! A simulated account. Its state depends only on the scenario, the seed, the time and the calls
+//! made.
 
 mod advance;
 mod balancers;
@@ -88,7 +89,8 @@ pub struct World {
     deleted: Vec<(i64, Droplet)>,
     /// All deleted droplets, for the invoice.
     former_droplets: Vec<invoice::FormerDroplet>,
-    /// The cluster's droplets at the start, with the time of their creation. Their past outlasts their deletion.
+    /// The cluster's droplets at the start, with the time of their creation. Their past outlasts
+    /// their deletion.
     first_members: Vec<(u64, i64)>,
     /// All tags, with the time of their creation.
     tags: BTreeMap<String, i64>,
@@ -118,7 +120,10 @@ pub struct World {
 
 impl std::fmt::Debug for World {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("World").field("now_ms", &self.now_ms).field("calls", &self.calls).finish_non_exhaustive()
+        f.debug_struct("World")
+            .field("now_ms", &self.now_ms)
+            .field("calls", &self.calls)
+            .finish_non_exhaustive()
     }
 }
 
@@ -152,7 +157,8 @@ impl World {
         self.limits.usage(self.now_ms)
     }
 
-    /// Lets `injection` choose a fault for each call. The faults of the scenario apply to the other calls.
+    /// Lets `injection` choose a fault for each call. The faults of the scenario apply to the other
+    /// calls.
     pub fn inject(&mut self, injection: impl FnMut(&Call) -> ApiFault + Send + 'static) {
         self.injection = Some(Box::new(injection));
     }
@@ -188,7 +194,8 @@ impl World {
     /// Counts a call against the rate limits, and decides about its fault and latency.
     pub(super) fn admit(&mut self, caller: u32, method: &'static str, path: &str) -> Admission {
         self.calls += 1;
-        let call = Call { number: self.calls, at_ms: self.now_ms, caller, method, path: path.to_owned() };
+        let call =
+            Call { number: self.calls, at_ms: self.now_ms, caller, method, path: path.to_owned() };
         if let Some(mut observer) = self.before_call.take() {
             observer(&call, self);
             self.before_call = Some(observer);
@@ -216,9 +223,11 @@ impl World {
         if self.has_outage {
             return ApiFault::Error(ApiError::new(503, "Service Unavailable"));
         }
-        let since_start = Duration::from_millis(u64::try_from(self.now_ms - self.scenario_start_ms).unwrap_or(0));
+        let since_start =
+            Duration::from_millis(u64::try_from(self.now_ms - self.scenario_start_ms).unwrap_or(0));
         let mut faults = self.scenario.faults.iter();
-        let fault = faults.find(|fault| fault.affects(call, since_start) && self.rng.f64() < fault.probability);
+        let fault = faults
+            .find(|fault| fault.affects(call, since_start) && self.rng.f64() < fault.probability);
         fault.map(super::FaultConfig::fault).unwrap_or_default()
     }
 

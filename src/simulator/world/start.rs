@@ -20,7 +20,8 @@ const PUBLIC_IMAGE: u64 = 155_133_621;
 const TWENTY_DAYS_MS: i64 = 20 * 86_400_000;
 
 impl World {
-    /// Creates the account of a scenario that starts at `now_ms`. The same seed gives the same account.
+    /// Creates the account of a scenario that starts at `now_ms`. The same seed gives the same
+    /// account.
     pub fn new(scenario: &Scenario, seed: u64, now_ms: i64) -> Result<Self, ScenarioError> {
         Self::before_start(scenario, seed, now_ms, now_ms)
     }
@@ -32,8 +33,10 @@ impl World {
         now_ms: i64,
         scenario_start_ms: i64,
     ) -> Result<Self, ScenarioError> {
-        let invalid = |problem| ScenarioError::Invalid { name: scenario.description.clone(), problem };
-        let workload = Workload::new(&scenario.workload, scenario.folder.as_deref(), seed).map_err(invalid)?;
+        let invalid =
+            |problem| ScenarioError::Invalid { name: scenario.description.clone(), problem };
+        let workload =
+            Workload::new(&scenario.workload, scenario.folder.as_deref(), seed).map_err(invalid)?;
         let start_ms = now_ms - ms(scenario.history);
         let metrics = &scenario.metrics;
         let step_s = ms(metrics.step) / 1000;
@@ -61,7 +64,11 @@ impl World {
             workload,
             load_factor: 1.0,
             has_outage: false,
-            telemetry: Telemetry::new(step_s, ms(metrics.retention) / 1000, ms(metrics.past) / 1000),
+            telemetry: Telemetry::new(
+                step_s,
+                ms(metrics.retention) / 1000,
+                ms(metrics.past) / 1000,
+            ),
             next_sample_ms: (start_ms.div_euclid(step_s * 1000) + 1) * step_s * 1000,
             limits: Limits::new(scenario.limits.hour, scenario.limits.minute),
             injection: None,
@@ -76,7 +83,8 @@ impl World {
         world.add_cluster();
         scenario.droplets.iter().for_each(|config| world.add_neighbours(config));
         for version in &scenario.versions {
-            let add = if version.built_elsewhere { Self::add_built_image } else { Self::add_snapshot };
+            let add =
+                if version.built_elsewhere { Self::add_built_image } else { Self::add_snapshot };
             add(&mut world, &version.name, version.flaw);
         }
         world.remember_first_members();
@@ -114,7 +122,11 @@ impl World {
         let size = size::by_slug(&config.size).unwrap_or(size::SIZES[0]);
         for n in 1..=config.count {
             let id = self.add_droplet(Blueprint {
-                name: if config.count == 1 { config.name.clone() } else { format!("{}-{n}", config.name) },
+                name: if config.count == 1 {
+                    config.name.clone()
+                } else {
+                    format!("{}-{n}", config.name)
+                },
                 size,
                 region: self.scenario.region.clone(),
                 vpc: DEFAULT_VPC.to_owned(),
@@ -152,12 +164,18 @@ impl World {
             has_ipv6: cluster.ipv6,
         };
         if cluster.plain {
-            self.add_running_droplet(blueprint(cluster.base.clone(), PUBLIC_IMAGE, BTreeSet::new()));
+            self.add_running_droplet(blueprint(
+                cluster.base.clone(),
+                PUBLIC_IMAGE,
+                BTreeSet::new(),
+            ));
             return;
         }
         let mut tags = BTreeSet::from([cluster.tag.clone()]);
-        let base = self.add_running_droplet(blueprint(cluster.base.clone(), PUBLIC_IMAGE, tags.clone()));
-        let old_image = (cluster.old_clones > 0).then(|| self.add_image(&format!("{}-old", cluster.snapshot), base));
+        let base =
+            self.add_running_droplet(blueprint(cluster.base.clone(), PUBLIC_IMAGE, tags.clone()));
+        let old_image = (cluster.old_clones > 0)
+            .then(|| self.add_image(&format!("{}-old", cluster.snapshot), base));
         let image = self.add_image(&cluster.snapshot, base);
         self.change_snapshot(&scenario.snapshot);
         if !cluster.foreign {
@@ -169,7 +187,8 @@ impl World {
             let image = old_image.filter(|_| n <= cluster.old_clones).unwrap_or(image);
             let id = self.add_running_droplet(blueprint(name, image, tags.clone()));
             let created_at_s = cluster.requests_per_droplet.and_then(|_| self.last_rise_to(n + 1));
-            if let (Some(created_at_s), Some(droplet)) = (created_at_s, self.droplets.get_mut(&id)) {
+            if let (Some(created_at_s), Some(droplet)) = (created_at_s, self.droplets.get_mut(&id))
+            {
                 droplet.created_at_ms = created_at_s * 1000;
                 droplet.ready_at_ms = Some(created_at_s * 1000);
             }
@@ -182,22 +201,26 @@ impl World {
         if let Some(balancer) = self.balancers.last_mut() {
             balancer.is_network = scenario.load_balancer.network;
             balancer.health_port = scenario.load_balancer.health_port;
-            balancer.vpc = scenario.load_balancer.vpc.clone().unwrap_or_else(|| DEFAULT_VPC.to_owned());
+            balancer.vpc =
+                scenario.load_balancer.vpc.clone().unwrap_or_else(|| DEFAULT_VPC.to_owned());
         }
-        if let Some(balancer) = self.balancers.last_mut().filter(|balancer| balancer.tag.is_none()) {
+        if let Some(balancer) = self.balancers.last_mut().filter(|balancer| balancer.tag.is_none())
+        {
             balancer.set_members(members);
         }
         self.update_members();
         if !scenario.metrics.past.is_zero() {
             // The droplets were already healthy before the simulation.
             let since = self.now_ms - ms(self.uptime());
-            let members = self.balancers.iter_mut().flat_map(|balancer| balancer.members.values_mut());
+            let members =
+                self.balancers.iter_mut().flat_map(|balancer| balancer.members.values_mut());
             members.for_each(|member| member.passing_since_ms = Some(since));
             self.update_members();
         }
     }
 
-    /// Returns when a resource was created, in milliseconds since 1970. The times follow the order of the ids.
+    /// Returns when a resource was created, in milliseconds since 1970. The times follow the order
+    /// of the ids.
     fn created_at_ms(&self, id: u64) -> i64 {
         self.now_ms - ms(self.uptime()) + i64::try_from(id % 1000).unwrap_or(0) * 1000
     }
@@ -234,7 +257,15 @@ impl World {
         let id = number + 130_000_000;
         let (created_at_ms, region) = (self.created_at_ms(number), self.scenario.region.clone());
         let (name, flaw) = (name.to_owned(), Flaw::None);
-        self.images.push(Image { id, name, created_at_ms, droplet, min_disk_gib: 25, region, flaw });
+        self.images.push(Image {
+            id,
+            name,
+            created_at_ms,
+            droplet,
+            min_disk_gib: 25,
+            region,
+            flaw,
+        });
         id
     }
 

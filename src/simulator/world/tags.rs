@@ -5,7 +5,8 @@ use crate::simulator::ApiError;
 
 /// Returns true for 1 to 255 letters, digits, `_`, `-` and `:`.
 pub fn is_valid(tag: &str) -> bool {
-    (1..=255).contains(&tag.len()) && tag.bytes().all(|b| b.is_ascii_alphanumeric() || b"_-:".contains(&b))
+    (1..=255).contains(&tag.len())
+        && tag.bytes().all(|b| b.is_ascii_alphanumeric() || b"_-:".contains(&b))
 }
 
 impl World {
@@ -20,7 +21,10 @@ impl World {
     }
 
     fn count_tagged(&self, tag: &str) -> usize {
-        self.droplets.values().filter(|droplet| self.is_visible(droplet) && droplet.tags.contains(tag)).count()
+        self.droplets
+            .values()
+            .filter(|droplet| self.is_visible(droplet) && droplet.tags.contains(tag))
+            .count()
     }
 
     pub(super) fn require_tag(&self, tag: &str) -> Result<(), ApiError> {
@@ -38,7 +42,9 @@ impl World {
 
     /// Returns the tag in the upper and lower case that it was first created with, as the API does.
     pub(super) fn find_or_create_tag(&mut self, tag: String) -> String {
-        if let Some(existing) = self.tags.keys().find(|existing| existing.eq_ignore_ascii_case(&tag)) {
+        if let Some(existing) =
+            self.tags.keys().find(|existing| existing.eq_ignore_ascii_case(&tag))
+        {
             return existing.clone();
         }
         self.tags.insert(tag.clone(), self.now_ms);
@@ -56,7 +62,10 @@ impl World {
     /// Adds a tag to a droplet. The tag must have existed for `consistency.tag_usable_after`.
     pub fn tag_droplet(&mut self, tag: &str, id: u64) -> Result<(), ApiError> {
         let usable_since = self.now_ms - ms(self.scenario.consistency.tag_usable_after);
-        self.tags.get(tag).filter(|created_at| **created_at <= usable_since).ok_or_else(ApiError::not_found)?;
+        self.tags
+            .get(tag)
+            .filter(|created_at| **created_at <= usable_since)
+            .ok_or_else(ApiError::not_found)?;
         self.set_tag(tag, id, true)
     }
 

@@ -29,7 +29,10 @@ impl App {
     /// Replaces all pages by the first one of the selected cluster.
     pub(super) fn open_first_page(&mut self, droplet: Option<DropletId>) {
         self.pages = vec![if self.shows_account() {
-            self.visit.page.take().unwrap_or_else(|| Page::new(Tab::Account, Box::<AccountPage>::default()))
+            self.visit
+                .page
+                .take()
+                .unwrap_or_else(|| Page::new(Tab::Account, Box::<AccountPage>::default()))
         } else {
             Page::new(Tab::Overview, Box::new(Overview::new(droplet)))
         }];
@@ -48,19 +51,23 @@ impl App {
     /// Goes to the account, or from there back to the configured cluster.
     pub(super) fn toggle_account(&self) -> Vec<Effect> {
         let state = &self.shared.state;
-        let next = if self.shows_account() { Some(self.visit.cluster) } else { state.account_index() };
+        let next =
+            if self.shows_account() { Some(self.visit.cluster) } else { state.account_index() };
         next.map(Effect::SelectCluster).into_iter().collect()
     }
 
     pub(super) fn offer_init(&mut self) {
         let Some(page) = self.page() else { return };
-        let group = page.view.visible_groups().first().copied().unwrap_or(self.shared.settings.cluster);
+        let group =
+            page.view.visible_groups().first().copied().unwrap_or(self.shared.settings.cluster);
         self.overlay = Some(Box::new(InitHint::new(group, page.view.droplet())));
     }
 
     /// Tells the worker what is on the screen, since only that gets metrics.
     pub(super) fn report_shown(&mut self) {
-        let Some(page) = self.page().filter(|_| self.context().cluster.group.is_some()) else { return };
+        let Some(page) = self.page().filter(|_| self.context().cluster.group.is_some()) else {
+            return;
+        };
         let shown = (page.view.visible_droplets(), page.view.visible_groups());
         if shown != self.visit.shown {
             self.visit.shown = shown.clone();

@@ -44,10 +44,15 @@ impl App {
     fn draw_views(&mut self, frame: &mut Frame, area: Rect) {
         let rows = [Constraint::Length(1), Constraint::Fill(1), Constraint::Length(1)];
         let [header, body, footer] = Layout::vertical(rows).areas(area);
-        let (last, location, mut hints) = (self.pages.len() - 1, self.location(), self.page_hints());
+        let (last, location, mut hints) =
+            (self.pages.len() - 1, self.location(), self.page_hints());
         let Page { view, filter, .. } = &mut self.pages[last];
         let context = self.shared.context(filter);
-        let latest = Context { state: &self.latest, cluster: self.latest.cluster(context.settings.cluster), ..context };
+        let latest = Context {
+            state: &self.latest,
+            cluster: self.latest.cluster(context.settings.cluster),
+            ..context
+        };
         if !draw_header(frame, header, &latest, &location) {
             hints.stable_sort_by_key(|(action, _)| {
                 !matches!(action, KeyAction::Back | KeyAction::PreviousTab | KeyAction::NextTab)
@@ -66,7 +71,10 @@ impl App {
             }
             None => (KeyContext::Page, hints),
         };
-        let room = self.toasts.last().map_or(footer, |toast| frame::draw_toast(frame, footer, &context, toast));
+        let room = self
+            .toasts
+            .last()
+            .map_or(footer, |toast| frame::draw_toast(frame, footer, &context, toast));
         frame::draw_footer(frame, room, &context, keys, &hints);
     }
 }

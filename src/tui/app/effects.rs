@@ -26,14 +26,20 @@ impl App {
                 Effect::OpenGroup(index, droplet) => self.select_cluster(index, droplet),
                 Effect::SetRange(range) => {
                     self.shared.settings.range = range;
-                    // The charts may still look the same, because the history is being fetched or is shorter.
+                    // The charts may still look the same, because the history is being fetched or
+                    // is shorter.
                     self.toast(Level::Info, format!("Showing the last {}", format_duration(range)));
-                    self.tasks.push(Task::Send(Command::Range { cluster: self.shared.settings.cluster, range }));
+                    self.tasks.push(Task::Send(Command::Range {
+                        cluster: self.shared.settings.cluster,
+                        range,
+                    }));
                 }
                 Effect::SetCursor(at) => self.shared.settings.cursor = at,
                 Effect::MoveLive(seconds) => self.move_live(seconds),
                 Effect::Play(second, droplet) => self.play(second, droplet),
-                Effect::ZoomLive(seconds) => self.change_live(|live, _| live.seconds_per_dot = seconds),
+                Effect::ZoomLive(seconds) => {
+                    self.change_live(|live, _| live.seconds_per_dot = seconds)
+                }
                 Effect::SetFilter(filter) => {
                     if let Some(page) = self.pages.last_mut() {
                         page.filter = filter;
@@ -56,7 +62,9 @@ impl App {
         self.remember_page();
         (self.shared.settings.cluster, self.shared.settings.cursor) = (cluster, None);
         self.open_first_page(droplet);
-        self.tasks.extend([Command::Focus { cluster }, Command::Range { cluster, range }].map(Task::Send));
+        self.tasks.extend(
+            [Command::Focus { cluster }, Command::Range { cluster, range }].map(Task::Send),
+        );
         self.reset_live();
     }
 }

@@ -20,7 +20,9 @@ impl App {
             Event::Key(key) if key.kind != KeyEventKind::Release => self.handle_key(key),
             // Another program may have left the mouse on.
             Event::Mouse(mouse) if self.shared.options.mouse => self.handle_mouse(*mouse),
-            Event::Paste(text) => clean(text).chars().for_each(|c| self.edit(InputRequest::InsertChar(c))),
+            Event::Paste(text) => {
+                clean(text).chars().for_each(|c| self.edit(InputRequest::InsertChar(c)))
+            }
             _ => {}
         }
         if !matches!(event, Event::Mouse(mouse) if matches!(mouse.kind, MouseEventKind::Down(_))) {
@@ -78,7 +80,8 @@ impl App {
         }
         let on_page = self.overlay.is_none().then_some(action);
         let (view, context) = self.front();
-        let effects = view.handle_key(action, &context).unwrap_or_else(|| self.default_effects(action));
+        let effects =
+            view.handle_key(action, &context).unwrap_or_else(|| self.default_effects(action));
         self.apply(effects);
         self.last_action = on_page;
     }
@@ -106,5 +109,6 @@ impl App {
 
 /// Returns true for a key with alt that terminals send just like Escape and then this key.
 fn is_after_escape(key: &KeyEvent) -> bool {
-    key.modifiers.contains(KeyModifiers::ALT) && matches!(key.code, KeyCode::Char(_) | KeyCode::Enter | KeyCode::Tab)
+    key.modifiers.contains(KeyModifiers::ALT)
+        && matches!(key.code, KeyCode::Char(_) | KeyCode::Enter | KeyCode::Tab)
 }

@@ -56,10 +56,12 @@ impl App {
         vec![Effect::Toast(Level::Info, text.to_owned())]
     }
 
-    /// Forgets the samples. Only the setting allows logins before the live page is opened, and only to configured clusters.
+    /// Forgets the samples. Only the setting allows logins before the live page is opened, and only
+    /// to configured clusters.
     pub(super) fn reset_live(&mut self) {
         self.stop_playing();
-        self.shared.live = (self.shared.options.is_live && self.context().cluster.group.is_none()).then(Live::default);
+        self.shared.live = (self.shared.options.is_live && self.context().cluster.group.is_none())
+            .then(Live::default);
         self.request_live();
     }
 
@@ -77,7 +79,13 @@ impl App {
     fn request_live(&mut self) {
         let request = self.shared.live.as_ref().zip(self.page()).map(|(live, page)| {
             let odd = live.anomalies.iter().map(|(id, _)| *id);
-            let urgent = page.view.droplet().into_iter().chain(odd).chain(page.view.visible_droplets()).collect();
+            let urgent = page
+                .view
+                .droplet()
+                .into_iter()
+                .chain(odd)
+                .chain(page.view.visible_droplets())
+                .collect();
             LiveRequest { cluster: self.shared.settings.cluster, urgent }
         });
         if request != self.live_request {

@@ -1,4 +1,5 @@
-//! The app without its terminal: the open pages, the overlay in front of them, and the state that they share.
+//! The app without its terminal: the open pages, the overlay in front of them, and the state that
+//! they share.
 
 mod account;
 mod draw;
@@ -50,7 +51,18 @@ struct AppShared {
 
 impl AppShared {
     fn context<'a>(&'a self, filter: &'a str) -> Context<'a> {
-        let Self { options, state, settings, now, is_paused, live, past, targets, parse_command, reviews } = self;
+        let Self {
+            options,
+            state,
+            settings,
+            now,
+            is_paused,
+            live,
+            past,
+            targets,
+            parse_command,
+            reviews,
+        } = self;
         let cluster = state.cluster(settings.cluster);
         Context {
             state,
@@ -109,10 +121,15 @@ pub struct App {
 
 impl App {
     /// Opens the overview, or the list of clusters.
-    pub(crate) fn open(state: Arc<AppState>, options: Options, parse_command: CommandParser) -> Self {
+    pub(crate) fn open(
+        state: Arc<AppState>,
+        options: Options,
+        parse_command: CommandParser,
+    ) -> Self {
         let settings = Settings {
             cluster: options.cluster.min(
-                (state.clusters.len() + state.account.as_ref().map_or(0, |it| it.watched.len())).saturating_sub(1),
+                (state.clusters.len() + state.account.as_ref().map_or(0, |it| it.watched.len()))
+                    .saturating_sub(1),
             ),
             range: options.range,
             cursor: None,
@@ -229,15 +246,18 @@ impl App {
     fn update_time(&mut self) {
         if !self.shared.is_paused {
             let local = self.shared.options.clock.now();
-            self.shared.now = local.checked_add(self.latest.clock_offset.unwrap_or_default()).unwrap_or(local);
+            self.shared.now =
+                local.checked_add(self.latest.clock_offset.unwrap_or_default()).unwrap_or(local);
         }
     }
 
     /// Returns the longest time until something on the screen may change by itself.
     pub fn redraw_after(&self) -> Duration {
-        let is_counting = !self.shared.is_paused && self.shared.state.clusters.iter().any(ClusterState::is_operating);
+        let is_counting = !self.shared.is_paused
+            && self.shared.state.clusters.iter().any(ClusterState::is_operating);
         let interval = Duration::from_secs(if is_counting { 1 } else { 5 });
-        let toasts = self.toasts.iter().map(|toast| toast.until.saturating_duration_since(Instant::now()));
+        let toasts =
+            self.toasts.iter().map(|toast| toast.until.saturating_duration_since(Instant::now()));
         toasts.min().map_or(interval, |end| end.min(interval))
     }
 
@@ -266,15 +286,20 @@ impl App {
 
     /// Tells the worker which droplet is shown, so that it fetches its details.
     fn inspect_droplet(&mut self) {
-        let droplet = self.page().and_then(|page| page.view.inspected_droplet()).filter(|_| !self.shared.is_paused);
+        let droplet = self
+            .page()
+            .and_then(|page| page.view.inspected_droplet())
+            .filter(|_| !self.shared.is_paused);
         let inspected = droplet.map(|droplet| (self.shared.settings.cluster, droplet));
         let before = mem::replace(&mut self.inspected, inspected);
         if before == inspected {
             return;
         }
-        let closed = before.filter(|(cluster, _)| inspected.is_none_or(|(other, _)| other != *cluster));
+        let closed =
+            before.filter(|(cluster, _)| inspected.is_none_or(|(other, _)| other != *cluster));
         let closed = closed.map(|(cluster, _)| Command::Inspect { cluster, droplet: None });
-        let opened = inspected.map(|(cluster, droplet)| Command::Inspect { cluster, droplet: Some(droplet) });
+        let opened = inspected
+            .map(|(cluster, droplet)| Command::Inspect { cluster, droplet: Some(droplet) });
         self.tasks.extend(closed.into_iter().chain(opened).map(Task::Send));
     }
 }

@@ -31,7 +31,9 @@ impl App {
     /// Opens the live page with the recorded samples of a second. It logs in nowhere.
     pub(super) fn play(&mut self, second: i64, droplet: Option<DropletId>) {
         let context = self.context();
-        let Some(live) = context.recorded.and_then(|past| Live::recorded(&past.live, second, context.cluster)) else {
+        let Some(live) =
+            context.recorded.and_then(|past| Live::recorded(&past.live, second, context.cluster))
+        else {
             return self.toast(Level::Info, "No live metrics were recorded then");
         };
         let selected = droplet.or_else(|| self.selected_droplet());

@@ -1,4 +1,5 @@
-//! Moves between tabs. The first page stays open below the others, and only details open in front of a tab.
+//! Moves between tabs. The first page stays open below the others, and only details open in front
+//! of a tab.
 
 use super::{App, Page};
 use crate::config::keymap::KeyAction;
@@ -30,7 +31,11 @@ impl App {
             Tab::Account => context.state.account.is_some(),
             _ => context.cluster.group.is_none() || !tab.action().needs_configuration(),
         };
-        let level = if Tab::OF_CLUSTER.contains(&tab) { &Tab::OF_CLUSTER[..] } else { &Tab::ABOVE_CLUSTERS };
+        let level = if Tab::OF_CLUSTER.contains(&tab) {
+            &Tab::OF_CLUSTER[..]
+        } else {
+            &Tab::ABOVE_CLUSTERS
+        };
         let detail = self.page().and_then(|page| page.view.title(&context));
         Location { tabs: level.iter().copied().filter(exists).collect(), tab, detail }
     }
@@ -106,20 +111,27 @@ impl App {
         }
     }
 
-    /// Returns the label and the effects of the key that goes back. Two presses always reach the first page.
+    /// Returns the label and the effects of the key that goes back. Two presses always reach the
+    /// first page.
     pub(super) fn way_back(&self) -> Option<(&'static str, Vec<Effect>)> {
         let context = self.context();
         let home = ("back", vec![Effect::Home]);
         Some(match &self.pages[..] {
             _ if self.last_action == Some(KeyAction::Back) && !self.is_home() => home,
-            _ if !context.filter.is_empty() => ("clear filter", vec![Effect::SetFilter(String::new())]),
+            _ if !context.filter.is_empty() => {
+                ("clear filter", vec![Effect::SetFilter(String::new())])
+            }
             [_] if context.settings.cursor.is_some() => ("now", vec![Effect::SetCursor(None)]),
             _ if self.has_details() => ("back", vec![Effect::Close]),
-            _ if self.present.is_some() || (self.tab(), self.previous_tab) == (Tab::Logs, Tab::Events) => {
+            _ if self.present.is_some()
+                || (self.tab(), self.previous_tab) == (Tab::Logs, Tab::Events) =>
+            {
                 ("events", vec![Effect::OpenTab(Tab::Events)])
             }
             _ if !self.is_home() => home,
-            [first] if first.tab == Tab::Account && context.state.clusters.is_empty() => return None,
+            [first] if first.tab == Tab::Account && context.state.clusters.is_empty() => {
+                return None;
+            }
             _ => context.cluster.group.as_ref().map(|_| ("back", self.toggle_account()))?,
         })
     }
@@ -136,10 +148,14 @@ impl App {
         if self.shared.is_paused {
             self.set_paused(false);
         }
-        let filter = self.page().filter(|page| page.tab == Tab::Logs).map(|page| page.filter.clone());
+        let filter =
+            self.page().filter(|page| page.tab == Tab::Logs).map(|page| page.filter.clone());
         let (view, request) = LogsPage::open(scope, &self.context());
         self.replace_tab(Tab::Logs, Some(Box::new(view)));
-        self.apply(vec![Effect::SetFilter(filter.unwrap_or_default()), Task::ReadLogs(Some(request)).into()]);
+        self.apply(vec![
+            Effect::SetFilter(filter.unwrap_or_default()),
+            Task::ReadLogs(Some(request)).into(),
+        ]);
         self.reads_logs = true;
     }
 
@@ -147,7 +163,8 @@ impl App {
     pub(super) fn follow_logs(&mut self) {
         let wanted = self.page().and_then(|page| page.view.followed_logs(&self.context()));
         if std::mem::replace(&mut self.followed, wanted) != wanted && !self.reads_logs {
-            self.tasks.push(Task::ReadLogs(wanted.map(|id| LogsPage::tail_request(id, &self.context()))));
+            self.tasks
+                .push(Task::ReadLogs(wanted.map(|id| LogsPage::tail_request(id, &self.context()))));
         }
     }
 

@@ -20,7 +20,8 @@ impl App {
         let least = if is_overview { Level::Warning } else { Level::Done };
         for (index, (cluster, before)) in latest.clusters.iter().zip(&before.clusters).enumerate() {
             let known = before.events.last().map(|event| event.id);
-            let is_new = |event: &&crate::control::worker::Event| known.is_none_or(|known| event.id > known);
+            let is_new =
+                |event: &&crate::control::worker::Event| known.is_none_or(|known| event.id > known);
             let matters = |event: &&crate::control::worker::Event| {
                 event.level() >= least || matches!(event.kind, EventKind::Autoscaling { .. })
             };
@@ -29,8 +30,10 @@ impl App {
                 if is_here && is_overview && !self.shared.is_paused && cluster.is_ongoing(event) {
                     continue;
                 }
-                let prefix = if is_here { String::new() } else { format!("{}: ", cluster.spec.name) };
-                let text = if is_here { self.context().complete(&event.text()) } else { event.text() };
+                let prefix =
+                    if is_here { String::new() } else { format!("{}: ", cluster.spec.name) };
+                let text =
+                    if is_here { self.context().complete(&event.text()) } else { event.text() };
                 self.toast(event.level(), format!("{prefix}{text}"));
             }
         }
@@ -38,6 +41,10 @@ impl App {
 
     /// Shows a short message.
     pub fn toast(&mut self, level: Level, text: impl Into<String>) {
-        self.toasts.push(Toast { level, text: text.into(), until: Instant::now() + TOAST_DURATION });
+        self.toasts.push(Toast {
+            level,
+            text: text.into(),
+            until: Instant::now() + TOAST_DURATION,
+        });
     }
 }

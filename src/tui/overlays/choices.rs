@@ -29,8 +29,12 @@ pub fn choose_sorting(context: &Context) -> List {
 pub fn choose_columns() -> List {
     let entry = |column: Column| {
         let toggle = move || vec![Effect::ToggleColumn(column)];
-        let is_visible = move |context: &Context| context.settings.visible_columns().contains(&column);
-        ListEntry { is_on: Some(Box::new(is_visible)), ..ListEntry::new(capitalize(column.describe()), "", toggle) }
+        let is_visible =
+            move |context: &Context| context.settings.visible_columns().contains(&column);
+        ListEntry {
+            is_on: Some(Box::new(is_visible)),
+            ..ListEntry::new(capitalize(column.describe()), "", toggle)
+        }
     };
     List::new("Columns", Column::all().into_iter().map(entry).collect())
 }
@@ -41,8 +45,9 @@ pub fn choose_copy(texts: Vec<(&'static str, String)>) -> Vec<Effect> {
         [] => vec![Effect::Toast(Level::Info, "There is nothing to copy here".to_owned())],
         [(_, text)] => copy(text),
         _ => {
-            let entry =
-                |(label, text): (&'static str, String)| ListEntry::new(label, text.clone(), move || copy(&text));
+            let entry = |(label, text): (&'static str, String)| {
+                ListEntry::new(label, text.clone(), move || copy(&text))
+            };
             vec![Effect::Show(Box::new(List::new("Copy", texts.into_iter().map(entry).collect())))]
         }
     }
@@ -50,16 +55,25 @@ pub fn choose_copy(texts: Vec<(&'static str, String)>) -> Vec<Effect> {
 
 fn copy(text: &str) -> Vec<Effect> {
     if text.len() > MAX_COPIED_BYTES {
-        return vec![Effect::Toast(Level::Warning, "This is too long for the terminal's clipboard".to_owned())];
+        return vec![Effect::Toast(
+            Level::Warning,
+            "This is too long for the terminal's clipboard".to_owned(),
+        )];
     }
     let message = format!("Copied {text}, if your terminal allows it");
     vec![Effect::Toast(Level::Done, message), Task::Copy(text.to_owned()).into()]
 }
 
 /// Lets the user choose a format for the content of a page.
-pub fn choose_export(context: &Context, name: &str, records: Records, report: Option<String>) -> List {
+pub fn choose_export(
+    context: &Context,
+    name: &str,
+    records: Records,
+    report: Option<String>,
+) -> List {
     let is_plain = |c: char| if c.is_ascii_alphanumeric() || "-_".contains(c) { c } else { '-' };
-    let name: String = format!("{}-{name}", context.cluster.spec.name).chars().map(is_plain).collect();
+    let name: String =
+        format!("{}-{name}", context.cluster.spec.name).chars().map(is_plain).collect();
     let stem = format!("dropscale-{name}-{}", context.now.strftime("%Y%m%dT%H%M%SZ"));
     let json = records.clone();
     let save = |name: String, text: String| vec![Task::Save { name, text }.into()];
@@ -69,6 +83,8 @@ pub fn choose_export(context: &Context, name: &str, records: Records, report: Op
         ListEntry::new("JSON", json_name.clone(), move || save(json_name.clone(), json.json())),
     ];
     let name = format!("{stem}.md");
-    entries.extend(report.map(|text| ListEntry::new("Report", name.clone(), move || save(name.clone(), text.clone()))));
+    entries.extend(report.map(|text| {
+        ListEntry::new("Report", name.clone(), move || save(name.clone(), text.clone()))
+    }));
     List::new("Save in the current folder as", entries)
 }

@@ -1,5 +1,6 @@
-//! Confirmations. Each one says exactly what happens, and only that can be confirmed: keys that were typed before it was
-//! drawn do not confirm it, and neither do keys that follow a change of the plan too quickly. "Cancel" is preselected.
+//! Confirmations. Each one says exactly what happens, and only that can be confirmed: keys that
+//! were typed before it was drawn do not confirm it, and neither do keys that follow a change of
+//! the plan too quickly. "Cancel" is preselected.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,9 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::Padding;
 
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::control::scaling::{Change, Operation, OperationKind, Plan, PlannedDroplets, Selection, change_to_count};
+use crate::control::scaling::{
+    Change, Operation, OperationKind, Plan, PlannedDroplets, Selection, change_to_count,
+};
 use crate::control::worker::{ClusterState, Command, ConnectionState};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{DropletId, plural};
@@ -18,7 +21,9 @@ use crate::model::findings::Level;
 use crate::model::policy::{Refusal, ScalingAction};
 use crate::model::release::UnneededSnapshot;
 use crate::tui::view::{Context, Effect, Hint, Target, Task, View};
-use crate::tui::widgets::{RunningOperation, boxed_panel, overlay_area, scrollbar, scrolled_text, wrap};
+use crate::tui::widgets::{
+    RunningOperation, boxed_panel, overlay_area, scrollbar, scrolled_text, wrap,
+};
 use crate::util::text::{add_flags, capitalize};
 
 /// After the plan has changed, it cannot be confirmed for this long.
@@ -119,8 +124,11 @@ impl Confirm {
         };
         match context.state.refusal() {
             Some(refusal) if dialog.button.is_some() => {
-                let warnings = std::iter::once(capitalize(&refusal.to_string())).chain(dialog.warnings).collect();
-                let requests = if refusal == Refusal::DryRun { dialog.requests } else { Vec::new() };
+                let warnings = std::iter::once(capitalize(&refusal.to_string()))
+                    .chain(dialog.warnings)
+                    .collect();
+                let requests =
+                    if refusal == Refusal::DryRun { dialog.requests } else { Vec::new() };
                 Dialog { button: None, warnings, requests, ..dialog }
             }
             _ => Dialog { requests: Vec::new(), ..dialog },
@@ -142,9 +150,11 @@ impl Confirm {
         std::iter::once(Effect::Close).chain(tasks.into_iter().map(Effect::from)).collect()
     }
 
-    /// Returns true while the key or the click that has answered the first question could also answer this one.
+    /// Returns true while the key or the click that has answered the first question could also
+    /// answer this one.
     fn is_repeated(&self) -> bool {
-        matches!(self.question, Question::InterruptJobs(_)) && self.opened_at.elapsed() < TIME_TO_READ
+        matches!(self.question, Question::InterruptJobs(_))
+            && self.opened_at.elapsed() < TIME_TO_READ
     }
 
     /// Returns the label of the button that confirms.
@@ -154,7 +164,8 @@ impl Confirm {
 
     fn cancel(&self) -> Vec<Effect> {
         let is_change = self.question != Question::Quit && self.button().is_some();
-        let toast = is_change.then(|| Effect::Toast(Level::Info, "Cancelled. Nothing was changed".to_owned()));
+        let toast = is_change
+            .then(|| Effect::Toast(Level::Info, "Cancelled. Nothing was changed".to_owned()));
         std::iter::once(Effect::Close).chain(toast).collect()
     }
 }
@@ -203,28 +214,40 @@ impl View for Confirm {
         if self.drawn.as_ref().is_some_and(|drawn| drawn.effect != dialog.effect) {
             (self.changed_at, self.is_accept_selected) = (Some(Instant::now()), false);
         }
-        let mut lines: Vec<Line> = dialog.text.lines().map(|line| Line::from(line.to_owned())).collect();
+        let mut lines: Vec<Line> =
+            dialog.text.lines().map(|line| Line::from(line.to_owned())).collect();
         if !dialog.warnings.is_empty() {
             lines.push(Line::default());
         }
-        let warning = |text: &String| Line::from(vec![Span::styled("! ", theme.warning), text.clone().into()]);
+        let warning = |text: &String| {
+            Line::from(vec![Span::styled("! ", theme.warning), text.clone().into()])
+        };
         lines.extend(dialog.warnings.iter().map(warning));
         if !dialog.remarks.is_empty() {
             lines.extend([Line::default(), Line::styled(dialog.remarks.clone(), theme.label)]);
         }
         if !dialog.requests.is_empty() {
             lines.extend([Line::default(), "These API requests would be sent:".bold().into()]);
-            lines.extend(dialog.requests.iter().flat_map(|text| text.lines()).map(|line| Line::from(line.to_owned())));
+            lines.extend(
+                dialog
+                    .requests
+                    .iter()
+                    .flat_map(|text| text.lines())
+                    .map(|line| Line::from(line.to_owned())),
+            );
         }
-        let width = if dialog.requests.is_empty() { WIDTH } else { 100 }.min(area.width.saturating_sub(2));
+        let width =
+            if dialog.requests.is_empty() { WIDTH } else { 100 }.min(area.width.saturating_sub(2));
         let rows: usize = lines.iter().map(|line| wrap(line, width.saturating_sub(4)).len()).sum();
         let height = u16::try_from(rows + 5).unwrap_or(u16::MAX).min(area.height);
         let area = overlay_area(frame, context, area, (width, height));
-        let block = boxed_panel(theme, dialog.title.clone().bold()).padding(Padding::new(1, 1, 1, 0));
+        let block =
+            boxed_panel(theme, dialog.title.clone().bold()).padding(Padding::new(1, 1, 1, 0));
         let inner = block.inner(area);
         frame.render_widget(block, area);
         let [text, _, buttons] =
-            Layout::vertical([Constraint::Fill(1), Constraint::Length(1), Constraint::Length(1)]).areas(inner);
+            Layout::vertical([Constraint::Fill(1), Constraint::Length(1), Constraint::Length(1)])
+                .areas(inner);
         let total = scrolled_text(frame, text, &lines, &mut self.scroll);
         scrollbar(frame, theme, text, self.scroll.into(), text.height.into(), total);
         self.drawn = Some(dialog);
@@ -238,15 +261,21 @@ impl Confirm {
         let cancel = if accept.is_some() { "Cancel" } else { "Close" };
         let key = context.key(KeyContext::Dialog, KeyAction::Accept);
         let accept = accept.map(|label| format!("{} ({key})", capitalize(label)));
-        let buttons = std::iter::once((cancel.to_owned(), KeyAction::Back, !self.is_accept_selected))
-            .chain(accept.map(|label| (label, KeyAction::Accept, self.is_accept_selected)));
+        let buttons =
+            std::iter::once((cancel.to_owned(), KeyAction::Back, !self.is_accept_selected))
+                .chain(accept.map(|label| (label, KeyAction::Accept, self.is_accept_selected)));
         let mut right = area.right();
         for (label, action, is_selected) in buttons.collect::<Vec<_>>().into_iter().rev() {
             // Brackets show the selected button where colours cannot.
             let text = if is_selected { format!("[ {label} ]") } else { format!("  {label}  ") };
             let width = u16::try_from(text.len()).unwrap_or(0);
-            let place = Rect { x: right.saturating_sub(width).max(area.x), width: width.min(area.width), ..area };
-            let span = if is_selected { Span::styled(text, theme.selected).bold() } else { text.bold() };
+            let place = Rect {
+                x: right.saturating_sub(width).max(area.x),
+                width: width.min(area.width),
+                ..area
+            };
+            let span =
+                if is_selected { Span::styled(text, theme.selected).bold() } else { text.bold() };
             frame.render_widget(span, place);
             context.target(place, Target::Key(action));
             right = place.x.saturating_sub(1);
@@ -257,8 +286,12 @@ impl Confirm {
 /// Plans an operation, or explains why that is impossible at the moment.
 fn plan(context: &Context, change: &Change) -> Result<Plan, String> {
     // A release waits for its turn, and a pause needs none.
-    if context.cluster.is_operating() && !change.kind().is_of_release() && !change.kind().is_of_pause() {
-        let time = RunningOperation::find(context).map(|running| format!(" ({})", running.time(context)));
+    if context.cluster.is_operating()
+        && !change.kind().is_of_release()
+        && !change.kind().is_of_pause()
+    {
+        let time =
+            RunningOperation::find(context).map(|running| format!(" ({})", running.time(context)));
         return Err(format!(
             "An operation is running{}. As soon as it has finished, you can confirm here.",
             time.unwrap_or_default()
@@ -271,11 +304,16 @@ fn plan(context: &Context, change: &Change) -> Result<Plan, String> {
 }
 
 fn warnings(context: &Context, plan: &[String], kind: &OperationKind) -> Vec<String> {
-    let is_opposite = |wanted| ![wanted, kind.direction].contains(&ScalingAction::NoChange) && wanted != kind.direction;
-    let decision = context.cluster.decision.as_deref().filter(|decision| is_opposite(decision.wanted));
-    let opposed = decision.map(|decision| format!("the metrics recommend the opposite: {}", decision.why()));
+    let is_opposite = |wanted| {
+        ![wanted, kind.direction].contains(&ScalingAction::NoChange) && wanted != kind.direction
+    };
+    let decision =
+        context.cluster.decision.as_deref().filter(|decision| is_opposite(decision.wanted));
+    let opposed =
+        decision.map(|decision| format!("the metrics recommend the opposite: {}", decision.why()));
     let is_failing = matches!(context.cluster.connection, ConnectionState::Failing { .. });
-    let stale = is_failing.then(|| "the API is failing, so this may be outdated and may not work".to_owned());
+    let stale = is_failing
+        .then(|| "the API is failing, so this may be outdated and may not work".to_owned());
     let undone = (context.cluster.auto && kind.is_scaling && opposed.is_none())
         .then(|| "autoscaling is on and will undo this if the metrics ask for it".to_owned());
     let all = opposed.into_iter().chain(undone).chain(plan.iter().cloned()).chain(stale);
@@ -291,7 +329,9 @@ fn describe_request(request: &ApiRequest) -> String {
 fn add_deleted_snapshots(plan: &mut Plan, context: &Context) -> Vec<UnneededSnapshot> {
     let cluster = context.cluster;
     let snapshots = context.review().and_then(|review| review.snapshots.as_ref());
-    let (Some(seen), Some((retention, uses))) = (&cluster.observation, snapshots) else { return Vec::new() };
+    let (Some(seen), Some((retention, uses))) = (&cluster.observation, snapshots) else {
+        return Vec::new();
+    };
     plan.add_deleted_snapshots(uses, retention, seen, (&cluster.spec, &cluster.policy))
 }
 
@@ -299,7 +339,13 @@ fn explain_operation(context: &Context, change: &Change, is_chosen: bool) -> Dia
     let kind = change.kind();
     let mut plan = match plan(context, change) {
         Ok(plan) => plan,
-        Err(why) => return Dialog { title: change.title(), text: context.sentence(&why), ..Dialog::default() },
+        Err(why) => {
+            return Dialog {
+                title: change.title(),
+                text: context.sentence(&why),
+                ..Dialog::default()
+            };
+        }
     };
     let approved_snapshots = UnneededSnapshot::proofs(&add_deleted_snapshots(&mut plan, context));
     let operation = Operation { approved_snapshots, ..Operation::requested(plan.change.clone()) };
@@ -307,7 +353,9 @@ fn explain_operation(context: &Context, change: &Change, is_chosen: bool) -> Dia
     let (text, remarks) = plan.text.split_once("\n\n").unwrap_or((&plan.text, ""));
     let remarks = if is_chosen { "To remove another clone, select it first." } else { remarks };
     let run = Command::Run { cluster: context.settings.cluster, operation };
-    let next = change.question_about_jobs(&context.cluster.spec).map(|_| Question::InterruptJobs(change.clone()));
+    let next = change
+        .question_about_jobs(&context.cluster.spec)
+        .map(|_| Question::InterruptJobs(change.clone()));
     Dialog {
         title: format!("{}?", change.title()),
         text: context.complete(text),
@@ -315,13 +363,18 @@ fn explain_operation(context: &Context, change: &Change, is_chosen: bool) -> Dia
         warnings: warnings(context, &plan.warnings, kind),
         requests: plan.requests.iter().map(describe_request).collect(),
         button: Some(kind.button),
-        effect: ConfirmedEffect { tasks: vec![Task::Send(run)], next, droplets: Some(plan.droplets) },
+        effect: ConfirmedEffect {
+            tasks: vec![Task::Send(run)],
+            next,
+            droplets: Some(plan.droplets),
+        },
     }
 }
 
 fn explain_scaling(context: &Context, count: usize) -> Dialog {
     let cluster = context.cluster;
-    match cluster.observation.as_ref().and_then(|seen| change_to_count(seen, &cluster.spec, count)) {
+    match cluster.observation.as_ref().and_then(|seen| change_to_count(seen, &cluster.spec, count))
+    {
         Some(change) => explain_operation(context, &change, false),
         None => Dialog {
             title: "Scale".to_owned(),
@@ -333,7 +386,9 @@ fn explain_scaling(context: &Context, count: usize) -> Dialog {
 
 fn interrupt_jobs(context: &Context, change: &Change) -> Dialog {
     let dialog = explain_operation(context, change, false);
-    let Some(title) = change.question_about_jobs(&context.cluster.spec).filter(|_| dialog.button.is_some()) else {
+    let Some(title) =
+        change.question_about_jobs(&context.cluster.spec).filter(|_| dialog.button.is_some())
+    else {
         return dialog;
     };
     let effect = ConfirmedEffect { next: None, ..dialog.effect };
@@ -343,11 +398,16 @@ fn interrupt_jobs(context: &Context, change: &Change) -> Dialog {
 fn turn_on_auto(context: &Context) -> Dialog {
     let policy = &context.cluster.policy;
     let text = format!(
-        "Adds and removes droplets without asking, between {} and {}, until you turn it off or quit dropscale.",
+        "Adds and removes droplets without asking, between {} and {}, until you turn it off or \
+         quit dropscale.",
         policy.min,
         plural(policy.max, "droplet"),
     );
-    let decision = context.cluster.decision.as_ref().filter(|decision| decision.action != ScalingAction::NoChange);
+    let decision = context
+        .cluster
+        .decision
+        .as_ref()
+        .filter(|decision| decision.action != ScalingAction::NoChange);
     let now = decision.map(|decision| format!("It starts immediately: {decision}"));
     let command = Command::Auto { cluster: context.settings.cluster, on: true };
     Dialog {
@@ -364,15 +424,29 @@ fn quit(context: &Context) -> Dialog {
     let mut lines = Vec::new();
     for cluster in &context.state.clusters {
         lines.extend(
-            cluster.awaited_snapshot().map(|name| format!("Snapshot {name} is still taken, but not released.")),
+            cluster
+                .awaited_snapshot()
+                .map(|name| format!("Snapshot {name} is still taken, but not released.")),
         );
         let Some(operation) = cluster.running() else { continue };
-        let names = if operation.names().is_empty() { cluster.spec.name.clone() } else { operation.names().join(", ") };
-        let next = if context.state.demo { "" } else { " The next scaling operation, on any machine, finishes it." };
+        let names = if operation.names().is_empty() {
+            cluster.spec.name.clone()
+        } else {
+            operation.names().join(", ")
+        };
+        let next = if context.state.demo {
+            ""
+        } else {
+            " The next scaling operation, on any machine, finishes it."
+        };
         lines.push(format!("{} of {names} stops halfway.{next}", operation.kind.activity));
     }
     if context.state.clusters.iter().any(|cluster| cluster.auto) {
-        let elsewhere = if context.state.demo { "" } else { ", unless `dropscale auto --watch` runs elsewhere" };
+        let elsewhere = if context.state.demo {
+            ""
+        } else {
+            ", unless `dropscale auto --watch` runs elsewhere"
+        };
         lines.push(format!("Autoscaling stops{elsewhere}."));
     }
     if lines.is_empty() {

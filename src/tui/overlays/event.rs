@@ -32,11 +32,10 @@ impl EventDetails {
 
     /// Returns the droplet of the event, if it still exists.
     fn droplet(&self, context: &Context) -> Option<DropletId> {
-        let id = self
-            .event
-            .kind
-            .droplet()
-            .or_else(|| if let [end] = &self.related[..] { end.kind.droplet() } else { None })?;
+        let id =
+            self.event.kind.droplet().or_else(|| {
+                if let [end] = &self.related[..] { end.kind.droplet() } else { None }
+            })?;
         context.cluster.observation.as_ref()?.droplet(id).map(|droplet| droplet.id)
     }
 
@@ -45,16 +44,26 @@ impl EventDetails {
         let (symbol, style) = theme.level(self.event.level());
         let mut lines = vec![fact(theme, "Time", date(self.event.at, &context.options.zone))];
         if self.event.count > 1 {
-            lines.push(fact(theme, "Repeated", format!("{} times, most recently at this time", self.event.count)));
+            lines.push(fact(
+                theme,
+                "Repeated",
+                format!("{} times, most recently at this time", self.event.count),
+            ));
         }
-        let droplet = self.droplet(context).and_then(|id| context.cluster.observation.as_ref()?.droplet(id));
-        lines.extend(droplet.map(|droplet| fact(theme, "Droplet", format!("{} ({})", droplet.name, droplet.id))));
+        let droplet =
+            self.droplet(context).and_then(|id| context.cluster.observation.as_ref()?.droplet(id));
+        lines.extend(
+            droplet.map(|droplet| {
+                fact(theme, "Droplet", format!("{} ({})", droplet.name, droplet.id))
+            }),
+        );
         lines.push(Line::default());
         let text = context.complete(&self.text);
         lines.push(Line::from(vec![Span::styled(format!("{symbol} "), style), text.into()]));
         lines.extend((!self.related.is_empty()).then(Line::default));
         for event in &self.related {
-            let time = Span::styled(format!("{} ", clock(event.at, &context.options.zone)), theme.label);
+            let time =
+                Span::styled(format!("{} ", clock(event.at, &context.options.zone)), theme.label);
             lines.push(Line::from(vec![time, context.complete(&event.text()).into()]));
         }
         lines
@@ -74,7 +83,8 @@ impl View for EventDetails {
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
         Some(match action {
             KeyAction::Open => {
-                let page = self.droplet(context).map(|id| Effect::Open(Box::new(DropletPage::new(id))));
+                let page =
+                    self.droplet(context).map(|id| Effect::Open(Box::new(DropletPage::new(id))));
                 std::iter::once(Effect::Close).chain(page).collect()
             }
             KeyAction::Up => {

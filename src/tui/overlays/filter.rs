@@ -36,7 +36,9 @@ impl View for Filter {
     fn handle_key(&mut self, action: KeyAction, _context: &Context) -> Option<Vec<Effect>> {
         Some(match action {
             KeyAction::Open => vec![Effect::Close],
-            KeyAction::Back => vec![Effect::Close, Effect::SetFilter(std::mem::take(&mut self.previous))],
+            KeyAction::Back => {
+                vec![Effect::Close, Effect::SetFilter(std::mem::take(&mut self.previous))]
+            }
             _ => return None,
         })
     }
@@ -57,9 +59,11 @@ impl View for Filter {
 
 /// Draws a text field with its label and the cursor.
 pub fn draw_input(frame: &mut Frame, area: Rect, label: &'static str, input: &Input) {
-    let [label_area, text] =
-        Layout::horizontal([Constraint::Length(u16::try_from(label.len()).unwrap_or(0)), Constraint::Fill(1)])
-            .areas(area);
+    let [label_area, text] = Layout::horizontal([
+        Constraint::Length(u16::try_from(label.len()).unwrap_or(0)),
+        Constraint::Fill(1),
+    ])
+    .areas(area);
     frame.render_widget(label.bold(), label_area);
     let scroll = input.visual_scroll(usize::from(text.width).saturating_sub(1));
     let column = u16::try_from(input.visual_cursor().saturating_sub(scroll)).unwrap_or(0);
@@ -72,7 +76,8 @@ pub fn draw_input(frame: &mut Frame, area: Rect, label: &'static str, input: &In
 
 /// Returns what a key without an action does in a text field.
 pub fn edit_request(key: &KeyEvent) -> Option<InputRequest> {
-    let [is_control, is_alt] = [KeyModifiers::CONTROL, KeyModifiers::ALT].map(|it| key.modifiers.contains(it));
+    let [is_control, is_alt] =
+        [KeyModifiers::CONTROL, KeyModifiers::ALT].map(|it| key.modifiers.contains(it));
     Some(match key.code {
         KeyCode::Char('u') if is_control => InputRequest::DeleteLine,
         KeyCode::Char('w') if is_control => InputRequest::DeletePrevWord,

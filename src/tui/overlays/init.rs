@@ -38,11 +38,25 @@ impl View for InitHint {
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let Some(group) = &context.state.cluster(self.group).group else { return };
         let lines = if let Some(index) = configured_cluster(context, group) {
-            vec![format!("Open the cluster {} to scale it.", context.state.clusters[index].spec.name).into()]
+            vec![
+                format!(
+                    "Open the cluster {} to scale it.",
+                    context.state.clusters[index].spec.name
+                )
+                .into(),
+            ]
         } else {
-            let savings = savings_line(context, group).into_iter().flat_map(|line| [line, Line::default()]);
+            let savings =
+                savings_line(context, group).into_iter().flat_map(|line| [line, Line::default()]);
             savings.chain([init_line(context, group, self.droplet)]).collect()
         };
-        text_overlay(frame, area, context, &format!("{} is only watched here", group.name), &lines, &mut 0);
+        text_overlay(
+            frame,
+            area,
+            context,
+            &format!("{} is only watched here", group.name),
+            &lines,
+            &mut 0,
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! The dialog that changes the limits for a while. What was entered is confirmed like every other change.
+//! The dialog that changes the limits for a while. What was entered is confirmed like every other
+//! change.
 
 use ratatui::Frame;
 use ratatui::layout::Rect;
@@ -67,14 +68,20 @@ impl View for LimitsDialog {
     }
 
     fn hints(&self, _context: &Context) -> Vec<Hint> {
-        vec![(KeyAction::Open, "continue"), (KeyAction::Down, "next field"), (KeyAction::Back, "cancel")]
+        vec![
+            (KeyAction::Open, "continue"),
+            (KeyAction::Down, "next field"),
+            (KeyAction::Back, "cancel"),
+        ]
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
         match action {
             KeyAction::Open => match self.change(context) {
                 Ok(change) => {
-                    return Some(vec![Effect::Show(Box::new(Confirm::new(Question::Operate(change))))]);
+                    return Some(vec![Effect::Show(Box::new(Confirm::new(Question::Operate(
+                        change,
+                    ))))]);
                 }
                 Err(error) => self.error = Some(error),
             },
@@ -105,11 +112,15 @@ impl View for LimitsDialog {
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let theme = context.theme();
         let area = overlay_area(frame, context, area, SIZE);
-        let block = boxed_panel(theme, "Other limits for a while".bold()).padding(Padding::new(1, 1, 1, 0));
+        let block =
+            boxed_panel(theme, "Other limits for a while".bold()).padding(Padding::new(1, 1, 1, 0));
         let inner = block.inner(area);
         frame.render_widget(block, area);
-        let zone =
-            context.now.to_zoned_datetime(context.cluster.policy.schedule.time_zone.clone()).strftime("%Z").to_string();
+        let zone = context
+            .now
+            .to_zoned_datetime(context.cluster.policy.schedule.time_zone.clone())
+            .strftime("%Z")
+            .to_string();
         let end = if current(context).is_some() { ". Empty: end them now" } else { "" };
         let explanation = match &self.error {
             Some(error) => Line::styled(error.clone(), theme.warning),

@@ -82,17 +82,22 @@ impl List {
         Self { selection: RowSelection::new(index as u64), ..self }
     }
 
-    /// Returns the indices of the entries that contain all words of the filter. The one with this name comes first, then the text itself.
+    /// Returns the indices of the entries that contain all words of the filter. The one with this
+    /// name comes first, then the text itself.
     fn matches(&self) -> Vec<u64> {
-        let text = self.input.as_ref().map(|input| input.value().to_lowercase()).unwrap_or_default();
+        let text =
+            self.input.as_ref().map(|input| input.value().to_lowercase()).unwrap_or_default();
         let contains = |entry: &ListEntry| {
             let all = format!("{} {}", entry.label, entry.detail).to_lowercase();
             text.split_whitespace().all(|word| all.contains(word))
         };
-        let is_named =
-            |entry: &ListEntry| self.parser.is_some() && entry.detail.split("  ").next() == Some(text.trim());
-        let (named, others): (Vec<_>, Vec<_>) =
-            (0..).zip(&self.entries).filter(|(_, entry)| contains(entry)).partition(|(_, entry)| is_named(entry));
+        let is_named = |entry: &ListEntry| {
+            self.parser.is_some() && entry.detail.split("  ").next() == Some(text.trim())
+        };
+        let (named, others): (Vec<_>, Vec<_>) = (0..)
+            .zip(&self.entries)
+            .filter(|(_, entry)| contains(entry))
+            .partition(|(_, entry)| is_named(entry));
         named
             .into_iter()
             .chain(self.typed.iter().map(|entry| (TYPED, entry)))
@@ -102,11 +107,17 @@ impl List {
     }
 
     fn entry(&self, index: u64) -> Option<&ListEntry> {
-        if index == TYPED { self.typed.as_ref().ok() } else { self.entries.get(usize::try_from(index).ok()?) }
+        if index == TYPED {
+            self.typed.as_ref().ok()
+        } else {
+            self.entries.get(usize::try_from(index).ok()?)
+        }
     }
 
     fn choose(&self) -> Vec<Effect> {
-        let Some(entry) = self.selection.id().and_then(|index| self.entry(index)) else { return Vec::new() };
+        let Some(entry) = self.selection.id().and_then(|index| self.entry(index)) else {
+            return Vec::new();
+        };
         let close = entry.is_on.is_none().then_some(Effect::Close);
         close.into_iter().chain((entry.choose)()).collect()
     }
@@ -161,30 +172,45 @@ impl View for List {
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let theme = context.theme();
         let matches = self.matches();
-        let width = self.entries.iter().map(|entry| entry.label.width() + entry.detail.width() + 8).max().unwrap_or(0);
-        let width = u16::try_from(width.max(self.title.width() + 6)).unwrap_or(u16::MAX).clamp(30, 84);
+        let width = self
+            .entries
+            .iter()
+            .map(|entry| entry.label.width() + entry.detail.width() + 8)
+            .max()
+            .unwrap_or(0);
+        let width =
+            u16::try_from(width.max(self.title.width() + 6)).unwrap_or(u16::MAX).clamp(30, 84);
         let input_height = u16::from(self.input.is_some());
-        let height = u16::try_from(self.entries.len()).unwrap_or(u16::MAX).saturating_add(2 + input_height);
+        let height =
+            u16::try_from(self.entries.len()).unwrap_or(u16::MAX).saturating_add(2 + input_height);
         let height = if self.input.is_some() { height.min(MAX_HEIGHT) } else { height };
-        let area = overlay_area(frame, context, area, (width, height.min(area.height.saturating_sub(2))));
+        let area =
+            overlay_area(frame, context, area, (width, height.min(area.height.saturating_sub(2))));
         let block = boxed_panel(theme, self.title.as_str());
         let inner = block.inner(area);
         frame.render_widget(block, area);
-        let [input, body] = Layout::vertical([Constraint::Length(input_height), Constraint::Fill(1)]).areas(inner);
+        let [input, body] =
+            Layout::vertical([Constraint::Length(input_height), Constraint::Fill(1)]).areas(inner);
         if let Some(text) = &self.input {
             draw_input(frame, input, " > ", text);
         }
         let body = Rect { width: body.width.saturating_sub(1), ..body };
         for (row, index) in self.selection.place(frame, body, context, &matches) {
-            frame.render_widget(self.line(matches[index], body.width.saturating_sub(2), context), indented(row));
+            frame.render_widget(
+                self.line(matches[index], body.width.saturating_sub(2), context),
+                indented(row),
+            );
             if self.selection.id() == Some(matches[index]) {
                 frame.buffer_mut().set_style(row, theme.selected);
             }
         }
         if matches.is_empty() {
             let error = self.typed.as_ref().err().and_then(Option::as_deref);
-            let lines: Vec<Line> =
-                error.unwrap_or("No match").lines().map(|it| Line::styled(it, theme.label)).collect();
+            let lines: Vec<Line> = error
+                .unwrap_or("No match")
+                .lines()
+                .map(|it| Line::styled(it, theme.label))
+                .collect();
             scrolled_text(frame, indented(body), &lines, &mut 0);
         }
     }

@@ -1,4 +1,5 @@
-//! Starts a release, or takes it back: the list of snapshots, and the options that the cluster calls for.
+//! Starts a release, or takes it back: the list of snapshots, and the options that the cluster
+//! calls for.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -36,18 +37,28 @@ fn confirm(deployment: Deployment) -> Vec<Effect> {
     vec![Effect::Show(Box::new(Confirm::new(Question::Operate(Change::Deploy(deployment)))))]
 }
 
-/// Offers what `--extra` and `--retire-base` do where that makes a difference, and then asks for confirmation.
+/// Offers what `--extra` and `--retire-base` do where that makes a difference, and then asks for
+/// confirmation.
 fn choose_options(deployment: Deployment, cluster: &ClusterState) -> Vec<Effect> {
-    let ClusterState { observation: Some(observation), spec, policy, .. } = cluster else { return confirm(deployment) };
-    let entry = |label, deployment: Deployment| ListEntry::new(label, "", move || confirm(deployment.clone()));
+    let ClusterState { observation: Some(observation), spec, policy, .. } = cluster else {
+        return confirm(deployment);
+    };
+    let entry = |label, deployment: Deployment| {
+        ListEntry::new(label, "", move || confirm(deployment.clone()))
+    };
     let is_possible = |deployment: &Deployment| deployment.check(observation, spec, policy).is_ok();
     let extra = deployment.clone().with_options(true, None);
     let list = if !is_possible(&deployment) && is_possible(&extra) {
-        List::new("The maximum is reached", vec![entry("Allow one more droplet during the release", extra)])
+        List::new(
+            "The maximum is reached",
+            vec![entry("Allow one more droplet during the release", extra)],
+        )
     } else if let Some(retiring) = deployment.with_retirement(observation, spec, policy) {
         let is_urgent = deployment.leaves_rejected_base(observation, spec, policy);
-        let [serve, retire] =
-            [entry("Let it go on serving", deployment), entry("Let a clone take its place", retiring)];
+        let [serve, retire] = [
+            entry("Let it go on serving", deployment),
+            entry("Let a clone take its place", retiring),
+        ];
         if is_urgent {
             List::new("The base droplet runs the bad version", vec![retire, serve])
         } else {
@@ -89,15 +100,21 @@ impl SnapshotList {
         let mut first = 0;
         if let Some(observation) = &context.cluster.observation {
             let snapshots = describe_snapshots(observation);
-            first = snapshots.iter().take_while(|(image, _)| observation.rejection(image.id).is_some()).count();
+            first = snapshots
+                .iter()
+                .take_while(|(image, _)| observation.rejection(image.id).is_some())
+                .count();
             entries.extend(snapshots.into_iter().map(|(image, details)| {
                 let (deployment, cluster) =
                     (Deployment::of(image, None, observation, &cluster.spec), Arc::clone(&cluster));
                 ListEntry::new(&image.name, details, move || release(&deployment, &cluster))
             }));
-            let (deployment, cluster) =
-                (Deployment::of_new_snapshot(None, observation, &cluster.spec), Arc::clone(&cluster));
-            let base = observation.base_member().map_or("the base droplet", |base| &base.droplet.name);
+            let (deployment, cluster) = (
+                Deployment::of_new_snapshot(None, observation, &cluster.spec),
+                Arc::clone(&cluster),
+            );
+            let base =
+                observation.base_member().map_or("the base droplet", |base| &base.droplet.name);
             entries.push(ListEntry::new(format!("Take a new snapshot of {base}"), "", move || {
                 release(&deployment, &cluster)
             }));

@@ -1,4 +1,5 @@
-//! One metric in a large chart, above the number of droplets in the same period. A cursor shows the values at any time.
+//! One metric in a large chart, above the number of droplets in the same period. A cursor shows the
+//! values at any time.
 
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
@@ -84,19 +85,26 @@ impl View for LargeChart {
         let metric = self.metric;
         let count = |at| value::serving_at(context.cluster, at);
         let samples = value::series(context.cluster, metric, None)?.samples();
-        let start = context.now - jiff::SignedDuration::try_from(context.settings.range).unwrap_or_default();
+        let start = context.now
+            - jiff::SignedDuration::try_from(context.settings.range).unwrap_or_default();
         let rows = samples.iter().filter(|sample| sample.at >= start);
-        let rows =
-            rows.map(|sample| -> Vec<Json> { vec![json!(sample.at), json!(sample.value), json!(count(sample.at))] });
+        let rows = rows.map(|sample| -> Vec<Json> {
+            vec![json!(sample.at), json!(sample.value), json!(count(sample.at))]
+        });
         Some((metric.key().to_owned(), Records::new(["at", metric.key(), "serving"], rows)))
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let serving = if area.height >= 16 { (area.height / 3).max(6) } else { 0 };
-        let [chart, capacity] = Layout::vertical([Constraint::Fill(1), Constraint::Length(serving)]).areas(area);
+        let [chart, capacity] =
+            Layout::vertical([Constraint::Fill(1), Constraint::Length(serving)]).areas(area);
         let charts = Charts::new(context);
         let is_decisive = context.cluster.policy.metrics().any(|metric| metric == self.metric);
-        let subject = if self.metric.is_total() && !is_decisive { ChartSubject::Total } else { ChartSubject::Metric };
+        let subject = if self.metric.is_total() && !is_decisive {
+            ChartSubject::Total
+        } else {
+            ChartSubject::Metric
+        };
         let values = charts.draw(frame, chart, subject(self.metric));
         if serving > 0 {
             charts.draw(frame, capacity, ChartSubject::Droplets);

@@ -40,14 +40,21 @@ fn row<'a>(context: &Context, cluster: &'a ClusterState, is_selected: bool) -> R
     let theme = context.theme();
     let context = Context { cluster, ..*context };
     let observation = cluster.observation.as_deref();
-    let count =
-        observation.map_or(UNKNOWN.to_owned(), |seen| format!("{} of {}", seen.serving().count(), seen.count()));
-    let auto = if cluster.auto { Span::styled("on", theme.ok) } else { Span::styled("off", theme.label) };
+    let count = observation.map_or(UNKNOWN.to_owned(), |seen| {
+        format!("{} of {}", seen.serving().count(), seen.count())
+    });
+    let auto =
+        if cluster.auto { Span::styled("on", theme.ok) } else { Span::styled("off", theme.label) };
     let autoscaler = Autoscaler::new(&context);
-    let activity = [Span::styled(autoscaler.title, autoscaler.style), "  ".into(), autoscaler.reason.into()];
+    let activity =
+        [Span::styled(autoscaler.title, autoscaler.style), "  ".into(), autoscaler.reason.into()];
     Row::new([
         Line::from(
-            Span::styled(fit(&cluster.spec.name, 20), if is_selected { theme.selected } else { theme.text }).bold(),
+            Span::styled(
+                fit(&cluster.spec.name, 20),
+                if is_selected { theme.selected } else { theme.text },
+            )
+            .bold(),
         ),
         Status::of_cluster(&context).span(theme).into(),
         count.into(),
@@ -68,7 +75,9 @@ impl View for ClustersPage {
             KeyAction::Open => Some(self.open_selected()),
             KeyAction::Page("clusters") => None,
             // These are about the selected cluster, and not about the one below this list.
-            _ if action.needs_configuration() || matches!(action, KeyAction::Page(_) | KeyAction::Logs) => {
+            _ if action.needs_configuration()
+                || matches!(action, KeyAction::Page(_) | KeyAction::Logs) =>
+            {
                 Some(self.open_selected().into_iter().chain([Effect::Press(action)]).collect())
             }
             _ => self.selection.handle_key(action, &ids(context)).then(Vec::new),
@@ -109,14 +118,23 @@ impl View for ClustersPage {
         let body = Rect { y: inner.y + 1, height: inner.height.saturating_sub(1), ..inner };
         let visible = self.selection.place(frame, body, context, &ids);
         let is_selected = |index: usize| self.selection.id() == Some(ids[index]);
-        let rows = visible.iter().map(|(_, index)| row(context, &context.state.clusters[*index], is_selected(*index)));
-        let longest = context.state.clusters.iter().map(|cluster| cluster.spec.name.len()).max().unwrap_or(0);
+        let rows = visible
+            .iter()
+            .map(|(_, index)| row(context, &context.state.clusters[*index], is_selected(*index)));
+        let longest =
+            context.state.clusters.iter().map(|cluster| cluster.spec.name.len()).max().unwrap_or(0);
         let name = u16::try_from(longest).unwrap_or(u16::MAX).clamp(4, 20);
-        let widths = [name, 18, 8, 5, 4, 6].map(Constraint::Length).into_iter().chain([Constraint::Fill(1)]);
-        let header = Row::new(["NAME", "STATUS", "SERVING", "CPU", "AUTO", "$/MO", "AUTOSCALER"]).style(theme.label);
+        let widths =
+            [name, 18, 8, 5, 4, 6].map(Constraint::Length).into_iter().chain([Constraint::Fill(1)]);
+        let header = Row::new(["NAME", "STATUS", "SERVING", "CPU", "AUTO", "$/MO", "AUTOSCALER"])
+            .style(theme.label);
         frame.render_widget(Table::new(rows, widths).header(header).column_spacing(2), inner);
         if let Some((_, index)) = visible.iter().find(|(_, index)| is_selected(*index)) {
-            draw_story(frame, charts, &Context { cluster: &context.state.clusters[*index], ..*context });
+            draw_story(
+                frame,
+                charts,
+                &Context { cluster: &context.state.clusters[*index], ..*context },
+            );
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The list of droplets. The overview and the live page contain it, so that the same keys work on their droplets.
+//! The list of droplets. The overview and the live page contain it, so that the same keys work on
+//! their droplets.
 
 use ratatui::Frame;
 use ratatui::layout::Rect;
@@ -19,7 +20,10 @@ pub struct DropletList {
 
 impl DropletList {
     pub fn new(selected: Option<DropletId>) -> Self {
-        Self { selection: selected.map(|id| RowSelection::new(id.0)).unwrap_or_default(), has_panels: false }
+        Self {
+            selection: selected.map(|id| RowSelection::new(id.0)).unwrap_or_default(),
+            has_panels: false,
+        }
     }
 
     pub fn draw_rows(&mut self, frame: &mut Frame, area: Rect, table: &DropletTable) {
@@ -27,7 +31,13 @@ impl DropletList {
         table.draw(frame, area, &mut self.selection);
     }
 
-    pub fn draw_panels(&mut self, frame: &mut Frame, area: Rect, context: &Context, grid: PanelGrid) {
+    pub fn draw_panels(
+        &mut self,
+        frame: &mut Frame,
+        area: Rect,
+        context: &Context,
+        grid: PanelGrid,
+    ) {
         self.has_panels = true;
         DropletTable::steady(context).draw_panels(frame, area, grid, &mut self.selection);
     }
@@ -50,7 +60,12 @@ impl View for DropletList {
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
-        let ids = if self.has_panels { DropletTable::steady(context) } else { DropletTable::new(context) }.ids();
+        let ids = if self.has_panels {
+            DropletTable::steady(context)
+        } else {
+            DropletTable::new(context)
+        }
+        .ids();
         self.selection.update(&ids);
         match action {
             KeyAction::Open => Some(self.open_selected()),
@@ -79,7 +94,13 @@ impl View for DropletList {
 
     fn copy(&self, context: &Context) -> Vec<(&'static str, String)> {
         // The address, or the name as long as there is none.
-        self.droplet().and_then(|id| context.member(id)).map(copyable_texts).into_iter().flatten().take(1).collect()
+        self.droplet()
+            .and_then(|id| context.member(id))
+            .map(copyable_texts)
+            .into_iter()
+            .flatten()
+            .take(1)
+            .collect()
     }
 
     fn export(&self, context: &Context) -> Option<(String, Records)> {

@@ -56,14 +56,21 @@ impl View for KeptLinesPage {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        let (theme, at) = (context.theme(), Timestamp::from_second(self.words.at).unwrap_or_default());
-        let kept = Span::styled(format!(" kept at {}", date(at, &context.options.zone)), theme.label);
-        let block =
-            heading(theme, format!("Final logs of {}", self.words.name).bold()).title(kept.into_right_aligned_line());
+        let (theme, at) =
+            (context.theme(), Timestamp::from_second(self.words.at).unwrap_or_default());
+        let kept =
+            Span::styled(format!(" kept at {}", date(at, &context.options.zone)), theme.label);
+        let block = heading(theme, format!("Final logs of {}", self.words.name).bold())
+            .title(kept.into_right_aligned_line());
         let inner = block.inner(indented(area));
         frame.render_widget(block, indented(area));
         self.height = inner.height;
-        let total = scrolled_text(frame, inner, &last_lines(&self.words, usize::MAX, context), &mut self.scroll);
+        let total = scrolled_text(
+            frame,
+            inner,
+            &last_lines(&self.words, usize::MAX, context),
+            &mut self.scroll,
+        );
         scrollbar(frame, theme, inner, self.scroll.into(), inner.height.into(), total);
     }
 }

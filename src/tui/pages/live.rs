@@ -1,4 +1,5 @@
-//! What each droplet does this second: what is odd, charts of the cluster, a panel or a row for each droplet, and the programs.
+//! What each droplet does this second: what is odd, charts of the cluster, a panel or a row for
+//! each droplet, and the programs.
 
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
@@ -10,8 +11,12 @@ use crate::io::live::Gauge;
 use crate::model::cluster::DropletId;
 use crate::tui::export::Records;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
-use crate::tui::widgets::live::{describe_coverage, draw_chart, move_in_time, notices, time_hints, zoom};
-use crate::tui::widgets::{ColumnSet, DropletTable, PanelGrid, draw_program_totals, indented, rows_of};
+use crate::tui::widgets::live::{
+    describe_coverage, draw_chart, move_in_time, notices, time_hints, zoom,
+};
+use crate::tui::widgets::{
+    ColumnSet, DropletTable, PanelGrid, draw_program_totals, indented, rows_of,
+};
 
 /// From this width on, the programs are beside the rows.
 const WIDE: u16 = 170;
@@ -83,8 +88,12 @@ impl View for LivePage {
             .filter(|_| context.filter.is_empty());
         let rows = table.height(frame).min(rest.height - least_programs);
         let layout = match grid {
-            Some(grid) => Layout::vertical([Constraint::Length(grid.height()), Constraint::Fill(1)]),
-            None if rest.width >= WIDE => Layout::horizontal([Constraint::Fill(1), Constraint::Length(PROGRAMS_WIDTH)]),
+            Some(grid) => {
+                Layout::vertical([Constraint::Length(grid.height()), Constraint::Fill(1)])
+            }
+            None if rest.width >= WIDE => {
+                Layout::horizontal([Constraint::Fill(1), Constraint::Length(PROGRAMS_WIDTH)])
+            }
             None => Layout::vertical([Constraint::Length(rows), Constraint::Fill(1)]),
         };
         let [droplets, programs] = layout.areas(rest);
@@ -101,9 +110,17 @@ fn draw_top(frame: &mut Frame, area: Rect, context: &Context) {
     let height = Constraint::Length(rows_of(&lines));
     let [text, charts] = Layout::vertical([height, Constraint::Fill(1)]).areas(area);
     frame.render_widget(Paragraph::new(lines), indented(text));
-    let gauges = || CHARTS.into_iter().filter(|(_, from)| area.width >= *from).map(|(gauge, _)| gauge);
+    let gauges =
+        || CHARTS.into_iter().filter(|(_, from)| area.width >= *from).map(|(gauge, _)| gauge);
     let widths = gauges().map(|gauge| Constraint::Fill(if gauge == Gauge::Cpu { 3 } else { 2 }));
     for (gauge, place) in gauges().zip(Layout::horizontal(widths).split(charts).iter()) {
-        draw_chart(frame, *place, context, gauge, None, describe_coverage(context, gauge).unwrap_or_default());
+        draw_chart(
+            frame,
+            *place,
+            context,
+            gauge,
+            None,
+            describe_coverage(context, gauge).unwrap_or_default(),
+        );
     }
 }

@@ -29,18 +29,29 @@ impl LoginPage {
 
     /// Returns what the tab shows, and the question.
     fn describe(&self, context: &Context) -> [String; 2] {
-        let members = context.cluster.observation.iter().flat_map(|observation| &observation.members);
-        let all = || plural(members.filter(|member| check_running(&member.droplet).is_ok()).count(), "droplet");
-        let only = self.scope.droplet.filter(|_| self.tab == Tab::Logs).map(|id| context.member(id));
+        let members =
+            context.cluster.observation.iter().flat_map(|observation| &observation.members);
+        let all = || {
+            plural(
+                members.filter(|member| check_running(&member.droplet).is_ok()).count(),
+                "droplet",
+            )
+        };
+        let only =
+            self.scope.droplet.filter(|_| self.tab == Tab::Logs).map(|id| context.member(id));
         let question = match only {
             Some(None) => "The selected droplet was removed, so its logs are gone.".to_owned(),
             Some(Some(member)) => format!("Log in to {} over SSH?", member.droplet.name),
             None => format!("Log in to {} over SSH?", all()),
         };
         let shown = match (self.tab, self.scope.moment) {
-            (Tab::Live, _) => "This tab shows each droplet's CPU, memory, disks and programs, every second.".to_owned(),
+            (Tab::Live, _) => "This tab shows each droplet's CPU, memory, disks and programs, \
+                               every second."
+                .to_owned(),
             (_, None) => "This tab follows the logs.".to_owned(),
-            (_, Some(at)) => format!("This tab shows the logs up to {}.", date(at, &context.options.zone)),
+            (_, Some(at)) => {
+                format!("This tab shows the logs up to {}.", date(at, &context.options.zone))
+            }
         };
         [question, shown]
     }
@@ -52,7 +63,8 @@ impl View for LoginPage {
     }
 
     fn handle_key(&mut self, action: KeyAction, _context: &Context) -> Option<Vec<Effect>> {
-        (action == KeyAction::Open || action == self.tab.action()).then(|| vec![Effect::OpenTab(self.tab)])
+        (action == KeyAction::Open || action == self.tab.action())
+            .then(|| vec![Effect::OpenTab(self.tab)])
     }
 
     fn log_scope(&self, _context: &Context) -> LogScope {
@@ -63,8 +75,10 @@ impl View for LoginPage {
         let [question, shown] = self.describe(context);
         let key = context.key(KeyContext::Page, KeyAction::Open);
         let button = Span::styled(format!(" Log in ({key}) "), context.theme().selected);
-        let lines = [question.bold().into(), Line::default(), shown.into(), Line::default(), button.into()];
-        let lines: Vec<Line> = lines.iter().flat_map(|line| wrap(line, TEXT_WIDTH.min(area.width))).collect();
+        let lines =
+            [question.bold().into(), Line::default(), shown.into(), Line::default(), button.into()];
+        let lines: Vec<Line> =
+            lines.iter().flat_map(|line| wrap(line, TEXT_WIDTH.min(area.width))).collect();
         let height = u16::try_from(lines.len()).unwrap_or(u16::MAX);
         let area = area.centered(Constraint::Length(TEXT_WIDTH), Constraint::Length(height));
         frame.render_widget(Paragraph::new(lines).centered(), area);

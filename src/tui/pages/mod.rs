@@ -51,8 +51,13 @@ mod tests {
     fn a_suggested_command_selects_the_cluster_on_the_screen() {
         let mut state = Fixture::new(3).build();
         state.clusters.push(state.clusters[0].clone());
-        let options = Options { command_flags: " --config 'my files/web.toml'".to_owned(), ..fixtures::options() };
-        let unread = FindingKind::Problem(Problem::SnapshotsUnread { error: "see `dropscale doctor`".to_owned() });
+        let options = Options {
+            command_flags: " --config 'my files/web.toml'".to_owned(),
+            ..fixtures::options()
+        };
+        let unread = FindingKind::Problem(Problem::SnapshotsUnread {
+            error: "see `dropscale doctor`".to_owned(),
+        });
         state.clusters[0].findings = Arc::new(vec![Finding::for_cluster(unread)]);
         let app = App::new(Arc::new(state), options);
         let context = app.context();
@@ -61,6 +66,9 @@ mod tests {
             "run `dropscale adopt --cluster web --config 'my files/web.toml'`"
         );
         let problem = Autoscaler::new(&context).problems.pop().unwrap().to_string();
-        assert!(problem.ends_with("`dropscale doctor --cluster web --config 'my files/web.toml'`"), "{problem}");
+        assert!(
+            problem.ends_with("`dropscale doctor --cluster web --config 'my files/web.toml'`"),
+            "{problem}"
+        );
     }
 }

@@ -1,5 +1,6 @@
-//! The first tab: what the autoscaler is doing, traffic, droplets and metrics over time, each droplet, and the last events. In a small
-//! terminal the less important panels disappear. In a large one, each droplet has a panel.
+//! The first tab: what the autoscaler is doing, traffic, droplets and metrics over time, each
+//! droplet, and the last events. In a small terminal the less important panels disappear. In a
+//! large one, each droplet has a panel.
 
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
@@ -14,7 +15,9 @@ use crate::model::cluster::DropletId;
 use crate::tui::export::Records;
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::live::notices;
-use crate::tui::widgets::{Autoscaler, DropletTable, PanelGrid, draw_program_totals, draw_story, indented, rows_of};
+use crate::tui::widgets::{
+    Autoscaler, DropletTable, PanelGrid, draw_program_totals, draw_story, indented, rows_of,
+};
 
 /// From this size on, the events are beside the droplets.
 const WIDE: (u16, u16) = (160, 34);
@@ -56,21 +59,29 @@ struct Areas {
 
 impl Areas {
     fn with_panels(area: Rect, grid: PanelGrid, has_programs: bool) -> Self {
-        let rows = [Constraint::Fill(1), Constraint::Length(grid.height()), Constraint::Length(BELOW_PANELS)];
+        let rows = [
+            Constraint::Fill(1),
+            Constraint::Length(grid.height()),
+            Constraint::Length(BELOW_PANELS),
+        ];
         let [charts, droplets, bottom] = Layout::vertical(rows).areas(area);
         let programs = if has_programs { Constraint::Fill(2) } else { Constraint::Length(0) };
         let [events, programs] = Layout::horizontal([Constraint::Fill(3), programs]).areas(bottom);
         Self { charts, droplets, events, programs }
     }
 
-    /// `table` and `known_events` are the rows that both could fill. The charts get what they leave.
+    /// `table` and `known_events` are the rows that both could fill. The charts get what they
+    /// leave.
     fn new(area: Rect, table: u16, known_events: u16) -> Self {
-        let (_, charts, events) = LEAST_ROWS.into_iter().find(|(from, ..)| area.height >= *from).unwrap_or_default();
+        let (_, charts, events) =
+            LEAST_ROWS.into_iter().find(|(from, ..)| area.height >= *from).unwrap_or_default();
         let is_wide = area.width >= WIDE.0 && area.height >= WIDE.1;
-        let (charts, events) = if is_wide { (area.height * 2 / 5, 0) } else { (charts, events.min(known_events)) };
+        let (charts, events) =
+            if is_wide { (area.height * 2 / 5, 0) } else { (charts, events.min(known_events)) };
         let droplets = table.min(area.height - charts - events);
         let spare = area.height - charts - events - droplets;
-        let events = if is_wide { 0 } else { events.max(if charts == 0 { spare } else { spare.min(2) }) };
+        let events =
+            if is_wide { 0 } else { events.max(if charts == 0 { spare } else { spare.min(2) }) };
         let rows = [Constraint::Fill(1), Constraint::Length(droplets), Constraint::Length(events)];
         let [charts, droplets, events] = Layout::vertical(rows).areas(area);
         let beside = Layout::horizontal([Constraint::Fill(3), Constraint::Fill(2)]);
@@ -83,7 +94,8 @@ impl Areas {
 fn panel_grid(area: Rect, context: &Context, count: usize) -> Option<PanelGrid> {
     let is_large = area.width >= WIDE.0 && area.height >= MIN_HEIGHT_WITH_PANELS;
     let has_panels = is_large && context.settings.columns.is_none() && context.filter.is_empty();
-    has_panels.then(|| PanelGrid::new(count, area.width, area.height - ABOVE_PANELS - BELOW_PANELS))?
+    has_panels
+        .then(|| PanelGrid::new(count, area.width, area.height - ABOVE_PANELS - BELOW_PANELS))?
 }
 
 impl Overview {
@@ -138,7 +150,9 @@ impl View for Overview {
         let is_useful = |(action, _): &Hint| match action {
             KeyAction::Page("clusters") => context.state.clusters.len() > 1,
             KeyAction::Account => !is_watched && context.state.account.is_some(),
-            action if context.options.keymap.is_of_demo(*action) => context.state.demo && !is_watched,
+            action if context.options.keymap.is_of_demo(*action) => {
+                context.state.demo && !is_watched
+            }
             action => !is_watched || !action.needs_configuration(),
         };
         hints.into_iter().filter(is_useful).collect()
@@ -149,7 +163,9 @@ impl View for Overview {
             (KeyAction::Page("droplets"), Some(Enlarged::Droplets))
             | (KeyAction::Page("chart"), Some(Enlarged::Chart(_))) => None,
             (KeyAction::Page("droplets"), _) => Some(Enlarged::Droplets),
-            (KeyAction::Page("chart"), _) => Some(Enlarged::Chart(LargeChart::new(first_metric(context)))),
+            (KeyAction::Page("chart"), _) => {
+                Some(Enlarged::Chart(LargeChart::new(first_metric(context))))
+            }
             _ => return self.focused().handle_key(action, context),
         };
         Some(Vec::new())
@@ -199,9 +215,11 @@ impl View for Overview {
         let grid = panel_grid(area, context, table.count());
         let areas = match grid {
             Some(grid) => Areas::with_panels(rest, grid, context.live.is_some()),
-            None => {
-                Areas::new(rest, table.height(frame), rows_of(&context.cluster.all_events().collect::<Vec<_>>()).max(1))
-            }
+            None => Areas::new(
+                rest,
+                table.height(frame),
+                rows_of(&context.cluster.all_events().collect::<Vec<_>>()).max(1),
+            ),
         };
         draw_story(frame, areas.charts, context);
         match grid {

@@ -1,5 +1,5 @@
-//! Copies text with an OSC 52 sequence, which works over SSH as well. Terminals may ignore it without an answer. tmux and
-//! screen only pass it on inside their own sequences.
+//! Copies text with an OSC 52 sequence, which works over SSH as well. Terminals may ignore it
+//! without an answer. tmux and screen only pass it on inside their own sequences.
 
 use std::fmt::Write as _;
 
@@ -21,7 +21,8 @@ pub enum Multiplexer {
 const MAX_CHUNK: usize = 240;
 
 impl Multiplexer {
-    /// Detects it from the environment. tmux also sets `TERM` to `screen`, so its own variable comes first.
+    /// Detects it from the environment. tmux also sets `TERM` to `screen`, so its own variable
+    /// comes first.
     pub fn detect(variable: impl Fn(&str) -> Option<String>) -> Self {
         let is_set = |name: &str| variable(name).is_some_and(|value| !value.is_empty());
         let term = variable("TERM").unwrap_or_default();
@@ -38,7 +39,8 @@ impl Multiplexer {
         let plain = format!("\x1b]52;c;{}\x07", STANDARD.encode(text));
         match self {
             Self::None => plain,
-            // tmux accepts the first one with `set-clipboard on`, and the second one with `allow-passthrough on`.
+            // tmux accepts the first one with `set-clipboard on`, and the second one with
+            // `allow-passthrough on`.
             Self::Tmux => format!("{plain}\x1bPtmux;{}\x1b\\", plain.replace('\x1b', "\x1b\x1b")),
             Self::Screen => {
                 let mut wrapped = String::with_capacity(plain.len() * 2);
@@ -63,17 +65,25 @@ mod tests {
     #[test]
     fn each_multiplexer_gets_its_own_sequence() {
         assert_eq!(Multiplexer::None.copy("203.0.113.7"), "\x1b]52;c;MjAzLjAuMTEzLjc=\x07");
-        assert_eq!(Multiplexer::Tmux.copy("web"), "\x1b]52;c;d2Vi\x07\x1bPtmux;\x1b\x1b]52;c;d2Vi\x07\x1b\\");
+        assert_eq!(
+            Multiplexer::Tmux.copy("web"),
+            "\x1b]52;c;d2Vi\x07\x1bPtmux;\x1b\x1b]52;c;d2Vi\x07\x1b\\"
+        );
         assert_eq!(Multiplexer::Screen.copy("web"), "\x1bP\x1b]52;c;d2Vi\x07\x1b\\");
     }
 
     #[test]
     fn the_multiplexer_is_detected_from_the_environment() {
         let detect = |variables: &[(&str, &str)]| {
-            Multiplexer::detect(|name| variables.iter().find(|(n, _)| *n == name).map(|(_, v)| (*v).to_owned()))
+            Multiplexer::detect(|name| {
+                variables.iter().find(|(n, _)| *n == name).map(|(_, v)| (*v).to_owned())
+            })
         };
         assert_eq!(detect(&[("TERM", "xterm-256color")]), Multiplexer::None);
-        assert_eq!(detect(&[("TERM", "screen-256color"), ("TMUX", "/run/tmux,1,0")]), Multiplexer::Tmux);
+        assert_eq!(
+            detect(&[("TERM", "screen-256color"), ("TMUX", "/run/tmux,1,0")]),
+            Multiplexer::Tmux
+        );
         assert_eq!(detect(&[("TERM", "screen.xterm-256color")]), Multiplexer::Screen);
         assert_eq!(detect(&[("TERM", "xterm"), ("STY", "1.pts")]), Multiplexer::Screen);
     }

@@ -1,7 +1,7 @@
 //! Turns the bytes from the terminal into keys, clicks and pasted text.
 //!
-//! Escape is a key and also starts the sequences of other keys. tmux holds it back for half a second, and then sends it together with
-//! whatever was pressed meanwhile.
+//! Escape is a key and also starts the sequences of other keys. tmux holds it back for half a
+//! second, and then sends it together with whatever was pressed meanwhile.
 
 use std::mem;
 use std::time::Duration;
@@ -13,7 +13,8 @@ const ESCAPE: u8 = 0x1b;
 /// How long the rest of a sequence may take. A network can divide it.
 const SEQUENCE_TIMEOUT: Duration = Duration::from_millis(30);
 
-/// How much longer [`CSI`] waits for the rest of a mouse report. As a key it is rare, so the delay hardly shows.
+/// How much longer [`CSI`] waits for the rest of a mouse report. As a key it is rare, so the delay
+/// hardly shows.
 const MOUSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 const CSI: &[u8] = b"\x1b[";
@@ -30,14 +31,19 @@ pub struct InputParser {
     is_overdue: bool,
     /// The bytes that were taken for a key because nothing followed in time.
     timed_out: Vec<u8>,
-    /// Whether the start of the pending mouse report was taken for a key. That may have closed what was clicked.
+    /// Whether the start of the pending mouse report was taken for a key. That may have closed what
+    /// was clicked.
     is_spoiled: bool,
 }
 
 impl InputParser {
     /// Returns how long to wait for input, if the lack of it has a meaning.
     pub fn timeout(&self) -> Option<Duration> {
-        self.is_ambiguous().then_some(if self.is_overdue { MOUSE_TIMEOUT } else { SEQUENCE_TIMEOUT })
+        self.is_ambiguous().then_some(if self.is_overdue {
+            MOUSE_TIMEOUT
+        } else {
+            SEQUENCE_TIMEOUT
+        })
     }
 
     /// Returns the events that one read completes. A read without bytes has timed out.
@@ -45,7 +51,8 @@ impl InputParser {
         if bytes.is_empty() {
             return self.time_out().into_iter().collect();
         }
-        let is_key = mem::take(&mut self.is_overdue) && !continues_mouse_report(&self.pending, bytes);
+        let is_key =
+            mem::take(&mut self.is_overdue) && !continues_mouse_report(&self.pending, bytes);
         let mut events: Vec<Event> = is_key.then(|| self.flush()).flatten().into_iter().collect();
         let start = mem::take(&mut self.timed_out);
         if continues_mouse_report(&start, bytes) {
@@ -103,7 +110,8 @@ impl InputParser {
 /// Recognises the SGR form and the older one. Nobody types that much of either within one read.
 fn continues_mouse_report(start: &[u8], rest: &[u8]) -> bool {
     let report = [start, rest].concat();
-    !start.is_empty() && matches!(report.strip_prefix(CSI), Some([b'<', b'0'..=b'9', ..] | [b'M', _, _, _, ..]))
+    !start.is_empty()
+        && matches!(report.strip_prefix(CSI), Some([b'<', b'0'..=b'9', ..] | [b'M', _, _, _, ..]))
 }
 
 #[cfg(test)]
@@ -134,8 +142,11 @@ mod tests {
 
     fn parse_reads(reads: &[&str]) -> Vec<String> {
         let mut parser = InputParser::default();
-        let events: Vec<Event> = reads.iter().flat_map(|text| parser.parse(text.as_bytes())).collect();
-        let name = |event: &Event| event.as_key_event().map_or(format!("{event:?}"), |key| Key::from(&key).to_string());
+        let events: Vec<Event> =
+            reads.iter().flat_map(|text| parser.parse(text.as_bytes())).collect();
+        let name = |event: &Event| {
+            event.as_key_event().map_or(format!("{event:?}"), |key| Key::from(&key).to_string())
+        };
         events.iter().map(name).collect()
     }
 
@@ -148,7 +159,10 @@ mod tests {
 
     #[test]
     fn pasted_text_and_unknown_sequences_are_no_keys() {
-        assert_eq!(parse("\x1b[200~u\x1b\x1by\x1b[201~\x1b[99~q"), [r#"Paste("u\u{1b}\u{1b}y")"#, "q"]);
+        assert_eq!(
+            parse("\x1b[200~u\x1b\x1by\x1b[201~\x1b[99~q"),
+            [r#"Paste("u\u{1b}\u{1b}y")"#, "q"]
+        );
     }
 
     #[test]

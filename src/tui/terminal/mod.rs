@@ -1,5 +1,6 @@
-//! Uses the terminal and always restores it: after an error, a panic or a signal. `tty` is the device, `screen` writes frames,
-//! `signals` receives input and signals, `input` parses keys, and [`TerminalSession`] combines them.
+//! Uses the terminal and always restores it: after an error, a panic or a signal. `tty` is the
+//! device, `screen` writes frames, `signals` receives input and signals, `input` parses keys, and
+//! [`TerminalSession`] combines them.
 
 mod clipboard;
 mod input;
@@ -17,7 +18,8 @@ use ratatui::layout::Size;
 use ratatui::{Frame, Terminal};
 use screen::Screen;
 pub use signals::{
-    Control, HANGUP, exit_code, has_shell, read_input, stop_job, stop_self, watch_hangup, watch_signals,
+    Control, HANGUP, exit_code, has_shell, read_input, stop_job, stop_self, watch_hangup,
+    watch_signals,
 };
 pub use tty::{TerminalOutput, Tty};
 
@@ -36,7 +38,10 @@ pub enum TuiError {
     #[error("cannot use the terminal: {0}")]
     Terminal(#[source] io::Error),
     /// The worker has ended because of a bug.
-    #[error("internal error: the control loop stopped{why}. Start dropscale again to finish a running operation")]
+    #[error(
+        "internal error: the control loop stopped{why}. Start dropscale again to finish a running \
+         operation"
+    )]
     WorkerStopped {
         /// The reason in brackets, if known.
         why: String,
@@ -68,7 +73,8 @@ impl TerminalSession {
         }
     }
 
-    /// Draws a frame. If nothing has changed, nothing is written. Any error means that the terminal is gone.
+    /// Draws a frame. If nothing has changed, nothing is written. Any error means that the terminal
+    /// is gone.
     pub fn draw<T>(&mut self, draw: impl FnOnce(&mut Frame) -> T) -> io::Result<T> {
         let mut drawn = None;
         self.terminal.draw(|frame| drawn = Some(draw(frame)))?;
@@ -93,8 +99,9 @@ impl TerminalSession {
         self.repaint()
     }
 
-    /// Restores the terminal, runs `ssh`, and takes the terminal over again. The worker continues meanwhile.
-    /// An error means that the terminal is gone; a failure of `ssh` stays on the screen until Enter is pressed.
+    /// Restores the terminal, runs `ssh`, and takes the terminal over again. The worker continues
+    /// meanwhile. An error means that the terminal is gone; a failure of `ssh` stays on the screen
+    /// until Enter is pressed.
     pub fn run_ssh(&mut self, mut command: Command) -> io::Result<()> {
         self.suspend();
         let result = self.tty.lend(|| command.status());
@@ -137,8 +144,8 @@ impl TerminalOutput for Arc<Tty> {
     }
 }
 
-/// Restores the terminal before a panic of this thread is printed. Panics of other threads are only logged: the interface
-/// continues, and their messages would damage the screen.
+/// Restores the terminal before a panic of this thread is printed. Panics of other threads are only
+/// logged: the interface continues, and their messages would damage the screen.
 fn restore_on_panic(tty: Arc<Tty>, panics: Panics) {
     let ours = thread::current().id();
     let previous = panic::take_hook();
@@ -156,5 +163,6 @@ fn restore_on_panic(tty: Arc<Tty>, panics: Panics) {
     }));
 }
 
-const CRASHED: &[u8] = b"dropscale crashed because of an internal error. Please report the lines above.\n\
+const CRASHED: &[u8] =
+    b"dropscale crashed because of an internal error. Please report the lines above.\n\
     Start dropscale again to finish a running operation.\n";

@@ -1,5 +1,6 @@
-//! Writes the difference between two frames. Each frame is one write inside a synchronized update, so that it never appears
-//! half drawn. Without a difference, nothing is written. The terminal is never queried.
+//! Writes the difference between two frames. Each frame is one write inside a synchronized update,
+//! so that it never appears half drawn. Without a difference, nothing is written. The terminal is
+//! never queried.
 
 use std::fmt::Write as _;
 use std::io;
@@ -25,7 +26,12 @@ pub struct Screen<O> {
 impl<O: TerminalOutput> Screen<O> {
     /// An empty screen without a cursor.
     pub fn new(output: O) -> Self {
-        Self { output, frame: String::with_capacity(64 * 1024), cursor: Position::ORIGIN, cursor_shown: false }
+        Self {
+            output,
+            frame: String::with_capacity(64 * 1024),
+            cursor: Position::ORIGIN,
+            cursor_shown: false,
+        }
     }
 
     /// Call this after the cursor was hidden by others.
@@ -264,7 +270,12 @@ mod tests {
         (recorder, terminal)
     }
 
-    fn show(terminal: &mut Terminal<Screen<Recorder>>, text: &str, style: Style, cursor: Option<(u16, u16)>) {
+    fn show(
+        terminal: &mut Terminal<Screen<Recorder>>,
+        text: &str,
+        style: Style,
+        cursor: Option<(u16, u16)>,
+    ) {
         terminal
             .draw(|frame| {
                 frame.render_widget(Span::styled(text, style), frame.area());
@@ -283,7 +294,10 @@ mod tests {
         show(&mut terminal, "load 0.43", Style::new(), None);
         assert_eq!(
             *written.0.borrow(),
-            ["\x1b[?2026h\x1b[1;1Hload\x1b[1;6H0.42\x1b[?2026l", "\x1b[?2026h\x1b[1;9H3\x1b[?2026l"]
+            [
+                "\x1b[?2026h\x1b[1;1Hload\x1b[1;6H0.42\x1b[?2026l",
+                "\x1b[?2026h\x1b[1;9H3\x1b[?2026l"
+            ]
         );
     }
 
@@ -316,7 +330,11 @@ mod tests {
     fn styles_use_common_codes_and_end_with_the_frame() {
         let (written, mut terminal) = terminal();
         show(&mut terminal, "x", Style::new().red().bold().reversed(), None);
-        assert!(written.0.borrow()[0].contains("\x1b[1;1H\x1b[0;1;7;31mx\x1b["), "{written:?}", written = written.0);
+        assert!(
+            written.0.borrow()[0].contains("\x1b[1;1H\x1b[0;1;7;31mx\x1b["),
+            "{written:?}",
+            written = written.0
+        );
         assert!(written.0.borrow()[0].ends_with("\x1b[0m\x1b[?2026l"));
         show(&mut terminal, "y", Style::new().light_blue().bg(Color::Indexed(52)), None);
         assert!(written.0.borrow()[1].contains("\x1b[94m\x1b[48;5;52my"));
@@ -330,6 +348,10 @@ mod tests {
         show(&mut terminal, "load", Style::new(), None);
         let written = written.0.borrow();
         assert_eq!(written.len(), 2);
-        assert!(written[1].contains("\x1b[2J") && written[1].contains("lo") && !written[1].contains("loa"));
+        assert!(
+            written[1].contains("\x1b[2J")
+                && written[1].contains("lo")
+                && !written[1].contains("loa")
+        );
     }
 }

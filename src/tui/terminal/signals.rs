@@ -1,5 +1,6 @@
-//! Receives input, signals and the loss of the terminal. Each has its own thread, because the main thread may be stuck in a
-//! write to a terminal that does not read. In that case the process is ended from here, after the terminal's modes are restored.
+//! Receives input, signals and the loss of the terminal. Each has its own thread, because the main
+//! thread may be stuck in a write to a terminal that does not read. In that case the process is
+//! ended from here, after the terminal's modes are restored.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,7 +61,8 @@ pub fn watch_signals(tty: Arc<Tty>, control: Sender<Control>) -> io::Result<()> 
                     // It is meant for the program that uses the terminal.
                     continue;
                 }
-                // Dragging a window must not fill the channel. What waits there redraws the screen, too.
+                // Dragging a window must not fill the channel. What waits there redraws the screen,
+                // too.
                 if request == Control::Resize && control.capacity() < control.max_capacity() {
                     continue;
                 }
@@ -108,14 +110,14 @@ pub fn stop_self() -> io::Result<()> {
     Ok(kill_process(getpid(), Signal::STOP)?)
 }
 
-/// Stops the whole job, as terminals do. Otherwise the shell would not notice if another program, such as `cargo run`, has
-/// started this one.
+/// Stops the whole job, as terminals do. Otherwise the shell would not notice if another program,
+/// such as `cargo run`, has started this one.
 pub fn stop_job() -> io::Result<()> {
     Ok(kill_current_process_group(Signal::STOP)?)
 }
 
-/// Returns true if a shell can resume this process: its parent is in the same session. In a container, the ids of both may
-/// be 0, which `rustix` does not support.
+/// Returns true if a shell can resume this process: its parent is in the same session. In a
+/// container, the ids of both may be 0, which `rustix` does not support.
 pub fn has_shell() -> bool {
     let (parent, ours) = (getppid(), getsid(None).ok());
     parent.as_raw() > 0 && ours.is_some() && getsid(Some(parent)).ok() == ours

@@ -1,5 +1,5 @@
-//! The terminal device. Its modes are saved before they are changed, and restored exactly. All functions can be called from any
-//! thread, because panic hooks and signals need them.
+//! The terminal device. Its modes are saved before they are changed, and restored exactly. All
+//! functions can be called from any thread, because panic hooks and signals need them.
 
 use std::fs::OpenOptions;
 use std::io::{self, IsTerminal, Write};
@@ -54,9 +54,10 @@ pub const INPUT_POLL: Duration = Duration::from_millis(200);
 impl Tty {
     /// Checks that there is a terminal and saves its modes. Changes nothing.
     pub fn open(mouse: bool) -> Result<Self, TuiError> {
-        for (stream, is_terminal) in
-            [("standard input", io::stdin().is_terminal()), ("standard output", io::stdout().is_terminal())]
-        {
+        for (stream, is_terminal) in [
+            ("standard input", io::stdin().is_terminal()),
+            ("standard output", io::stdout().is_terminal()),
+        ] {
             if !is_terminal {
                 return Err(TuiError::NotATerminal { stream });
             }
@@ -97,8 +98,8 @@ impl Tty {
         drop(self.input.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
-    /// Switches to the alternate screen. If it is already in use, only the modes are set again: they may have changed while the
-    /// process was stopped.
+    /// Switches to the alternate screen. If it is already in use, only the modes are set again:
+    /// they may have changed while the process was stopped.
     pub fn enter(&self) -> io::Result<()> {
         let was_entered = self.entered.swap(true, Ordering::SeqCst);
         let mut raw = self.original.clone();
@@ -114,7 +115,8 @@ impl Tty {
         [if self.mouse { NO_MOUSE } else { b"" }, LEAVE].concat()
     }
 
-    /// Restores the terminal, if that is still necessary. Errors are ignored, because the terminal may be gone.
+    /// Restores the terminal, if that is still necessary. Errors are ignored, because the terminal
+    /// may be gone.
     pub fn leave(&self) {
         if self.is_entered() {
             let _ = self.write_frame(&self.restore_sequences());
@@ -130,7 +132,8 @@ impl Tty {
             let _ = tcsetattr(stdin(), OptionalActions::Now, &self.original);
             let flags = i32::try_from(OFlags::NONBLOCK.bits()).unwrap_or(0);
             // Other programs share the standard streams, so only a new handle may be non-blocking.
-            if let Ok(mut tty) = OpenOptions::new().write(true).custom_flags(flags).open("/dev/tty") {
+            if let Ok(mut tty) = OpenOptions::new().write(true).custom_flags(flags).open("/dev/tty")
+            {
                 let _ = tty.write_all(&self.restore_sequences());
             }
         }
@@ -143,9 +146,17 @@ impl Tty {
         let mut readable = FdSet::new();
         readable.insert(input);
         // On macOS, `poll` does not work with input from `/dev/tty`.
-        let ready = select(None, &mut readable, None, None, &mut TimeVal::milliseconds(i64::from(timeout_ms)));
+        let ready = select(
+            None,
+            &mut readable,
+            None,
+            None,
+            &mut TimeVal::milliseconds(i64::from(timeout_ms)),
+        );
         let ready = ready.map_err(|error| Errno::from_raw_os_error(error as i32));
-        match ready.and_then(|count| (count > 0).then(|| rustix::io::read(input, &mut bytes)).transpose()) {
+        match ready
+            .and_then(|count| (count > 0).then(|| rustix::io::read(input, &mut bytes)).transpose())
+        {
             Ok(None) | Err(Errno::INTR | Errno::AGAIN) => Ok(Vec::new()),
             Ok(Some(0)) => Err(io::ErrorKind::UnexpectedEof.into()),
             Ok(Some(length)) => Ok(bytes[..length].to_vec()),

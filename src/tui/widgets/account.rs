@@ -10,7 +10,11 @@ use crate::util::text::capitalize;
 /// Returns why something is missing, late or unexpected.
 pub fn notes(context: &Context) -> Vec<Line<'static>> {
     let Some(account) = &context.state.account else { return Vec::new() };
-    let gaps = account.warnings.iter().map(|text| capitalize(text)).chain(account.gaps.iter().map(ToString::to_string));
+    let gaps = account
+        .warnings
+        .iter()
+        .map(|text| capitalize(text))
+        .chain(account.gaps.iter().map(ToString::to_string));
     let gaps = gaps.map(|text| Line::styled(text, context.theme().warning));
     let slow = "Some metrics wait, to leave API requests for other programs";
     gaps.chain(account.is_throttled.then(|| Line::styled(slow, context.theme().label))).collect()
@@ -18,8 +22,10 @@ pub fn notes(context: &Context) -> Vec<Line<'static>> {
 
 /// Returns what autoscaling would have saved, if the group can have an estimate.
 pub fn savings_line(context: &Context, group: &Group) -> Option<Line<'static>> {
-    let (account, label) =
-        (context.state.account.as_ref().filter(|account| account.can_estimate(group))?, context.theme().label);
+    let (account, label) = (
+        context.state.account.as_ref().filter(|account| account.can_estimate(group))?,
+        context.theme().label,
+    );
     Some(match account.savings.get(&group.id).map(AsRef::as_ref) {
         None => Line::styled("Estimating what autoscaling would have saved …", label),
         Some(Err(why)) => Line::styled(format!("No estimate of savings: {why}"), label),
@@ -32,7 +38,11 @@ pub fn savings_line(context: &Context, group: &Group) -> Option<Line<'static>> {
 
 /// Returns what to do to scale a group.
 pub fn init_line(context: &Context, group: &Group, droplet: Option<DropletId>) -> Line<'static> {
-    let command = context.state.account.as_ref().and_then(|account| account.resources.init_command(group, droplet));
+    let command = context
+        .state
+        .account
+        .as_ref()
+        .and_then(|account| account.resources.init_command(group, droplet));
     let text = match (&group.manager, &command) {
         (Some(Manager::Pool(_) | Manager::Kubernetes), _) => "DigitalOcean scales these droplets",
         (_, None) if group.balancer.as_ref().is_some_and(LoadBalancer::is_global) => {

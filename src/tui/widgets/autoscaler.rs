@@ -48,23 +48,37 @@ impl Autoscaler {
         summary.problems.extend(last_failure(context));
         let line = |(level, text): (Level, String)| {
             let (symbol, style) = theme.level(level);
-            Line::from(vec![Span::styled(format!("{symbol} "), style), context.complete(&text).into()])
+            Line::from(vec![
+                Span::styled(format!("{symbol} "), style),
+                context.complete(&text).into(),
+            ])
         };
-        let snapshot =
-            context.cluster.awaited_snapshot().map(|name| format!("Taking snapshot {name}, which is then released"));
+        let snapshot = context
+            .cluster
+            .awaited_snapshot()
+            .map(|name| format!("Taking snapshot {name}, which is then released"));
         summary.problems.extend(snapshot.map(|text| Line::styled(text, theme.capacity)));
         // Without an operation, it is in the title.
         let connection = connection_problem(context.cluster).filter(|_| summary.time.is_some());
         summary.problems.extend(
-            connection.into_iter().chain(problems(context)).filter(|(level, _)| *level > Level::Info).map(line),
+            connection
+                .into_iter()
+                .chain(problems(context))
+                .filter(|(level, _)| *level > Level::Info)
+                .map(line),
         );
         summary
     }
 
-    /// Returns the title, the time of the running operation, and the reason if everything fits into a line.
+    /// Returns the title, the time of the running operation, and the reason if everything fits into
+    /// a line.
     pub fn headline(&self, width: u16) -> Line<'static> {
         let title = Span::styled(self.title.clone(), self.style).bold();
-        let reason = if self.is_reason_in_headline(width) { format!("  {}", self.reason) } else { String::new() };
+        let reason = if self.is_reason_in_headline(width) {
+            format!("  {}", self.reason)
+        } else {
+            String::new()
+        };
         let time = self.time.iter().map(|time| Span::from(format!("  {time}")));
         [title, reason.into()].into_iter().chain(time).collect()
     }
@@ -74,15 +88,19 @@ impl Autoscaler {
         let is_missing = !self.reason.is_empty() && !self.is_reason_in_headline(width);
         let reason = is_missing.then(|| Line::from(self.reason.clone()));
         // Problems matter more than the targets, but less than what is happening.
-        let [first, second] =
-            if self.time.is_some() { [&self.lines, &self.problems] } else { [&self.problems, &self.lines] };
+        let [first, second] = if self.time.is_some() {
+            [&self.lines, &self.problems]
+        } else {
+            [&self.problems, &self.lines]
+        };
         let lines = reason.iter().chain(first).chain(second);
         lines.flat_map(|line| wrap(line, width.saturating_sub(2))).collect()
     }
 
     fn is_reason_in_headline(&self, width: u16) -> bool {
         let time = self.time.as_ref().map_or(0, |time| time.width() + 2);
-        !self.reason.is_empty() && self.title.width() + 2 + self.reason.width() + time <= width.into()
+        !self.reason.is_empty()
+            && self.title.width() + 2 + self.reason.width() + time <= width.into()
     }
 
     fn summarize(context: &Context) -> Self {
@@ -99,26 +117,49 @@ impl Autoscaler {
         };
         let operation = |running: &RunningOperation| Self {
             time: Some(running.time(context)),
-            ..summary(&running.title, theme.capacity, running.reason(context), running.steps(context))
+            ..summary(
+                &running.title,
+                theme.capacity,
+                running.reason(context),
+                running.steps(context),
+            )
         };
         let running = RunningOperation::find(context);
         if let Some(running) = running.as_ref().filter(|_| cluster.is_operating()) {
             return operation(running);
         }
         if let ConnectionState::Failing { error, retry_at, .. } = &cluster.connection {
-            let effect = if cluster.group.is_some() { "" } else { "Nothing is scaled until it works again. " };
-            let retry = format!("{effect}Next attempt at {}", clock(*retry_at, &context.options.zone));
-            return summary("No connection", theme.error, error.clone(), vec![Line::styled(retry, theme.label)]);
+            let effect = if cluster.group.is_some() {
+                ""
+            } else {
+                "Nothing is scaled until it works again. "
+            };
+            let retry =
+                format!("{effect}Next attempt at {}", clock(*retry_at, &context.options.zone));
+            return summary(
+                "No connection",
+                theme.error,
+                error.clone(),
+                vec![Line::styled(retry, theme.label)],
+            );
         }
         if let Some(running) = &running {
             return operation(running);
         }
         if let Some(group) = cluster.group.as_ref().filter(|_| cluster.observation.is_some()) {
-            let lines = account::notes(context).into_iter().chain(account::savings_line(context, group)).collect();
+            let lines = account::notes(context)
+                .into_iter()
+                .chain(account::savings_line(context, group))
+                .collect();
             return summary("Watching", theme.label, group.describe(), lines);
         }
         let Some(decision) = cluster.decision.as_deref() else {
-            return summary("Connecting", theme.label, String::new(), vec!["Reading the cluster …".into()]);
+            return summary(
+                "Connecting",
+                theme.label,
+                String::new(),
+                vec!["Reading the cluster …".into()],
+            );
         };
         let remark = || cluster.remark().map(|text| Line::from(context.complete(&text)));
         let news = release_step(context).or_else(remark);
@@ -128,16 +169,30 @@ impl Autoscaler {
             let scaler = cluster.observation.as_ref().and_then(|seen| seen.scaled_by());
             let title = scaler.map(|scaler| format!("{} scales this cluster", scaler.host));
             let title = title.as_deref().unwrap_or("Autoscaling is off here");
-            let advice = cluster.observation.as_ref().map(|seen| format!("Recommended: {}", decision.describe(seen)));
-            return Self { shows_limits, ..summary(title, theme.label, advice.unwrap_or_default(), vec![hint]) };
+            let advice = cluster
+                .observation
+                .as_ref()
+                .map(|seen| format!("Recommended: {}", decision.describe(seen)));
+            return Self {
+                shows_limits,
+                ..summary(title, theme.label, advice.unwrap_or_default(), vec![hint])
+            };
         }
         if decision.action != decision.wanted {
-            let refusals: Vec<String> = decision.blocked_by.iter().map(|refusal| cluster.explain(refusal)).collect();
+            let refusals: Vec<String> =
+                decision.blocked_by.iter().map(|refusal| cluster.explain(refusal)).collect();
             let wanted = format!("Would {}: {}", decision.wanted, cluster.why(decision));
             // A quiet night at the minimum needs no attention.
-            let is_at_minimum = matches!(decision.blocked_by.first(), Some(Refusal::AtMinimum { .. }));
-            let (title, style) = if is_at_minimum { ("No change", theme.label) } else { ("Waiting", theme.warning) };
-            return summary(title, style, refusals.join("; "), vec![Line::styled(wanted, theme.label)]);
+            let is_at_minimum =
+                matches!(decision.blocked_by.first(), Some(Refusal::AtMinimum { .. }));
+            let (title, style) =
+                if is_at_minimum { ("No change", theme.label) } else { ("Waiting", theme.warning) };
+            return summary(
+                title,
+                style,
+                refusals.join("; "),
+                vec![Line::styled(wanted, theme.label)],
+            );
         }
         let is_held = matches!(cluster.outlook(), Some(Next::Wait(_) | Next::Blocked(_)));
         let title = match decision.action {
@@ -158,8 +213,10 @@ fn release_step(context: &Context) -> Option<Line<'static>> {
     let cluster = context.cluster;
     let observation = cluster.observation.as_ref()?;
     let title = Span::styled(describe_release(observation)? + "  ", context.theme().capacity);
-    let ReleaseProgress { step, text, .. } = ReleaseProgress::new(observation, &cluster.spec, &cluster.policy);
-    (!matches!(step, NextStep::Blocked(_))).then(|| Line::from(vec![title, context.complete(&text).into()]))
+    let ReleaseProgress { step, text, .. } =
+        ReleaseProgress::new(observation, &cluster.spec, &cluster.policy);
+    (!matches!(step, NextStep::Blocked(_)))
+        .then(|| Line::from(vec![title, context.complete(&text).into()]))
 }
 
 /// Returns the targets or the scale-up thresholds: `Targets: CPU 60%, response time 250 ms`.
@@ -175,8 +232,10 @@ fn limits(policy: &Policy) -> String {
         Metric::Requests => "requests per droplet".to_owned(),
         metric => metric.title().to_lowercase().replace("vcpu", "vCPU"),
     };
-    let texts: Vec<String> =
-        limits.iter().map(|(metric, limit)| format!("{} {}", name(*metric), metric.format(*limit))).collect();
+    let texts: Vec<String> = limits
+        .iter()
+        .map(|(metric, limit)| format!("{} {}", name(*metric), metric.format(*limit)))
+        .collect();
     format!("{title}{}: {}", if texts.len() > 1 { "s" } else { "" }, texts.join(", "))
 }
 
@@ -187,5 +246,8 @@ fn last_failure(context: &Context) -> Option<Line<'static>> {
     let (symbol, style) = context.theme().level(Level::Error);
     let when = clock(ended_at, &context.options.zone);
     let kind = operation.kind.activity;
-    Some(Line::from(vec![Span::styled(format!("{symbol} "), style), format!("{kind} failed at {when}: {text}").into()]))
+    Some(Line::from(vec![
+        Span::styled(format!("{symbol} "), style),
+        format!("{kind} failed at {when}: {text}").into(),
+    ]))
 }

@@ -1,4 +1,5 @@
-//! The panel of a chart, for samples of the API and live ones: its title, its scale, its limits, and the times in its lower border.
+//! The panel of a chart, for samples of the API and live ones: its title, its scale, its limits,
+//! and the times in its lower border.
 
 use ratatui::Frame;
 use ratatui::layout::{Margin, Rect};
@@ -40,12 +41,17 @@ impl<'a> Chart<'a> {
     pub fn new(area: Rect, context: &Context<'a>) -> Self {
         let inner = area.inner(Margin::new(1, 1));
         let scale = SCALE_WIDTH.min(inner.width);
-        let values = Rect { x: inner.x + scale, width: inner.width.saturating_sub(scale + 1), ..inner };
+        let values =
+            Rect { x: inner.x + scale, width: inner.width.saturating_sub(scale + 1), ..inner };
         Self { theme: context.theme(), area, graph: Graph::new(values, context.options), future: 0 }
     }
 
     /// Leaves a share of the width to the future.
-    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a share of the width")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "a share of the width"
+    )]
     pub fn with_future(self, share: f64) -> Self {
         Self { future: (f64::from(self.graph.area.width) * share).ceil() as u16, ..self }
     }
@@ -61,8 +67,12 @@ impl<'a> Chart<'a> {
 
     /// Draws the panel, with a dotted line at each of the `guides`.
     pub fn draw(&self, frame: &mut Frame, heading: Heading, curve: &Curve, guides: &[f64]) {
-        let room = usize::from(self.area.width).saturating_sub(AROUND_TITLE + heading.value.width() + 1);
-        let title: Line = [fit(heading.name, room).bold(), " ".into()].into_iter().chain(heading.value.spans).collect();
+        let room =
+            usize::from(self.area.width).saturating_sub(AROUND_TITLE + heading.value.width() + 1);
+        let title: Line = [fit(heading.name, room).bold(), " ".into()]
+            .into_iter()
+            .chain(heading.value.spans)
+            .collect();
         let has_note = heading.name.len() + heading.note.width() + 3 <= room;
         let note = note(if has_note { heading.note } else { Span::default() });
         frame.render_widget(panel(self.theme, title).title(note), self.area);
@@ -71,20 +81,33 @@ impl<'a> Chart<'a> {
         }
         if curve.values.iter().all(Option::is_none) {
             let inner = self.area.inner(Margin::new(1, 1));
-            return frame.render_widget(Line::styled("no data", self.theme.label).centered(), inner);
+            return frame
+                .render_widget(Line::styled("no data", self.theme.label).centered(), inner);
         }
         self.draw_scale(frame, curve.top, curve.top);
         for guide in guides.iter().filter(|guide| **guide < curve.top) {
-            let row = Rect { y: self.draw_scale(frame, *guide, curve.top), height: 1, ..self.graph.area };
-            frame.render_widget(Span::styled(GUIDE.repeat(row.width.into()), self.theme.border), row);
+            let row =
+                Rect { y: self.draw_scale(frame, *guide, curve.top), height: 1, ..self.graph.area };
+            frame.render_widget(
+                Span::styled(GUIDE.repeat(row.width.into()), self.theme.border),
+                row,
+            );
         }
         self.graph.draw(frame.buffer_mut(), curve);
     }
 
     /// Writes a value beside its row, and returns that row.
     fn draw_scale(&self, frame: &mut Frame, value: f64, top: f64) -> u16 {
-        let place = Rect { x: self.area.x + 1, y: self.graph.y_of(value / top), width: SCALE_WIDTH, height: 1 };
-        frame.render_widget(Span::styled(format!("{:>4}", scale_label(value)), self.theme.label), place);
+        let place = Rect {
+            x: self.area.x + 1,
+            y: self.graph.y_of(value / top),
+            width: SCALE_WIDTH,
+            height: 1,
+        };
+        frame.render_widget(
+            Span::styled(format!("{:>4}", scale_label(value)), self.theme.label),
+            place,
+        );
         place.y
     }
 
@@ -92,13 +115,20 @@ impl<'a> Chart<'a> {
     pub fn draw_time(&self, frame: &mut Frame, index: usize, text: &str, style: Style) {
         let (text, values) = (Span::styled(format!(" {text} "), style), self.graph.area);
         let width = u16::try_from(text.width()).unwrap_or(u16::MAX);
-        let Some(last) = values.right().checked_sub(width).filter(|last| *last >= values.x && !values.is_empty())
+        let Some(last) = values
+            .right()
+            .checked_sub(width)
+            .filter(|last| *last >= values.x && !values.is_empty())
         else {
             return;
         };
-        let (x, y) = (self.graph.x_of(index).saturating_sub(width / 2).clamp(values.x - 1, last), values.bottom());
+        let (x, y) = (
+            self.graph.x_of(index).saturating_sub(width / 2).clamp(values.x - 1, last),
+            values.bottom(),
+        );
         let buffer = frame.buffer_mut();
-        if (x - 1..=x + width).all(|x| buffer.cell((x, y)).is_some_and(|cell| cell.symbol() == "─")) {
+        if (x - 1..=x + width).all(|x| buffer.cell((x, y)).is_some_and(|cell| cell.symbol() == "─"))
+        {
             buffer.set_style(Rect { x, y, width, height: 1 }, Style::reset());
             buffer.set_span(x, y, &text, width);
         }
@@ -106,7 +136,8 @@ impl<'a> Chart<'a> {
 
     /// Draws a vertical line through the value with this index.
     pub fn draw_cursor(&self, frame: &mut Frame, index: usize) {
-        let column = Rect { x: self.graph.x_of(index), width: 1, ..self.graph.area }.intersection(self.graph.area);
+        let column = Rect { x: self.graph.x_of(index), width: 1, ..self.graph.area }
+            .intersection(self.graph.area);
         for position in column.positions() {
             let cell = &mut frame.buffer_mut()[position];
             if matches!(cell.symbol(), " " | GUIDE) {
@@ -128,7 +159,10 @@ impl<'a> Chart<'a> {
         };
         let x = x.saturating_sub(u16::try_from(before.len()).unwrap_or(0)).max(area.x);
         let place = Rect { x, height: 1, ..area }.intersection(area);
-        frame.render_widget(Span::styled(format!("{before}├{within:─^width$}┤"), self.theme.capacity), place);
+        frame.render_widget(
+            Span::styled(format!("{before}├{within:─^width$}┤"), self.theme.capacity),
+            place,
+        );
     }
 }
 
@@ -157,7 +191,8 @@ mod tests {
 
     #[test]
     fn scales_end_at_round_numbers() {
-        let numbers = [0.72, 1.0, 7.0, 81.0, 338.0, 10_500.0].map(|value| round_up(value).to_string());
+        let numbers =
+            [0.72, 1.0, 7.0, 81.0, 338.0, 10_500.0].map(|value| round_up(value).to_string());
         assert_eq!(numbers, ["0.8", "1", "8", "100", "400", "15000"]);
     }
 

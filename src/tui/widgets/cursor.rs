@@ -21,7 +21,11 @@ impl TimeCursor {
     pub fn moved(self, action: KeyAction, context: &Context) -> Option<Timestamp> {
         let period = Period::new(context);
         // Without a cursor, the newest column is shown.
-        let here = context.settings.cursor.and_then(|at| period.column_of(at, self.columns)).unwrap_or(self.columns);
+        let here = context
+            .settings
+            .cursor
+            .and_then(|at| period.column_of(at, self.columns))
+            .unwrap_or(self.columns);
         let page = (self.columns / PAGE).max(1);
         let column = match action {
             KeyAction::Left => here.saturating_sub(1),

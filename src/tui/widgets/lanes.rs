@@ -59,11 +59,12 @@ impl<'a> LaneRows<'a> {
         for lane in context.recorded.iter().flat_map(|past| lanes_within(&past.replay, period)) {
             // Two droplets can also have the same name at the same time.
             let is_free = |index: &usize| {
-                rows[*index]
-                    .last()
-                    .is_some_and(|last| last.gone_by.is_some_and(|at| lane.gone_by.is_none_or(|own| own > at)))
+                rows[*index].last().is_some_and(|last| {
+                    last.gone_by.is_some_and(|at| lane.gone_by.is_none_or(|own| own > at))
+                })
             };
-            let index = last_rows.get(&*lane.droplet.name).copied().filter(is_free).unwrap_or(rows.len());
+            let index =
+                last_rows.get(&*lane.droplet.name).copied().filter(is_free).unwrap_or(rows.len());
             rows.resize_with(rows.len().max(index + 1), Vec::new);
             rows[index].push(lane);
             last_rows.insert(&lane.droplet.name, index);
@@ -83,19 +84,34 @@ impl<'a> LaneRows<'a> {
         u16::try_from(widest.min(NAME_WIDTH)).unwrap_or(0)
     }
 
-    /// Returns the name and the cells of at most this many rows. If not all fit, the last one has the busiest of the rest.
-    pub fn rows(&self, most: usize, columns: usize, marked: Option<DropletId>) -> Vec<(Span<'static>, Line<'static>)> {
+    /// Returns the name and the cells of at most this many rows. If not all fit, the last one has
+    /// the busiest of the rest.
+    pub fn rows(
+        &self,
+        most: usize,
+        columns: usize,
+        marked: Option<DropletId>,
+    ) -> Vec<(Span<'static>, Line<'static>)> {
         let theme = self.context.theme();
-        let is_marked = |lives: &[&Lane]| lives.iter().any(|lane| marked == Some(DropletId(lane.droplet.id)));
-        let is_running = |lives: &[&Lane]| lives.iter().any(|lane| lane.gone_by.is_none_or(|at| at > self.period.end));
+        let is_marked =
+            |lives: &[&Lane]| lives.iter().any(|lane| marked == Some(DropletId(lane.droplet.id)));
+        let is_running = |lives: &[&Lane]| {
+            lives.iter().any(|lane| lane.gone_by.is_none_or(|at| at > self.period.end))
+        };
         let mut order: Vec<usize> = (0..self.rows.len()).collect();
         let rank = |lives: &[&Lane]| {
             let has_values = lives.iter().any(|lane| !lane.cpu.is_empty());
-            Reverse((is_marked(lives), lives.iter().any(|lane| self.has_failed(lane)), is_running(lives), has_values))
+            Reverse((
+                is_marked(lives),
+                lives.iter().any(|lane| self.has_failed(lane)),
+                is_running(lives),
+                has_values,
+            ))
         };
         let ranks: Vec<_> = self.rows.iter().map(|lives| rank(lives)).collect();
         order.stable_sort_by_key(|index| ranks[*index]);
-        let rest = order.split_off(if order.len() > most { most.saturating_sub(1) } else { order.len() });
+        let rest =
+            order.split_off(if order.len() > most { most.saturating_sub(1) } else { order.len() });
         order.sort_unstable();
         let row = |lives: &Vec<&Lane>| {
             let style = match (is_marked(lives), is_running(lives)) {
@@ -108,7 +124,10 @@ impl<'a> LaneRows<'a> {
         };
         let others = (!rest.is_empty() && most > 0).then(|| {
             let lives = rest.iter().flat_map(|index| &self.rows[*index]).copied();
-            (Span::styled(format!("{} more", rest.len()), theme.label), self.cells(lives, columns, false))
+            (
+                Span::styled(format!("{} more", rest.len()), theme.label),
+                self.cells(lives, columns, false),
+            )
         });
         order.iter().map(|index| row(&self.rows[*index])).chain(others).collect()
     }
@@ -121,12 +140,21 @@ impl<'a> LaneRows<'a> {
     /// Returns true if the droplet was deleted after a failure.
     fn was_lost(&self, lane: &Lane) -> bool {
         let last = lane.spans.iter().rfind(|(_, state)| *state != LaneState::Outside);
-        let has_final_logs =
-            || self.context.recorded.is_some_and(|past| past.final_logs(DropletId(lane.droplet.id)).is_some());
-        lane.gone_by.is_some() && (last.is_some_and(|(_, state)| *state == LaneState::Failing) || has_final_logs())
+        let has_final_logs = || {
+            self.context
+                .recorded
+                .is_some_and(|past| past.final_logs(DropletId(lane.droplet.id)).is_some())
+        };
+        lane.gone_by.is_some()
+            && (last.is_some_and(|(_, state)| *state == LaneState::Failing) || has_final_logs())
     }
 
-    fn cells<'l>(&self, lives: impl Iterator<Item = &'l Lane>, columns: usize, shows_removals: bool) -> Line<'static> {
+    fn cells<'l>(
+        &self,
+        lives: impl Iterator<Item = &'l Lane>,
+        columns: usize,
+        shows_removals: bool,
+    ) -> Line<'static> {
         let mut marks = vec![Mark::Absent; columns];
         for lane in lives {
             for (column, mark) in self.marks(lane, columns) {
@@ -135,7 +163,8 @@ impl<'a> LaneRows<'a> {
                 }
             }
         }
-        let (theme, limits) = (self.context.theme(), MetricLimits::new(Metric::Cpu, &self.context.cluster.policy));
+        let (theme, limits) =
+            (self.context.theme(), MetricLimits::new(Metric::Cpu, &self.context.cluster.policy));
         let bar = |cpu: f64| BARS[height(cpu / 100.0, BARS.len()) - 1];
         let cell = |mark| match mark {
             Mark::Absent => " ".into(),
@@ -153,27 +182,41 @@ impl<'a> LaneRows<'a> {
     /// Returns the columns of one life.
     fn marks(&self, lane: &Lane, columns: usize) -> Vec<(usize, Mark)> {
         let (period, id) = (self.period, DropletId(lane.droplet.id));
-        let from_api = self.context.cluster.history.droplets.get(&id).and_then(|it| it.get(&Metric::Cpu));
-        let [from_api, recorded] =
-            [from_api, Some(&lane.cpu)].map(|series| series.map(|it| period.peaks(it, columns, Busy::High)));
-        let cpu = |column: usize| [&from_api, &recorded].into_iter().flatten().find_map(|values| values[column]);
-        let born = Timestamp::from_second(lane.droplet.created_at).ok().and_then(|at| period.column_of(at, columns));
-        let is_within = |at: &Timestamp| period.end.checked_add(period.range / 10).is_ok_and(|end| *at <= end);
+        let from_api =
+            self.context.cluster.history.droplets.get(&id).and_then(|it| it.get(&Metric::Cpu));
+        let [from_api, recorded] = [from_api, Some(&lane.cpu)]
+            .map(|series| series.map(|it| period.peaks(it, columns, Busy::High)));
+        let cpu = |column: usize| {
+            [&from_api, &recorded].into_iter().flatten().find_map(|values| values[column])
+        };
+        let born = Timestamp::from_second(lane.droplet.created_at)
+            .ok()
+            .and_then(|at| period.column_of(at, columns));
+        let is_within =
+            |at: &Timestamp| period.end.checked_add(period.range / 10).is_ok_and(|end| *at <= end);
         let gone = lane.gone_by.filter(is_within).and_then(|at| period.column_of(at, columns));
         let mark = |column: usize| {
             let start = period.start_of(column, columns).unwrap_or_default();
-            let end = period.start_of(column + 1, columns).or_else(|| period.end.checked_add(period.range / 10).ok());
+            let end = period
+                .start_of(column + 1, columns)
+                .or_else(|| period.end.checked_add(period.range / 10).ok());
             match (lane.condition(start, end.unwrap_or(start)), cpu(column)) {
                 (Some(LaneState::Failing), _) => Mark::Failing,
                 (Some(LaneState::Outside), Some(cpu)) => Mark::Outside(cpu),
                 (_, Some(cpu)) => Mark::Serving(cpu),
-                (None, None) if self.context.recorded.is_some_and(|past| !past.replay.covers(start)) => {
+                (None, None)
+                    if self.context.recorded.is_some_and(|past| !past.replay.covers(start)) =>
+                {
                     Mark::Unrecorded
                 }
                 (_, None) => Mark::NoValue,
             }
         };
-        let end = gone.map(|column| (column, if self.was_lost(lane) { Mark::Lost } else { Mark::Removed }));
-        (born.unwrap_or(0)..gone.unwrap_or(columns)).map(|column| (column, mark(column))).chain(end).collect()
+        let end = gone
+            .map(|column| (column, if self.was_lost(lane) { Mark::Lost } else { Mark::Removed }));
+        (born.unwrap_or(0)..gone.unwrap_or(columns))
+            .map(|column| (column, mark(column)))
+            .chain(end)
+            .collect()
     }
 }

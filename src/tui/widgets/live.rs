@@ -43,10 +43,15 @@ pub fn droplet_values(live: &Live, graph: Graph, gauge: Gauge, id: DropletId) ->
 }
 
 fn values(live: &Live, graph: Graph, value: impl Fn(i64) -> Option<f64>) -> Vec<Option<f64>> {
-    live.timeline.peaks(graph.capacity(), live.seconds_per_dot * 2 / i64::from(graph.values_per_column()), value)
+    live.timeline.peaks(
+        graph.capacity(),
+        live.seconds_per_dot * 2 / i64::from(graph.values_per_column()),
+        value,
+    )
 }
 
-/// Draws the chart of a droplet, or of the mean of all that serve. `note` says more about the value.
+/// Draws the chart of a droplet, or of the mean of all that serve. `note` says more about the
+/// value.
 pub fn draw_chart(
     frame: &mut Frame,
     area: Rect,
@@ -55,7 +60,10 @@ pub fn draw_chart(
     member: Option<&Member>,
     note: String,
 ) {
-    let (Some(live), theme, chart) = (context.live, context.theme(), Chart::new(area, context)) else { return };
+    let (Some(live), theme, chart) = (context.live, context.theme(), Chart::new(area, context))
+    else {
+        return;
+    };
     let timeline = &live.timeline;
     // A sum would count silent droplets as zero.
     let cluster = |second| value::mean_of(timeline.serving(gauge, second));
@@ -67,9 +75,11 @@ pub fn draw_chart(
         None => (values(live, chart.graph, cluster), cluster(timeline.second)),
     };
     let style = &|_, value| gauge_style(theme, gauge, value);
-    let number =
-        current.map_or(Span::styled(UNKNOWN, theme.label), |it| Span::styled(gauge.format(it), style(0, it)).bold());
-    let each = (member.is_none() && !gauge.is_percent()).then(|| Span::styled(" each", theme.label));
+    let number = current.map_or(Span::styled(UNKNOWN, theme.label), |it| {
+        Span::styled(gauge.format(it), style(0, it)).bold()
+    });
+    let each =
+        (member.is_none() && !gauge.is_percent()).then(|| Span::styled(" each", theme.label));
     let heading = Heading {
         name: gauge.title(),
         value: [number].into_iter().chain(each).collect(),
@@ -102,10 +112,16 @@ pub fn describe_coverage(context: &Context, gauge: Gauge) -> Option<String> {
 pub fn live_status(context: &Context) -> Option<Span<'static>> {
     let (live, theme) = (context.live?, context.theme());
     if let Some(moment) = live.moment().filter(|_| context.is_paused) {
-        return Some(Span::styled(format!(" at {}  ", clock(moment, &context.options.zone)), theme.warning));
+        return Some(Span::styled(
+            format!(" at {}  ", clock(moment, &context.options.zone)),
+            theme.warning,
+        ));
     }
     let running = || running_members(context);
-    let (read, all) = (running().filter(|it| live.timeline.sample(&it.droplet).is_ok()).count(), running().count());
+    let (read, all) = (
+        running().filter(|it| live.timeline.sample(&it.droplet).is_ok()).count(),
+        running().count(),
+    );
     Some(if read == all && all > 0 {
         Span::styled(" live  ", theme.ok)
     } else {
@@ -122,19 +138,24 @@ pub fn level(anomaly: &Anomaly) -> Level {
     if anomaly.is_severe() { Level::Error } else { Level::Warning }
 }
 
-/// Returns what is odd and what cannot be read, of one droplet or of all, in at most this many lines.
+/// Returns what is odd and what cannot be read, of one droplet or of all, in at most this many
+/// lines.
 pub fn notices(context: &Context, droplet: Option<DropletId>, most: usize) -> Vec<Line<'static>> {
     let (Some(live), theme) = (context.live, context.theme()) else { return Vec::new() };
-    let odd = live
-        .anomalies
-        .iter()
-        .filter_map(|(id, anomaly)| Some((context.member(*id)?, level(anomaly), anomaly.to_string())));
-    let failed = running_members(context).filter_map(|member| match live.timeline.sample(&member.droplet) {
-        Err(Silence::Failed(error)) => Some((member, Level::Info, format!("no live metrics: {error}"))),
-        _ => None,
+    let odd = live.anomalies.iter().filter_map(|(id, anomaly)| {
+        Some((context.member(*id)?, level(anomaly), anomaly.to_string()))
     });
+    let failed =
+        running_members(context).filter_map(|member| match live.timeline.sample(&member.droplet) {
+            Err(Silence::Failed(error)) => {
+                Some((member, Level::Info, format!("no live metrics: {error}")))
+            }
+            _ => None,
+        });
     let mut groups: BTreeMap<(Reverse<Level>, String), Vec<&str>> = BTreeMap::new();
-    for (member, level, text) in odd.chain(failed).filter(|(it, ..)| droplet.is_none_or(|id| id == it.droplet.id)) {
+    for (member, level, text) in
+        odd.chain(failed).filter(|(it, ..)| droplet.is_none_or(|id| id == it.droplet.id))
+    {
         groups.entry((Reverse(level), text)).or_default().push(&member.droplet.name);
     }
     let mut groups: Vec<_> = groups.into_iter().collect();
@@ -155,7 +176,8 @@ pub fn notices(context: &Context, droplet: Option<DropletId>, most: usize) -> Ve
     lines
 }
 
-/// Handles the keys that move through the samples. During a pause, those for pages and for both ends do that, too.
+/// Handles the keys that move through the samples. During a pause, those for pages and for both
+/// ends do that, too.
 pub fn move_in_time(action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
     let step = context.live?.seconds_per_dot;
     let seconds = match action {
@@ -188,9 +210,16 @@ pub fn time_hints(context: &Context) -> &'static [Hint] {
 /// Handles the keys that change the period of the charts.
 pub fn zoom(action: KeyAction, live: &Live) -> Option<Vec<Effect>> {
     let (next, limit) = match action {
-        KeyAction::LongerRange => (ZOOMS_S.into_iter().find(|zoom| *zoom > live.seconds_per_dot), "longest"),
-        KeyAction::ShorterRange => (ZOOMS_S.into_iter().rfind(|zoom| *zoom < live.seconds_per_dot), "shortest"),
+        KeyAction::LongerRange => {
+            (ZOOMS_S.into_iter().find(|zoom| *zoom > live.seconds_per_dot), "longest")
+        }
+        KeyAction::ShorterRange => {
+            (ZOOMS_S.into_iter().rfind(|zoom| *zoom < live.seconds_per_dot), "shortest")
+        }
         _ => return None,
     };
-    Some(vec![next.map_or_else(|| Effect::Toast(Level::Info, format!("This is the {limit} period")), Effect::ZoomLive)])
+    Some(vec![next.map_or_else(
+        || Effect::Toast(Level::Info, format!("This is the {limit} period")),
+        Effect::ZoomLive,
+    )])
 }

@@ -22,7 +22,9 @@ pub use autoscaler::Autoscaler;
 pub use chart::{Chart, Heading};
 pub use charts::{ChartSubject, Charts, needed_droplets};
 pub use cursor::TimeCursor;
-pub use droplets::{ColumnSet, DropletTable, PanelGrid, droplet_metrics, droplet_records, public_address};
+pub use droplets::{
+    ColumnSet, DropletTable, PanelGrid, droplet_metrics, droplet_records, public_address,
+};
 pub use graph::Curve;
 pub use lanes::lanes_within;
 pub use moment::{draw_moment, last_lines, sample_near};
@@ -34,7 +36,8 @@ use ratatui::layout::{Constraint, Margin, Rect};
 use ratatui::style::{Color, Modifier, Style, Stylize};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::{
-    Block, BorderType, Borders, Clear, Padding, Paragraph, Scrollbar, ScrollbarOrientation, ScrollbarState,
+    Block, BorderType, Borders, Clear, Padding, Paragraph, Scrollbar, ScrollbarOrientation,
+    ScrollbarState,
 };
 pub use selection::RowSelection;
 pub use story::draw_story;
@@ -83,17 +86,29 @@ pub fn boxed_panel<'a>(theme: &Theme, title: impl Into<Line<'a>>) -> Block<'a> {
     let mut title = title.into();
     title.spans.insert(0, " ".into());
     title.push_span(" ");
-    Block::bordered().border_type(BorderType::Rounded).border_style(theme.label).title_style(TITLE).title(title)
+    Block::bordered()
+        .border_type(BorderType::Rounded)
+        .border_style(theme.label)
+        .title_style(TITLE)
+        .title(title)
 }
 
 /// Draws a scrollbar to the right of a text or a table, if not everything fits.
-pub fn scrollbar(frame: &mut Frame, theme: &Theme, content: Rect, offset: usize, visible: usize, total: usize) {
+pub fn scrollbar(
+    frame: &mut Frame,
+    theme: &Theme,
+    content: Rect,
+    offset: usize,
+    visible: usize,
+    total: usize,
+) {
     if total <= visible || content.height < 2 {
         return;
     }
     let area = Rect { width: content.width + 1, ..content }.intersection(frame.area());
     let mut state = ScrollbarState::new(total - visible).position(offset);
-    let bar = Scrollbar::new(ScrollbarOrientation::VerticalRight).begin_symbol(None).end_symbol(None);
+    let bar =
+        Scrollbar::new(ScrollbarOrientation::VerticalRight).begin_symbol(None).end_symbol(None);
     let bar = bar.track_symbol(None).thumb_symbol("┃").thumb_style(theme.label);
     frame.render_stateful_widget(bar, area, &mut state);
 }
@@ -102,10 +117,17 @@ pub fn scrollbar(frame: &mut Frame, theme: &Theme, content: Rect, offset: usize,
 const MIN_BESIDE: (u16, u16) = (12, 4);
 
 /// Clears an area in the centre and returns it. Nothing behind it can be clicked any more.
-pub fn overlay_area(frame: &mut Frame, context: &Context, area: Rect, (width, height): (u16, u16)) -> Rect {
+pub fn overlay_area(
+    frame: &mut Frame,
+    context: &Context,
+    area: Rect,
+    (width, height): (u16, u16),
+) -> Rect {
     // Scraps of the page around the overlay would only distract.
-    let length = |wanted: u16, all: u16, least: u16| if wanted + least > all { all } else { wanted };
-    let (width, height) = (length(width, area.width, MIN_BESIDE.0), length(height, area.height, MIN_BESIDE.1));
+    let length =
+        |wanted: u16, all: u16, least: u16| if wanted + least > all { all } else { wanted };
+    let (width, height) =
+        (length(width, area.width, MIN_BESIDE.0), length(height, area.height, MIN_BESIDE.1));
     let area = area.centered(Constraint::Length(width), Constraint::Length(height));
     frame.render_widget(Clear, area);
     context.target(area, Target::Nothing);
@@ -113,7 +135,14 @@ pub fn overlay_area(frame: &mut Frame, context: &Context, area: Rect, (width, he
 }
 
 /// Draws a text in a frame in front of the page.
-pub fn text_overlay(frame: &mut Frame, area: Rect, context: &Context, title: &str, lines: &[Line], scroll: &mut u16) {
+pub fn text_overlay(
+    frame: &mut Frame,
+    area: Rect,
+    context: &Context,
+    title: &str,
+    lines: &[Line],
+    scroll: &mut u16,
+) {
     let width = area.width.saturating_sub(4).min(84);
     let rows: usize = lines.iter().map(|line| wrap(line, width.saturating_sub(4)).len()).sum();
     let height = u16::try_from(rows + 2).unwrap_or(u16::MAX).min(area.height.saturating_sub(2));
@@ -125,16 +154,19 @@ pub fn text_overlay(frame: &mut Frame, area: Rect, context: &Context, title: &st
     scrollbar(frame, context.theme(), inner, usize::from(*scroll), inner.height.into(), total);
 }
 
-/// Draws wrapped lines from `scroll` on, which is reduced to the last possible value. Returns their total number.
+/// Draws wrapped lines from `scroll` on, which is reduced to the last possible value. Returns their
+/// total number.
 pub fn scrolled_text(frame: &mut Frame, area: Rect, lines: &[Line], scroll: &mut u16) -> usize {
     let lines: Vec<Line> = lines.iter().flat_map(|line| wrap(line, area.width)).collect();
     let total = lines.len();
-    *scroll = (*scroll).min(u16::try_from(total.saturating_sub(area.height.into())).unwrap_or(u16::MAX));
+    *scroll =
+        (*scroll).min(u16::try_from(total.saturating_sub(area.height.into())).unwrap_or(u16::MAX));
     frame.render_widget(Paragraph::new(lines).scroll((*scroll, 0)), area);
     total
 }
 
-/// Breaks a line between words. Continued lines are indented like the first one, or like the text after its label or symbol.
+/// Breaks a line between words. Continued lines are indented like the first one, or like the text
+/// after its label or symbol.
 pub fn wrap<'a>(line: &Line<'a>, width: u16) -> Vec<Line<'a>> {
     let width = usize::from(width).max(8);
     if line.width() <= width {
@@ -147,7 +179,11 @@ pub fn wrap<'a>(line: &Line<'a>, width: u16) -> Vec<Line<'a>> {
     };
     let (mut lines, mut current, mut used) = (Vec::new(), Vec::new(), 0);
     for span in &line.spans {
-        for word in span.content.split_inclusive(' ').flat_map(|word| split_long(word, width - indent.min(width / 2))) {
+        for word in span
+            .content
+            .split_inclusive(' ')
+            .flat_map(|word| split_long(word, width - indent.min(width / 2)))
+        {
             if used + word.trim_end().width() > width && used > indent {
                 lines.push(Line::from(std::mem::take(&mut current)).style(line.style));
                 current.push(Span::raw(" ".repeat(indent)));
@@ -190,7 +226,10 @@ mod tests {
     use super::*;
 
     fn wrapped(text: &str, width: u16) -> Vec<String> {
-        wrap(&Line::from(text), width).iter().map(|line| line.to_string().trim_end().to_owned()).collect()
+        wrap(&Line::from(text), width)
+            .iter()
+            .map(|line| line.to_string().trim_end().to_owned())
+            .collect()
     }
 
     #[test]

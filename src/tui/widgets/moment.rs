@@ -25,14 +25,22 @@ const MAX_PROGRAMS: usize = 4;
 /// A sample only has the busiest programs, so the absence of an idle one means nothing.
 const NOTABLE_PERCENT: f64 = 20.0;
 
-/// Returns the recorded sample that is closest to a moment: of this droplet, or else of the busiest one.
-pub fn sample_near(past: &RecordedPast, at: Timestamp, droplet: Option<DropletId>) -> Option<(DropletId, &LiveSample)> {
+/// Returns the recorded sample that is closest to a moment: of this droplet, or else of the busiest
+/// one.
+pub fn sample_near(
+    past: &RecordedPast,
+    at: Timestamp,
+    droplet: Option<DropletId>,
+) -> Option<(DropletId, &LiveSample)> {
     let updates = past.live.iter().flat_map(|batch| &batch.updates);
-    let samples = updates.filter_map(|update| Some((update.member.droplet.id, update.samples.first()?)));
+    let samples =
+        updates.filter_map(|update| Some((update.member.droplet.id, update.samples.first()?)));
     let distance = |sample: &LiveSample| sample.second.abs_diff(at.as_second());
     let cpu = |sample: &LiveSample| sample.get(Gauge::Cpu).unwrap_or(0.0);
     samples
-        .filter(|(id, sample)| droplet.is_none_or(|wanted| wanted == *id) && distance(sample) <= NEAR_S)
+        .filter(|(id, sample)| {
+            droplet.is_none_or(|wanted| wanted == *id) && distance(sample) <= NEAR_S
+        })
         .min_by(|(_, a), (_, b)| distance(a).cmp(&distance(b)).then(cpu(b).total_cmp(&cpu(a))))
 }
 
@@ -44,8 +52,10 @@ pub fn draw_moment(
     past: &RecordedPast,
     (id, at): (DropletId, Timestamp),
 ) {
-    let (theme, time) = (context.theme(), |at| clock_or_day(at, context.now, &context.options.zone));
-    let (lane, sample) = (past.replay.lane(id), sample_near(past, at, Some(id)).map(|(_, sample)| sample));
+    let (theme, time) =
+        (context.theme(), |at| clock_or_day(at, context.now, &context.options.zone));
+    let (lane, sample) =
+        (past.replay.lane(id), sample_near(past, at, Some(id)).map(|(_, sample)| sample));
     let name = lane.map_or_else(|| id.to_string(), |lane| lane.droplet.name.clone());
     let at = sample.and_then(|sample| Timestamp::from_second(sample.second).ok()).unwrap_or(at);
     let version = lane.and_then(|lane| lane.droplet.version.clone());
@@ -54,13 +64,19 @@ pub fn draw_moment(
         .title(note(Span::styled(gone.or(version).unwrap_or_default(), theme.label)));
     let inner = block.inner(area);
     let words = past.final_logs(id);
-    let most = if words.is_some() { MAX_PROGRAMS.min(usize::from(inner.height) / 4) } else { usize::MAX };
-    let mut lines = sample.map(|sample| programs(context, past, (id, sample), most)).unwrap_or_default();
+    let most =
+        if words.is_some() { MAX_PROGRAMS.min(usize::from(inner.height) / 4) } else { usize::MAX };
+    let mut lines =
+        sample.map(|sample| programs(context, past, (id, sample), most)).unwrap_or_default();
     if let Some(words) = words {
         lines.extend((!lines.is_empty() && inner.height > 12).then(Line::default));
         lines.push(Line::styled("FINAL LOGS", theme.label));
-        let rest = last_lines(words, usize::from(inner.height).saturating_sub(lines.len()), context);
-        lines.extend(rest.into_iter().map(|line| Line::styled(fit(&line.to_string(), inner.width.into()), line.style)));
+        let rest =
+            last_lines(words, usize::from(inner.height).saturating_sub(lines.len()), context);
+        lines.extend(
+            rest.into_iter()
+                .map(|line| Line::styled(fit(&line.to_string(), inner.width.into()), line.style)),
+        );
     }
     frame.render_widget(Paragraph::new(lines).block(block), area);
 }
@@ -78,8 +94,10 @@ fn programs(
         .iter()
         .filter(|batch| batch.second.abs_diff(sample.second) <= NEAR_S)
         .flat_map(|batch| &batch.updates);
-    let others: Vec<&LiveSample> = near.filter(|it| it.member.droplet.id != id).flat_map(|it| &it.samples).collect();
-    let row = |name: &str, cpu: &str, memory: &str| format!("{:<15} {cpu:>4} {memory:>8}", fit(name, 15));
+    let others: Vec<&LiveSample> =
+        near.filter(|it| it.member.droplet.id != id).flat_map(|it| &it.samples).collect();
+    let row =
+        |name: &str, cpu: &str, memory: &str| format!("{:<15} {cpu:>4} {memory:>8}", fit(name, 15));
     let line = |program: &ProgramUsage| {
         let memory = format_bytes(f64::from(program.memory_kib) * 1024.0);
         let text = row(
@@ -87,10 +105,15 @@ fn programs(
             &format!("{:.0}%", program.cpu_percent),
             if program.memory_kib > 0 { &memory } else { "" },
         );
-        let is_alone =
-            || !others.is_empty() && !others.iter().flat_map(|it| it.programs()).any(|it| it.name == program.name);
+        let is_alone = || {
+            !others.is_empty()
+                && !others.iter().flat_map(|it| it.programs()).any(|it| it.name == program.name)
+        };
         if program.cpu_percent >= NOTABLE_PERCENT && is_alone() {
-            Line::from(vec![Span::styled(text, theme.warning), Span::styled("  only here", theme.label)])
+            Line::from(vec![
+                Span::styled(text, theme.warning),
+                Span::styled("  only here", theme.label),
+            ])
         } else {
             text.into()
         }
@@ -102,13 +125,20 @@ fn programs(
 /// Returns the end of the final logs. If that has no error, the last errors come before it.
 pub fn last_lines(words: &LastWords, rows: usize, context: &Context) -> Vec<Line<'static>> {
     let theme = context.theme();
-    let all: Vec<(&str, Severity)> = words.lines().map(|line| (line, Severity::of_text(line))).collect();
-    let problem =
-        words.problem.as_ref().map(|why| Line::styled(format!("The log cannot be read: {why}"), theme.warning));
+    let all: Vec<(&str, Severity)> =
+        words.lines().map(|line| (line, Severity::of_text(line))).collect();
+    let problem = words
+        .problem
+        .as_ref()
+        .map(|why| Line::styled(format!("The log cannot be read: {why}"), theme.warning));
     let rows = rows.saturating_sub(problem.iter().count());
     let mut places: Vec<usize> = (0..all.len()).rev().collect();
-    let errors: Vec<usize> =
-        places.iter().copied().filter(|place| all[*place].1 == Severity::Error).take(rows.div_ceil(2)).collect();
+    let errors: Vec<usize> = places
+        .iter()
+        .copied()
+        .filter(|place| all[*place].1 == Severity::Error)
+        .take(rows.div_ceil(2))
+        .collect();
     places.stable_sort_by_key(|place| !errors.contains(place));
     places.truncate(rows);
     places.sort_unstable();
@@ -127,7 +157,11 @@ pub fn last_lines(words: &LastWords, rows: usize, context: &Context) -> Vec<Line
 fn without_prefix(line: &str, host: &str) -> String {
     let short = || {
         let (time, rest) = line.split_once(' ')?;
-        Some(format!("{} {}", time.split_once('T')?.1.get(..8)?, rest.strip_prefix(host)?.strip_prefix(' ')?))
+        Some(format!(
+            "{} {}",
+            time.split_once('T')?.1.get(..8)?,
+            rest.strip_prefix(host)?.strip_prefix(' ')?
+        ))
     };
     short().unwrap_or_else(|| line.to_owned())
 }

@@ -1,5 +1,5 @@
-//! The period that charts show, divided into columns. Columns are aligned to the clock, so that a chart only moves when a
-//! column has passed.
+//! The period that charts show, divided into columns. Columns are aligned to the clock, so that a
+//! chart only moves when a column has passed.
 
 use std::time::Duration;
 
@@ -32,24 +32,32 @@ pub struct Period {
 }
 
 impl Period {
-    /// Returns the selected range before the last refresh, or a shorter one as long as the history fills only a part of it.
+    /// Returns the selected range before the last refresh, or a shorter one as long as the history
+    /// fills only a part of it.
     pub fn new(context: &Context) -> Self {
         let (history, selected) = (&context.cluster.history, context.settings.range);
-        let seen_at = context.cluster.observation.as_ref().map_or(context.now, |observation| observation.at);
+        let seen_at =
+            context.cluster.observation.as_ref().map_or(context.now, |observation| observation.at);
         // Charts only move when there is a new sample. Each move is sent over the network.
-        let newest = history.cluster.values().filter_map(Series::last).map(|sample| sample.at).max();
+        let newest =
+            history.cluster.values().filter_map(Series::last).map(|sample| sample.at).max();
         let end = newest.filter(|at| elapsed(*at, seen_at) < MAX_DELAY).unwrap_or(seen_at);
         let all = history.cluster.values().chain([&history.serving]);
         let first = all.filter_map(|series| series.samples().first()).map(|sample| sample.at).min();
         // Steps, because a period that grows with each sample would move the whole chart.
-        let fits = |first| STEPS.map(Duration::from_secs).into_iter().find(|step| *step >= elapsed(first, end));
+        let fits = |first| {
+            STEPS.map(Duration::from_secs).into_iter().find(|step| *step >= elapsed(first, end))
+        };
         Self { end, range: first.and_then(fits).unwrap_or(selected).min(selected) }
     }
 
     /// Returns a shorter period in which the time since `start` takes about a third.
     #[must_use]
     pub fn closer_to(self, start: Timestamp) -> Self {
-        let step = STEPS.map(Duration::from_secs).into_iter().find(|step| *step >= elapsed(start, self.end) * 3);
+        let step = STEPS
+            .map(Duration::from_secs)
+            .into_iter()
+            .find(|step| *step >= elapsed(start, self.end) * 3);
         Self { range: step.unwrap_or(self.range).min(self.range), ..self }
     }
 
@@ -61,7 +69,8 @@ impl Period {
     /// Returns the column of a moment. What happened since the newest sample is in the last column.
     pub fn column_of(self, at: Timestamp, columns: usize) -> Option<usize> {
         let length = self.column_ms(columns);
-        let back = self.end.as_millisecond().div_euclid(length) - at.as_millisecond().div_euclid(length);
+        let back =
+            self.end.as_millisecond().div_euclid(length) - at.as_millisecond().div_euclid(length);
         columns.checked_sub(usize::try_from(back.max(0)).ok()? + 1)
     }
 
@@ -77,7 +86,11 @@ impl Period {
         const MINUTES: [i64; 13] = [1, 2, 5, 10, 15, 30, 60, 120, 240, 480, 720, 1440, 2880];
         let range = i64::try_from(self.range.as_secs()).unwrap_or(i64::MAX);
         let most = i64::try_from(count.max(1)).unwrap_or(i64::MAX);
-        let step = MINUTES.into_iter().map(|minutes| minutes * 60).find(|step| range / step < most).unwrap_or(range);
+        let step = MINUTES
+            .into_iter()
+            .map(|minutes| minutes * 60)
+            .find(|step| range / step < most)
+            .unwrap_or(range);
         // Round times of day, not of UTC.
         let offset = i64::from(zone.to_offset(self.end).seconds());
         let last = (self.end.as_second() + offset).div_euclid(step) * step - offset;
@@ -85,16 +98,18 @@ impl Period {
         ticks.filter_map(|second| Timestamp::from_second(second).ok()).collect()
     }
 
-    /// Returns the busiest value in each column, so that no peak is lost. Straight lines join the samples, and missing samples leave a
-    /// gap.
+    /// Returns the busiest value in each column, so that no peak is lost. Straight lines join the
+    /// samples, and missing samples leave a gap.
     pub fn values(self, series: &Series, columns: usize, busy: Busy) -> Vec<Option<f64>> {
         self.measured(series, columns, busy, |before, after, at| {
-            let share = (at - before.at.as_millisecond()) as f64 / distance_ms(&[before, after]) as f64;
+            let share =
+                (at - before.at.as_millisecond()) as f64 / distance_ms(&[before, after]) as f64;
             before.value + (after.value - before.value) * share
         })
     }
 
-    /// Like [`Self::values`], but only with values that were measured: a sample is valid until the next one.
+    /// Like [`Self::values`], but only with values that were measured: a sample is valid until the
+    /// next one.
     pub fn peaks(self, series: &Series, columns: usize, busy: Busy) -> Vec<Option<f64>> {
         self.measured(series, columns, busy, |before, _, _| before.value)
     }
@@ -111,12 +126,16 @@ impl Period {
             let before = *past.last()?;
             // Older samples are further apart than newer ones.
             let usual = |near: &[Sample]| near.windows(2).map(distance_ms).min();
-            let usual = usual(last(past, NEIGHBOURS)).max(usual(&future[..future.len().min(NEIGHBOURS)]));
+            let usual =
+                usual(last(past, NEIGHBOURS)).max(usual(&future[..future.len().min(NEIGHBOURS)]));
             let limit = usual.unwrap_or(USUAL_DISTANCE_MS).saturating_mul(MAX_DISTANCE);
             match future.first() {
-                Some(after) => (distance_ms(&[before, *after]) <= limit).then(|| between(before, *after, at)),
+                Some(after) => {
+                    (distance_ms(&[before, *after]) <= limit).then(|| between(before, *after, at))
+                }
                 // The newest samples may only be late.
-                None => (at - before.at.as_millisecond() <= limit.saturating_mul(2)).then_some(before.value),
+                None => (at - before.at.as_millisecond() <= limit.saturating_mul(2))
+                    .then_some(before.value),
             }
         })
     }
@@ -126,8 +145,9 @@ impl Period {
         self.collect(series, columns, f64::max, |past, _, _| Some(past.last()?.value))
     }
 
-    /// Returns a value for each column. `pick` chooses between the samples in a column, and `fill` finds a value for a column
-    /// without any: from the samples before it, those after it, and its start.
+    /// Returns a value for each column. `pick` chooses between the samples in a column, and `fill`
+    /// finds a value for a column without any: from the samples before it, those after it, and its
+    /// start.
     fn collect(
         self,
         series: &Series,
@@ -139,11 +159,13 @@ impl Period {
         let length = self.column_ms(columns);
         let end = self.end.as_millisecond();
         let first = end.div_euclid(length) + 1 - i64::try_from(columns).unwrap_or(0);
-        let mut next = samples.partition_point(|sample| sample.at.as_millisecond() < first.saturating_mul(length));
+        let mut next = samples
+            .partition_point(|sample| sample.at.as_millisecond() < first.saturating_mul(length));
         let value = |column: i64| {
             let start = column.saturating_mul(length);
             let mut value = None;
-            while let Some(sample) = samples.get(next).filter(|s| s.at.as_millisecond() < start.saturating_add(length))
+            while let Some(sample) =
+                samples.get(next).filter(|s| s.at.as_millisecond() < start.saturating_add(length))
             {
                 value = Some(value.map_or(sample.value, |value| pick(value, sample.value)));
                 next += 1;
@@ -158,7 +180,8 @@ fn distance_ms(pair: &[Sample]) -> i64 {
     pair[1].at.as_millisecond() - pair[0].at.as_millisecond()
 }
 
-/// Replaces the last value of a chart by the current one, which is written next to it. Earlier values are peaks.
+/// Replaces the last value of a chart by the current one, which is written next to it. Earlier
+/// values are peaks.
 pub fn end_with(mut values: Vec<Option<f64>>, current: Option<f64>) -> Vec<Option<f64>> {
     if let (Some(last), Some(_)) = (values.last_mut(), current) {
         *last = current;
@@ -185,9 +208,11 @@ mod tests {
 
     #[test]
     fn columns_show_peaks_and_gaps() {
-        let series = series(&[(6_000, 1.0), (6_030, 3.0), (6_060, 4.0), (6_300, 5.0), (6_330, 6.0)]);
+        let series =
+            series(&[(6_000, 1.0), (6_030, 3.0), (6_060, 4.0), (6_300, 5.0), (6_330, 6.0)]);
         let values = period(6_599).values(&series, 10, Busy::High);
-        let expected = [Some(3.0), Some(4.0), None, None, None, Some(6.0), Some(6.0), Some(6.0), None, None];
+        let expected =
+            [Some(3.0), Some(4.0), None, None, None, Some(6.0), Some(6.0), Some(6.0), None, None];
         assert_eq!(values, expected);
         assert_eq!(period(6_599).values(&series, 10, Busy::Low)[0], Some(1.0));
         assert_eq!(
@@ -195,19 +220,36 @@ mod tests {
             [Some(1.0), Some(1.0), Some(3.0)],
             "no smoothing"
         );
-        assert_eq!(period(6_599).counts(&series, 10)[9], Some(6.0), "a count stays until it changes");
+        assert_eq!(
+            period(6_599).counts(&series, 10)[9],
+            Some(6.0),
+            "a count stays until it changes"
+        );
     }
 
     #[test]
     fn a_chart_only_moves_when_a_column_has_passed() {
         let series = series(&[(6_000, 1.0), (6_060, 2.0), (6_120, 3.0)]);
-        assert_eq!(period(6_541).values(&series, 10, Busy::High), period(6_599).values(&series, 10, Busy::High));
-        assert_ne!(period(6_599).values(&series, 10, Busy::High), period(6_600).values(&series, 10, Busy::High));
+        assert_eq!(
+            period(6_541).values(&series, 10, Busy::High),
+            period(6_599).values(&series, 10, Busy::High)
+        );
+        assert_ne!(
+            period(6_599).values(&series, 10, Busy::High),
+            period(6_600).values(&series, 10, Busy::High)
+        );
     }
 
     #[test]
     fn lines_join_samples_even_if_the_older_ones_are_coarser() {
-        let series = series(&[(5_760, 0.0), (6_000, 0.0), (6_240, 4.0), (6_480, 0.0), (6_510, 1.0), (6_540, 2.0)]);
+        let series = series(&[
+            (5_760, 0.0),
+            (6_000, 0.0),
+            (6_240, 4.0),
+            (6_480, 0.0),
+            (6_510, 1.0),
+            (6_540, 2.0),
+        ]);
         let expected = [0.0, 1.0, 2.0, 3.0, 4.0, 3.0, 2.0, 1.0, 1.0, 2.0].map(Some);
         assert_eq!(period(6_599).values(&series, 10, Busy::High), expected);
     }

@@ -10,7 +10,9 @@ use ratatui::widgets::{Row, Table};
 
 use super::{indented, panel};
 use crate::config::column::Column;
-use crate::io::live::{Anomaly, LiveSample, ProgramTotal, ProgramUsage, format_bytes, sum_programs};
+use crate::io::live::{
+    Anomaly, LiveSample, ProgramTotal, ProgramUsage, format_bytes, sum_programs,
+};
 use crate::model::cluster::{DropletId, Metric};
 use crate::tui::view::Context;
 use crate::util::sort::Sort;
@@ -47,8 +49,16 @@ pub fn draw_program_totals(frame: &mut Frame, area: Rect, context: &Context) {
         ])
     };
     let note = incomplete_note(scans().all(|scan| scan.is_complete));
-    let header = ["PROGRAM".into(), "DROPLETS".into(), right("CPU EACH"), right("MEMORY"), right("COUNT"), note];
-    let widths = [NAME_WIDTH, 9, 8, 7, 5].map(Constraint::Length).into_iter().chain([Constraint::Fill(1)]);
+    let header = [
+        "PROGRAM".into(),
+        "DROPLETS".into(),
+        right("CPU EACH"),
+        right("MEMORY"),
+        right("COUNT"),
+        note,
+    ];
+    let widths =
+        [NAME_WIDTH, 9, 8, 7, 5].map(Constraint::Length).into_iter().chain([Constraint::Fill(1)]);
     if all > 0 {
         let table = Table::new(totals.iter().take(area.height.into()).map(row), widths);
         let area = draw_border(frame, area, context);
@@ -56,23 +66,38 @@ pub fn draw_program_totals(frame: &mut Frame, area: Rect, context: &Context) {
     }
 }
 
-pub fn draw_programs(frame: &mut Frame, area: Rect, context: &Context, (id, sample): (DropletId, &LiveSample)) {
+pub fn draw_programs(
+    frame: &mut Frame,
+    area: Rect,
+    context: &Context,
+    (id, sample): (DropletId, &LiveSample),
+) {
     let area = draw_border(frame, area, context);
     let Some(scan) = &sample.scan else {
-        return frame.render_widget(Line::styled("Cannot list the programs", context.theme().label), area);
+        return frame
+            .render_widget(Line::styled("Cannot list the programs", context.theme().label), area);
     };
     let mut programs: Vec<&ProgramUsage> = sample.programs().collect();
     if sorts_by_memory(context) {
         programs.stable_sort_by_key(|program| Reverse(program.memory_kib));
     }
     let row = |program: &&ProgramUsage| {
-        let [memory, count] = sizes(f64::from(program.memory_kib) * 1024.0, program.processes.into());
-        let pid = right(if program.processes > 0 { program.pid.to_string() } else { String::new() });
+        let [memory, count] =
+            sizes(f64::from(program.memory_kib) * 1024.0, program.processes.into());
+        let pid =
+            right(if program.processes > 0 { program.pid.to_string() } else { String::new() });
         let is_odd = context.live.into_iter().flat_map(|live| live.anomalies_of(id)).any(|anomaly| {
             matches!(anomaly, Anomaly::Runaway { program: odd, .. } | Anomaly::LowMemory { largest: odd, .. } if odd.name == program.name)
         });
         let style = if is_odd { context.theme().warning } else { Style::new() };
-        Row::new([program.name.to_string().into(), percent(program.cpu_percent), memory, pid, count]).style(style)
+        Row::new([
+            program.name.to_string().into(),
+            percent(program.cpu_percent),
+            memory,
+            pid,
+            count,
+        ])
+        .style(style)
     };
     let header = [
         "PROGRAM".into(),
@@ -87,7 +112,13 @@ pub fn draw_programs(frame: &mut Frame, area: Rect, context: &Context, (id, samp
         room = room.checked_sub(width + 2)?;
         Some(width)
     });
-    draw(frame, area, context, Row::new(header), Table::new(programs.iter().take(area.height.into()).map(row), widths));
+    draw(
+        frame,
+        area,
+        context,
+        Row::new(header),
+        Table::new(programs.iter().take(area.height.into()).map(row), widths),
+    );
 }
 
 /// Returns the area inside. A low table has no border.
@@ -112,10 +143,13 @@ fn incomplete_note(is_complete: bool) -> Line<'static> {
     if is_complete { "" } else { "some are hidden" }.into()
 }
 
-/// The kernel's threads have no memory of their own, and some CPU time belongs to no visible process.
+/// The kernel's threads have no memory of their own, and some CPU time belongs to no visible
+/// process.
 fn sizes(memory_bytes: f64, processes: u64) -> [Line<'static>; 2] {
-    let texts =
-        [(memory_bytes > 0.0).then(|| format_bytes(memory_bytes)), (processes > 0).then(|| processes.to_string())];
+    let texts = [
+        (memory_bytes > 0.0).then(|| format_bytes(memory_bytes)),
+        (processes > 0).then(|| processes.to_string()),
+    ];
     texts.map(|text| right(text.unwrap_or_default()))
 }
 

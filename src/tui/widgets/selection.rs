@@ -60,7 +60,8 @@ impl RowSelection {
         true
     }
 
-    /// Returns the rows to draw if there is room for this many, and scrolls so that the selected one is among them.
+    /// Returns the rows to draw if there is room for this many, and scrolls so that the selected
+    /// one is among them.
     pub fn visible_rows(&mut self, ids: &[u64], visible: usize) -> Range<usize> {
         self.update(ids);
         self.visible = visible;
@@ -72,11 +73,21 @@ impl RowSelection {
         rows
     }
 
-    /// Returns the visible rows of a list with their indices. Makes them clickable, and draws the scrollbar.
-    pub fn place(&mut self, frame: &mut Frame, area: Rect, context: &Context, ids: &[u64]) -> Vec<(Rect, usize)> {
+    /// Returns the visible rows of a list with their indices. Makes them clickable, and draws the
+    /// scrollbar.
+    pub fn place(
+        &mut self,
+        frame: &mut Frame,
+        area: Rect,
+        context: &Context,
+        ids: &[u64],
+    ) -> Vec<(Rect, usize)> {
         let visible = self.visible_rows(ids, area.height.into());
         scrollbar(frame, context.theme(), area, visible.start, visible.len(), ids.len());
-        area.rows().zip(visible).inspect(|(row, index)| context.target(*row, Target::Row(ids[*index]))).collect()
+        area.rows()
+            .zip(visible)
+            .inspect(|(row, index)| context.target(*row, Target::Row(ids[*index])))
+            .collect()
     }
 
     /// Returns the ids of the rows that were last drawn.

@@ -22,13 +22,19 @@ const FIRST_ROW: usize = 2;
 fn subjects(context: &Context) -> Vec<ChartSubject> {
     let cluster = context.cluster;
     // Only load balancers and pools know how many droplets they had.
-    let has_count = cluster.group.as_ref().is_none_or(|group| group.balancer.is_some() || group.pool().is_some());
+    let has_count = cluster
+        .group
+        .as_ref()
+        .is_none_or(|group| group.balancer.is_some() || group.pool().is_some());
     let mut decisive: Vec<Metric> = cluster.policy.metrics().collect();
     decisive.stable_sort_by_key(|metric| *metric != Metric::Cpu);
     let problems = cluster.findings.iter().filter_map(|finding| finding.kind.metric());
     let needed = decisive.into_iter().chain(problems).map(ChartSubject::Metric);
-    let needed =
-        has_count.then_some(ChartSubject::Droplets).into_iter().chain(needed).chain(ChartSubject::traffic(context));
+    let needed = has_count
+        .then_some(ChartSubject::Droplets)
+        .into_iter()
+        .chain(needed)
+        .chain(ChartSubject::traffic(context));
     let known = |metrics: &'static [Metric]| {
         metrics
             .iter()
@@ -36,9 +42,13 @@ fn subjects(context: &Context) -> Vec<ChartSubject> {
             .filter(|metric| value::series(cluster, *metric, None).is_some())
             .map(ChartSubject::Metric)
     };
-    let all = needed.chain(known(&[Metric::Cpu, Metric::ResponseTime, Metric::Errors])).map(|it| (it, usize::MAX));
+    let all = needed
+        .chain(known(&[Metric::Cpu, Metric::ResponseTime, Metric::Errors]))
+        .map(|it| (it, usize::MAX));
     let mut subjects = Vec::new();
-    for (subject, most) in all.chain(known(&[Metric::Load, Metric::Memory]).map(|it| (it, USUAL_COUNT))) {
+    for (subject, most) in
+        all.chain(known(&[Metric::Load, Metric::Memory]).map(|it| (it, USUAL_COUNT)))
+    {
         if subjects.len() < most && !subjects.contains(&subject) {
             subjects.push(subject);
         }
@@ -57,12 +67,18 @@ pub fn draw_story(frame: &mut Frame, area: Rect, context: &Context) {
     subjects.truncate(first + columns);
     let traffic = ChartSubject::traffic(context);
     subjects.stable_sort_by_key(|it| {
-        (Some(*it) != traffic, *it != ChartSubject::Droplets, *it != ChartSubject::Metric(Metric::Cpu))
+        (
+            Some(*it) != traffic,
+            *it != ChartSubject::Droplets,
+            *it != ChartSubject::Metric(Metric::Cpu),
+        )
     });
     let lower = if has_two_rows { (area.height * 4 / 9).max(MIN_HEIGHT) } else { area.height };
     let rows = Layout::vertical([Constraint::Fill(1), Constraint::Length(lower)]).areas::<2>(area);
-    let (charts, fullest) =
-        (Charts::new(context), context.cluster.observation.as_ref().and_then(|it| it.fullest_disk()));
+    let (charts, fullest) = (
+        Charts::new(context),
+        context.cluster.observation.as_ref().and_then(|it| it.fullest_disk()),
+    );
     for (row, subjects) in rows.into_iter().zip([&subjects[..first], &subjects[first..]]) {
         let places = Layout::horizontal(vec![Constraint::Fill(1); subjects.len()]).split(row);
         for (subject, place) in subjects.iter().zip(places.iter()) {

@@ -29,26 +29,40 @@ impl Value {
         let cluster = context.cluster;
         let reading = match member {
             Some(member) => member.readings.get(&metric).copied(),
-            None => {
-                cluster.observation.as_ref().and_then(|seen| seen.cluster_reading(metric)).map(|(reading, _)| reading)
-            }
+            None => cluster
+                .observation
+                .as_ref()
+                .and_then(|seen| seen.cluster_reading(metric))
+                .map(|(reading, _)| reading),
         };
         // The first samples of a droplet that is starting mean nothing.
         let is_idle = member.is_some_and(|member| member.is_off() || member.is_pending());
         // Disks are read rarely.
-        let reading = reading.filter(|reading| !is_idle && (metric == Metric::Disk || is_recent(reading.at, cluster)));
-        let last =
-            || last_sample(series(cluster, metric, member)?).filter(|last| !is_idle && is_recent(last.at, cluster));
+        let reading = reading.filter(|reading| {
+            !is_idle && (metric == Metric::Disk || is_recent(reading.at, cluster))
+        });
+        let last = || {
+            last_sample(series(cluster, metric, member)?)
+                .filter(|last| !is_idle && is_recent(last.at, cluster))
+        };
         let is_current = stale_for(cluster, context.now).is_none();
-        Self { metric, number: reading.or_else(last).map(|reading| reading.value), is_current, is_live: false }
+        Self {
+            metric,
+            number: reading.or_else(last).map(|reading| reading.value),
+            is_current,
+            is_live: false,
+        }
     }
 
-    /// Returns the live value of a droplet while samples are read. Without a sample, that of the API counts as outdated.
+    /// Returns the live value of a droplet while samples are read. Without a sample, that of the
+    /// API counts as outdated.
     pub fn of_droplet(context: &Context, metric: Metric, member: &Member) -> Self {
         let from_api = || Self::new(context, metric, Some(member));
         let Some((live, gauge)) = context.live.zip(Gauge::of(metric)) else { return from_api() };
         match live.timeline.sample(&member.droplet) {
-            Ok(sample) => Self { metric, number: sample.get(gauge), is_current: true, is_live: true },
+            Ok(sample) => {
+                Self { metric, number: sample.get(gauge), is_current: true, is_live: true }
+            }
             Err(Silence::Gap) => Self { number: None, ..from_api() },
             Err(_) => Self { is_current: false, ..from_api() },
         }
@@ -61,7 +75,10 @@ impl Value {
     /// Returns it with its unit. An outdated value starts with `~`.
     pub fn text(&self) -> String {
         let prefix = if self.is_current { "" } else { "~" };
-        self.number.map_or_else(|| UNKNOWN.to_owned(), |value| format!("{prefix}{}", self.metric.format(value)))
+        self.number.map_or_else(
+            || UNKNOWN.to_owned(),
+            |value| format!("{prefix}{}", self.metric.format(value)),
+        )
     }
 
     /// Returns another number of the same age, unless the value is unknown.
@@ -77,11 +94,16 @@ impl Value {
 
     pub fn span_in(&self, context: &Context, style: Style) -> Span<'static> {
         let text = self.text();
-        if self.is_current { Span::styled(text, style).bold() } else { Span::styled(text, context.theme().label) }
+        if self.is_current {
+            Span::styled(text, style).bold()
+        } else {
+            Span::styled(text, context.theme().label)
+        }
     }
 
     fn style(&self, context: &Context) -> Style {
-        self.number.map_or(context.theme().label, |value| style(context, self.metric, value, self.is_live))
+        self.number
+            .map_or(context.theme().label, |value| style(context, self.metric, value, self.is_live))
     }
 }
 
@@ -89,12 +111,18 @@ impl Value {
 pub fn style(context: &Context, metric: Metric, value: f64, is_live: bool) -> Style {
     match Gauge::of(metric).filter(|_| is_live && metric != Metric::Disk) {
         Some(gauge) => gauge_style(context.theme(), gauge, value),
-        None => context.theme().zone(MetricLimits::new(metric, &context.cluster.policy).zone(value)),
+        None => {
+            context.theme().zone(MetricLimits::new(metric, &context.cluster.policy).zone(value))
+        }
     }
 }
 
 /// Returns the history of a metric for the cluster, or for one of its droplets.
-pub fn series<'a>(cluster: &'a ClusterState, metric: Metric, member: Option<&Member>) -> Option<&'a Series> {
+pub fn series<'a>(
+    cluster: &'a ClusterState,
+    metric: Metric,
+    member: Option<&Member>,
+) -> Option<&'a Series> {
     match member {
         Some(member) => cluster.history.droplets.get(&member.droplet.id)?.get(&metric),
         None => cluster.history.cluster.get(&metric),
@@ -109,8 +137,12 @@ pub fn serving_at(cluster: &ClusterState, at: Timestamp) -> Option<f64> {
 
 /// Returns the history of a metric that is kept per droplet, for all droplets together.
 pub fn total(cluster: &ClusterState, metric: Metric) -> Series {
-    let total = |sample: &Sample| Some(Sample { value: sample.value * serving_at(cluster, sample.at)?, ..*sample });
-    Series::new(series(cluster, metric, None).into_iter().flat_map(Series::samples).filter_map(total))
+    let total = |sample: &Sample| {
+        Some(Sample { value: sample.value * serving_at(cluster, sample.at)?, ..*sample })
+    };
+    Series::new(
+        series(cluster, metric, None).into_iter().flat_map(Series::samples).filter_map(total),
+    )
 }
 
 /// Returns the mean of the current values of some droplets.
@@ -129,5 +161,8 @@ fn last_sample(series: &Series) -> Option<Reading> {
 }
 
 fn is_recent(at: Timestamp, cluster: &ClusterState) -> bool {
-    cluster.observation.as_ref().is_some_and(|seen| elapsed(at, seen.at) <= cluster.policy.stale_after)
+    cluster
+        .observation
+        .as_ref()
+        .is_some_and(|seen| elapsed(at, seen.at) <= cluster.policy.stale_after)
 }

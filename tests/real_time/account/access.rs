@@ -12,7 +12,10 @@ use crate::simulated_api::{Api, scenario};
 /// Returns the exit code and all output.
 pub fn run(command: &mut Command) -> (i32, String) {
     let output = command.output().unwrap();
-    (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    (
+        output.status.code().unwrap(),
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+    )
 }
 
 pub fn doctor(url: &str) -> (i32, String) {
@@ -71,16 +74,26 @@ fn rules_that_name_only_the_base_droplet_are_found_without_failing() {
         ("all-ipv6", json!({ "addresses": ["::/0"] }), false),
         ("strangers", json!({ "droplet_ids": [7], "addresses": ["192.0.2.8"] }), false),
     ];
-    let firewalls = cases.iter().zip(1..).map(|((name, peers, _), droplet)| firewall(name, droplet, "5432", peers));
+    let firewalls = cases
+        .iter()
+        .zip(1..)
+        .map(|((name, peers, _), droplet)| firewall(name, droplet, "5432", peers));
 
     let (code, text) = doctor(&with_firewalls(&api, firewalls.collect()).address);
     assert_eq!(code, 0, "{text}");
     for (name, _, is_found) in cases {
         for traffic in ["5432/tcp from base", "icmp to base"] {
-            assert_eq!(text.contains(&format!("{name:?} allows {traffic}")), is_found, "{name}: {text}");
+            assert_eq!(
+                text.contains(&format!("{name:?} allows {traffic}")),
+                is_found,
+                "{name}: {text}"
+            );
         }
     }
-    assert!(text.contains("add-rules id --inbound-rules protocol:tcp,ports:5432,tag:web`"), "{text}");
+    assert!(
+        text.contains("add-rules id --inbound-rules protocol:tcp,ports:5432,tag:web`"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -101,9 +114,13 @@ fn an_allow_list_and_a_database_that_name_the_reserved_ip_are_notes() {
     let api = Api::new(0, 0.25);
     let base = api.id("base");
     let server = extended(&api, move |path, body| match path.split('?').next().unwrap() {
-        "reserved_ips" => *body = json!({ "reserved_ips": [{ "ip": "192.0.2.7", "droplet": { "id": base } }] }),
+        "reserved_ips" => {
+            *body = json!({ "reserved_ips": [{ "ip": "192.0.2.7", "droplet": { "id": base } }] })
+        }
         "databases" => *body = json!({ "databases": [{ "id": "d1", "name": "shop" }] }),
-        "databases/d1/firewall" => *body = json!({ "rules": [{ "type": "ip_addr", "value": "192.0.2.7" }] }),
+        "databases/d1/firewall" => {
+            *body = json!({ "rules": [{ "type": "ip_addr", "value": "192.0.2.7" }] })
+        }
         "load_balancers" => {
             for balancer in items(body, "load_balancers") {
                 balancer["firewall"] = json!({ "allow": ["ip:192.0.2.7"] });
@@ -112,13 +129,17 @@ fn an_allow_list_and_a_database_that_name_the_reserved_ip_are_notes() {
         _ => {}
     });
     let (code, text) = doctor(&server.address);
-    assert!(code == 0 && text.contains("admits base as 192.0.2.7") && text.contains("shop trusts base"), "{text}");
+    assert!(
+        code == 0 && text.contains("admits base as 192.0.2.7") && text.contains("shop trusts base"),
+        "{text}"
+    );
 }
 
 #[test]
 fn the_token_of_the_guide_gets_one_note_about_what_it_cannot_read() {
     let mut limited = scenario(0, 0.25);
-    limited.account.scopes = Some(dropscale::doctor::SCOPES.split_whitespace().map(str::to_owned).collect());
+    limited.account.scopes =
+        Some(dropscale::doctor::SCOPES.split_whitespace().map(str::to_owned).collect());
     let (code, text) = doctor(&Api::of(&limited).url);
     assert_eq!(code, 0, "{text}");
     assert!(text.contains("may not read them: firewalls, managed databases, volumes\n"), "{text}");
@@ -130,12 +151,16 @@ fn a_failed_read_is_a_note_that_quotes_no_password() {
     let api = Api::new(0, 0.25);
     for status in [200, 400] {
         let url = api.url.clone();
-        let server = Server::start(move |asked, _| match asked.line.split_once("/v2/").unwrap().1.split('?').next() {
-            Some("databases") => ok(status, br#"{"databases":[{"connection":{"password":"hunter2""#),
-            Some("firewalls" | "account" | "sizes") => ok(status, b"garbage"),
-            _ => {
-                let (status, headers, body) = forward(url.trim_start_matches("http://"), asked);
-                with_headers(status, &headers, body.as_bytes())
+        let server = Server::start(move |asked, _| {
+            match asked.line.split_once("/v2/").unwrap().1.split('?').next() {
+                Some("databases") => {
+                    ok(status, br#"{"databases":[{"connection":{"password":"hunter2""#)
+                }
+                Some("firewalls" | "account" | "sizes") => ok(status, b"garbage"),
+                _ => {
+                    let (status, headers, body) = forward(url.trim_start_matches("http://"), asked);
+                    with_headers(status, &headers, body.as_bytes())
+                }
             }
         });
         let (code, text) = doctor(&server.address);

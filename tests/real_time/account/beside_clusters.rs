@@ -1,4 +1,5 @@
-//! The account once a cluster is configured, earlier months, and the requests that looking leaves to others.
+//! The account once a cluster is configured, earlier months, and the requests that looking leaves
+//! to others.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,22 +11,29 @@ use crate::release::site::{NAMES, Site};
 use crate::rewritten_api::{items, rewritten};
 use crate::simulated_api::{Api, ManualClock, SkippingClock, scenario};
 
-const SHOP: &str = "[clusters.shop]\ntag = 'shop'\nbase_droplet = '3164001'\nsnapshot = 'shop-snapshot'\n\
-                    clone_prefix = 'shop'\nload_balancer = 'shop-lb'\n";
+const SHOP: &str = "[clusters.shop]\ntag = 'shop'\nbase_droplet = '3164001'\nsnapshot = \
+                    'shop-snapshot'\nclone_prefix = 'shop'\nload_balancer = 'shop-lb'\n";
 
 fn account(clock: Arc<dyn dropscale::cloud::Clock>) -> Site {
     let mut scenario = Scenario::named("account").unwrap();
     scenario.metrics.past = Duration::ZERO;
-    Site { api: Api::serve(SharedWorld::new(&scenario, 1, clock).unwrap()), home: tempfile::tempdir().unwrap() }
+    Site {
+        api: Api::serve(SharedWorld::new(&scenario, 1, clock).unwrap()),
+        home: tempfile::tempdir().unwrap(),
+    }
 }
 
 #[test]
 fn all_shows_what_is_shown_without_a_configuration() {
     let site = account(ManualClock::starting_at(1_780_000_000));
     let advice = " No cluster is configured: `dropscale init` sets one up.";
-    let before = ["status -o text", "cost -o text"].map(|line| site.run(line, 0).text.replace(advice, ""));
+    let before =
+        ["status -o text", "cost -o text"].map(|line| site.run(line, 0).text.replace(advice, ""));
     site.configure(SHOP);
-    assert_eq!(["status --all -o text", "cost --all -o text"].map(|line| site.run(line, 0).text), before);
+    assert_eq!(
+        ["status --all -o text", "cost --all -o text"].map(|line| site.run(line, 0).text),
+        before
+    );
     site.run("cost --all --cluster worker -o text", 0).says("2 droplets");
     for line in ["run SHOP --yes --dry-run -- uptime", "logs Shop"] {
         site.run(line, 2).says("is a cluster of the configuration");
@@ -52,7 +60,10 @@ fn an_earlier_month_comes_from_its_invoice() {
         (&json!("2026-05-01"), &json!(true), &bill["forecast"])
     );
     assert!(bill["deleted_droplets"]["so_far"].as_f64().unwrap() > 0.0, "{bill}");
-    assert!((bill["so_far"].as_f64().unwrap() - bill["invoice"].as_f64().unwrap()).abs() < 0.011, "{bill}");
+    assert!(
+        (bill["so_far"].as_f64().unwrap() - bill["invoice"].as_f64().unwrap()).abs() < 0.011,
+        "{bill}"
+    );
     site.run("cost --all --month may -o text", 0).says("May 2026").says("The whole invoice");
     site.run("cost --month 2026-06 -o text", 0).says("end of the month");
     site.run("cost --month 2026-07", 2).says("has not started yet");
@@ -70,7 +81,10 @@ fn looking_again_and_again_leaves_requests_for_a_login() {
         has_metrics
     };
     assert_eq!([(); 6].map(|()| has_metrics()), [true, true, false, false, false, false]);
-    assert!(!site.run("ssh db --dry-run", 0).text.contains("Waiting") && site.api.requests().len() < 200);
+    assert!(
+        !site.run("ssh db --dry-run", 0).text.contains("Waiting")
+            && site.api.requests().len() < 200
+    );
     clock.skip(Duration::from_secs(70));
     assert!(has_metrics() && site.home.path().read_dir().unwrap().next().is_none());
 }
@@ -78,9 +92,10 @@ fn looking_again_and_again_leaves_requests_for_a_login() {
 #[test]
 fn a_forecast_with_short_steps_needs_few_requests() {
     let site = Site::unconfigured(scenario(1, 0.4));
-    site.configure(
-        &NAMES.replace("scale_up = { load = 90.0 }", "forecast = 'full'\ntarget.cpu = 60\ntiming.metrics_step = '2s'"),
-    );
+    site.configure(&NAMES.replace(
+        "scale_up = { load = 90.0 }",
+        "forecast = 'full'\ntarget.cpu = 60\ntiming.metrics_step = '2s'",
+    ));
     site.run("status", 0);
     assert!(site.api.requests().len() < 100, "{}", site.api.requests().len());
 }
@@ -100,19 +115,26 @@ fn init_explains_what_a_global_load_balancer_needs() {
             .says("a regional load balancer");
     }
     site.run("init --yes --load-balancer lb", 2).says("is a global load balancer");
-    site.run("init --dry-run --load-balancer regional", 0).says("connect it to the cluster's regional load balancer");
+    site.run("init --dry-run --load-balancer regional", 0)
+        .says("connect it to the cluster's regional load balancer");
     assert!(site.api.is_unchanged());
 }
 
 #[test]
 fn a_pause_until_a_days_midnight_includes_that_day() {
     let site = Site {
-        api: Api::serve(SharedWorld::new(&scenario(1, 0.2), 1, ManualClock::starting_at(1_780_000_000)).unwrap()),
+        api: Api::serve(
+            SharedWorld::new(&scenario(1, 0.2), 1, ManualClock::starting_at(1_780_000_000))
+                .unwrap(),
+        ),
         home: tempfile::tempdir().unwrap(),
     };
     site.configure(&format!("{NAMES}timing.lock_settle = '10ms'\n"));
     let output = site.command("pause").arg("Friday midnight UTC+1").output().unwrap();
-    assert!(String::from_utf8_lossy(&output.stderr).contains("was read as the end of that day"), "{output:?}");
+    assert!(
+        String::from_utf8_lossy(&output.stderr).contains("was read as the end of that day"),
+        "{output:?}"
+    );
     // 2026-05-29T23:00:00Z
     assert_eq!(site.api.tags("base", "dropscale:pause:"), ["dropscale:pause:web:1780095600"]);
 }

@@ -34,8 +34,12 @@ impl Stranger {
 
     fn run(&self, arguments: &str) -> (i32, String) {
         let arguments: Vec<&str> = arguments.split(' ').collect();
-        let output = self.command(&arguments).env("DIGITALOCEAN_ACCESS_TOKEN", "secret").output().unwrap();
-        (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+        let output =
+            self.command(&arguments).env("DIGITALOCEAN_ACCESS_TOKEN", "secret").output().unwrap();
+        (
+            output.status.code().unwrap(),
+            String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+        )
     }
 
     fn document(&self, arguments: &str) -> Value {
@@ -61,7 +65,9 @@ fn a_token_is_enough_and_nothing_is_changed_or_written() {
     assert_eq!(pty.wait_for_end(), 0);
     pty.assert_restored();
     stranger.in_terminal(&["--cluster", "pool"]).expect("The pool scaled from 2 to 3 droplets");
-    assert!(stranger.api.is_unchanged() && stranger.home.path().read_dir().unwrap().next().is_none());
+    assert!(
+        stranger.api.is_unchanged() && stranger.home.path().read_dir().unwrap().next().is_none()
+    );
 }
 
 #[test]
@@ -69,10 +75,14 @@ fn without_a_token_the_message_offers_the_demo_and_names_the_scopes() {
     let output = Stranger::new(&[]).command(&["-o", "text"]).output().unwrap();
     let message = String::from_utf8(output.stderr).unwrap();
     assert!(
-        output.status.code() == Some(2) && SCOPES.iter().chain(&["dropscale demo"]).all(|it| message.contains(it)),
+        output.status.code() == Some(2)
+            && SCOPES.iter().chain(&["dropscale demo"]).all(|it| message.contains(it)),
         "{message}"
     );
-    assert!(message.lines().count() <= 5 && message.lines().all(|line| line.len() < 90), "{message}");
+    assert!(
+        message.lines().count() <= 5 && message.lines().all(|line| line.len() < 90),
+        "{message}"
+    );
 }
 
 #[test]
@@ -80,16 +90,24 @@ fn status_and_cost_cover_the_account() {
     let stranger = Stranger::new(&SCOPES);
     let (status, count) = (stranger.document("status"), stranger.api.droplets().len());
     let groups = status["groups"].as_array().unwrap();
-    assert_eq!(groups.iter().map(|group| group["droplets"].as_array().unwrap().len()).sum::<usize>(), count);
-    assert_eq!((&status["dropletCount"], &groups[0]["droplets"][0]["health"]), (&json!(count), &json!("healthy")));
+    assert_eq!(
+        groups.iter().map(|group| group["droplets"].as_array().unwrap().len()).sum::<usize>(),
+        count
+    );
+    assert_eq!(
+        (&status["dropletCount"], &groups[0]["droplets"][0]["health"]),
+        (&json!(count), &json!("healthy"))
+    );
     let (_, text) = stranger.run("status -o text");
     assert!(
-        text.contains("worker-2 is 94% full") && text.contains(&format!("The account has {count} droplets")),
+        text.contains("worker-2 is 94% full")
+            && text.contains(&format!("The account has {count} droplets")),
         "{text}"
     );
     let forecast = |arguments: &str| stranger.document(arguments)["forecast"].as_f64().unwrap();
-    let of_groups =
-        groups.iter().map(|group| forecast(&format!("cost --cluster {}", group["group"].as_str().unwrap())));
+    let of_groups = groups
+        .iter()
+        .map(|group| forecast(&format!("cost --cluster {}", group["group"].as_str().unwrap())));
     assert!((forecast("cost") - of_groups.sum::<f64>()).abs() < 0.1);
     assert!(stranger.api.is_unchanged());
 }
@@ -97,13 +115,19 @@ fn status_and_cost_cover_the_account() {
 #[test]
 fn a_droplet_or_a_group_is_named_by_an_argument() {
     let stranger = Stranger::new(&SCOPES);
-    let count = |arguments: &str, key: &str| stranger.document(arguments)[key].as_array().unwrap().len();
-    assert_eq!([count("hosts db --format json", "hosts"), count("hosts shop-lb --format json", "hosts")], [1, 6]);
+    let count =
+        |arguments: &str, key: &str| stranger.document(arguments)[key].as_array().unwrap().len();
+    assert_eq!(
+        [count("hosts db --format json", "hosts"), count("hosts shop-lb --format json", "hosts")],
+        [1, 6]
+    );
     assert_eq!(count("run --dry-run --on db,bastion -- true", "droplets"), 2);
     assert_eq!(count("status --cluster db", "droplets"), 1);
     assert!(stranger.run("ssh db --dry-run -o text").1.starts_with("ssh "));
     assert!(stranger.run("ssh db --dry-run -o text --cluster shop-lb").1.starts_with("ssh "));
-    for arguments in ["run db -- true", "run --cluster shop-lb -- true", "run db --yes --read-only -- true"] {
+    for arguments in
+        ["run db -- true", "run --cluster shop-lb -- true", "run db --yes --read-only -- true"]
+    {
         assert_eq!(stranger.run(arguments).0, 3, "{arguments}");
     }
 }
@@ -132,13 +156,18 @@ fn a_group_has_a_status_a_cost_and_a_backtest() {
     assert!(status["droplets"][5]["metrics"]["cpu"]["value"].is_number());
     let (code, text) = stranger.run("status --cluster worker -o text");
     assert!(
-        code == 0 && text.contains("worker-2 is 94% full") && !text.contains("snapshot") && !text.contains("base"),
+        code == 0
+            && text.contains("worker-2 is 94% full")
+            && !text.contains("snapshot")
+            && !text.contains("base"),
         "{text}"
     );
     assert_eq!(stranger.document("cost --cluster others")["is_complete"], false);
     let results = stranger.document("backtest --cluster shop-lb --days 1")["results"].clone();
     assert!(
-        results[0]["outcome"]["monthly_cost"].as_f64().is_some_and(|cost| (48.0..200.0).contains(&cost)),
+        results[0]["outcome"]["monthly_cost"]
+            .as_f64()
+            .is_some_and(|cost| (48.0..200.0).contains(&cost)),
         "{results}"
     );
     for (arguments, message) in [
@@ -185,7 +214,12 @@ fn a_group_has_shells_logs_and_live_values() {
 /// A cluster, and beside it `db`, two droplets named `twin`, and another `web001`.
 fn fleet_with_neighbours() -> Fleet {
     let mut scenario = crate::simulated_api::scenario(1, 0.25);
-    let neighbour = Scenario::named("account").unwrap().droplets.into_iter().find(|it| it.name == "db").unwrap();
+    let neighbour = Scenario::named("account")
+        .unwrap()
+        .droplets
+        .into_iter()
+        .find(|it| it.name == "db")
+        .unwrap();
     for name in ["db", "twin", "twin", "web001"] {
         scenario.droplets.push(neighbour.clone());
         name.clone_into(&mut scenario.droplets.last_mut().unwrap().name);
@@ -200,7 +234,10 @@ fn with_a_configuration_names_reach_the_account_and_on_stays_in_the_cluster() {
     fleet.write("db/app.log", "hello\n");
     assert!(fleet.run(&["logs", "db", "--file", "~/app.log"]).1.contains("db app.log: hello"));
     assert_eq!(fleet.run(&["top", "db", "-o", "json"]).1.matches("\"error\": null").count(), 1);
-    assert_eq!(fleet.run(&["run", "db", "--yes", "--", "echo $DROPLET"]), (0, "db: db\n".to_owned(), String::new()));
+    assert_eq!(
+        fleet.run(&["run", "db", "--yes", "--", "echo $DROPLET"]),
+        (0, "db: db\n".to_owned(), String::new())
+    );
     let address = |arguments: &[&str]| fleet.run(arguments).1.lines().last().unwrap().to_owned();
     assert_eq!(address(&["hosts", "web001"]), address(&["hosts"]));
     for (arguments, code, message) in [

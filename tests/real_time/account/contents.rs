@@ -34,7 +34,10 @@ impl OddAccount {
 
     fn run(&self, arguments: &str) -> (i32, String) {
         let output = self.command(arguments).args(["-o", "text"]).output().unwrap();
-        (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+        (
+            output.status.code().unwrap(),
+            String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+        )
     }
 
     fn page(&self) -> Pty {
@@ -52,28 +55,37 @@ const INIT: &str = "init --droplet base --yes --dry-run";
 fn an_empty_list_may_lack_its_key() {
     for is_null in [false, true] {
         let account = OddAccount::new(move |_, body| {
-            for key in ["snapshots", "autoscale_pools", "firewalls", "invoice_items", "actions", "images"] {
+            for key in
+                ["snapshots", "autoscale_pools", "firewalls", "invoice_items", "actions", "images"]
+            {
                 if body.get(key).is_some() {
                     *body = json!({ "links": {}, "meta": { "total": 0 } });
-                    body.as_object_mut().unwrap().extend(is_null.then(|| (key.to_owned(), Value::Null)));
+                    body.as_object_mut()
+                        .unwrap()
+                        .extend(is_null.then(|| (key.to_owned(), Value::Null)));
                 }
             }
         });
         let (code, text) = account.run(INIT);
         assert_eq!(code, 0, "{text}");
         for command in ["cost", "history"] {
-            let output = program(account.home.path(), &account.server.address, &[command]).output().unwrap();
+            let output =
+                program(account.home.path(), &account.server.address, &[command]).output().unwrap();
             assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
         }
     }
     let cut = OddAccount::new(|_, body| remove(body, "snapshots"));
     let (code, text) = cut.run(INIT);
-    assert!(code == 1 && text.contains("it has no list of snapshots") && cut.api.is_unchanged(), "{text}");
+    assert!(
+        code == 1 && text.contains("it has no list of snapshots") && cut.api.is_unchanged(),
+        "{text}"
+    );
 }
 
 fn gpu_droplet() -> Value {
     let mut gpu = crate::cloud::calls::droplet(77);
-    (gpu["name"], gpu["tags"], gpu["size_slug"]) = (json!("trainer"), json!(["ml"]), json!("gpu-h100x8-640gb"));
+    (gpu["name"], gpu["tags"], gpu["size_slug"]) =
+        (json!("trainer"), json!(["ml"]), json!("gpu-h100x8-640gb"));
     gpu["size"] = json!({ "price_hourly": 23.92, "price_monthly": 17796.48 });
     gpu
 }
@@ -111,9 +123,14 @@ fn gpu_droplets_that_cannot_be_listed_are_named_and_stop_nothing() {
 
 #[test]
 fn without_tags_watching_goes_on_and_scaling_refuses() {
-    for (without, message) in [(2, "the token lacks the scope tag:read"), (1, "need the scope tag:read")] {
+    for (without, message) in
+        [(2, "the token lacks the scope tag:read"), (1, "need the scope tag:read")]
+    {
         let account = OddAccount::new(move |_, body| {
-            items(body, "droplets").into_iter().take(without).for_each(|droplet| remove(droplet, "tags"));
+            items(body, "droplets")
+                .into_iter()
+                .take(without)
+                .for_each(|droplet| remove(droplet, "tags"));
         });
         let mut page = account.page();
         page.expect("2 droplets in nyc3");
@@ -131,7 +148,10 @@ fn without_tags_watching_goes_on_and_scaling_refuses() {
 #[test]
 fn an_unreadable_droplet_is_named_and_hides_no_other() {
     let account = OddAccount::new(|_, body| {
-        items(body, "droplets").into_iter().take(1).for_each(|droplet| droplet["region"] = Value::Null);
+        items(body, "droplets")
+            .into_iter()
+            .take(1)
+            .for_each(|droplet| droplet["region"] = Value::Null);
     });
     let mut page = account.page();
     page.expect("1 droplet in nyc3");
@@ -201,7 +221,10 @@ fn bill(created_at: Value, invoice: Value) -> Value {
 #[test]
 fn a_load_balancer_costs_from_its_creation() {
     let new = bill(json!(jiff::Timestamp::now() - std::time::Duration::from_secs(60)), json!([]));
-    assert!(new["load_balancer"]["so_far"].as_f64().unwrap() < 0.01 && new["is_complete"] == true, "{new}");
+    assert!(
+        new["load_balancer"]["so_far"].as_f64().unwrap() < 0.01 && new["is_complete"] == true,
+        "{new}"
+    );
     let unknown = bill(Value::Null, json!([]));
     assert_eq!((&unknown["load_balancer"], &unknown["is_complete"]), (&Value::Null, &json!(false)));
 }
@@ -216,7 +239,10 @@ fn an_invoice_item_may_have_any_id() {
         item("Droplet Snapshots", "8", "web008 (nyc3) 2 GB"),
     ];
     let known = bill(json!("2026-01-01T00:00:00Z"), json!(invoice));
-    assert_eq!((&known["deleted_droplets"]["so_far"], &known["is_complete"]), (&json!(2.0), &json!(true)));
+    assert_eq!(
+        (&known["deleted_droplets"]["so_far"], &known["is_complete"]),
+        (&json!(2.0), &json!(true))
+    );
     invoice.push(item("Droplets", "", "web009 (s-1vcpu-2gb)"));
     assert_eq!(bill(json!("2026-01-01T00:00:00Z"), json!(invoice))["is_complete"], false);
 }
@@ -227,12 +253,14 @@ fn the_page_names_its_team_and_a_context_that_is_not_used() {
     let folder = launcher::config_folder(account.home.path()).join("doctl");
     std::fs::create_dir_all(&folder).unwrap();
     std::fs::write(folder.join("config.yaml"), "auth-contexts:\n  staging: other\n").unwrap();
-    let warning = "using the token in DIGITALOCEAN_ACCESS_TOKEN, not that of the doctl context \"staging\"";
+    let warning =
+        "using the token in DIGITALOCEAN_ACCESS_TOKEN, not that of the doctl context \"staging\"";
     let mut page = in_terminal(account.command("").env("DIGITALOCEAN_CONTEXT", "staging"));
     page.expect("My Team: 2 droplets");
     page.expect(&warning[1..]);
     for arguments in ["status --cluster lb", INIT] {
-        let output = account.command(arguments).env("DIGITALOCEAN_CONTEXT", "staging").output().unwrap();
+        let output =
+            account.command(arguments).env("DIGITALOCEAN_CONTEXT", "staging").output().unwrap();
         assert!(String::from_utf8_lossy(&output.stderr).contains(warning), "{output:?}");
     }
     assert!(account.server.asked().iter().all(|asked| asked.headers.contains("bearer secret")));

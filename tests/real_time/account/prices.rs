@@ -22,8 +22,12 @@ fn the_price_of_a_load_balancer_follows_its_type_and_not_its_protocol() {
         });
         let home = tempfile::tempdir().unwrap();
         for command in [&["cost"][..], &["init", "--undo", "--dry-run"]] {
-            let (_, text) = run(program(home.path(), &server.address, &["-o", "text"]).args(command));
-            assert!(text.lines().any(|line| line.contains("load balancer") && line.contains(price)), "{text}");
+            let (_, text) =
+                run(program(home.path(), &server.address, &["-o", "text"]).args(command));
+            assert!(
+                text.lines().any(|line| line.contains("load balancer") && line.contains(price)),
+                "{text}"
+            );
         }
     }
 }

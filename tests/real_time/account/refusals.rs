@@ -45,7 +45,11 @@ async fn a_refusal_has_its_reason_and_only_a_rate_limit_advises_waiting() {
 async fn the_limit_of_ssh_keys_is_not_the_tokens() {
     let server = Server::start(|_, before| {
         let status = if before == 0 { 200 } else { 429 };
-        with_headers(status, "ratelimit-limit: 10\r\nratelimit-remaining: 0\r\n", br#"{"ssh_keys":[]}"#)
+        with_headers(
+            status,
+            "ratelimit-limit: 10\r\nratelimit-remaining: 0\r\n",
+            br#"{"ssh_keys":[]}"#,
+        )
     });
     let client = server.client();
     client.ssh_keys().await.unwrap();
@@ -57,9 +61,13 @@ async fn the_limit_of_ssh_keys_is_not_the_tokens() {
 
 fn refuse_creation(api: &Api) {
     api.world.with(|world| {
-        world.inject(
-            |call| if call.method == "POST" { ApiFault::Error(ApiError::new(403, UNPAID)) } else { ApiFault::None },
-        );
+        world.inject(|call| {
+            if call.method == "POST" {
+                ApiFault::Error(ApiError::new(403, UNPAID))
+            } else {
+                ApiFault::None
+            }
+        });
     });
 }
 
@@ -82,7 +90,10 @@ fn init_names_an_unpaid_bill() {
     let mut init = crate::launcher::dropscale(home.path());
     init.env("API_TOKEN", "simulated").env("DIGITALOCEAN_API_URL", &api.url);
     let (code, text) = run(init.args(["init", "--yes", "--droplet", "base"]).current_dir(&home));
-    assert!(code == 4 && text.contains(UNPAID) && text.contains("refuses changes"), "{code}: {text}");
+    assert!(
+        code == 4 && text.contains(UNPAID) && text.contains("refuses changes"),
+        "{code}: {text}"
+    );
 }
 
 #[test]

@@ -8,7 +8,8 @@ use crate::commands::run;
 use crate::simulated_api::{Api, scenario};
 
 const OWNERSHIP: &str = "dropscale:clone:web:web";
-const RELEASE: &str = "dropscale-release:web:1:accepted:133164002:s-1vcpu-2gb:133164002:s-1vcpu-2gb";
+const RELEASE: &str =
+    "dropscale-release:web:1:accepted:133164002:s-1vcpu-2gb:133164002:s-1vcpu-2gb";
 const LOG: &str = "dropscale-log:web:1763935200:1:2:cpu-84-60:bastion";
 
 fn tags(api: &Api) -> Vec<String> {
@@ -17,7 +18,8 @@ fn tags(api: &Api) -> Vec<String> {
 
 fn cluster(scenario: &Scenario) -> Api {
     let api = Api::of(scenario);
-    for tag in [RELEASE, "scaling-web-1763935200", "dropscale-seen:web:1763935200:off:1:5:bastion"] {
+    for tag in [RELEASE, "scaling-web-1763935200", "dropscale-seen:web:1763935200:off:1:5:bastion"]
+    {
         api.tag("base", tag);
     }
     api.world.with(|world| world.create_tag(LOG).unwrap());
@@ -25,7 +27,8 @@ fn cluster(scenario: &Scenario) -> Api {
 }
 
 fn undo(api: &Api, flags: &str) -> (i32, serde_json::Value) {
-    let (code, document, _) = run(&api.url, &format!("init --undo {flags}").split_whitespace().collect::<Vec<_>>());
+    let (code, document, _) =
+        run(&api.url, &format!("init --undo {flags}").split_whitespace().collect::<Vec<_>>());
     (code, document)
 }
 
@@ -41,9 +44,12 @@ fn only_the_tags_of_exactly_this_cluster_are_removed() {
     ];
     api.world.with(|world| foreign.iter().for_each(|tag| world.create_tag(tag).unwrap()));
     let (before, members) = (tags(&api), api.members());
-    for (flags, code) in
-        [("--yes", 3), ("--keep-clones", 3), ("--keep-clones --dry-run", 0), ("--keep-clones --yes --read-only", 3)]
-    {
+    for (flags, code) in [
+        ("--yes", 3),
+        ("--keep-clones", 3),
+        ("--keep-clones --dry-run", 0),
+        ("--keep-clones --yes --read-only", 3),
+    ] {
         assert_eq!((undo(&api, flags).0, &tags(&api)), (code, &before), "{flags}");
     }
     assert!(api.is_unchanged());
@@ -67,26 +73,41 @@ fn it_refuses_while_anything_is_running() {
     for (name, tag, reason) in [
         ("base", format!("dropscale:claim:web:{now}:0000000000000001"), "operation"),
         ("base", format!("dropscale:deploying:web:1:{now}"), "a release is running"),
-        ("base", format!("dropscale-seen:web:{now}:on:1:5:bastion"), "bastion was last seen autoscaling"),
-        ("web001", format!("dropscale:draining:{now}:000000000000000100"), "an operation is unfinished"),
+        (
+            "base",
+            format!("dropscale-seen:web:{now}:on:1:5:bastion"),
+            "bastion was last seen autoscaling",
+        ),
+        (
+            "web001",
+            format!("dropscale:draining:{now}:000000000000000100"),
+            "an operation is unfinished",
+        ),
         ("base", "dropscale:from-the-future".to_owned(), "dropscale:from-the-future"),
     ] {
         let api = cluster(&scenario(1, 0.25));
         api.tag(name, &tag);
         let (code, document) = undo(&api, "--keep-clones --yes");
-        assert!(code != 0 && document["error"].as_str().unwrap().contains(reason) && api.is_unchanged(), "{document}");
+        assert!(
+            code != 0 && document["error"].as_str().unwrap().contains(reason) && api.is_unchanged(),
+            "{document}"
+        );
     }
 }
 
 #[test]
 fn after_one_run_of_auto_the_refusal_names_a_way_that_works_now() {
     let api = cluster(&scenario(0, 0.05));
-    api.tag("base", &format!("dropscale-seen:web:{}:on:1:5:laptop", Timestamp::now().as_second() - 630));
+    api.tag(
+        "base",
+        &format!("dropscale-seen:web:{}:on:1:5:laptop", Timestamp::now().as_second() - 630),
+    );
     let follow_advice = || {
         let (code, document) = undo(&api, "--yes");
         let error = document["error"].as_str().unwrap().to_owned();
         assert!(code == 3 && error.contains("was last seen autoscaling this cluster"), "{error}");
-        let tags = error.split("`doctl compute tag delete ").nth(1).unwrap().split('`').next().unwrap();
+        let tags =
+            error.split("`doctl compute tag delete ").nth(1).unwrap().split('`').next().unwrap();
         tags.split(' ').for_each(|tag| api.world.with(|world| world.delete_tag(tag)).unwrap());
     };
     // A machine that still scales writes its tag again.
@@ -100,7 +121,9 @@ fn after_one_run_of_auto_the_refusal_names_a_way_that_works_now() {
 #[test]
 fn tags_that_something_else_uses_stay() {
     let with = |settings: &str| {
-        let extra = Scenario::parse(&format!("description = ''\nworkload.base = 1.0\n{settings}"), "test").unwrap();
+        let extra =
+            Scenario::parse(&format!("description = ''\nworkload.base = 1.0\n{settings}"), "test")
+                .unwrap();
         let mut scenario = Scenario {
             firewall: extra.firewall,
             account: extra.account,
@@ -110,18 +133,32 @@ fn tags_that_something_else_uses_stay() {
         scenario.load_balancer.tag = extra.load_balancer.tag;
         cluster(&scenario)
     };
-    let scopes = "account.scopes = ['droplet:read', 'droplet:update', 'tag:read', 'tag:create', 'tag:delete', 'load_balancer:read', 'snapshot:read']";
+    let scopes = "account.scopes = ['droplet:read', 'droplet:update', 'tag:read', 'tag:create', \
+                  'tag:delete', 'load_balancer:read', 'snapshot:read']";
     for (settings, tag, reason) in [
-        (format!("firewall = {{ name = 'fw', tag = '{OWNERSHIP}' }}"), OWNERSHIP, "the firewall fw"),
-        (format!("firewall = {{ name = 'db', source_tag = '{OWNERSHIP}' }}"), OWNERSHIP, "the firewall db"),
+        (
+            format!("firewall = {{ name = 'fw', tag = '{OWNERSHIP}' }}"),
+            OWNERSHIP,
+            "the firewall fw",
+        ),
+        (
+            format!("firewall = {{ name = 'db', source_tag = '{OWNERSHIP}' }}"),
+            OWNERSHIP,
+            "the firewall db",
+        ),
         (format!("load_balancer.tag = '{OWNERSHIP}'"), OWNERSHIP, "the load balancer lb"),
         (scopes.to_owned(), OWNERSHIP, "firewall:read"),
         ("[[droplets]]\ntags = ['dropscale:clone:staging:web']".to_owned(), LOG, "same prefix"),
-        ("[[droplets]]\ntags = ['scaling-web-1763935200']".to_owned(), "scaling-web-1763935200", "same prefix"),
+        (
+            "[[droplets]]\ntags = ['scaling-web-1763935200']".to_owned(),
+            "scaling-web-1763935200",
+            "same prefix",
+        ),
     ] {
         let api = with(&settings);
         let (code, document) = undo(&api, "--keep-clones --yes");
-        let kept = document["kept"].as_array().and_then(|kept| kept.iter().find(|it| it["tag"] == tag));
+        let kept =
+            document["kept"].as_array().and_then(|kept| kept.iter().find(|it| it["tag"] == tag));
         assert!(
             code == 0 && kept.is_some_and(|it| it["reason"].as_str().unwrap().contains(reason)),
             "{settings}: {document}"

@@ -10,9 +10,12 @@ use crate::simulated_api::{Api, ManualClock, scenario};
 
 #[test]
 fn a_repeated_status_of_a_young_cluster_costs_less_than_half() {
-    let world = SharedWorld::new(&scenario(1, 0.4), 1, ManualClock::starting_at(1_780_000_030)).unwrap();
+    let world =
+        SharedWorld::new(&scenario(1, 0.4), 1, ManualClock::starting_at(1_780_000_030)).unwrap();
     let site = Site { api: Api::serve(world), home: tempfile::tempdir().unwrap() };
-    site.configure(&NAMES.replace("scale_up = { load = 90.0 }", "forecast = 'full'\ntarget.cpu = 60"));
+    site.configure(
+        &NAMES.replace("scale_up = { load = 90.0 }", "forecast = 'full'\ntarget.cpu = 60"),
+    );
     let rows = || {
         let text = site.run("status -o wide", 0).text;
         text.lines().find(|line| line.starts_with("web001")).unwrap().to_owned()
@@ -83,6 +86,8 @@ fn a_sum_without_a_replaced_base_droplet_is_not_complete() {
 fn the_doctor_notes_overload_and_a_cluster_below_its_minimum() {
     let site = Site::of(scenario(0, 0.94), "min = 2\n");
     let ended = site.start("doctor -o text").end();
-    ended.says("note: the cluster is overloaded").says("has 1 serving droplet, but its minimum is 2");
+    ended
+        .says("note: the cluster is overloaded")
+        .says("has 1 serving droplet, but its minimum is 2");
     assert!(!ended.text.contains("No problems found in cluster web."), "{}", ended.text);
 }

@@ -28,8 +28,15 @@ pub const READS: [&str; 17] = [
 ];
 
 /// Calls that return nothing.
-pub const DOES: [&str; 7] =
-    ["delete_droplet", "attach", "detach", "create_tag", "delete_tag", "tag_droplet", "untag_droplet"];
+pub const DOES: [&str; 7] = [
+    "delete_droplet",
+    "attach",
+    "detach",
+    "create_tag",
+    "delete_tag",
+    "tag_droplet",
+    "untag_droplet",
+];
 
 pub fn new_droplet() -> NewDroplet {
     NewDroplet {
@@ -75,7 +82,9 @@ pub async fn call(client: &Client, name: &str) -> Result<String> {
         "tags" => shown(&client.tags().await?),
         "count_tagged" => shown(&client.count_tagged("web").await?),
         "account" => shown(&client.account().await?),
-        "droplet_series" => shown(&client.droplet_series(id, DropletSeries::PublicOutbound, window()).await?),
+        "droplet_series" => {
+            shown(&client.droplet_series(id, DropletSeries::PublicOutbound, window()).await?)
+        }
         "load_balancer_series" => {
             let series = LoadBalancerSeries::HealthChecks;
             shown(&client.load_balancer_series(&balancer, series, window()).await?)

@@ -44,16 +44,20 @@ async fn a_create_request_on_a_reused_connection_is_not_repeated() {
 #[tokio::test]
 async fn a_create_request_is_repeated_after_a_rate_limit() {
     let server = Server::start(|_, before| match before {
-        0 => with_headers(429, "retry-after: 0\r\nratelimit-remaining: 0\r\n", b"Too many requests"),
+        0 => {
+            with_headers(429, "retry-after: 0\r\nratelimit-remaining: 0\r\n", b"Too many requests")
+        }
         _ => ok(202, json!({"droplet": droplet(7)}).to_string().as_bytes()),
     });
     assert_eq!(server.client().create_droplet(&new_droplet()).await.unwrap().id, DropletId(7));
     assert_eq!(server.lines().len(), 2);
-    let full =
-        r#"{"id":"unprocessable_entity","message":"creating this/these droplet(s) will exceed your droplet limit"}"#;
+    let full = r#"{"id":"unprocessable_entity","message":"creating this/these droplet(s) will exceed your droplet limit"}"#;
     let server = Server::always(422, full);
     let error = server.client().create_droplet(&new_droplet()).await.unwrap_err();
-    assert_eq!((error.kind.clone(), error.may_have_succeeded()), (CloudErrorKind::AccountLimit, false));
+    assert_eq!(
+        (error.kind.clone(), error.may_have_succeeded()),
+        (CloudErrorKind::AccountLimit, false)
+    );
     assert_eq!(server.lines().len(), 1, "an account limit is permanent");
 }
 
@@ -67,21 +71,31 @@ async fn harmless_requests_are_repeated_up_to_four_times() {
     });
     assert_eq!(server.client().account().await.unwrap().droplet_limit, Some(25));
     assert_eq!(server.lines().len(), 4);
-    let broken = Server::always(500, r#"{"id":"server_error","message":"Unexpected server-side error"}"#);
+    let broken =
+        Server::always(500, r#"{"id":"server_error","message":"Unexpected server-side error"}"#);
     let error = broken.client().account().await.unwrap_err();
-    assert_eq!((error.kind, error.status, broken.lines().len()), (CloudErrorKind::Temporary, Some(500), 4));
+    assert_eq!(
+        (error.kind, error.status, broken.lines().len()),
+        (CloudErrorKind::Temporary, Some(500), 4)
+    );
 }
 
 #[tokio::test]
 async fn a_deletion_succeeds_although_its_first_response_was_lost() {
-    let server = Server::start(|_, before| match before {
+    let server = Server::start(|_, before| {
+        match before {
         0 => Reply::Close(Vec::new()),
         _ => ok(404, br#"{"id":"not_found","message":"The resource you were accessing could not be found."}"#),
+    }
     });
     server.client().delete_droplet(DropletId(7)).await.unwrap();
     let stranger = Server::always(404, "<html>404 Not Found</html>");
     let error = stranger.client().delete_droplet(DropletId(7)).await.unwrap_err();
-    assert_eq!(error.kind, CloudErrorKind::InvalidResponse, "a proxy does not know whether a droplet exists");
+    assert_eq!(
+        error.kind,
+        CloudErrorKind::InvalidResponse,
+        "a proxy does not know whether a droplet exists"
+    );
 }
 
 #[tokio::test]
@@ -98,7 +112,11 @@ async fn a_hanging_server_causes_a_timeout() {
         assert_eq!(error.kind, CloudErrorKind::Unreachable, "{error}");
         assert_eq!(server.lines().len(), 2);
         let error = client.create_droplet(&new_droplet()).await.unwrap_err();
-        assert!(error.may_have_succeeded() && error.to_string().starts_with("Cannot reach DigitalOcean: "), "{error}");
+        assert!(
+            error.may_have_succeeded()
+                && error.to_string().starts_with("Cannot reach DigitalOcean: "),
+            "{error}"
+        );
         assert_eq!(server.lines().len(), 3);
     }
 }
@@ -115,7 +133,9 @@ async fn a_refused_connection_is_reported() {
 #[tokio::test]
 async fn a_busy_load_balancer_is_retried() {
     let busy = r#"{"id":"forbidden","message":"Load Balancer can't be updated while it processes previous actions"}"#;
-    let server = Server::start(move |_, before| if before < 2 { ok(403, busy.as_bytes()) } else { ok(204, b"") });
+    let server = Server::start(
+        move |_, before| if before < 2 { ok(403, busy.as_bytes()) } else { ok(204, b"") },
+    );
     call(&server.client(), "attach").await.unwrap();
     assert_eq!(server.lines().len(), 3);
     let always = Server::always(403, busy);
@@ -125,8 +145,10 @@ async fn a_busy_load_balancer_is_retried() {
 
 #[tokio::test]
 async fn a_missing_scope_is_named() {
-    let server =
-        Server::always(403, r#"{"id":"Forbidden","message":"You are not authorized to perform this operation"}"#);
+    let server = Server::always(
+        403,
+        r#"{"id":"Forbidden","message":"You are not authorized to perform this operation"}"#,
+    );
     let client = server.client();
     for (name, scope) in [
         ("droplets", "droplet:read"),
@@ -144,16 +166,26 @@ async fn a_missing_scope_is_named() {
         ("account", "account:read"),
         ("droplet_series", "monitoring:read"),
     ] {
-        assert_eq!(call(&client, name).await.unwrap_err().kind, CloudErrorKind::MissingScope { scope }, "{name}");
+        assert_eq!(
+            call(&client, name).await.unwrap_err().kind,
+            CloudErrorKind::MissingScope { scope },
+            "{name}"
+        );
     }
 }
 
 #[tokio::test]
 async fn shutting_down_a_droplet_that_is_off_succeeds() {
-    let server = Server::always(422, r#"{"id":"unprocessable_entity","message":"Droplet is already powered off."}"#);
+    let server = Server::always(
+        422,
+        r#"{"id":"unprocessable_entity","message":"Droplet is already powered off."}"#,
+    );
     assert_eq!(server.client().shut_down(DropletId(7)).await.unwrap(), None);
     let pending = Server::always(422, r#"{"message":"Droplet already has a pending event."}"#);
-    assert_eq!(pending.client().shut_down(DropletId(7)).await.unwrap_err().kind, CloudErrorKind::Temporary);
+    assert_eq!(
+        pending.client().shut_down(DropletId(7)).await.unwrap_err().kind,
+        CloudErrorKind::Temporary
+    );
     assert_eq!(pending.lines().len(), 1, "an action is not repeated");
     let existing = Server::always(422, r#"{"message":"Tag already exists"}"#);
     existing.client().create_tag("web").await.unwrap();
@@ -163,7 +195,8 @@ async fn shutting_down_a_droplet_that_is_off_succeeds() {
 async fn a_failed_tls_handshake_is_reported() {
     let server = Server::always(200, "");
     let address = server.address.replace("http:", "https:");
-    let error = Client::new(options(&address)).unwrap().create_droplet(&new_droplet()).await.unwrap_err();
+    let error =
+        Client::new(options(&address)).unwrap().create_droplet(&new_droplet()).await.unwrap_err();
     assert_eq!((error.kind.clone(), error.status), (CloudErrorKind::Unreachable, None));
     assert!(error.message.contains("tls"), "{error}");
     assert!(server.asked().iter().all(|asked| !asked.line.contains("droplets")));

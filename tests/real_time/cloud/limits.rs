@@ -9,10 +9,15 @@ use super::server::{Server, ok, with_headers};
 
 #[tokio::test]
 async fn a_long_pause_is_an_error_and_no_requests_are_sent_during_it() {
-    let server = Server::start(|_, _| with_headers(429, "retry-after: 100\r\n", br#"{"id":"too_many_requests"}"#));
+    let server = Server::start(|_, _| {
+        with_headers(429, "retry-after: 100\r\n", br#"{"id":"too_many_requests"}"#)
+    });
     let client = server.client();
     let error = client.account().await.unwrap_err();
-    assert_eq!(error.kind, CloudErrorKind::RateLimited { retry_after: Some(Duration::from_secs(100)) });
+    assert_eq!(
+        error.kind,
+        CloudErrorKind::RateLimited { retry_after: Some(Duration::from_secs(100)) }
+    );
     let clone = client.clone();
     let error = clone.create_droplet(&new_droplet()).await.unwrap_err();
     assert!(
@@ -29,24 +34,34 @@ async fn a_long_pause_is_an_error_and_no_requests_are_sent_during_it() {
 
 #[tokio::test]
 async fn the_hours_limit_pauses_requests_although_the_server_names_no_time() {
-    let server = Server::always(429, r#"{"id":"too_many_requests","message":"API Rate limit exceeded."}"#);
+    let server =
+        Server::always(429, r#"{"id":"too_many_requests","message":"API Rate limit exceeded."}"#);
     let client = server.client();
-    assert_eq!(client.account().await.unwrap_err().kind, CloudErrorKind::RateLimited { retry_after: None });
+    assert_eq!(
+        client.account().await.unwrap_err().kind,
+        CloudErrorKind::RateLimited { retry_after: None }
+    );
     assert!(client.usage().paused_until.is_some());
-    assert!(matches!(client.account().await.unwrap_err().kind, CloudErrorKind::RateLimited { retry_after: Some(_) }));
+    assert!(matches!(
+        client.account().await.unwrap_err().kind,
+        CloudErrorKind::RateLimited { retry_after: Some(_) }
+    ));
     assert_eq!(server.lines().len(), 1);
 }
 
 #[tokio::test]
 async fn limits_and_clock_follow_the_headers() {
-    let headers = "date: Tue, 24 Nov 2020 10:00:00 GMT\r\nratelimit-limit: 6000\r\nratelimit-remaining: 4321\r\n\
-                   ratelimit-reset: 1606215600\r\n";
+    let headers = "date: Tue, 24 Nov 2020 10:00:00 GMT\r\nratelimit-limit: \
+                   6000\r\nratelimit-remaining: 4321\r\nratelimit-reset: 1606215600\r\n";
     let server = Server::start(move |_, _| with_headers(200, headers, br#"{"account":{}}"#));
     let client = server.client();
     assert_eq!((client.usage().hour_left, client.clock().offset()), (5000, None));
     assert_eq!(client.account().await.unwrap().droplet_limit, None, "a missing limit is not zero");
     let usage = client.usage();
-    assert_eq!((usage.hour_limit, usage.hour_left, usage.minute_left, usage.sent), (6000, 4321, 299, 1));
+    assert_eq!(
+        (usage.hour_limit, usage.hour_left, usage.minute_left, usage.sent),
+        (6000, 4321, 299, 1)
+    );
     assert_eq!(client.clock().now().to_string()[..13], *"2020-11-24T10");
     assert_eq!(usage.paused_until, None);
 }

@@ -1,4 +1,5 @@
-//! The API client against a scripted server, which can send valid, invalid, late or partial responses.
+//! The API client against a scripted server, which can send valid, invalid, late or partial
+//! responses.
 
 pub mod calls;
 mod failures;

@@ -30,7 +30,8 @@ async fn requests_have_the_documented_form() {
         "/v2/load_balancers/4de7ac8b-495b-4884-9a69-1050c6793cd6/droplets",
         r#"{"resources":[{"resource_id":"3164444","resource_type":"droplet"}]}"#,
     );
-    let sent: Vec<(&str, &str)> = asked.iter().map(|a| (a.line.as_str(), a.body.as_str())).collect();
+    let sent: Vec<(&str, &str)> =
+        asked.iter().map(|a| (a.line.as_str(), a.body.as_str())).collect();
     assert_eq!(
         sent,
         [
@@ -44,13 +45,16 @@ async fn requests_have_the_documented_form() {
         ]
     );
     assert!(asked[0].headers.contains(&format!("authorization: bearer {TOKEN}")));
-    assert!(asked[0].headers.contains(concat!("user-agent: dropscale/", env!("CARGO_PKG_VERSION"))));
-    let series = Server::always(200, r#"{"status":"success","data":{"resultType":"matrix","result":[]}}"#);
+    assert!(
+        asked[0].headers.contains(concat!("user-agent: dropscale/", env!("CARGO_PKG_VERSION")))
+    );
+    let series =
+        Server::always(200, r#"{"status":"success","data":{"resultType":"matrix","result":[]}}"#);
     assert_eq!(call(&series.client(), "droplet_series").await.unwrap(), "[]");
     assert_eq!(
         series.lines(),
-        ["GET /v2/monitoring/metrics/droplet/bandwidth?host_id=3164444&interface=public&direction=outbound\
-         &start=1763934960&end=1763935200"]
+        ["GET /v2/monitoring/metrics/droplet/bandwidth?host_id=3164444&interface=public&\
+          direction=outbound&start=1763934960&end=1763935200"]
     );
 }
 
@@ -59,7 +63,11 @@ async fn special_characters_in_a_name_do_not_change_the_path() {
     let server = Server::always(204, "");
     let client = server.client();
     for tag in ["", "..", "."] {
-        assert_eq!(client.delete_tag(tag).await.unwrap_err().kind, CloudErrorKind::Rejected, "{tag:?}");
+        assert_eq!(
+            client.delete_tag(tag).await.unwrap_err().kind,
+            CloudErrorKind::Rejected,
+            "{tag:?}"
+        );
     }
     client.delete_tag("a/../../droplets?x#y").await.unwrap();
     assert_eq!(server.lines(), ["DELETE /v2/tags/a%2F..%2F..%2Fdroplets%3Fx%23y"]);
@@ -76,7 +84,11 @@ async fn the_token_is_never_shown() {
     assert_eq!(error.message, "[31mno: Bearer [token]");
     let garbage = Server::always(200, format!("<html>{TOKEN}</html>"));
     let odd = garbage.client().account().await.unwrap_err();
-    for text in [format!("{error} {error:?}"), format!("{odd} {odd:?}"), format!("{client:?} {:?}", server.options())] {
+    for text in [
+        format!("{error} {error:?}"),
+        format!("{odd} {odd:?}"),
+        format!("{client:?} {:?}", server.options()),
+    ] {
         assert!(!text.contains("5ecre7"), "{text}");
     }
     for bad in ["", "  ", "dop\nv1", "dop v1", "d\u{f6}p"] {
@@ -86,7 +98,8 @@ async fn the_token_is_never_shown() {
     }
 }
 
-/// Runs in its own process, since the log level of each line is cached by whichever test logs it first.
+/// Runs in its own process, since the log level of each line is cached by whichever test logs it
+/// first.
 #[test]
 fn the_log_contains_neither_the_token_nor_user_data() {
     let program = std::env::current_exe().unwrap();
@@ -112,15 +125,21 @@ async fn in_its_own_process() {
     }
     let log = Log::default();
     let writer = log.clone();
-    let subscriber =
-        tracing_subscriber::fmt().with_max_level(tracing::Level::TRACE).with_writer(move || writer.clone());
-    let server = Server::start(|asked, _| with_headers(422, "x-request-id: r77\r\n", asked.headers.as_bytes()));
+    let subscriber = tracing_subscriber::fmt()
+        .with_max_level(tracing::Level::TRACE)
+        .with_writer(move || writer.clone());
+    let server = Server::start(|asked, _| {
+        with_headers(422, "x-request-id: r77\r\n", asked.headers.as_bytes())
+    });
     {
         let _guard = tracing::subscriber::set_default(subscriber.finish());
         call(&server.client(), "create_droplet").await.unwrap_err();
     }
     let text = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
-    assert!(text.contains("/v2/droplets") && text.contains("r77") && text.contains("422"), "{text}");
+    assert!(
+        text.contains("/v2/droplets") && text.contains("r77") && text.contains("422"),
+        "{text}"
+    );
     assert!(!text.contains("5ecre7") && !text.contains("hunter2"), "{text}");
 }
 
@@ -131,12 +150,15 @@ async fn http2_is_offered_besides_http1() {
     let mut options = options(&format!("https://{}", listener.local_addr().unwrap()));
     options.retry.max_attempts = 1;
     let offered = std::thread::spawn(move || {
-        let (mut stream, mut acceptor) = (listener.accept().unwrap().0, rustls::server::Acceptor::default());
+        let (mut stream, mut acceptor) =
+            (listener.accept().unwrap().0, rustls::server::Acceptor::default());
         loop {
             acceptor.read_tls(&mut stream).unwrap();
             if let Some(accepted) = acceptor.accept().map_err(|(error, _)| error).unwrap() {
                 let protocols = accepted.client_hello().alpn().into_iter().flatten();
-                return protocols.map(|name| String::from_utf8_lossy(name).into_owned()).collect::<Vec<_>>();
+                return protocols
+                    .map(|name| String::from_utf8_lossy(name).into_owned())
+                    .collect::<Vec<_>>();
             }
         }
     });

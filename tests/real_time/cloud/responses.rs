@@ -15,7 +15,10 @@ fn page(items: &[Value], links: &Value) -> Vec<u8> {
 async fn all_fields_of_a_droplet_are_read() {
     let server = Server::always(200, json!({"droplet": droplet(7)}).to_string());
     let read = server.client().droplet(DropletId(7)).await.unwrap();
-    assert_eq!((read.id, read.name.as_str(), read.status), (DropletId(7), "web001", DropletStatus::Active));
+    assert_eq!(
+        (read.id, read.name.as_str(), read.status),
+        (DropletId(7), "web001", DropletStatus::Active)
+    );
     assert_eq!((read.size.vcpus, read.size.memory_mib, read.size.disk_gib), (1, 1024, 25));
     assert_eq!(read.size.price.map(|p| (p.hourly, p.monthly)), Some((0.00893, 6.0)));
     assert_eq!(
@@ -23,7 +26,10 @@ async fn all_fields_of_a_droplet_are_read() {
         [("10.108.0.3", false), ("192.0.2.14", true)]
     );
     assert_eq!(read.image.map(|image| image.id), Some(133_741_337));
-    assert_eq!((read.region.as_str(), read.tags, read.locked), ("nyc3", vec!["web".to_owned()], false));
+    assert_eq!(
+        (read.region.as_str(), read.tags, read.locked),
+        ("nyc3", vec!["web".to_owned()], false)
+    );
 }
 
 #[tokio::test]
@@ -71,7 +77,13 @@ async fn an_important_field_with_a_wrong_type_is_an_error_and_never_zero() {
             assert_eq!(error.kind, CloudErrorKind::InvalidResponse, "{field} {odd}");
         }
     }
-    for (field, odd) in [("vcpus", "0"), ("memory", "0"), ("memory", "1.5"), ("vcpus", "99999999999"), ("disk", "[]")] {
+    for (field, odd) in [
+        ("vcpus", "0"),
+        ("memory", "0"),
+        ("memory", "1.5"),
+        ("vcpus", "99999999999"),
+        ("disk", "[]"),
+    ] {
         let error = client.droplets(&format!("{field}={odd}")).await.unwrap_err();
         assert_eq!(error.kind, CloudErrorKind::InvalidResponse, "{field} {odd}");
     }
@@ -113,15 +125,25 @@ async fn all_pages_are_read_from_the_configured_address() {
 async fn a_list_is_read_again_if_an_item_disappears_between_two_pages() {
     let server = Server::start(|asked, number| {
         let is_first_page = asked.line.contains("?page=1") || asked.line.contains("&page=1");
-        // Droplet 1 is deleted after the first request, so droplet 3 moves to the page that was already read.
+        // Droplet 1 is deleted after the first request, so droplet 3 moves to the page that was
+        // already read.
         let (ids, total) = match (number, is_first_page) {
             (0, _) => (&[1, 2][..], 4),
             (_, true) => (&[2, 3][..], 3),
             (_, false) => (&[4][..], 3),
         };
         let droplets: Vec<Value> = ids.iter().map(|id| droplet(*id)).collect();
-        let next = if is_first_page { json!({"pages": {"next": "?page=2"}}) } else { json!({"pages": {"prev": "x"}}) };
-        ok(200, json!({"droplets": droplets, "links": next, "meta": {"total": total}}).to_string().as_bytes())
+        let next = if is_first_page {
+            json!({"pages": {"next": "?page=2"}})
+        } else {
+            json!({"pages": {"prev": "x"}})
+        };
+        ok(
+            200,
+            json!({"droplets": droplets, "links": next, "meta": {"total": total}})
+                .to_string()
+                .as_bytes(),
+        )
     });
     let read = server.client().droplets("web").await.unwrap();
     assert_eq!(read.iter().map(|d| d.id.0).collect::<Vec<_>>(), [2, 3, 4]);
@@ -135,10 +157,14 @@ async fn an_action_does_not_have_to_name_its_droplet() {
     };
     let actions = json!({"actions": [action(1, json!(7)), action(2, Value::Null)], "links": {}, "meta": {"total": 2}});
     let server = Server::always(200, actions.to_string());
-    for actions in
-        [server.client().recent_actions().await.unwrap(), server.client().actions(DropletId(7)).await.unwrap()]
-    {
-        assert_eq!(actions.iter().map(|action| action.droplet).collect::<Vec<_>>(), [Some(DropletId(7)), None]);
+    for actions in [
+        server.client().recent_actions().await.unwrap(),
+        server.client().actions(DropletId(7)).await.unwrap(),
+    ] {
+        assert_eq!(
+            actions.iter().map(|action| action.droplet).collect::<Vec<_>>(),
+            [Some(DropletId(7)), None]
+        );
     }
 }
 
@@ -147,11 +173,18 @@ async fn pages_that_never_end_are_an_error() {
     for next in ["?page=1", "?page=0", "?page=x", "::"] {
         let links = json!({"pages": {"next": next}});
         let server = Server::always(200, page(&[droplet(1)], &links));
-        assert_eq!(server.client().droplets("web").await.unwrap_err().kind, CloudErrorKind::InvalidResponse, "{next}");
+        assert_eq!(
+            server.client().droplets("web").await.unwrap_err().kind,
+            CloudErrorKind::InvalidResponse,
+            "{next}"
+        );
         assert!(server.lines().len() <= 2, "{next}");
     }
     let server = Server::always(200, page(&[], &json!({"pages": {"next": "?page=2"}})));
-    assert_eq!(server.client().droplets("web").await.unwrap_err().kind, CloudErrorKind::InvalidResponse);
+    assert_eq!(
+        server.client().droplets("web").await.unwrap_err().kind,
+        CloudErrorKind::InvalidResponse
+    );
 }
 
 #[tokio::test]
@@ -171,17 +204,22 @@ async fn any_invalid_body_is_an_error_and_never_a_panic() {
         "data",
     ];
     let all = |value: Value| {
-        let mut body: serde_json::Map<_, _> = keys.iter().map(|key| ((*key).to_owned(), value.clone())).collect();
+        let mut body: serde_json::Map<_, _> =
+            keys.iter().map(|key| ((*key).to_owned(), value.clone())).collect();
         body.insert("status".into(), json!("success"));
         Value::Object(body).to_string()
     };
-    let mut bodies: Vec<String> = ["{", "null", "[]", "{}", "42", "\"x\"", "[[[[", "{\"droplets\":[{\"id\":1", "\u{0}"]
-        .map(str::to_owned)
-        .to_vec();
+    let mut bodies: Vec<String> =
+        ["{", "null", "[]", "{}", "42", "\"x\"", "[[[[", "{\"droplets\":[{\"id\":1", "\u{0}"]
+            .map(str::to_owned)
+            .to_vec();
     bodies.push("<!DOCTYPE html><html><title>Welcome</title></html>".to_owned());
     bodies.push(String::new());
     bodies.push("[".repeat(100_000));
-    bodies.extend([json!(null), json!(1), json!("x"), json!(true), json!([null]), json!([1]), json!([{}])].map(all));
+    bodies.extend(
+        [json!(null), json!(1), json!("x"), json!(true), json!([null]), json!([1]), json!([{}])]
+            .map(all),
+    );
     for body in bodies {
         let shown: String = body.chars().take(40).collect();
         let server = Server::always(200, body);
@@ -191,7 +229,11 @@ async fn any_invalid_body_is_an_error_and_never_a_panic() {
                 continue; // It returns the API's objects unchecked.
             }
             match call(&client, name).await {
-                Err(error) => assert_eq!(error.kind, CloudErrorKind::InvalidResponse, "{name} {shown}: {error}"),
+                Err(error) => assert_eq!(
+                    error.kind,
+                    CloudErrorKind::InvalidResponse,
+                    "{name} {shown}: {error}"
+                ),
                 Ok(read) => panic!("{name} {shown}: {read}"),
             }
         }
@@ -218,7 +260,10 @@ async fn a_web_page_is_not_a_success() {
 async fn a_body_of_ten_megabytes_is_rejected() {
     let declared = Server::always(200, vec![b' '; 10 << 20]);
     let error = declared.client().account().await.unwrap_err();
-    assert_eq!((error.kind, error.message.as_str()), (CloudErrorKind::InvalidResponse, "it is longer than 8 MiB"));
+    assert_eq!(
+        (error.kind, error.message.as_str()),
+        (CloudErrorKind::InvalidResponse, "it is longer than 8 MiB")
+    );
     let endless = Server::start(|_, _| {
         let mut bytes = b"HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n".to_vec();
         bytes.resize(10 << 20, b' ');
@@ -235,33 +280,58 @@ async fn adding_a_present_or_removing_an_absent_droplet_succeeds() {
     let id = LoadBalancerId("4de7ac8b-495b-4884-9a69-1050c6793cd6".into());
     let server = Server::start(|asked, _| {
         if asked.line.starts_with("GET") {
-            return ok(200, json!({"load_balancer": balancer(&json!("web"), &json!([1, "2"]))}).to_string().as_bytes());
+            return ok(
+                200,
+                json!({"load_balancer": balancer(&json!("web"), &json!([1, "2"]))})
+                    .to_string()
+                    .as_bytes(),
+            );
         }
         ok(422, br#"{"id":"unprocessable_entity","message":"this balancer goes by tag"}"#)
     });
     let client = server.client();
-    assert_eq!(client.load_balancer(&id).await.unwrap().membership, Membership::ByTag("web".into()));
+    assert_eq!(
+        client.load_balancer(&id).await.unwrap().membership,
+        Membership::ByTag("web".into())
+    );
     client.attach(&id, &[DropletId(1), DropletId(2)]).await.unwrap();
     client.detach(&id, &[DropletId(3)]).await.unwrap();
     client.attach(&id, &[]).await.unwrap();
-    assert_eq!(client.attach(&id, &[DropletId(3)]).await.unwrap_err().kind, CloudErrorKind::Rejected);
-    assert_eq!(client.detach(&id, &[DropletId(1)]).await.unwrap_err().kind, CloudErrorKind::Rejected);
+    assert_eq!(
+        client.attach(&id, &[DropletId(3)]).await.unwrap_err().kind,
+        CloudErrorKind::Rejected
+    );
+    assert_eq!(
+        client.detach(&id, &[DropletId(1)]).await.unwrap_err().kind,
+        CloudErrorKind::Rejected
+    );
     for (tag, ids) in [(json!(null), json!(null)), (json!(""), json!([]))] {
-        let server = Server::always(200, json!({"load_balancer": balancer(&tag, &ids)}).to_string());
+        let server =
+            Server::always(200, json!({"load_balancer": balancer(&tag, &ids)}).to_string());
         let read = server.client().load_balancer(&id).await.unwrap();
         assert_eq!((read.membership, read.members), (Membership::ById, Vec::new()));
     }
-    let odd = Server::always(200, json!({"load_balancer": balancer(&json!(5), &json!([]))}).to_string());
-    assert_eq!(odd.client().load_balancer(&id).await.unwrap_err().kind, CloudErrorKind::InvalidResponse);
+    let odd =
+        Server::always(200, json!({"load_balancer": balancer(&json!(5), &json!([]))}).to_string());
+    assert_eq!(
+        odd.client().load_balancer(&id).await.unwrap_err().kind,
+        CloudErrorKind::InvalidResponse
+    );
 }
 
 #[tokio::test]
 async fn volume_snapshots_are_ignored() {
     let snapshot = |id: &str, of: &str| json!({"id": id, "name": "n", "resource_type": of, "min_disk_size": 25});
-    let list = [snapshot("fbe805e8-866b-11e6-96bf-000f53315a41", "volume"), snapshot("133741337", "droplet")];
+    let list = [
+        snapshot("fbe805e8-866b-11e6-96bf-000f53315a41", "volume"),
+        snapshot("133741337", "droplet"),
+    ];
     let server = Server::always(200, json!({"snapshots": list}).to_string());
     let read = server.client().snapshots().await.unwrap();
-    assert_eq!(read.iter().map(|image| (image.id, image.min_disk_gib)).collect::<Vec<_>>(), [(133_741_337, 25)]);
+    assert_eq!(
+        read.iter().map(|image| (image.id, image.min_disk_gib)).collect::<Vec<_>>(),
+        [(133_741_337, 25)]
+    );
 }
 
 #[tokio::test]
@@ -273,7 +343,8 @@ async fn sizes_that_are_no_longer_sold_are_left_out() {
     };
     let sizes = [size("s-1vcpu-1gb", true), size("512mb", false)];
     let server = Server::always(200, json!({"sizes": sizes, "meta": {"total": 2}}).to_string());
-    let slugs: Vec<String> = server.client().sizes().await.unwrap().into_iter().map(|size| size.slug).collect();
+    let slugs: Vec<String> =
+        server.client().sizes().await.unwrap().into_iter().map(|size| size.slug).collect();
     assert_eq!(slugs, ["s-1vcpu-1gb"]);
 }
 

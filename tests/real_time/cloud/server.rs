@@ -100,8 +100,11 @@ pub fn ok(status: u16, body: &[u8]) -> Reply {
 
 /// Returns a complete response with more headers, each ending in `\r\n`.
 pub fn with_headers(status: u16, headers: &str, body: &[u8]) -> Reply {
-    let length = if status == 204 { String::new() } else { format!("content-length: {}\r\n", body.len()) };
-    let head = format!("HTTP/1.1 {status} Status\r\ncontent-type: application/json\r\n{length}{headers}\r\n");
+    let length =
+        if status == 204 { String::new() } else { format!("content-length: {}\r\n", body.len()) };
+    let head = format!(
+        "HTTP/1.1 {status} Status\r\ncontent-type: application/json\r\n{length}{headers}\r\n"
+    );
     Reply::Raw([head.as_bytes(), body].concat())
 }
 

@@ -1,4 +1,5 @@
-//! `adopt`: the binary against a simulated cloud over HTTP, in which something else than dropscale created the clones.
+//! `adopt`: the binary against a simulated cloud over HTTP, in which something else than dropscale
+//! created the clones.
 
 use dropscale::simulator::{ApiError, ApiFault, Scenario, World};
 use jiff::Timestamp;
@@ -17,8 +18,8 @@ struct Account {
 
 impl Account {
     fn new() -> Self {
-        let scenario = "description = 'a test'\ncluster = { clones = 2, foreign = true }\nothers = { droplets = 1 }\n\
-                        [workload]\nbase = 40.0\n";
+        let scenario = "description = 'a test'\ncluster = { clones = 2, foreign = true }\nothers \
+                        = { droplets = 1 }\n[workload]\nbase = 40.0\n";
         Self { api: Api::of(&Scenario::parse(scenario, "test").unwrap()) }
     }
 
@@ -43,11 +44,14 @@ impl Account {
         (output.status.code().unwrap(), serde_json::from_slice(&output.stdout).unwrap())
     }
 
-    /// Runs `dropscale adopt` in a terminal and types an answer. Returns its exit code and what the terminal shows.
+    /// Runs `dropscale adopt` in a terminal and types an answer. Returns its exit code and what the
+    /// terminal shows.
     fn adopt_in_terminal(&self, answer: &str) -> (u32, String) {
         let home = tempfile::tempdir().unwrap();
-        let mut terminal =
-            pty::Pty::run(launcher::dropscale(home.path()).envs(self.variables()).arg("adopt"), (120, 24));
+        let mut terminal = pty::Pty::run(
+            launcher::dropscale(home.path()).envs(self.variables()).arg("adopt"),
+            (120, 24),
+        );
         terminal.expect("[y/N]");
         terminal.keys(answer);
         (terminal.wait_for_end(), terminal.text())
@@ -55,9 +59,9 @@ impl Account {
 
     /// The names of the droplets that dropscale manages.
     fn managed(&self) -> Vec<String> {
-        self.api
-            .world
-            .with(|world| world.droplets_tagged(OWNERSHIP).iter().map(|droplet| droplet.name.clone()).collect())
+        self.api.world.with(|world| {
+            world.droplets_tagged(OWNERSHIP).iter().map(|droplet| droplet.name.clone()).collect()
+        })
     }
 
     /// The requests about this droplet or a tag, without those that only list something.
@@ -72,22 +76,33 @@ fn the_clones_of_scale_go_are_adopted_after_confirmation() {
     let account = Account::new();
     let (code, shown) = account.adopt_in_terminal("\r");
     assert_eq!((code, account.api.is_unchanged()), (3, true), "the default answer is no: {shown}");
-    for part in
-        ["web002", &account.api.id("web002").to_string(), "web-snapshot", "/mo", "may delete them", "Adopt 2 droplets?"]
-    {
+    for part in [
+        "web002",
+        &account.api.id("web002").to_string(),
+        "web-snapshot",
+        "/mo",
+        "may delete them",
+        "Adopt 2 droplets?",
+    ] {
         assert!(shown.contains(part), "{part:?} is missing from\n{shown}");
     }
     let (code, shown) = account.adopt_in_terminal("y\r");
     assert!(code == 0 && shown.contains("Adopted 2 of 2 droplets"), "{shown}");
     assert_eq!(account.managed(), ["web001", "web002"]);
     let (code, document) = account.adopt(&["--yes"]);
-    assert_eq!((code, &document["success"], &document["droplets"]), (0, &json!(true), &json!([])), "{document}");
+    assert_eq!(
+        (code, &document["success"], &document["droplets"]),
+        (0, &json!(true), &json!([])),
+        "{document}"
+    );
 }
 
 #[test]
 fn nothing_changes_without_consent() {
     let account = Account::new();
-    for (arguments, code) in [(&[][..], 3), (&["--yes", "--read-only"], 3), (&["--yes", "--dry-run"], 0)] {
+    for (arguments, code) in
+        [(&[][..], 3), (&["--yes", "--read-only"], 3), (&["--yes", "--dry-run"], 0)]
+    {
         let (actual, document) = account.adopt(arguments);
         assert_eq!((actual, account.api.is_unchanged()), (code, true), "{arguments:?}: {document}");
     }
@@ -95,14 +110,18 @@ fn nothing_changes_without_consent() {
     let (droplets, requests) = (&document["plan"]["droplets"], &document["plan"]["requests"]);
     assert_eq!((&droplets[0]["name"], droplets.as_array().unwrap().len()), (&json!("web001"), 1));
     assert_eq!(requests[1]["path"], format!("/v2/tags/{OWNERSHIP}/resources"));
-    assert_eq!(requests[1]["body"]["resources"][0]["resource_id"], account.api.id("web001").to_string());
+    assert_eq!(
+        requests[1]["body"]["resources"][0]["resource_id"],
+        account.api.id("web001").to_string()
+    );
 }
 
 #[test]
 fn tags_of_an_unfinished_operation_are_gone_before_the_ownership_tag_is_added() {
     let account = Account::new();
     let hour_ago = Timestamp::now().as_second() - 3600;
-    let tags = [format!("dropscale:draining:{hour_ago}:1"), format!("dropscale:pending:{hour_ago}:2")];
+    let tags =
+        [format!("dropscale:draining:{hour_ago}:1"), format!("dropscale:pending:{hour_ago}:2")];
     for tag in &tags {
         account.api.tag("web001", tag);
     }
@@ -127,7 +146,10 @@ fn nothing_is_adopted_while_an_operation_runs() {
     account.api.tag("web-base", &format!("dropscale:claim:web:{}:1", Timestamp::now().as_second()));
     let (code, document) = account.adopt(&["--yes"]);
     assert_eq!((code, account.api.is_unchanged()), (3, true), "{document}");
-    assert!(document["error"].as_str().unwrap().contains("another operation is running"), "{document}");
+    assert!(
+        document["error"].as_str().unwrap().contains("another operation is running"),
+        "{document}"
+    );
 }
 
 #[test]
@@ -142,7 +164,8 @@ fn nothing_is_adopted_while_a_newer_version_may_manage_the_cluster() {
 #[test]
 fn the_base_droplet_and_droplets_outside_the_cluster_cannot_be_adopted() {
     let account = Account::new();
-    let (base, other) = (account.api.id("web-base").to_string(), account.api.id("other-001").to_string());
+    let (base, other) =
+        (account.api.id("web-base").to_string(), account.api.id("other-001").to_string());
     for (name, code) in [("web-base", 3), (&base, 3), ("other-001", 2), (&other, 2)] {
         let (actual, document) = account.adopt(&["web001", name, "--yes"]);
         assert_eq!((actual, account.api.is_unchanged()), (code, true), "{name}: {document}");
@@ -163,7 +186,10 @@ fn a_droplet_that_cannot_be_adopted_does_not_stop_the_others() {
         world.inject(move |call| if call.path == path { refused.clone() } else { ApiFault::None });
     });
     let (code, document) = account.adopt(&["--yes"]);
-    assert_eq!((code, &document["success"], &document["msg"]), (1, &json!(false), &json!("Adopted 1 of 2 droplets")));
+    assert_eq!(
+        (code, &document["success"], &document["msg"]),
+        (1, &json!(false), &json!("Adopted 1 of 2 droplets"))
+    );
     assert!(document["droplets"][0]["error"].as_str().unwrap().contains("not today"), "{document}");
     assert_eq!(account.managed(), ["web002"]);
     account.api.world.with(World::clear_injection);

@@ -27,7 +27,8 @@ fn advice_selects_its_snapshot() {
     let path = quick_config(home.path(), "2s");
     for name in NAMES {
         let id = api.world.with(|world| world.add_snapshot(name, Flaw::None));
-        let (_, planned, _) = run(&api.url, &["--config", &path, "deploy", &id.to_string(), "--dry-run"]);
+        let (_, planned, _) =
+            run(&api.url, &["--config", &path, "deploy", &id.to_string(), "--dry-run"]);
         let followed = follow(&api, &planned.to_string(), "deploy");
         assert_eq!(followed["plan"]["version"]["snapshot"], name);
     }

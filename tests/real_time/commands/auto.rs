@@ -13,7 +13,11 @@ fn auto_waits_for_the_cooldown_and_succeeds() {
     let server = Api::new(1, 0.9);
     server.tag("base", &format!("scaling-web-{}", Timestamp::now().as_second() - 30));
     let (code, document, _) = run(&server.url, &["auto"]);
-    assert_eq!((code, &document["status"]["clusterMetrics"]["valid"]), (0, &json!(false)), "{document}");
+    assert_eq!(
+        (code, &document["status"]["clusterMetrics"]["valid"]),
+        (0, &json!(false)),
+        "{document}"
+    );
     assert_eq!(document["scaleUp"], json!({ "success": false, "msg": "" }));
     // A requested operation only warns.
     let (_, document, _) = run(&server.url, &["up", "--dry-run"]);
@@ -26,7 +30,10 @@ fn auto_scales_up_under_load() {
     let cloud = Api::new(1, 0.9);
     let (code, document, err) = quick(&cloud, &["auto"]);
     assert_eq!((code, &document["scaleUp"]["success"]), (0, &json!(true)), "{document} {err}");
-    assert_eq!((&document["status"]["scaleUp"], &document["scaleDown"]["success"]), (&json!(true), &json!(false)));
+    assert_eq!(
+        (&document["status"]["scaleUp"], &document["scaleDown"]["success"]),
+        (&json!(true), &json!(false))
+    );
     assert_eq!(cloud.members(), ["base", "web001", "web002"]);
     let (code, document, _) = quick(&cloud, &["auto"]);
     assert_eq!((code, &document["scaleUp"]["success"]), (0, &json!(false)), "it cools down");
@@ -45,7 +52,8 @@ fn every_command_takes_times_in_words_and_says_how_it_read_one_with_two_meanings
         (&["history", "--since", "-2h"], "limits"),
         (&["history", "--since", "08:02:00"], "write \"at 08:02:00\""),
     ] {
-        let output = program(home.path(), &cloud.url, arguments).args(["-o", "text"]).output().unwrap();
+        let output =
+            program(home.path(), &cloud.url, arguments).args(["-o", "text"]).output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert!(output.status.success() && text.contains(expected), "{arguments:?}: {text}");
     }
@@ -54,12 +62,17 @@ fn every_command_takes_times_in_words_and_says_how_it_read_one_with_two_meanings
 #[test]
 fn a_pause_from_the_command_line_is_in_the_history() {
     let (api, home) = (Api::new(1, 0.25), tempfile::tempdir().unwrap());
-    let run = |arguments: &[&str]| super::program(home.path(), &api.url, arguments).output().unwrap();
+    let run =
+        |arguments: &[&str]| super::program(home.path(), &api.url, arguments).output().unwrap();
     for arguments in [&["pause", "2h"][..], &["resume"], &["resume"]] {
         assert_eq!(run(arguments).status.code(), Some(0));
     }
     let history = String::from_utf8(run(&["history", "-o", "text"]).stdout).unwrap();
-    assert_eq!([" pause ", " resume "].map(|kind| history.matches(kind).count()), [1, 1], "{history}");
+    assert_eq!(
+        [" pause ", " resume "].map(|kind| history.matches(kind).count()),
+        [1, 1],
+        "{history}"
+    );
 }
 
 #[test]
@@ -71,15 +84,31 @@ fn a_pause_stops_autoscaling_but_not_manual_commands_until_it_ends() {
     let (code, document, _) = quick(&cloud, &["auto"]);
     assert_eq!((code, &document["scaleUp"]["success"]), (0, &json!(false)), "{document}");
     let recommendation = document["status"]["recommendation"].as_str().unwrap();
-    assert!(recommendation.starts_with("no change: autoscaling is paused for another"), "{recommendation}");
-    assert!((7100..=7200).contains(&document["status"]["pauseRemaining"].as_u64().unwrap()), "{document}");
+    assert!(
+        recommendation.starts_with("no change: autoscaling is paused for another"),
+        "{recommendation}"
+    );
+    assert!(
+        (7100..=7200).contains(&document["status"]["pauseRemaining"].as_u64().unwrap()),
+        "{document}"
+    );
     let (code, document, _) = quick(&cloud, &["doctor"]);
-    assert!(code == 0 && document["checks"].to_string().contains("`dropscale resume --config"), "{document}");
+    assert!(
+        code == 0 && document["checks"].to_string().contains("`dropscale resume --config"),
+        "{document}"
+    );
     let (_, document, _) = quick(&cloud, &["up", "--dry-run"]);
-    assert!(document["plan"]["warnings"][0].as_str().unwrap().contains("autoscaling is paused"), "{document}");
+    assert!(
+        document["plan"]["warnings"][0].as_str().unwrap().contains("autoscaling is paused"),
+        "{document}"
+    );
 
     quick(&cloud, &["pause", "1h"]);
-    assert_eq!(cloud.tags("base", "dropscale:pause:web:").len(), 1, "a new pause replaces the previous one");
+    assert_eq!(
+        cloud.tags("base", "dropscale:pause:web:").len(),
+        1,
+        "a new pause replaces the previous one"
+    );
     let (code, document, _) = quick(&cloud, &["resume"]);
     assert_eq!((code, cloud.tags("base", "dropscale:pause:").len()), (0, 0), "{document}");
     assert_eq!(quick(&cloud, &["resume"]).1["msg"], "Autoscaling of web was not paused");
@@ -94,13 +123,15 @@ fn a_target_adds_as_many_clones_as_needed_at_once() {
     let path = quick_config(home.path(), "2s");
     let text = std::fs::read_to_string(&path).unwrap();
     // The simulated account has a sample each second.
-    let text = text.replace("[clusters.web]", "[clusters.web]\ntarget.cpu = 40") + "metrics_step = '1s'\n";
+    let text =
+        text.replace("[clusters.web]", "[clusters.web]\ntarget.cpu = 40") + "metrics_step = '1s'\n";
     std::fs::write(&path, text).unwrap();
     let (code, document, err) = run(&cloud.url, &["--config", &path, "auto"]);
     assert_eq!((code, &document["scaleUp"]["success"]), (0, &json!(true)), "{document} {err}");
     let recommendation = document["status"]["recommendation"].as_str().unwrap();
     assert!(
-        recommendation.starts_with("scale up: 2 → 5: CPU ") && recommendation.contains("target 40%"),
+        recommendation.starts_with("scale up: 2 → 5: CPU ")
+            && recommendation.contains("target 40%"),
         "{recommendation}"
     );
     let mut members = cloud.members();
@@ -114,7 +145,8 @@ fn advice_changes_nothing() {
     let home = tempfile::tempdir().unwrap();
     let path = quick_config(home.path(), "2s");
     let text = std::fs::read_to_string(&path).unwrap();
-    std::fs::write(&path, text.replace("[clusters.web]", "[clusters.web]\nmode = 'advise'")).unwrap();
+    std::fs::write(&path, text.replace("[clusters.web]", "[clusters.web]\nmode = 'advise'"))
+        .unwrap();
     cloud.tag("base", "dropscale:pause:web:1700000000");
     let (code, document, _) = run(&cloud.url, &["--config", &path, "auto"]);
     let recommendation = document["status"]["recommendation"].as_str().unwrap();
@@ -130,13 +162,17 @@ fn the_spending_limit_counts_the_price_of_the_new_clone() {
     let path = quick_config(home.path(), "2s");
     let text = std::fs::read_to_string(&path).unwrap();
     let auto = |limit: u32| {
-        let settings = format!("[clusters.web]\nmax_monthly_cost = {limit}\nclone.size = 's-2vcpu-4gb'");
+        let settings =
+            format!("[clusters.web]\nmax_monthly_cost = {limit}\nclone.size = 's-2vcpu-4gb'");
         std::fs::write(&path, text.replace("[clusters.web]", &settings)).unwrap();
         run(&cloud.url, &["--config", &path, "auto", "--dry-run"]).1
     };
     let refused = auto(47);
     let recommendation = refused["status"]["recommendation"].as_str().unwrap();
-    assert!(recommendation.contains("another droplet would exceed the spending limit of $47/mo"), "{recommendation}");
+    assert!(
+        recommendation.contains("another droplet would exceed the spending limit of $47/mo"),
+        "{recommendation}"
+    );
     let planned = auto(48);
     assert_eq!(planned["scaleUp"]["plan"]["price"]["monthly"], 24.0, "{planned}");
 }
@@ -148,22 +184,37 @@ fn status_shows_the_limits_of_the_schedule() {
     let path = quick_config(home.path(), "2s");
     let text = std::fs::read_to_string(&path).unwrap();
     // One entry began an hour ago, and the other one begins in an hour.
-    let at = |hours: i64| (Timestamp::now() + SignedDuration::from_hours(hours)).strftime("%H:%M").to_string();
-    let entries = format!("{{ at = '{}', min = 2, max = 7 }}, {{ at = '{}', max = 3 }}", at(-1), at(1));
+    let at = |hours: i64| {
+        (Timestamp::now() + SignedDuration::from_hours(hours)).strftime("%H:%M").to_string()
+    };
+    let entries =
+        format!("{{ at = '{}', min = 2, max = 7 }}, {{ at = '{}', max = 3 }}", at(-1), at(1));
     let settings = format!("[clusters.web]\nschedule = [{entries}]");
     std::fs::write(&path, text.replace("[clusters.web]", &settings)).unwrap();
     let (_, status, _) = run(&cloud.url, &["--config", &path, "status"]);
-    assert_eq!((&status["nextLimits"]["min"], &status["nextLimits"]["max"]), (&json!(1), &json!(3)), "{status}");
-    let mut command = program(home.path(), &cloud.url, &["--config", &path, "status", "--output", "text"]);
+    assert_eq!(
+        (&status["nextLimits"]["min"], &status["nextLimits"]["max"]),
+        (&json!(1), &json!(3)),
+        "{status}"
+    );
+    let mut command =
+        program(home.path(), &cloud.url, &["--config", &path, "status", "--output", "text"]);
     let shown = String::from_utf8(command.output().unwrap().stdout).unwrap();
-    assert!(shown.contains("(min 2, max 7)") && shown.contains("Next limits: min 1, max 3 from "), "{shown}");
+    assert!(
+        shown.contains("(min 2, max 7)") && shown.contains("Next limits: min 1, max 3 from "),
+        "{shown}"
+    );
 }
 
 #[test]
 fn pausing_respects_dry_run_and_read_only() {
     let cloud = Api::new(1, 0.25);
     let (code, document, _) = run(&cloud.url, &["pause", "2h", "--dry-run"]);
-    assert_eq!((code, &document["plan"]["requests"][0]["path"]), (0, &json!("/v2/tags")), "{document}");
+    assert_eq!(
+        (code, &document["plan"]["requests"][0]["path"]),
+        (0, &json!("/v2/tags")),
+        "{document}"
+    );
     assert_eq!(run(&cloud.url, &["pause", "2h", "--read-only"]).0, 3);
     assert_eq!(run(&cloud.url, &["resume", "--read-only"]).0, 3);
     assert!(cloud.is_unchanged());
@@ -177,15 +228,22 @@ fn the_next_command_knows_the_requests_of_two_weeks() {
     let api = Api::of(&scenario);
     let home = tempfile::tempdir().unwrap();
     let config = home.path().join("config.toml");
-    let cluster = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
+    let cluster = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = \
+                   'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
     std::fs::write(&config, format!("{cluster}target.cpu = 60\nforecast = 'full'\n")).unwrap();
-    let count =
-        || api.requests().iter().filter(|request| request.contains("frontend_http_requests_per_second")).count();
+    let count = || {
+        api.requests()
+            .iter()
+            .filter(|request| request.contains("frontend_http_requests_per_second"))
+            .count()
+    };
     let mut read = Vec::new();
     for _ in 0..2 {
         let before = count();
         let status =
-            program(home.path(), &api.url, &["status", "--config", config.to_str().unwrap()]).output().unwrap();
+            program(home.path(), &api.url, &["status", "--config", config.to_str().unwrap()])
+                .output()
+                .unwrap();
         assert!(status.status.success(), "{status:?}");
         read.push(count() - before);
     }
@@ -196,9 +254,15 @@ fn the_next_command_knows_the_requests_of_two_weeks() {
 fn a_limit_that_is_not_named_follows_the_schedule() {
     let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
     let config = home.path().join("config.toml");
-    let [from, until] = [1, 2].map(|hours| jiff::Timestamp::now() + Duration::from_secs(hours * 3600));
-    let cluster = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
-    std::fs::write(&config, format!("{cluster}schedule = [{{ at = '{from}', until = '{until}', min = 4 }}]")).unwrap();
+    let [from, until] =
+        [1, 2].map(|hours| jiff::Timestamp::now() + Duration::from_secs(hours * 3600));
+    let cluster = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = \
+                   'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
+    std::fs::write(
+        &config,
+        format!("{cluster}schedule = [{{ at = '{from}', until = '{until}', min = 4 }}]"),
+    )
+    .unwrap();
     let limits = |flags: &[&str]| {
         let output = program(home.path(), &api.url, &["limits", "-o", "text"])
             .arg("--config")
@@ -225,12 +289,22 @@ fn every_command_says_that_the_droplet_limit_of_the_account_is_reached() {
             let (code, document, _) = quick(&api, &line.split(' ').collect::<Vec<_>>());
             let status = document.get("status").unwrap_or(&document);
             assert_eq!((code, &status["scaleUp"]), (0, &json!(false)), "{line}: {document}");
-            assert_eq!(status["decision"]["stopped_by"][0]["reason"], "droplet_limit", "{line}: {document}");
+            assert_eq!(
+                status["decision"]["stopped_by"][0]["reason"], "droplet_limit",
+                "{line}: {document}"
+            );
         }
         for (line, code) in [("status", 0), ("auto", 0), ("doctor", 1), ("up --yes", 3)] {
-            let output = program(home.path(), &api.url, &["--output", "text"]).args(line.split(' ')).output().unwrap();
-            let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap().to_lowercase();
-            assert!(output.status.code() == Some(code) && text.contains(&reached), "{line}: {text}");
+            let output = program(home.path(), &api.url, &["--output", "text"])
+                .args(line.split(' '))
+                .output()
+                .unwrap();
+            let text =
+                String::from_utf8([output.stdout, output.stderr].concat()).unwrap().to_lowercase();
+            assert!(
+                output.status.code() == Some(code) && text.contains(&reached),
+                "{line}: {text}"
+            );
         }
         assert_eq!(api.tags("base", "dropscale:backoff:"), [""; 0], "nothing was tried");
     }

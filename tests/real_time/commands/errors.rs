@@ -15,7 +15,10 @@ fn a_rejected_token_is_exit_code_4_for_every_operation() {
         let (code, document, err) = run(&api.url, operation);
         assert_eq!(code, 4, "{operation:?}");
         assert!(
-            document["error"].as_str().unwrap().starts_with("DigitalOcean rejected the token (HTTP 401)"),
+            document["error"]
+                .as_str()
+                .unwrap()
+                .starts_with("DigitalOcean rejected the token (HTTP 401)"),
             "{document}"
         );
         assert!(err.contains("Create a new token"), "{err}");
@@ -34,10 +37,14 @@ fn a_missing_scope_is_exit_code_4_and_named() {
 #[test]
 fn a_pause_with_a_token_that_only_reads_is_exit_code_4() {
     let mut scenario = scenario(1, 0.25);
-    let scopes = dropscale::doctor::SCOPES.split_whitespace().filter(|scope| scope.ends_with(":read"));
+    let scopes =
+        dropscale::doctor::SCOPES.split_whitespace().filter(|scope| scope.ends_with(":read"));
     scenario.account.scopes = Some(scopes.map(str::to_owned).collect());
     let (code, document, _) = run(&Api::of(&scenario).url, &["pause", "1h"]);
-    assert!(code == 4 && document["error"].as_str().unwrap().contains("lacks the scope"), "{code} {document}");
+    assert!(
+        code == 4 && document["error"].as_str().unwrap().contains("lacks the scope"),
+        "{code} {document}"
+    );
 }
 
 #[test]
@@ -54,7 +61,10 @@ fn an_unreachable_api_is_one_message_and_exit_code_1() {
     // Nothing listens on port 9.
     let (code, document, err) = run("http://127.0.0.1:9", &["info"]);
     assert_eq!((code, err.lines().count()), (1, 1), "{err}");
-    assert!(document["error"].as_str().unwrap().contains("Check the network and the API URL"), "{document}");
+    assert!(
+        document["error"].as_str().unwrap().contains("Check the network and the API URL"),
+        "{document}"
+    );
 }
 
 #[test]
@@ -68,12 +78,19 @@ fn names_that_do_not_exist_are_exit_code_2_with_the_closest_match() {
         ("BASE_DROPLET", "bsae", "there is no base droplet \"bsae\""),
     ] {
         for command in ["status", "auto"] {
-            let output = program(home.path(), &server.url, &[command]).env(variable, wrong).output().unwrap();
+            let output = program(home.path(), &server.url, &[command])
+                .env(variable, wrong)
+                .output()
+                .unwrap();
             let document: Value = serde_json::from_slice(&output.stdout).unwrap();
             let status = if command == "auto" { &document["status"] } else { &document };
             let findings = status["findings"].as_array().unwrap();
-            let is_reported = findings.iter().any(|finding| finding["text"].as_str().unwrap().contains(message));
-            assert!(output.status.code() == Some(2) && is_reported, "{command} with {variable}={wrong}: {document}");
+            let is_reported =
+                findings.iter().any(|finding| finding["text"].as_str().unwrap().contains(message));
+            assert!(
+                output.status.code() == Some(2) && is_reported,
+                "{command} with {variable}={wrong}: {document}"
+            );
         }
     }
     assert!(server.is_unchanged());
@@ -108,13 +125,25 @@ fn info_and_status_report_a_missing_base_droplet() {
     let base = server.id("base");
     server.world.with(|world| world.rename(base, "renamed"));
     let (code, info, _) = run(&server.url, &["info"]);
-    assert_eq!((code, &info["info"]["baseDroplet"], &info["info"]["dropletCount"]), (0, &Value::Null, &json!(2)));
-    assert!(info["info"]["problems"][0].as_str().unwrap().contains("name another droplet as `base_droplet`"), "{info}");
+    assert_eq!(
+        (code, &info["info"]["baseDroplet"], &info["info"]["dropletCount"]),
+        (0, &Value::Null, &json!(2))
+    );
+    assert!(
+        info["info"]["problems"][0]
+            .as_str()
+            .unwrap()
+            .contains("name another droplet as `base_droplet`"),
+        "{info}"
+    );
     let (code, status, _) = run(&server.url, &["status"]);
     assert_eq!((code, &status["scaleUp"]), (2, &json!(false)));
     let (code, document, _) = run(&server.url, &["up", "--yes"]);
     assert_eq!(code, 2);
-    assert!(document["error"].as_str().unwrap().contains("name another droplet as `base_droplet`"), "{document}");
+    assert!(
+        document["error"].as_str().unwrap().contains("name another droplet as `base_droplet`"),
+        "{document}"
+    );
     assert!(server.is_unchanged());
 }
 
@@ -125,13 +154,21 @@ fn a_suggested_command_selects_the_same_cluster() {
     server.world.with(|world| world.power_off(clone));
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join("my clusters.toml");
-    let cluster = "base_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
-    let text = format!("[clusters.live]\ntag = 'live'\n{cluster}[clusters.staging]\ntag = 'web'\n{cluster}");
+    let cluster =
+        "base_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
+    let text = format!(
+        "[clusters.live]\ntag = 'live'\n{cluster}[clusters.staging]\ntag = 'web'\n{cluster}"
+    );
     std::fs::write(&path, text).unwrap();
     let file = path.to_str().unwrap().to_owned();
     for command in ["status", "doctor"] {
-        let mut dropscale = program(home.path(), &server.url, &["--config", &file, "--cluster", "staging", command]);
-        for variable in ["BASE_DROPLET", "SNAPSHOT", "CLUSTER_TAG", "CLONE_PREFIX", "LOAD_BALANCER"] {
+        let mut dropscale = program(
+            home.path(),
+            &server.url,
+            &["--config", &file, "--cluster", "staging", command],
+        );
+        for variable in ["BASE_DROPLET", "SNAPSHOT", "CLUSTER_TAG", "CLONE_PREFIX", "LOAD_BALANCER"]
+        {
             dropscale.env_remove(variable);
         }
         dropscale.args(["--output", "text"]);
@@ -157,10 +194,16 @@ fn a_part_that_cannot_be_read_does_not_void_the_rest() {
     );
     let is_broken = |path: &str| path.starts_with("/v2/actions") || path.contains("invoices");
     api.world.with(|world| {
-        world.inject(
-            move |call| if is_broken(&call.path) { ApiFault::Error(ApiError::new(422, "no")) } else { ApiFault::None },
-        );
+        world.inject(move |call| {
+            if is_broken(&call.path) {
+                ApiFault::Error(ApiError::new(422, "no"))
+            } else {
+                ApiFault::None
+            }
+        });
     });
     assert_eq!(run(&api.url, &["cost"]).1["is_complete"], false);
-    assert!(run(&api.url, &["history", "--since", "1 hour ago"]).1.to_string().contains("elsewhere"));
+    assert!(
+        run(&api.url, &["history", "--since", "1 hour ago"]).1.to_string().contains("elsewhere")
+    );
 }

@@ -15,17 +15,20 @@ fn a_busy_base_droplet_is_named_and_adds_no_clone() {
     let clock = SkippingClock::late_by(past);
     let mut scenario = scenario(1, 0.03);
     scenario.metrics.step = Duration::from_secs(120);
-    let api = Api::serve(SharedWorld::new(&scenario, 1, Arc::<SkippingClock>::clone(&clock)).unwrap());
+    let api =
+        Api::serve(SharedWorld::new(&scenario, 1, Arc::<SkippingClock>::clone(&clock)).unwrap());
     let base = api.id("base");
     api.world.with(|world| world.toggle_runaway(base));
     clock.skip(past);
 
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join("config.toml");
-    std::fs::write(&path, NAMES.replace("scale_up = { load = 90.0 }", "max = 5\ntarget.cpu = 30")).unwrap();
+    std::fs::write(&path, NAMES.replace("scale_up = { load = 90.0 }", "max = 5\ntarget.cpu = 30"))
+        .unwrap();
     let run = |command, format| {
         let arguments = [command, "-o", format, "--config", path.to_str().unwrap()];
-        String::from_utf8(program(home.path(), &api.url, &arguments).output().unwrap().stdout).unwrap()
+        String::from_utf8(program(home.path(), &api.url, &arguments).output().unwrap().stdout)
+            .unwrap()
     };
 
     for (command, format) in [("status", "text"), ("status", "json"), ("doctor", "json")] {

@@ -1,4 +1,5 @@
-//! What people expect of a command line: completions, output formats, following, and a way out of a stuck lock.
+//! What people expect of a command line: completions, output formats, following, and a way out of a
+//! stuck lock.
 
 use std::fs::{self, OpenOptions};
 use std::io::{BufRead, BufReader, Write};
@@ -28,11 +29,18 @@ fn clusters_and_droplets_are_completed() {
     let cloud = Api::new(2, 0.25);
     let home = tempfile::tempdir().unwrap();
     let path = quick_config(home.path(), "2s");
-    assert_eq!(complete(home.path(), &cloud.url, &["--config", &path, "status", "--cluster", ""]), ["web"]);
+    assert_eq!(
+        complete(home.path(), &cloud.url, &["--config", &path, "status", "--cluster", ""]),
+        ["web"]
+    );
     assert_eq!(complete(home.path(), &cloud.url, &["down", "web"]), ["web001", "web002"]);
     assert_eq!(complete(home.path(), &cloud.url, &["unl"]), ["unlock"]);
     cloud.world.with(|world| world.inject(|_| ApiFault::Hangs));
-    assert_eq!(complete(home.path(), &cloud.url, &["down", "web"]), [""; 0], "it does not wait for long");
+    assert_eq!(
+        complete(home.path(), &cloud.url, &["down", "web"]),
+        [""; 0],
+        "it does not wait for long"
+    );
     assert!(cloud.is_unchanged());
 }
 
@@ -58,8 +66,9 @@ fn status_is_refreshed_until_the_program_is_stopped() {
     let mut command = program(home.path(), &cloud.url, &["--config", &path, "status", "--watch"]);
     let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
     let lines = BufReader::new(child.stdout.take().unwrap()).lines().take(2);
-    let times: Vec<Value> =
-        lines.map(|line| serde_json::from_str::<Value>(&line.unwrap()).unwrap()["at"].take()).collect();
+    let times: Vec<Value> = lines
+        .map(|line| serde_json::from_str::<Value>(&line.unwrap()).unwrap()["at"].take())
+        .collect();
     child.kill().unwrap();
     child.wait().unwrap();
     assert_ne!(times[0], times[1]);
@@ -71,13 +80,17 @@ fn the_history_can_be_followed() {
     let home = tempfile::tempdir().unwrap();
     let folder = launcher::state_folder(home.path());
     fs::create_dir_all(&folder).unwrap();
-    let mut journal = OpenOptions::new().append(true).create(true).open(folder.join("journal.jsonl")).unwrap();
+    let mut journal =
+        OpenOptions::new().append(true).create(true).open(folder.join("journal.jsonl")).unwrap();
     let mut record = |text: &str| {
         let line = json!({ "journal": 1, "at": Timestamp::now(), "cluster": "web", "event": "note", "text": text });
         writeln!(journal, "{line}").unwrap();
     };
     record("before");
-    let mut child = program(home.path(), &cloud.url, &["history", "-f"]).stdout(Stdio::piped()).spawn().unwrap();
+    let mut child = program(home.path(), &cloud.url, &["history", "-f"])
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
     assert!(lines.any(|line| line.contains("before")));
     record("after");
@@ -86,7 +99,8 @@ fn the_history_can_be_followed() {
     child.wait().unwrap();
 
     let arguments = ["history", "-f", "--output", "text"];
-    let mut child = program(home.path(), &cloud.url, &arguments).stdout(Stdio::piped()).spawn().unwrap();
+    let mut child =
+        program(home.path(), &cloud.url, &arguments).stdout(Stdio::piped()).spawn().unwrap();
     drop(child.stdout.take());
     record("unread");
     assert!(child.wait().unwrap().success(), "a closed output ends it");
@@ -96,7 +110,9 @@ fn the_history_can_be_followed() {
 fn a_quiet_command_prints_no_warnings() {
     let home = tempfile::tempdir().unwrap();
     // Nothing listens on port 9.
-    let err = |arguments: &[&str]| program(home.path(), "http://127.0.0.1:9", arguments).output().unwrap().stderr;
+    let err = |arguments: &[&str]| {
+        program(home.path(), "http://127.0.0.1:9", arguments).output().unwrap().stderr
+    };
     assert!(String::from_utf8(err(&["history"])).unwrap().starts_with("warning: "));
     assert_eq!(err(&["history", "--quiet"]), b"");
     assert!(String::from_utf8(err(&["status", "-q"])).unwrap().starts_with("error: "));
@@ -113,13 +129,19 @@ fn only_the_lock_of_a_dead_operation_is_released_without_a_person() {
     lock(20);
     let (code, document, _) = run(&cloud.url, &["unlock", "--yes"]);
     assert!(
-        code == 3 && document["error"].as_str().unwrap().contains("an operation on ops1. It renewed the lock"),
+        code == 3
+            && document["error"]
+                .as_str()
+                .unwrap()
+                .contains("an operation on ops1. It renewed the lock"),
         "{document}"
     );
     assert!(cloud.is_unchanged());
     cloud.world.with(|world| {
         let tags: Vec<String> = world.tags().into_iter().map(|(tag, _)| tag.to_owned()).collect();
-        tags.iter().filter(|tag| tag.starts_with("dropscale:claim:")).for_each(|tag| world.delete_tag(tag).unwrap());
+        tags.iter()
+            .filter(|tag| tag.starts_with("dropscale:claim:"))
+            .for_each(|tag| world.delete_tag(tag).unwrap());
     });
     lock(200);
     assert_eq!(run(&cloud.url, &["unlock"]).0, 3, "there is no terminal to confirm on");
@@ -133,7 +155,10 @@ fn unlock_does_not_claim_that_a_rolling_droplet_is_being_added() {
     cloud.tag("base", &Lock::new(Timestamp::now(), Nonce::new(7)).with_host("ops1").tag("web"));
     cloud.tag("base", "dropscale-rolling");
     let (_, document, _) = run(&cloud.url, &["unlock", "--yes"]);
-    assert!(document["error"].as_str().unwrap().contains("an operation on ops1 (base is active)"), "{document}");
+    assert!(
+        document["error"].as_str().unwrap().contains("an operation on ops1 (base is active)"),
+        "{document}"
+    );
 }
 
 #[test]

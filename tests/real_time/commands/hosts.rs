@@ -16,7 +16,8 @@ use crate::ssh::fleet::Running;
 
 fn hosts(api: &Api, arguments: &[&str]) -> (i32, String, String) {
     let home = tempfile::tempdir().unwrap();
-    let output = program(home.path(), &api.url, &[&["hosts"], arguments].concat()).output().unwrap();
+    let output =
+        program(home.path(), &api.url, &[&["hosts"], arguments].concat()).output().unwrap();
     let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
     (output.status.code().unwrap(), out, err)
 }
@@ -47,13 +48,19 @@ fn detached_clones_are_listed_and_guests_and_leaving_clones_are_not() {
     assert_eq!((code, out), (0, names.map(|name| address(&api, name) + "\n").concat()));
     assert_eq!(err, "warning: listed, but powered off: web005\n");
     let document: Value = serde_json::from_str(&hosts(&api, &["-o", "json"]).1).unwrap();
-    assert_eq!((&document["hosts"][1]["name"], &document["hosts"][1]["stage"]), (&json!("web001"), &json!("detached")));
+    assert_eq!(
+        (&document["hosts"][1]["name"], &document["hosts"][1]["stage"]),
+        (&json!("web001"), &json!("detached"))
+    );
     let inventory: Value = serde_json::from_str(&hosts(&api, &["--format", "ansible"]).1).unwrap();
     assert_eq!(inventory["web"]["hosts"], json!(names));
     assert_eq!(inventory["_meta"]["hostvars"]["web001"]["ansible_host"], address(&api, "web001"));
     let config = hosts(&api, &["--format", "ssh-config"]).1;
     assert!(
-        config.starts_with(&format!("Host base\n    HostName {}\n    User root\n", address(&api, "base"))),
+        config.starts_with(&format!(
+            "Host base\n    HostName {}\n    User root\n",
+            address(&api, "base")
+        )),
         "{config}"
     );
     assert!(api.is_unchanged());
@@ -64,7 +71,10 @@ fn a_list_that_may_be_incomplete_is_not_printed() {
     let api = Api::new(1, 0.1);
     api.tag("web001", &operation("pending"));
     let (code, out, err) = hosts(&api, &["--wait"]);
-    assert!(code == 3 && out.is_empty() && err.contains("(web001). Run `dropscale doctor --fix`"), "{err}");
+    assert!(
+        code == 3 && out.is_empty() && err.contains("(web001). Run `dropscale doctor --fix`"),
+        "{err}"
+    );
     api.tag("web001", "dropscale:later");
     assert_eq!(hosts(&api, &[]).0, 1);
     api.world.with(|world| world.delete_tag("web")).unwrap();
@@ -75,28 +85,42 @@ fn a_list_that_may_be_incomplete_is_not_printed() {
 #[test]
 fn it_waits_for_a_clone_that_is_being_added() {
     let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
-    let (lock, pending) = (Lock::new(Timestamp::now(), Nonce::new(7)).tag("web"), operation("pending"));
+    let (lock, pending) =
+        (Lock::new(Timestamp::now(), Nonce::new(7)).tag("web"), operation("pending"));
     api.tag("base", &lock);
     api.tag("web001", &pending);
     assert_eq!(hosts(&api, &[]).0, 3);
-    std::fs::write(home.path().join("config.toml"), "[clusters.web]\ntiming.step_poll = '50ms'").unwrap();
-    let mut command = program(home.path(), &api.url, &["hosts", "--wait", "--config", "config.toml"]);
-    let mut waiting = command.current_dir(&home).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    std::fs::write(home.path().join("config.toml"), "[clusters.web]\ntiming.step_poll = '50ms'")
+        .unwrap();
+    let mut command =
+        program(home.path(), &api.url, &["hosts", "--wait", "--config", "config.toml"]);
+    let mut waiting =
+        command.current_dir(&home).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let message = BufReader::new(waiting.stderr.take().unwrap()).lines().next().unwrap().unwrap();
     assert!(message.starts_with("Waiting: another operation is running"), "{message}");
-    api.world.with(|world| world.delete_tag(&pending).and_then(|()| world.delete_tag(&lock))).unwrap();
+    api.world
+        .with(|world| world.delete_tag(&pending).and_then(|()| world.delete_tag(&lock)))
+        .unwrap();
     assert_eq!(waiting.wait_with_output().unwrap().stdout.lines().count(), 2);
 }
 
 #[test]
 fn it_waits_through_a_slow_creation_as_long_as_something_continues() {
     for is_continued in [true, false] {
-        let (mut slow, clock, home) =
-            (scenario(0, 0.1), SkippingClock::late_by(Duration::ZERO), tempfile::tempdir().unwrap());
+        let (mut slow, clock, home) = (
+            scenario(0, 0.1),
+            SkippingClock::late_by(Duration::ZERO),
+            tempfile::tempdir().unwrap(),
+        );
         (slow.boot.time, slow.boot.jitter) = (Duration::from_secs(20), 0.0);
         let api = Api::serve(SharedWorld::new(&slow, 1, clock.clone()).unwrap());
-        let timing = "{ poll = '1s', boot = '1s', lock_settle = '10ms', step_poll = '50ms', metrics_step = '1s' }";
-        std::fs::write(home.path().join("config.toml"), format!("[clusters.web]\ntiming = {timing}")).unwrap();
+        let timing = "{ poll = '1s', boot = '1s', lock_settle = '10ms', step_poll = '50ms', \
+                      metrics_step = '1s' }";
+        std::fs::write(
+            home.path().join("config.toml"),
+            format!("[clusters.web]\ntiming = {timing}"),
+        )
+        .unwrap();
         let spawn = |arguments: &[&str]| {
             let mut command = program(home.path(), &api.url, arguments);
             command.args(["--config", "config.toml", "-o", "text"]).current_dir(&home);
@@ -128,10 +152,20 @@ fn without_a_configuration_a_tag_lists_all_but_the_finishing_workers() {
     for tag in ["production", "dropscale-serving:web"] {
         api.tag("base", tag);
         let mut command = launcher::dropscale(home.path());
-        command.env("API_TOKEN", "dop_v1_0123").args(["--api-url", &api.url, "-o", "text", "hosts", "web"]);
+        command.env("API_TOKEN", "dop_v1_0123").args([
+            "--api-url",
+            &api.url,
+            "-o",
+            "text",
+            "hosts",
+            "web",
+        ]);
         let output = command.output().unwrap();
         let expected = ["base", "web001"].map(|name| address(&api, name) + "\n").concat();
-        assert_eq!((output.status.code(), String::from_utf8(output.stdout).unwrap()), (Some(0), expected));
+        assert_eq!(
+            (output.status.code(), String::from_utf8(output.stdout).unwrap()),
+            (Some(0), expected)
+        );
     }
 }
 
@@ -158,7 +192,8 @@ fn a_named_droplet_is_listed_while_it_drains() {
 #[test]
 fn a_named_droplet_keeps_its_name_for_ansible() {
     let api = Api::new(1, 0.1);
-    let inventory: Value = serde_json::from_str(&hosts(&api, &["web001", "--format", "ansible"]).1).unwrap();
+    let inventory: Value =
+        serde_json::from_str(&hosts(&api, &["web001", "--format", "ansible"]).1).unwrap();
     assert_eq!(inventory["web001"]["hosts"], json!(["web001"]));
     assert_eq!(inventory["_meta"]["hostvars"]["web001"]["ansible_host"], address(&api, "web001"));
 }

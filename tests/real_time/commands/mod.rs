@@ -47,13 +47,16 @@ pub fn program(home: &Path, api: &str, arguments: &[&str]) -> Command {
     command
 }
 
-/// Runs the program. Checks that it never prints the token, and that standard output is one JSON document.
+/// Runs the program. Checks that it never prints the token, and that standard output is one JSON
+/// document.
 pub fn run(api: &str, arguments: &[&str]) -> (i32, Value, String) {
     let home = tempfile::tempdir().unwrap();
     let output = program(home.path(), api, arguments).output().unwrap();
-    let (out, err) = (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap());
+    let (out, err) =
+        (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap());
     assert!(!format!("{out}{err}").contains(TOKEN), "{out}{err}");
-    let document = serde_json::from_str(&out).unwrap_or_else(|error| panic!("{error} in {out:?} ({err})"));
+    let document =
+        serde_json::from_str(&out).unwrap_or_else(|error| panic!("{error} in {out:?} ({err})"));
     (output.status.code().unwrap(), document, err)
 }
 
@@ -69,7 +72,9 @@ pub fn in_terminal(api: &str, arguments: &[&str], typed: &str) -> (u32, String) 
 
 pub fn type_into(plain: &Command, typed: &str) -> (u32, String) {
     use portable_pty::{PtySize, native_pty_system};
-    let pair = native_pty_system().openpty(PtySize { rows: 50, cols: 200, pixel_width: 0, pixel_height: 0 }).unwrap();
+    let pair = native_pty_system()
+        .openpty(PtySize { rows: 50, cols: 200, pixel_width: 0, pixel_height: 0 })
+        .unwrap();
     let mut child = pair.slave.spawn_command(pty::builder(plain)).unwrap();
     drop(pair.slave);
     let mut reader = pair.master.try_clone_reader().unwrap();
@@ -94,10 +99,14 @@ fn never_boots() -> Scenario {
 /// A configuration with short timeouts.
 pub fn quick_config(home: &Path, boot: &str) -> String {
     let path = home.join("config.toml");
-    let timing =
-        format!("poll = '1s'\nlock_settle = '10ms'\nstep_poll = '100ms'\nboot = '{boot}'\ndrain = 0\nhealth = '5s'\n");
-    let cluster = "tag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
-    std::fs::write(&path, format!("[clusters.web]\n{cluster}[clusters.web.timing]\n{timing}")).unwrap();
+    let timing = format!(
+        "poll = '1s'\nlock_settle = '10ms'\nstep_poll = '100ms'\nboot = '{boot}'\ndrain = \
+         0\nhealth = '5s'\n"
+    );
+    let cluster = "tag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = \
+                   'web'\nload_balancer = 'lb'\n";
+    std::fs::write(&path, format!("[clusters.web]\n{cluster}[clusters.web.timing]\n{timing}"))
+        .unwrap();
     path.to_str().unwrap().to_owned()
 }
 
@@ -113,7 +122,9 @@ fn watch(api: &str, lines: usize) -> Vec<String> {
     let mut command = program(home.path(), api, &["auto", "--watch", "--every", "1s"]);
     let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     let logged = BufReader::new(child.stderr.take().unwrap()).lines().take(lines);
-    let message = |line: String| serde_json::from_str::<Value>(&line).unwrap()["message"].as_str().unwrap().to_owned();
+    let message = |line: String| {
+        serde_json::from_str::<Value>(&line).unwrap()["message"].as_str().unwrap().to_owned()
+    };
     let logged = logged.map(|line| message(line.unwrap())).collect();
     terminate(&child);
     assert_eq!(child.wait().unwrap().code(), Some(0), "{logged:?}");
@@ -125,7 +136,11 @@ fn up_with_check(api: &Api, check: &str) -> (i32, Value) {
     let home = tempfile::tempdir().unwrap();
     let path = quick_config(home.path(), "2s");
     let text = std::fs::read_to_string(&path).unwrap().replace("health = '5s'", "health = '2s'");
-    std::fs::write(&path, format!("{text}[clusters.web.clone]\ncheck = ['/bin/sh', '-c', '{check}']\n")).unwrap();
+    std::fs::write(
+        &path,
+        format!("{text}[clusters.web.clone]\ncheck = ['/bin/sh', '-c', '{check}']\n"),
+    )
+    .unwrap();
     let (code, document, _) = run(&api.url, &["--config", &path, "up", "--yes"]);
     (code, document)
 }

@@ -13,7 +13,9 @@ fn the_variables_of_scale_go_give_its_documents() {
     assert_eq!(keys(&status)[..4], ["dropletMetrics", "clusterMetrics", "scaleUp", "scaleDown"]);
     let droplet = &status["dropletMetrics"][1];
     assert_eq!((&droplet["ID"], &droplet["valid"]), (&json!("web001"), &json!(true)));
-    for (key, range) in [("load", 0.03..=0.06), ("freeMemory", 1000.0..=2000.0), ("outboundBandwidth", 0.4..=0.6)] {
+    for (key, range) in
+        [("load", 0.03..=0.06), ("freeMemory", 1000.0..=2000.0), ("outboundBandwidth", 0.4..=0.6)]
+    {
         assert!(range.contains(&droplet[key].as_f64().unwrap()), "{key}: {droplet}");
     }
     assert_eq!((&status["scaleUp"], &status["scaleDown"]), (&json!(false), &json!(true)));
@@ -34,9 +36,14 @@ fn the_variables_of_scale_go_give_its_documents() {
 #[test]
 fn a_dry_run_shows_the_requests_and_sends_none() {
     let server = Api::new(1, 0.9);
-    for (operation, method) in [(&["up", "--dry-run"][..], "POST"), (&["down", "--dry-run", "--yes"], "DELETE")] {
+    for (operation, method) in
+        [(&["up", "--dry-run"][..], "POST"), (&["down", "--dry-run", "--yes"], "DELETE")]
+    {
         let (code, document, _) = run(&server.url, operation);
-        assert_eq!((code, &document["success"], &document["dryRun"]), (0, &json!(true), &json!(true)));
+        assert_eq!(
+            (code, &document["success"], &document["dryRun"]),
+            (0, &json!(true), &json!(true))
+        );
         let requests = document["plan"]["requests"].as_array().unwrap();
         assert!(requests.iter().any(|request| request["method"] == method), "{document}");
     }
@@ -79,7 +86,10 @@ fn a_terminal_gets_coloured_text_unless_that_is_turned_off() {
     let api = server.url.clone();
     let (code, shown) = in_terminal(&api, &["status"], "");
     assert_eq!(code, 0);
-    assert!(shown.contains("\u{1b}[33m2 → 3: Load per vCPU 0.") && shown.contains("is above 0.35"), "{shown}");
+    assert!(
+        shown.contains("\u{1b}[33m2 → 3: Load per vCPU 0.") && shown.contains("is above 0.35"),
+        "{shown}"
+    );
     let api = server.url.clone();
     let never = ["status", "--color", "never", "--ascii"];
     let (_, shown) = in_terminal(&api, &never, "");
@@ -90,6 +100,12 @@ fn a_terminal_gets_coloured_text_unless_that_is_turned_off() {
 fn the_cost_includes_deleted_droplets_if_the_token_may_read_the_invoice() {
     let api = Api::new(1, 0.1);
     let (_, document, _) = run(&api.url, &["cost"]);
-    assert_eq!((document["is_complete"].as_bool(), document["cluster"].as_str()), (Some(true), Some("web")));
-    assert!(document["forecast"].as_f64().unwrap() > document["so_far"].as_f64().unwrap(), "{document}");
+    assert_eq!(
+        (document["is_complete"].as_bool(), document["cluster"].as_str()),
+        (Some(true), Some("web"))
+    );
+    assert!(
+        document["forecast"].as_f64().unwrap() > document["so_far"].as_f64().unwrap(),
+        "{document}"
+    );
 }

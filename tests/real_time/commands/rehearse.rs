@@ -1,4 +1,5 @@
-//! `dropscale doctor --rehearse` adds a clone, removes exactly this one again, and reports how long that took.
+//! `dropscale doctor --rehearse` adds a clone, removes exactly this one again, and reports how long
+//! that took.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -39,29 +40,40 @@ fn rehearse_with(api: &Api, config: &str, flags: &[&str]) -> (i32, String, Strin
 /// Returns the report and its steps with their seconds.
 fn report(out: &str) -> (Value, Vec<(String, f64)>) {
     let report: Value = serde_json::from_str(out).unwrap_or_else(|error| panic!("{error}: {out}"));
-    let step = |step: &Value| (step["step"].as_str().unwrap().to_owned(), step["seconds"].as_f64().unwrap());
+    let step = |step: &Value| {
+        (step["step"].as_str().unwrap().to_owned(), step["seconds"].as_f64().unwrap())
+    };
     let steps = report["steps"].as_array().unwrap().iter().map(step).collect();
     (report, steps)
 }
 
 /// Checks that the report has nothing that identifies the account.
 fn assert_anonymous(out: &str, api: &Api, ids: &[u64]) {
-    let mut secrets =
-        vec!["web".to_owned(), "base".to_owned(), "snap\"".to_owned(), "nyc3".to_owned(), "s-1vcpu".to_owned()];
+    let mut secrets = vec![
+        "web".to_owned(),
+        "base".to_owned(),
+        "snap\"".to_owned(),
+        "nyc3".to_owned(),
+        "s-1vcpu".to_owned(),
+    ];
     secrets.push(api.world.with(|world| world.balancers()[0].id.clone()));
     secrets.extend(ids.iter().map(ToString::to_string));
     for secret in secrets {
         assert!(!out.contains(&secret), "{secret} is in {out}");
     }
-    let is_address = |word: &str| word.split('.').filter(|part| part.parse::<u8>().is_ok()).count() == 4;
+    let is_address =
+        |word: &str| word.split('.').filter(|part| part.parse::<u8>().is_ok()).count() == 4;
     assert!(!out.split([' ', '"', '\n']).any(is_address), "{out}");
 }
 
 /// Checks that only the droplets from before exist, and that no operation is unfinished.
 fn assert_restored(api: &Api, context: &str) {
     assert_eq!(api.droplets(), ["base", "web001"], "{context}");
-    let tags: Vec<String> = api.world.with(|world| world.tags().iter().map(|(tag, _)| (*tag).to_owned()).collect());
-    let is_left = |tag: &&String| ["claim", "pending", "adding", "draining"].iter().any(|kind| tag.contains(kind));
+    let tags: Vec<String> =
+        api.world.with(|world| world.tags().iter().map(|(tag, _)| (*tag).to_owned()).collect());
+    let is_left = |tag: &&String| {
+        ["claim", "pending", "adding", "draining"].iter().any(|kind| tag.contains(kind))
+    };
     assert_eq!(tags.iter().filter(is_left).collect::<Vec<_>>(), Vec::<&String>::new(), "{context}");
 }
 
@@ -75,7 +87,11 @@ fn a_clone_is_added_and_removed_and_each_step_is_measured() {
     let ids = [api.id("base"), api.id("web001")];
     let (code, out, err) = rehearse(&api, "5m", &["--yes"]);
     let (report, steps) = report(&out);
-    assert_eq!((code, &report["success"], &report["failed_in"]), (0, &json!(true), &Value::Null), "{out} {err}");
+    assert_eq!(
+        (code, &report["success"], &report["failed_in"]),
+        (0, &json!(true), &Value::Null),
+        "{out} {err}"
+    );
     let names: Vec<&str> = steps.iter().map(|(name, _)| name.as_str()).collect();
     let expected = [
         "tag_readable",
@@ -107,11 +123,15 @@ fn the_text_has_settings_to_paste() {
     let ids = [api.id("base"), api.id("web001")];
     let (code, out, err) = rehearse(&api, "5m", &["--yes", "--output", "text"]);
     assert_eq!(code, 0, "{out} {err}");
-    assert!(err.contains("Add clone web002 to cluster web") && err.contains("costs about $0.02"), "{err}");
+    assert!(
+        err.contains("Add clone web002 to cluster web") && err.contains("costs about $0.02"),
+        "{err}"
+    );
     assert_anonymous(&out, &api, &ids);
-    let (_, settings) = out.split_once("Better timeouts for the section [clusters.NAME.timing]:\n").unwrap();
-    let cluster = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\n\
-                   load_balancer = 'lb'\n[clusters.web.timing]\n";
+    let (_, settings) =
+        out.split_once("Better timeouts for the section [clusters.NAME.timing]:\n").unwrap();
+    let cluster = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = \
+                   'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n[clusters.web.timing]\n";
     let config = parse_str(&format!("{cluster}{settings}"), "config.toml").unwrap();
     assert!(config.cluster().spec.timing.lock_settle > latency, "{settings}");
 }
@@ -131,11 +151,18 @@ fn it_is_refused_like_up() {
     let home = tempfile::tempdir().unwrap();
     let config = config(home.path(), "2s");
     let text = std::fs::read_to_string(&config).unwrap();
-    std::fs::write(&config, text.replace("[clusters.web]", "[clusters.web]\nmax_monthly_cost = 30")).unwrap();
+    std::fs::write(
+        &config,
+        text.replace("[clusters.web]", "[clusters.web]\nmax_monthly_cost = 30"),
+    )
+    .unwrap();
     let arguments = ["doctor", "--rehearse", "--yes", "--config", &config];
     let output = program(home.path(), &api.url, &arguments).output().unwrap();
     let err = String::from_utf8(output.stderr).unwrap();
-    assert!(output.status.code() == Some(3) && err.contains("the spending limit of $30/mo"), "{err}");
+    assert!(
+        output.status.code() == Some(3) && err.contains("the spending limit of $30/mo"),
+        "{err}"
+    );
     let (code, out, _) = rehearse(&api, "2s", &["--dry-run"]);
     let document: Value = serde_json::from_str(&out).unwrap();
     let requests = document["plan"]["requests"].to_string();
@@ -150,7 +177,11 @@ fn a_clone_that_does_not_boot_is_removed_and_reported_without_its_name() {
     let api = Api::of(&scenario);
     let (code, out, err) = rehearse(&api, "2s", &["--yes"]);
     let (report, _) = report(&out);
-    assert_eq!((code, &report["success"], &report["failed_in"]), (1, &json!(false), &json!("boot")), "{out} {err}");
+    assert_eq!(
+        (code, &report["success"], &report["failed_in"]),
+        (1, &json!(false), &json!("boot")),
+        "{out} {err}"
+    );
     assert!(err.contains("error: web002 was not active within 2s. web002 was removed\n"), "{err}");
     assert_anonymous(&out, &api, &[]);
     assert_restored(&api, &err);
@@ -163,7 +194,10 @@ fn a_slow_creation_is_waited_for() {
     let api = Api::of(&scenario);
     let (code, out, err) = rehearse(&api, "1s", &["--yes"]);
     let (_, steps) = report(&out);
-    assert!(code == 0 && steps.iter().any(|(step, seconds)| step == "restore" && *seconds >= 3.0), "{out} {err}");
+    assert!(
+        code == 0 && steps.iter().any(|(step, seconds)| step == "restore" && *seconds >= 3.0),
+        "{out} {err}"
+    );
     assert!(err.contains("still being created"), "{err}");
     assert_restored(&api, &err);
 }
@@ -204,9 +238,12 @@ fn after_a_signal_it_names_the_command_that_removes_the_clone() {
     let output = child.wait_with_output().unwrap();
     let err = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(1), "{err}");
-    let remove = format!("To remove the clone after that, run `dropscale down web002 --config {config}`");
+    let remove =
+        format!("To remove the clone after that, run `dropscale down web002 --config {config}`");
     assert!(err.contains(&remove), "{err}");
-    let removal = program(home.path(), &api.url, &["down", "web002", "--yes", "--config", &config]).output().unwrap();
+    let removal = program(home.path(), &api.url, &["down", "web002", "--yes", "--config", &config])
+        .output()
+        .unwrap();
     assert!(removal.status.success(), "{}", String::from_utf8_lossy(&removal.stdout));
     assert_eq!(api.droplets(), ["base", "web001"]);
 }
@@ -219,7 +256,8 @@ fn api_report(scenario: &Scenario) -> Value {
     let config = config(folder.path(), "5m");
     let text = std::fs::read_to_string(&config).unwrap().replace("'20ms'", "'1s'");
     std::fs::write(&config, text + "[clusters.web.target]\nrequests = 100\n").unwrap();
-    let (code, out, err) = rehearse_with(&api, &config, &["--yes", "--report", path.to_str().unwrap()]);
+    let (code, out, err) =
+        rehearse_with(&api, &config, &["--yes", "--report", path.to_str().unwrap()]);
     assert_eq!((code, &report(&out).0["success"]), (0, &json!(true)), "{out} {err}");
     assert_restored(&api, &err);
     assert!(api.world.with(|world| world.tag("dropscale-rehearsal").is_err()));

@@ -1,4 +1,5 @@
-//! `dropscale doctor --report` says which assumptions about the API are true, and nothing about the account.
+//! `dropscale doctor --report` says which assumptions about the API are true, and nothing about the
+//! account.
 
 use std::process::Output;
 use std::time::Duration;
@@ -65,22 +66,32 @@ fn the_simulator_meets_the_assumptions_and_gets_only_reads() {
     let report = report(&api.url);
     assert_eq!(with_result(&report, "fails"), [""; 0]);
     // The invoice is empty on the first day of a month.
-    let may_be_unseen = ["gpu", "late_", "new_", "invoice", "pool_history", "actions", "create_action", "insights"];
+    let may_be_unseen =
+        ["gpu", "late_", "new_", "invoice", "pool_history", "actions", "create_action", "insights"];
     let unseen = with_result(&report, "not seen");
-    assert!(unseen.iter().all(|id| may_be_unseen.iter().any(|start| id.starts_with(start))), "{unseen:?}");
+    assert!(
+        unseen.iter().all(|id| may_be_unseen.iter().any(|start| id.starts_with(start))),
+        "{unseen:?}"
+    );
     assert_eq!(seen(&report, "droplet_step")["seconds"], 120.0);
     assert_eq!(seen(&report, "rate_limit_headers")["ratelimit-limit"], 5000.0);
     assert_eq!(seen(&report, "health_checks")["labels"], json!(["lb_id", "server"]));
     assert_eq!(seen(&report, "snapshots")["id"], json!(["digits"]));
     let requests = api.requests();
-    assert!(requests.len() < 43 && requests.iter().all(|request| request.starts_with("GET ")), "{requests:?}");
+    assert!(
+        requests.len() < 43 && requests.iter().all(|request| request.starts_with("GET ")),
+        "{requests:?}"
+    );
     // IDs, addresses and times have longer numbers.
     let text = report.to_string();
-    let is_long = |number: &str| number.matches('.').count() > 2 || number.split('.').any(|digits| digits.len() > 4);
+    let is_long = |number: &str| {
+        number.matches('.').count() > 2 || number.split('.').any(|digits| digits.len() > 4)
+    };
     assert!(!text.split(|c: char| !c.is_ascii_digit() && c != '.').any(is_long), "{text}");
 }
 
-/// Adds a field with the marker in its name to each object, and the marker to each text that `is_changed` selects by its field.
+/// Adds a field with the marker in its name to each object, and the marker to each text that
+/// `is_changed` selects by its field.
 fn plant(value: &mut Value, field: &str, is_changed: fn(&str) -> bool) {
     match value {
         Value::String(text) if is_changed(field) => text.push_str(MARKER),
@@ -97,10 +108,15 @@ fn plant(value: &mut Value, field: &str, is_changed: fn(&str) -> bool) {
 fn a_marker_in_every_text_and_field_name_is_not_in_the_report() {
     let api = Api::of(&account());
     // The second keeps the resources readable, so that their metrics are requested.
-    let selections: [fn(&str) -> bool; 2] =
-        [|_| true, |field| !["id", "status", "created_at", "values", "resultType", "tags", "tag"].contains(&field)];
-    let [all, most] =
-        selections.map(|is_changed| report(&rewritten(&api, move |_, body| plant(body, "", is_changed)).address));
+    let selections: [fn(&str) -> bool; 2] = [
+        |_| true,
+        |field| {
+            !["id", "status", "created_at", "values", "resultType", "tags", "tag"].contains(&field)
+        },
+    ];
+    let [all, most] = selections.map(|is_changed| {
+        report(&rewritten(&api, move |_, body| plant(body, "", is_changed)).address)
+    });
     assert_eq!(seen(&all, "droplets")["failed"], json!(["created_at", "status"]));
     assert_eq!(seen(&most, "health_checks")["labels"], json!(["lb_id", "other", "server"]));
     api.world.with(|world| world.inject(|_| ApiFault::Error(ApiError::new(400, MARKER))));
@@ -144,19 +160,34 @@ fn each_assumption_that_a_response_breaks_fails() {
         ("&page=2", |body| remove(body, "links"), "pages"),
         (
             "type=gpus",
-            |body| *body = json!({ "droplets": [crate::cloud::calls::droplet(1)], "meta": { "total": 1 } }),
+            |body| {
+                *body =
+                    json!({ "droplets": [crate::cloud::calls::droplet(1)], "meta": { "total": 1 } })
+            },
             "gpu_list",
         ),
         ("/actions", |body| body["actions"] = json!([{ "type": "create" }]), "create_action"),
         ("images", |body| body["images"][0]["id"] = json!(1), "snapshot_ids"),
-        ("load_balancers", |body| body["load_balancers"][0]["droplet_ids"] = json!([1]), "members_by_tag"),
-        ("load_balancers", |body| body["load_balancers"][0]["status"] = json!("resizing"), "load_balancers"),
+        (
+            "load_balancers",
+            |body| body["load_balancers"][0]["droplet_ids"] = json!([1]),
+            "members_by_tag",
+        ),
+        (
+            "load_balancers",
+            |body| body["load_balancers"][0]["status"] = json!("resizing"),
+            "load_balancers",
+        ),
         ("droplet/cpu", |body| scale(body, 1000.0), "cpu"),
         ("memory_total", |body| scale(body, 0.001), "memory_total"),
         ("filesystem_size", |body| scale(body, 0.001), "disk"),
         ("time_95p", |body| scale(body, 1000.0), "response_times"),
         ("http_responses", |body| scale(body, 120.0), "response_rates"),
-        ("http_responses", |body| body["data"]["result"][0]["metric"] = json!({}), "response_classes"),
+        (
+            "http_responses",
+            |body| body["data"]["result"][0]["metric"] = json!({}),
+            "response_classes",
+        ),
         ("health_checks", |body| body["data"]["result"] = json!([]), "health_checks"),
     ];
     for (part, change, id) in sample(3, cases) {
@@ -167,7 +198,11 @@ fn each_assumption_that_a_response_breaks_fails() {
             }
         });
         let report = report(&server.address);
-        assert!(with_result(&report, "fails").contains(&id), "{id}: {:?}", with_result(&report, "fails"));
+        assert!(
+            with_result(&report, "fails").contains(&id),
+            "{id}: {:?}",
+            with_result(&report, "fails")
+        );
     }
 }
 
@@ -177,7 +212,11 @@ fn what_the_token_may_not_read_is_not_seen() {
     scenario.account.scopes = Some(vec!["droplet:read".to_owned()]);
     let report = report(&Api::of(&scenario).url);
     assert_eq!(with_result(&report, "fails"), [""; 0]);
-    assert!(["cpu", "load_balancers", "tag_count"].iter().all(|id| with_result(&report, "not seen").contains(id)));
+    assert!(
+        ["cpu", "load_balancers", "tag_count"]
+            .iter()
+            .all(|id| with_result(&report, "not seen").contains(id))
+    );
     assert!(report["missing_scopes"].as_array().unwrap().contains(&json!("monitoring:read")));
 }
 
@@ -186,11 +225,16 @@ fn only_an_earlier_report_is_overwritten_and_none_is_written_without_a_valid_tok
     let (api, home) = (Api::new(1, 0.25), tempfile::tempdir().unwrap());
     let code = |url, arguments: &[&str]| doctor(url, home.path(), arguments).status.code().unwrap();
     let config = super::quick_config(home.path(), "2s");
-    for arguments in [&["config.toml"][..], &["-"], &["new", "--fix"], &["new", "--config", "missing.toml"]] {
+    for arguments in
+        [&["config.toml"][..], &["-"], &["new", "--fix"], &["new", "--config", "missing.toml"]]
+    {
         assert_eq!(code(&api.url, arguments), 2, "{arguments:?}");
     }
     assert!(api.requests().is_empty());
-    assert_eq!([code(&api.url, &["report"]), code(&api.url, &["report", "--config", &config])], [0, 0]);
+    assert_eq!(
+        [code(&api.url, &["report"]), code(&api.url, &["report", "--config", &config])],
+        [0, 0]
+    );
     assert_eq!(code(&api.url, &["missing/report", "--rehearse", "--yes", "--config", &config]), 1);
     assert!(api.requests().iter().all(|request| request.starts_with("GET ")));
     let rejecting = crate::cloud::server::Server::always(401, "{}");
@@ -202,15 +246,17 @@ fn it_says_what_insights_answers_without_any_name_of_the_account() {
     let api = Api::of(&account());
     let unavailable = report(&api.url);
     assert!(
-        with_result(&unavailable, "not seen").contains(&"insights") && seen(&unavailable, "insights")["status"] == 404
+        with_result(&unavailable, "not seen").contains(&"insights")
+            && seen(&unavailable, "insights")["status"] == 404
     );
     let ids = ["zzmarker-base", "zzmarker001"].map(|name| api.id(name));
     let proxy = crate::rewritten_api::extended(&api, move |path, body| {
-        if path.starts_with("insights/query/zzmarker1/prom/api/v1/query_range?query=do.droplets.cpu_utilization&") {
+        if path.starts_with(
+            "insights/query/zzmarker1/prom/api/v1/query_range?query=do.droplets.cpu_utilization&",
+        ) {
             let now = jiff::Timestamp::now().as_second();
             let values = json!([[now - 400, "1"], [now - 200, "2"], [now - 5, "2"]]);
-            let labels =
-                |id| json!({ "resource_urn": format!("do:droplet:{id}"), "resource_name": MARKER, MARKER: "x" });
+            let labels = |id| json!({ "resource_urn": format!("do:droplet:{id}"), "resource_name": MARKER, MARKER: "x" });
             *body = json!({ "data": { "result": ids.map(|id| json!({ "metric": labels(id), "values": values })) } });
         }
     });

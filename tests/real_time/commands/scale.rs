@@ -20,7 +20,11 @@ fn up_adds_a_clone_and_down_removes_it() {
     assert_eq!(cloud.droplets(), ["base", "web001", "web002"]);
     assert_eq!(cloud.members(), ["base", "web001", "web002"]);
     assert_eq!(cloud.tags("base", "scaling-web-").len(), 1, "the marker of scale.go");
-    assert_eq!(cloud.tags("web002", "dropscale:"), ["dropscale:clone:web:web"], "no operation is left unfinished");
+    assert_eq!(
+        cloud.tags("web002", "dropscale:"),
+        ["dropscale:clone:web:web"],
+        "no operation is left unfinished"
+    );
 
     // A requested operation only warns about the cooldown.
     let (code, document, err) = quick(&cloud, &["down", "--yes"]);
@@ -42,10 +46,17 @@ fn down_removes_the_named_clone() {
 fn scale_adds_and_removes_clones_until_there_are_as_many_droplets() {
     let cloud = Api::new(1, 0.25);
     let (code, document, err) = quick(&cloud, &["scale", "4", "--yes"]);
-    assert_eq!((code, &document["msg"]), (0, &json!("web002, web003 are serving")), "{document} {err}");
+    assert_eq!(
+        (code, &document["msg"]),
+        (0, &json!("web002, web003 are serving")),
+        "{document} {err}"
+    );
     let clones = document["operation"]["clones"].as_array().unwrap();
     assert_eq!(clones.iter().map(|clone| &clone["name"]).collect::<Vec<_>>(), ["web002", "web003"]);
-    assert_eq!(document["operation"]["droplet_name"], "web002", "as before an operation could have several");
+    assert_eq!(
+        document["operation"]["droplet_name"], "web002",
+        "as before an operation could have several"
+    );
     let (code, document, _) = quick(&cloud, &["scale", "4"]);
     assert_eq!((code, &document["msg"]), (0, &json!("the cluster has 4 droplets already")));
     let (code, document, err) = quick(&cloud, &["scale", "2", "--dry-run"]);
@@ -54,7 +65,11 @@ fn scale_adds_and_removes_clones_until_there_are_as_many_droplets() {
     let newest = document["plan"]["name"].as_str().unwrap();
     let other = if newest == "web003" { "web002" } else { "web003" };
     let (code, document, err) = quick(&cloud, &["scale", "2", "--yes"]);
-    assert_eq!((code, &document["msg"]), (0, &json!(format!("{newest}, {other} were removed"))), "{document} {err}");
+    assert_eq!(
+        (code, &document["msg"]),
+        (0, &json!(format!("{newest}, {other} were removed"))),
+        "{document} {err}"
+    );
     assert_eq!(cloud.members(), ["base", "web001"]);
     for (change, count) in [("+1", 3), ("-1", 1)] {
         let (code, document, err) = quick(&cloud, &["scale", change, "--dry-run"]);
@@ -74,12 +89,22 @@ fn scale_exits_with_3_if_it_stops_short_in_either_direction() {
     (small.account.droplet_limit, small.others.droplets) = (5, 2);
     let cloud = Api::of(&small);
     let (code, document, _) = quick(&cloud, &["scale", "4", "--yes"]);
-    assert_eq!((code, &document["success"], cloud.droplets().len()), (3, &json!(false), 3 + 2), "{document}");
-    assert!(document.to_string().contains("web002 is serving; the account's limit of 5 droplets"), "{document}");
+    assert_eq!(
+        (code, &document["success"], cloud.droplets().len()),
+        (3, &json!(false), 3 + 2),
+        "{document}"
+    );
+    assert!(
+        document.to_string().contains("web002 is serving; the account's limit of 5 droplets"),
+        "{document}"
+    );
     cloud.tag("web001", "dropscale:protect");
     let (code, document, _) = quick(&cloud, &["scale", "1", "--yes"]);
     assert_eq!((code, cloud.droplets().len()), (3, 2 + 2), "{document}");
-    assert!(document.to_string().contains("web002 was removed; no clone can be removed"), "{document}");
+    assert!(
+        document.to_string().contains("web002 was removed; no clone can be removed"),
+        "{document}"
+    );
 }
 
 #[test]
@@ -92,7 +117,11 @@ fn a_droplet_that_does_not_serve_is_removed_before_a_healthy_one() {
             let broken = cloud.id(name);
             cloud.world.with(|world| break_it(world, broken));
             let (code, document, err) = quick(&cloud, arguments);
-            assert_eq!((code, &document["msg"]), (0, &json!(format!("{name} was removed"))), "{arguments:?}: {err}");
+            assert_eq!(
+                (code, &document["msg"]),
+                (0, &json!(format!("{name} was removed"))),
+                "{arguments:?}: {err}"
+            );
         }
     }
 }
@@ -116,12 +145,20 @@ fn scale_does_not_remove_too_many_after_an_interrupted_operation() {
     {
         let cloud = Api::new(3, 0.25);
         let (tag, droplet) = ("dropscale:draining:1000:00000001", cloud.id("web003"));
-        cloud.world.with(|world| world.create_tag(tag).and_then(|()| world.tag_droplet(tag, droplet))).unwrap();
+        cloud
+            .world
+            .with(|world| world.create_tag(tag).and_then(|()| world.tag_droplet(tag, droplet)))
+            .unwrap();
         let (_, document, _) = quick(&cloud, &["down", "--dry-run"]);
-        let (after, warning) = (&document["plan"]["count_after"], document["plan"]["warnings"][0].to_string());
+        let (after, warning) =
+            (&document["plan"]["count_after"], document["plan"]["warnings"][0].to_string());
         assert!(*after == json!(2) && warning.contains("unfinished (web003)"), "{document}");
         let (code, document, err) = quick(&cloud, &["scale", count, "--yes"]);
-        assert_eq!((code, cloud.droplets()), (exit, expected.iter().map(ToString::to_string).collect()), "{err}");
+        assert_eq!(
+            (code, cloud.droplets()),
+            (exit, expected.iter().map(ToString::to_string).collect()),
+            "{err}"
+        );
         assert_eq!(document.to_string().contains("doctor --fix"), code == 3, "{document}");
     }
 }
@@ -150,7 +187,11 @@ fn up_waits_for_a_slow_creation_without_the_lock() {
     }
     let output = child.wait_with_output().unwrap();
     let document: Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!((output.status.code(), &document["msg"]), (Some(0), &json!("web002 is serving")), "{document}");
+    assert_eq!(
+        (output.status.code(), &document["msg"]),
+        (Some(0), &json!("web002 is serving")),
+        "{document}"
+    );
     assert_eq!(cloud.tags("web002", "dropscale:"), ["dropscale:clone:web:web"]);
 }
 
@@ -163,7 +204,8 @@ fn a_running_release_is_only_continued_after_confirmation_and_never_with_read_on
         world.create_tag(tag).unwrap();
         world.tag_droplet(tag, base).unwrap();
     });
-    let is_running = || cloud.world.with(|world| world.tags().into_iter().any(|(known, _)| known == tag));
+    let is_running =
+        || cloud.world.with(|world| world.tags().into_iter().any(|(known, _)| known == tag));
     for arguments in [&["deploy"][..], &["deploy", "--yes", "--read-only"]] {
         let (code, document, _) = run(&cloud.url, arguments);
         assert!(code == 3 && is_running(), "{arguments:?}: {document}");
@@ -178,22 +220,30 @@ fn a_new_droplet_gets_requests_only_after_the_users_check() {
         Api::of(&scenario)
     };
     for api in [Api::new(1, 0.25), by_tag()] {
-        let is_attached = || api.world.with(|world| world.balancers().last().unwrap().members.len() > 2);
+        let is_attached =
+            || api.world.with(|world| world.balancers().last().unwrap().members.len() > 2);
         let was_attached = Arc::new(AtomicBool::new(false));
         let seen = Arc::clone(&was_attached);
         api.world.with(|world| {
             world.after_each_call(move |_, world| {
-                seen.fetch_or(world.balancers().last().unwrap().members.len() > 2, Ordering::Relaxed);
+                seen.fetch_or(
+                    world.balancers().last().unwrap().members.len() > 2,
+                    Ordering::Relaxed,
+                );
             });
         });
         let (code, document) = up_with_check(&api, "exit 7");
         assert_eq!((code, api.droplets().len()), (1, 2), "{document}");
         assert!(
-            document["msg"].as_str().unwrap().contains("did not pass /bin/sh within 2s (exit status: 7)"),
+            document["msg"]
+                .as_str()
+                .unwrap()
+                .contains("did not pass /bin/sh within 2s (exit status: 7)"),
             "{document}"
         );
         assert!(!was_attached.load(Ordering::Relaxed), "it never got requests");
-        let (code, document) = up_with_check(&api, "test $DROPSCALE_DROPLET = web002 -a -n \"$DROPSCALE_PRIVATE_IP\"");
+        let (code, document) =
+            up_with_check(&api, "test $DROPSCALE_DROPLET = web002 -a -n \"$DROPSCALE_PRIVATE_IP\"");
         assert!(code == 0 && is_attached(), "{document}");
     }
 }
@@ -213,9 +263,14 @@ fn scale_moves_towards_the_limits_and_says_which_one_refuses_it() {
     ] {
         let path = home.path().join("config.toml");
         std::fs::write(&path, format!("{}{limits}", crate::common::NAMES)).unwrap();
-        let (code, document, _) = run(&api.url, &["--config", path.to_str().unwrap(), "scale", count, "--dry-run"]);
+        let (code, document, _) =
+            run(&api.url, &["--config", path.to_str().unwrap(), "scale", count, "--dry-run"]);
         match expected {
-            Ok(after) => assert_eq!((code, &document["plan"]["count_after"]), (0, &json!(after)), "{document}"),
+            Ok(after) => assert_eq!(
+                (code, &document["plan"]["count_after"]),
+                (0, &json!(after)),
+                "{document}"
+            ),
             Err(text) => assert!(code == 3 && document.to_string().contains(text), "{document}"),
         }
     }

@@ -60,17 +60,27 @@ fn a_missing_token_is_reported_with_advice() {
 #[test]
 fn all_mistakes_in_the_configuration_are_reported_at_once() {
     let home = tempfile::tempdir().unwrap();
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/config/files/invalid/many_mistakes.toml");
-    let output = run(home.path(), &["--config", path.to_str().unwrap(), "info", "--output", "text"]);
+    let path =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/config/files/invalid/many_mistakes.toml");
+    let output =
+        run(home.path(), &["--config", path.to_str().unwrap(), "info", "--output", "text"]);
     assert_eq!(output.status.code(), Some(2));
-    assert_eq!(err(&output).lines().filter(|line| line.contains("many_mistakes.toml:")).count(), 15);
+    assert_eq!(
+        err(&output).lines().filter(|line| line.contains("many_mistakes.toml:")).count(),
+        15
+    );
     assert!(err(&output).contains("did you mean \"scale_up\"?"));
 }
 
 #[test]
 fn invalid_usage_exits_with_2_and_help_with_0() {
     let home = tempfile::tempdir().unwrap();
-    for wrong in [&["grow"][..], &["up", "--no-such-flag"], &["auto", "--every", "10s"], &["simulate", "--port", "x"]] {
+    for wrong in [
+        &["grow"][..],
+        &["up", "--no-such-flag"],
+        &["auto", "--every", "10s"],
+        &["simulate", "--port", "x"],
+    ] {
         assert_eq!(run(home.path(), wrong).status.code(), Some(2), "{wrong:?}");
     }
     let output = run(home.path(), &["--help"]);
@@ -91,7 +101,10 @@ fn version_and_help_are_commands_too() {
     ] {
         assert_eq!(out(&run(home.path(), &["version", "-o", format])), text);
     }
-    assert_eq!(out(&run(home.path(), &["help", "auto"])), out(&run(home.path(), &["auto", "--help"])));
+    assert_eq!(
+        out(&run(home.path(), &["help", "auto"])),
+        out(&run(home.path(), &["auto", "--help"]))
+    );
 }
 
 #[test]
@@ -107,7 +120,15 @@ fn every_shell_has_completions_for_all_commands() {
 fn the_manual_page_contains_the_options_of_every_command() {
     let home = tempfile::tempdir().unwrap();
     let page = out(&run(home.path(), &["man"])).replace('\\', "");
-    for text in ["dropscale auto", "--every", "--since", "EXIT STATUS", "EXAMPLES", "XDG_STATE_HOME", "CLUSTER_TAG"] {
+    for text in [
+        "dropscale auto",
+        "--every",
+        "--since",
+        "EXIT STATUS",
+        "EXAMPLES",
+        "XDG_STATE_HOME",
+        "CLUSTER_TAG",
+    ] {
         assert!(page.contains(text), "{text} is missing:\n{page}");
     }
     assert!(!page.contains("dropscale-auto"), "there is no other page to refer to:\n{page}");

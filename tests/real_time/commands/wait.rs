@@ -27,13 +27,17 @@ impl Waiting {
     /// Starts a command, and returns once it says that it waits.
     fn start(mut command: Command) -> Self {
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        let mut waiting = Self { errors: BufReader::new(child.stderr.take().unwrap()).lines(), child };
+        let mut waiting =
+            Self { errors: BufReader::new(child.stderr.take().unwrap()).lines(), child };
         waiting.expect("Waiting for");
         waiting
     }
 
     fn expect(&mut self, text: &str) {
-        assert!(self.errors.any(|line| line.unwrap().contains(text)), "it has ended without {text:?}");
+        assert!(
+            self.errors.any(|line| line.unwrap().contains(text)),
+            "it has ended without {text:?}"
+        );
     }
 
     fn finish(self) -> (i32, Value) {
@@ -58,18 +62,26 @@ fn assert_reports_api_errors(mut waiting: Waiting, api: &Api) {
     waiting.expect("Retrying");
     answer_with(api, 401);
     let (code, document) = waiting.finish();
-    assert!(code == 4 && document.to_string().contains("dropscale doctor --fix"), "{code} {document}");
+    assert!(
+        code == 4 && document.to_string().contains("dropscale doctor --fix"),
+        "{code} {document}"
+    );
 }
 
 #[test]
 fn doctor_names_and_finishes_a_clone_that_is_still_being_created() {
     let ((api, clock), home) = (slow_account(), tempfile::tempdir().unwrap());
     let config = quick_config(home.path(), "1s");
-    let command = |arguments: &[&str]| program(home.path(), &api.url, &[arguments, &["--config", &config]].concat());
+    let command = |arguments: &[&str]| {
+        program(home.path(), &api.url, &[arguments, &["--config", &config]].concat())
+    };
     let up = Waiting::start(command(&["up", "--yes"]));
     terminate(&up.child);
     let (code, stopped) = up.finish();
-    assert_eq!((code, stopped["error"].as_str()), (1, Some("exited while DigitalOcean was still creating the clone")));
+    assert_eq!(
+        (code, stopped["error"].as_str()),
+        (1, Some("exited while DigitalOcean was still creating the clone"))
+    );
 
     let found = String::from_utf8(command(&["doctor"]).output().unwrap().stdout).unwrap();
     assert!(found.contains("web002 is being created"), "{found}");
@@ -101,7 +113,8 @@ fn a_tag_of_a_newer_version_ends_the_wait() {
 #[test]
 fn a_signal_ends_the_wait_for_the_drain_command() {
     let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
-    let settings = format!("{}\ntarget.cpu = 60\nclone.drain = ['sleep', '60']", jobs::commands::QUICK);
+    let settings =
+        format!("{}\ntarget.cpu = 60\nclone.drain = ['sleep', '60']", jobs::commands::QUICK);
     std::fs::write(home.path().join("config.toml"), jobs::configuration(&settings)).unwrap();
     for arguments in [&["down", "--yes"][..], &["doctor", "--fix", "--yes"]] {
         let waiting = Waiting::start(jobs::commands::program(home.path(), &api, arguments));
@@ -115,7 +128,10 @@ fn a_signal_ends_the_wait_for_the_drain_command() {
 #[test]
 fn api_errors_are_reported_while_a_clone_finishes_its_jobs() {
     let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
-    let settings = format!("{}\ntarget.cpu = 60\nclone.drain = ['sh', '-c', 'exit 75']", jobs::commands::QUICK);
+    let settings = format!(
+        "{}\ntarget.cpu = 60\nclone.drain = ['sh', '-c', 'exit 75']",
+        jobs::commands::QUICK
+    );
     std::fs::write(home.path().join("config.toml"), jobs::configuration(&settings)).unwrap();
     let down = Waiting::start(jobs::commands::program(home.path(), &api, &["down", "--yes"]));
     assert_reports_api_errors(down, &api);
@@ -128,7 +144,10 @@ fn terminate_after_deletion(mut command: Command, api: &Api) -> (i32, Value) {
     api.world.with(|world| {
         world.inject(move |call| {
             has_deleted |= call.method == "DELETE" && call.path.starts_with("/v2/droplets/");
-            if has_deleted && call.method == "DELETE" && call.path.starts_with("/v2/tags/dropscale:claim:") {
+            if has_deleted
+                && call.method == "DELETE"
+                && call.path.starts_with("/v2/tags/dropscale:claim:")
+            {
                 let _ = releases.send(());
                 let _ = may_resume.recv();
             }
@@ -136,7 +155,8 @@ fn terminate_after_deletion(mut command: Command, api: &Api) -> (i32, Value) {
         });
     });
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let mut running = Waiting { errors: BufReader::new(child.stderr.take().unwrap()).lines(), child };
+    let mut running =
+        Waiting { errors: BufReader::new(child.stderr.take().unwrap()).lines(), child };
     is_releasing.recv().unwrap();
     terminate(&running.child);
     running.expect("Stopping");
@@ -149,7 +169,9 @@ fn a_signal_at_the_end_of_an_operation_leads_to_a_true_result() {
     let (api, home) = (Api::new(2, 0.1), tempfile::tempdir().unwrap());
     let settings = format!("{}\ntarget.cpu = 60\nclone.drain = 'true'", jobs::commands::QUICK);
     std::fs::write(home.path().join("config.toml"), jobs::configuration(&settings)).unwrap();
-    let run = |line: &str| terminate_after_deletion(jobs::commands::program(home.path(), &api, &[line, "--yes"]), &api);
+    let run = |line: &str| {
+        terminate_after_deletion(jobs::commands::program(home.path(), &api, &[line, "--yes"]), &api)
+    };
     let (code, document) = run("down");
     assert_eq!((code, document["msg"].as_str()), (0, Some("web002 was removed")), "{document}");
 
@@ -158,6 +180,10 @@ fn a_signal_at_the_end_of_an_operation_leads_to_a_true_result() {
     api.tag("web001", &idle.replace("draining", "finishing"));
     api.tag("web001", &idle);
     let (code, document) = run("up");
-    assert_eq!((code, document["error"].as_str()), (1, Some("exited before the operation started")), "{document}");
+    assert_eq!(
+        (code, document["error"].as_str()),
+        (1, Some("exited before the operation started")),
+        "{document}"
+    );
     assert_eq!(api.droplets(), ["base"]);
 }

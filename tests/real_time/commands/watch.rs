@@ -26,7 +26,10 @@ fn watching_prints_each_evaluation_until_a_signal_or_a_closed_output() {
             let mut line = String::new();
             lines.read_line(&mut line).unwrap();
             let document: Value = serde_json::from_str(&line).unwrap();
-            assert_eq!((&document["status"]["dropletCount"], &document["scaleUp"]["msg"]), (&json!(1), &json!("")));
+            assert_eq!(
+                (&document["status"]["dropletCount"], &document["scaleUp"]["msg"]),
+                (&json!(1), &json!(""))
+            );
         }
         end(child, lines)
     };
@@ -48,8 +51,11 @@ fn nohup_protects_an_operation() {
     let home = tempfile::tempdir().unwrap();
     let path = quick_config(home.path(), "10m");
     let plain = program(home.path(), &cloud.url, &["up", "--yes", "--config", &path]);
-    let mut child = crate::launcher::after_shell("trap '' HUP", &plain).stdout(Stdio::null()).spawn().unwrap();
-    let polls = || cloud.requests().iter().filter(|request| request.starts_with("GET /v2/droplets/")).count();
+    let mut child =
+        crate::launcher::after_shell("trap '' HUP", &plain).stdout(Stdio::null()).spawn().unwrap();
+    let polls = || {
+        cloud.requests().iter().filter(|request| request.starts_with("GET /v2/droplets/")).count()
+    };
     let wait_for_polls = |child: &mut Child, count: usize| {
         while polls() < count {
             assert_eq!(child.try_wait().unwrap(), None);
@@ -71,7 +77,11 @@ fn a_closed_output_neither_prevents_an_operation_nor_changes_its_exit_code() {
         let path = quick_config(home.path(), "1s");
         let (reader, writer) = std::io::pipe().unwrap();
         drop(reader);
-        let mut command = program(home.path(), &cloud.url, &["up", "--yes", "--output", format, "--config", &path]);
+        let mut command = program(
+            home.path(),
+            &cloud.url,
+            &["up", "--yes", "--output", format, "--config", &path],
+        );
         assert_eq!(command.stdout(writer).status().unwrap().code(), Some(1), "{format}");
         assert!(cloud.requests().contains(&"POST /v2/droplets".to_owned()), "{format}");
     }
@@ -85,18 +95,24 @@ fn a_terminated_operation_releases_its_lock_and_keeps_its_tags() {
     let mut command = program(home.path(), &cloud.url, &["up", "--yes", "--config", &path]);
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     // The lock is kept until the program has seen the new droplet.
-    let is_polled = || cloud.requests().contains(&format!("GET /v2/droplets/{}", cloud.id("web002")));
+    let is_polled =
+        || cloud.requests().contains(&format!("GET /v2/droplets/{}", cloud.id("web002")));
     while !(cloud.droplets().len() == 3 && is_polled()) {
         poll::pause();
     }
     terminate(&child);
     let mut out = String::new();
     child.stdout.take().unwrap().read_to_string(&mut out).unwrap();
-    let (code, document) = (child.wait().unwrap().code(), serde_json::from_str::<Value>(&out).unwrap());
+    let (code, document) =
+        (child.wait().unwrap().code(), serde_json::from_str::<Value>(&out).unwrap());
     assert_eq!((code, &document["success"]), (Some(1), &json!(false)), "{document}");
     assert!(document["msg"].as_str().unwrap().contains("dropscale doctor --fix"), "{document}");
     assert!(cloud.tags("base", "dropscale:claim:").is_empty(), "the lock is released");
-    assert_eq!(cloud.tags("web002", "dropscale:pending:").len(), 1, "recovery finds the clone by this tag");
+    assert_eq!(
+        cloud.tags("web002", "dropscale:pending:").len(),
+        1,
+        "recovery finds the clone by this tag"
+    );
 }
 
 #[test]
@@ -165,7 +181,8 @@ fn closing_the_terminal_stops_an_operation_and_releases_its_lock() {
     let mut child = command.stdout(Stdio::null()).spawn().unwrap();
     // It has got the response with the new droplet once it asks for that one.
     let is_waiting = || {
-        cloud.droplets().len() == 3 && cloud.requests().contains(&format!("GET /v2/droplets/{}", cloud.id("web002")))
+        cloud.droplets().len() == 3
+            && cloud.requests().contains(&format!("GET /v2/droplets/{}", cloud.id("web002")))
     };
     while !is_waiting() {
         assert_eq!(child.try_wait().unwrap(), None);

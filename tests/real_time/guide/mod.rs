@@ -1,4 +1,5 @@
-//! Follows the guide as a reader does: the real program runs each `console` block, with the settings of the `toml` blocks before it.
+//! Follows the guide as a reader does: the real program runs each `console` block, with the
+//! settings of the `toml` blocks before it.
 
 mod transcript;
 
@@ -15,8 +16,8 @@ use crate::release::site::Site;
 use crate::{launcher, poll};
 
 /// Makes operations take seconds. A canary gets few requests in that time.
-const QUICK: &str = "release.min_requests = 10\n\
-    timing = { poll = '1s', metrics_step = '1s', metrics_window = '4s', lock_settle = '50ms', step_poll = '500ms', drain = 0 }";
+const QUICK: &str = "release.min_requests = 10\ntiming = { poll = '1s', metrics_step = '1s', \
+                     metrics_window = '4s', lock_settle = '50ms', step_poll = '500ms', drain = 0 }";
 
 fn page(name: &str) -> String {
     fs::read_to_string(format!("{}/docs/{name}.md", env!("CARGO_MANIFEST_DIR"))).unwrap()
@@ -39,10 +40,11 @@ fn merge(into: &mut Table, from: Table) {
 /// An account with these droplets. Each request per second costs a droplet 1% of its CPU.
 fn account(cluster: &str, requests_per_second: u32) -> Scenario {
     let text = format!(
-        "description = 'the guide'\nhistory = '10m'\ncluster = {{ size = 's-1vcpu-2gb', {cluster} }}\n\
-         snapshot.time = '0s'\nload_balancer.healthy_after = '0s'\nlimits = {{ hour = 1000000, minute = 50000 }}\n\
-         boot = {{ time = '0s', ready_after = '0s', shutdown = '0s' }}\n\
-         metrics = {{ step = '1s', lag = '0s', load_smoothing = '1s' }}\nworkload.base = {requests_per_second}.0"
+        "description = 'the guide'\nhistory = '10m'\ncluster = {{ size = 's-1vcpu-2gb', {cluster} \
+         }}\nsnapshot.time = '0s'\nload_balancer.healthy_after = '0s'\nlimits = {{ hour = \
+         1000000, minute = 50000 }}\nboot = {{ time = '0s', ready_after = '0s', shutdown = '0s' \
+         }}\nmetrics = {{ step = '1s', lag = '0s', load_smoothing = '1s' }}\nworkload.base = \
+         {requests_per_second}.0"
     );
     Scenario::parse(&text, "test").unwrap()
 }
@@ -109,14 +111,20 @@ impl Reader {
                 }
             });
         }
-        assert!(exchange.matches(&printed), "`dropscale {}` has printed:\n{printed}", exchange.line);
+        assert!(
+            exchange.matches(&printed),
+            "`dropscale {}` has printed:\n{printed}",
+            exchange.line
+        );
     }
 
     fn follow(&self, name: &str) {
         let mut commands = 0;
         for (language, block) in blocks(&page(name)) {
             match language {
-                "console" => commands += exchanges(block).inspect(|exchange| self.check(exchange)).count(),
+                "console" => {
+                    commands += exchanges(block).inspect(|exchange| self.check(exchange)).count()
+                }
                 "toml" if name != "setup" => self.edit(block),
                 _ => {}
             }
@@ -131,8 +139,8 @@ fn getting_started_and_setting_up_a_cluster() {
     // The reader fixes the droplet after the first survey.
     let surveys = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/surveys");
     let ssh = format!(
-        "[ \"$2\" = -G ] && exit; state=stateless; mkdir ~/surveyed && state=unprepared\n\
-         echo dropscale-ready; cat '{surveys}'/$state.txt; echo dropscale-exit 0"
+        "[ \"$2\" = -G ] && exit; state=stateless; mkdir ~/surveyed && state=unprepared\necho \
+         dropscale-ready; cat '{surveys}'/$state.txt; echo dropscale-exit 0"
     );
     reader.install("ssh", &ssh);
     reader.follow("getting-started");
@@ -154,7 +162,8 @@ fn scaling_by_hand() {
 
 #[test]
 fn how_autoscaling_decides() {
-    // The commands show the basic rule. It decides alone if the load balancer has counted no requests.
+    // The commands show the basic rule. It decides alone if the load balancer has counted no
+    // requests.
     let mut scenario = account("base = 'web-1', clones = 3", 325);
     scenario.load_balancer.network = true;
     Reader::with_cluster(scenario).follow("autoscaling");
@@ -188,8 +197,13 @@ fn each_command_in_a_shell_block_of_the_manual_is_understood() {
     let pages = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/docs")).unwrap();
     let mut commands = 0;
     for page in pages.map(|entry| fs::read_to_string(entry.unwrap().path()).unwrap()) {
-        let lines = blocks(&page).filter(|(language, _)| *language == "sh").flat_map(|(_, block)| block.lines());
-        for line in lines.map(|line| line.trim_start_matches("sudo ")).filter(|line| line.starts_with("dropscale")) {
+        let lines = blocks(&page)
+            .filter(|(language, _)| *language == "sh")
+            .flat_map(|(_, block)| block.lines());
+        for line in lines
+            .map(|line| line.trim_start_matches("sudo "))
+            .filter(|line| line.starts_with("dropscale"))
+        {
             let words = shell_words::split(line).unwrap();
             let words = words.iter().take_while(|word| !["|", "<", ">"].contains(&word.as_str()));
             dropscale::commands::command_line()

@@ -5,7 +5,8 @@ use regex::Regex;
 /// Stands for output that the page leaves out.
 const GAP: char = '…';
 
-/// What differs between two runs, and the word that replaces it. Counts of droplets and prices must be exact.
+/// What differs between two runs, and the word that replaces it. Counts of droplets and prices must
+/// be exact.
 const VARYING: [(&str, &str); 7] = [
     (r"(?-u)([A-Z][a-z][a-z] )?\d{4}-\d\d-\d\d([ T-][0-9:]+Z?)?", "DATE"),
     (r"(?-u)\b\d+(ms|[hms])( \d+[ms])?\b", "DURATION"),
@@ -35,7 +36,9 @@ pub fn exchanges(block: &str) -> impl Iterator<Item = Exchange<'_>> {
 /// Returns the words of a text, so that a page may wrap long lines.
 fn normalised(text: &str) -> String {
     let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    let replace = |text: String, (pattern, word)| Regex::new(pattern).unwrap().replace_all(&text, word).into_owned();
+    let replace = |text: String, (pattern, word)| {
+        Regex::new(pattern).unwrap().replace_all(&text, word).into_owned()
+    };
     let text = VARYING.into_iter().fold(words, replace);
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
@@ -66,7 +69,8 @@ impl Exchange<'_> {
 
 #[test]
 fn only_measurements_and_gaps_may_differ() {
-    let exchange = Exchange { line: "", shown: "4 → 6: CPU 84%, for $12.00\n…\ndone after 1m 5s\n" };
+    let exchange =
+        Exchange { line: "", shown: "4 → 6: CPU 84%, for $12.00\n…\ndone after 1m 5s\n" };
     assert!(exchange.matches("4 → 6: CPU 85%,\nfor $12.00\nweb001: booting\ndone after 20ms"));
     for wrong in [
         "4 → 7: CPU 84%, for $12.00 done after 1s",

@@ -16,7 +16,8 @@ use super::configuration;
 use crate::launcher;
 use crate::simulated_api::{Api, scenario};
 
-pub const QUICK: &str = "timing = { poll = '1s', metrics_step = '1s', lock_settle = '10ms', step_poll = '100ms' }";
+pub const QUICK: &str =
+    "timing = { poll = '1s', metrics_step = '1s', lock_settle = '10ms', step_poll = '100ms' }";
 
 /// The program with the configuration in this folder.
 pub fn program(home: &Path, api: &Api, arguments: &[&str]) -> Command {
@@ -44,13 +45,21 @@ fn init_creates_no_load_balancer_and_doctor_asks_for_the_drain_command() {
     let (code, found) = run(home.path(), &api, "doctor");
     assert!(code == 1 && found.to_string().contains("`clone.drain` is not set"), "{found}");
     let file = home.path().join("config.toml");
-    let all = fs::read_to_string(&file).unwrap().replace("# clone.", "clone.").replace("# metrics.", "metrics.");
+    let all = fs::read_to_string(&file)
+        .unwrap()
+        .replace("# clone.", "clone.")
+        .replace("# metrics.", "metrics.");
     fs::write(&file, &all).unwrap();
     let found = run(home.path(), &api, "doctor").1.to_string();
-    assert!(found.contains("fails the health check") && !found.contains("not an executable file"), "{found}");
+    assert!(
+        found.contains("fails the health check") && !found.contains("not an executable file"),
+        "{found}"
+    );
     fs::write(&file, all.replace("{ ssh = ", "[").replace("worker\" }", "worker\"]")).unwrap();
     let found = run(home.path(), &api, "doctor").1.to_string();
-    for problem in ["not an executable file", "cannot run `clone.check`", "cannot rely on the metric backlog"] {
+    for problem in
+        ["not an executable file", "cannot run `clone.check`", "cannot rely on the metric backlog"]
+    {
         assert!(found.contains(problem), "{found}");
     }
 }
@@ -59,9 +68,11 @@ fn init_creates_no_load_balancer_and_doctor_asks_for_the_drain_command() {
 fn down_waits_for_the_jobs_and_no_program_gets_the_token() {
     let (api, home) = (Api::new(2, 0.1), tempfile::tempdir().unwrap());
     // It is busy once, and fails for web001 until that is allowed.
-    let drain = "env >> ~/env; test $DROPSCALE_DROPLET = web002 -o -e ~/allowed || exit 1; mkdir ~/$DROPSCALE_DROPLET && exit 75; true";
+    let drain = "env >> ~/env; test $DROPSCALE_DROPLET = web002 -o -e ~/allowed || exit 1; mkdir \
+                 ~/$DROPSCALE_DROPLET && exit 75; true";
     let settings = format!(
-        "{QUICK}\nclone.drain = ['sh', '-c', '{drain}']\nmetrics.backlog = {{ command = ['sh', '-c', 'env >> ~/env; echo 6'], per_droplet = 2 }}"
+        "{QUICK}\nclone.drain = ['sh', '-c', '{drain}']\nmetrics.backlog = {{ command = ['sh', \
+         '-c', 'env >> ~/env; echo 6'], per_droplet = 2 }}"
     );
     fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
     let run = |line| run(home.path(), &api, line);
@@ -84,7 +95,10 @@ fn down_waits_for_the_jobs_and_no_program_gets_the_token() {
     }
     assert_eq!(history(), [2, 0]);
     let variables = fs::read_to_string(home.path().join("env")).unwrap();
-    assert!(variables.contains("DROPSCALE_DROPLET=web002") && !variables.contains("dop_v1"), "{variables}");
+    assert!(
+        variables.contains("DROPSCALE_DROPLET=web002") && !variables.contains("dop_v1"),
+        "{variables}"
+    );
     let (code, refused) = run("detach base --yes");
     assert!(code != 0 && refused.to_string().contains("the cluster has none"), "{refused}");
 }
@@ -94,9 +108,12 @@ fn doctor_names_an_idle_clone_and_removes_it() {
     let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
     let settings = format!("{QUICK}\ntarget.cpu = 60\nclone.drain = 'true'");
     fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
-    let (id, idle) = (api.id("web001"), OperationTag { at: Timestamp::now(), nonce: Nonce::new(1) }.draining());
+    let (id, idle) =
+        (api.id("web001"), OperationTag { at: Timestamp::now(), nonce: Nonce::new(1) }.draining());
     for tag in [idle.replace("draining", "finishing"), idle] {
-        api.world.with(|world| world.create_tag(&tag).and_then(|()| world.tag_droplet(&tag, id)).unwrap());
+        api.world.with(|world| {
+            world.create_tag(&tag).and_then(|()| world.tag_droplet(&tag, id)).unwrap()
+        });
     }
     let found = run(home.path(), &api, "doctor").1.to_string();
     assert!(found.contains("web001 has no jobs left"), "{found}");
@@ -107,10 +124,14 @@ fn doctor_names_an_idle_clone_and_removes_it() {
 #[test]
 fn each_command_that_runs_a_failing_drain_shows_its_error() {
     let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
-    let settings = format!("{QUICK}\ntarget.cpu = 60\nclone.drain = ['sh', '-c', 'echo no route >&2; exit 255']");
+    let settings = format!(
+        "{QUICK}\ntarget.cpu = 60\nclone.drain = ['sh', '-c', 'echo no route >&2; exit 255']"
+    );
     fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
     for arguments in [&["down", "--yes"][..], &["doctor", "--fix", "--yes"], &["auto"]] {
-        let errors = String::from_utf8(program(home.path(), &api, arguments).output().unwrap().stderr).unwrap();
+        let errors =
+            String::from_utf8(program(home.path(), &api, arguments).output().unwrap().stderr)
+                .unwrap();
         assert!(
             errors.contains("`clone.drain` failed for web001: exit status: 255: no route"),
             "{arguments:?}: {errors}"
@@ -123,34 +144,53 @@ fn doctor_reports_each_repair() {
     let (api, home) = (Api::new(2, 0.1), tempfile::tempdir().unwrap());
     let settings = format!("{QUICK}\ntarget.cpu = 60\nclone.drain = 'true'");
     fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
-    let draining = |nonce| OperationTag { at: Timestamp::now(), nonce: Nonce::new(nonce) }.draining();
+    let draining =
+        |nonce| OperationTag { at: Timestamp::now(), nonce: Nonce::new(nonce) }.draining();
     api.tag("web001", &draining(1));
     for (clone, nonce) in [("web001", 1), ("web002", 2)] {
         api.tag(clone, &draining(nonce).replace("draining", "finishing"));
     }
-    let output = program(home.path(), &api, &["doctor", "--fix", "--yes", "-o", "text"]).output().unwrap();
+    let output =
+        program(home.path(), &api, &["doctor", "--fix", "--yes", "-o", "text"]).output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
     assert_eq!(api.droplets(), ["base"], "{text}");
-    assert!(text.contains("done: web001 was removed") && text.contains("done: web002 was removed"), "{text}");
+    assert!(
+        text.contains("done: web001 was removed") && text.contains("done: web002 was removed"),
+        "{text}"
+    );
 }
 
 #[test]
 fn workers_that_fill_the_maximum_are_named() {
     let (api, home) = (Api::new(2, 0.1), tempfile::tempdir().unwrap());
-    let settings = format!("{QUICK}\nmin = 3\nmax = 3\ntarget.cpu = 60\nclone.drain = ['sh', '-c', 'exit 75']");
+    let settings = format!(
+        "{QUICK}\nmin = 3\nmax = 3\ntarget.cpu = 60\nclone.drain = ['sh', '-c', 'exit 75']"
+    );
     fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
     for (clone, nonce) in [("web001", 1), ("web002", 2)] {
         let draining = OperationTag { at: Timestamp::now(), nonce: Nonce::new(nonce) }.draining();
         api.tag(clone, &draining.replace("draining", "finishing"));
     }
     let named = "web001, web002 take up room until they have finished their jobs";
-    for line in ["status", "auto", "auto --dry-run", "up --yes", "scale 3 --yes", "scale +1", "doctor --rehearse"] {
-        let output = program(home.path(), &api, &["-o", "text"]).args(line.split(' ')).output().unwrap();
+    for line in [
+        "status",
+        "auto",
+        "auto --dry-run",
+        "up --yes",
+        "scale 3 --yes",
+        "scale +1",
+        "doctor --rehearse",
+    ] {
+        let output =
+            program(home.path(), &api, &["-o", "text"]).args(line.split(' ')).output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert!(text.contains(named), "{line}: {text}");
     }
     let text = format!("Blocked: the maximum of 3 droplets is reached; {named}");
-    assert_eq!(run(home.path(), &api, "status").1["next"], json!({ "state": "blocked", "text": text }));
+    assert_eq!(
+        run(home.path(), &api, "status").1["next"],
+        json!({ "state": "blocked", "text": text })
+    );
 }
 
 #[test]
@@ -178,10 +218,16 @@ fn plans_describe_what_happens_to_workers() {
         run(home.path(), &api, line).1.to_string()
     };
     let release = plan("clone.drain = 'true'", "deploy next --dry-run");
-    assert!(release.contains("both versions get jobs") && !release.contains("can check more"), "{release}");
+    assert!(
+        release.contains("both versions get jobs") && !release.contains("can check more"),
+        "{release}"
+    );
     assert!(release.contains("another version") && !release.contains("--retire-base"), "{release}");
     for line in ["down --dry-run", "doctor --rehearse --dry-run"] {
-        assert!(plan("clone.drain = 'true'", line).contains("/v2/tags/<finishing>/resources"), "{line}");
+        assert!(
+            plan("clone.drain = 'true'", line).contains("/v2/tags/<finishing>/resources"),
+            "{line}"
+        );
         assert!(!plan("", line).contains("<finishing>"), "{line}");
     }
 }
@@ -190,10 +236,12 @@ fn plans_describe_what_happens_to_workers() {
 fn deploy_and_a_rehearsal_succeed() {
     let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
     api.world.with(|world| world.add_snapshot("next", Flaw::None));
-    // An idle report in the second of the boot does not count. The few attempts of a rehearsal must outlast that second.
+    // An idle report in the second of the boot does not count. The few attempts of a rehearsal must
+    // outlast that second.
     let timing = QUICK.replace("'100ms'", "'500ms'");
     assert_ne!(timing, QUICK);
-    let settings = format!("{timing}\ntarget.cpu = 60\nclone = {{ drain = 'true', check = 'true' }}");
+    let settings =
+        format!("{timing}\ntarget.cpu = 60\nclone = {{ drain = 'true', check = 'true' }}");
     fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
     for line in ["deploy next --yes", "doctor --rehearse --yes"] {
         let (code, document) = run(home.path(), &api, line);
@@ -206,11 +254,16 @@ fn deploy_and_a_rehearsal_succeed() {
 fn status_names_what_is_missing_and_history_lists_a_quick_removal_once() {
     let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
     let settings = format!(
-        "{QUICK}\nclone.drain = 'true'\nmetrics.backlog = {{ command = ['sh', '-c', 'cat ~/jobs'], per_droplet = 2 }}"
+        "{QUICK}\nclone.drain = 'true'\nmetrics.backlog = {{ command = ['sh', '-c', 'cat \
+         ~/jobs'], per_droplet = 2 }}"
     );
     fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
-    let status =
-        || String::from_utf8(program(home.path(), &api, &["status", "-o", "text"]).output().unwrap().stdout).unwrap();
+    let status = || {
+        String::from_utf8(
+            program(home.path(), &api, &["status", "-o", "text"]).output().unwrap().stdout,
+        )
+        .unwrap()
+    };
     assert!(status().contains("unknown (no data from its source)"), "{}", status());
     fs::write(home.path().join("jobs"), "0").unwrap();
     assert!(status().contains("unknown (waiting for more samples)"), "{}", status());
@@ -221,26 +274,39 @@ fn status_names_what_is_missing_and_history_lists_a_quick_removal_once() {
     assert!(history.contains("done after") && !history.contains("recover"), "{history}");
 
     let documents = program(home.path(), &api, &["history"]).output().unwrap().stdout;
-    let documents = serde_json::Deserializer::from_slice(&documents).into_iter::<Value>().map(Result::unwrap);
-    let ends: Vec<Value> = documents.filter(|it| it["event"] == "ended").map(|it| it["kind"].clone()).collect();
+    let documents =
+        serde_json::Deserializer::from_slice(&documents).into_iter::<Value>().map(Result::unwrap);
+    let ends: Vec<Value> =
+        documents.filter(|it| it["event"] == "ended").map(|it| it["kind"].clone()).collect();
     assert_eq!(ends, ["down", "recover"]);
     // That is how `4f3f7fc` has recorded it. Without the cloud, only the journal can tell.
     let journal = launcher::state_folder(home.path()).join("journal.jsonl");
     let old = r#""kind":"recover","reason":"an earlier operation is unfinished""#;
-    let text = fs::read_to_string(&journal).unwrap().replace(r#""kind":"down","reason":"no jobs are left""#, old);
+    let text = fs::read_to_string(&journal)
+        .unwrap()
+        .replace(r#""kind":"down","reason":"no jobs are left""#, old);
     fs::write(&journal, &text).unwrap();
-    let history = program(home.path(), &api, &["history", "-o", "text"]).env_remove("API_TOKEN").output().unwrap();
+    let history = program(home.path(), &api, &["history", "-o", "text"])
+        .env_remove("API_TOKEN")
+        .output()
+        .unwrap();
     let history = String::from_utf8(history.stdout).unwrap();
-    assert!(text.contains(old) && history.contains("done after") && !history.contains("left to drain"), "{history}");
+    assert!(
+        text.contains(old) && history.contains("done after") && !history.contains("left to drain"),
+        "{history}"
+    );
 }
 
 #[test]
 fn a_worker_that_was_kept_from_a_removal_stays_after_it_is_adopted() {
     let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
-    let settings = format!("{QUICK}\nmin = 2\ntarget.cpu = 60\nclone.drain = ['sh', '-c', 'test -e ~/idle']");
+    let settings =
+        format!("{QUICK}\nmin = 2\ntarget.cpu = 60\nclone.drain = ['sh', '-c', 'test -e ~/idle']");
     fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
-    let (id, now, ownership) = (api.id("web001"), Timestamp::now().as_second(), "dropscale:clone:web:web");
-    let (finishing, replaces) = (format!("dropscale:finishing:{now}:01"), format!("dropscale-replaces:7:{now}"));
+    let (id, now, ownership) =
+        (api.id("web001"), Timestamp::now().as_second(), "dropscale:clone:web:web");
+    let (finishing, replaces) =
+        (format!("dropscale:finishing:{now}:01"), format!("dropscale-replaces:7:{now}"));
     for tag in [&finishing, &replaces, "dropscale-drain-failed", "dropscale:leaving:web"] {
         api.tag("web001", tag);
     }
@@ -250,16 +316,25 @@ fn a_worker_that_was_kept_from_a_removal_stays_after_it_is_adopted() {
     run(home.path(), &api, "auto");
     assert_eq!(api.droplets(), ["base", "web001"]);
     assert_eq!(api.tags("web001", "dropscale"), [ownership]);
-    assert!(String::from_utf8(adoption.stderr).unwrap().contains("may have stopped the workers on web001"));
+    assert!(
+        String::from_utf8(adoption.stderr)
+            .unwrap()
+            .contains("may have stopped the workers on web001")
+    );
 }
 
 #[test]
 fn a_dry_run_of_auto_shows_the_removal_of_a_finishing_worker_without_draining_it() {
     let idle = OperationTag { at: Timestamp::now(), nonce: Nonce::new(1) }.draining();
-    for tags in [vec![idle.replace("draining", "finishing")], vec![idle.replace("draining", "finishing"), idle]] {
+    for tags in [
+        vec![idle.replace("draining", "finishing")],
+        vec![idle.replace("draining", "finishing"), idle],
+    ] {
         let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
         let configure = |mode: &str| {
-            let settings = format!("{QUICK}\n{mode}\ntarget.cpu = 60\nclone.drain = ['sh', '-c', 'touch ~/drained']");
+            let settings = format!(
+                "{QUICK}\n{mode}\ntarget.cpu = 60\nclone.drain = ['sh', '-c', 'touch ~/drained']"
+            );
             fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
         };
         for tag in &tags {
@@ -267,16 +342,26 @@ fn a_dry_run_of_auto_shows_the_removal_of_a_finishing_worker_without_draining_it
         }
         let deletion = format!("DELETE /v2/droplets/{}", api.id("web001"));
         let text = || {
-            let output = program(home.path(), &api, &["auto", "--dry-run", "-o", "text"]).output().unwrap();
+            let output =
+                program(home.path(), &api, &["auto", "--dry-run", "-o", "text"]).output().unwrap();
             String::from_utf8(output.stdout).unwrap()
         };
         configure("mode = 'advise'");
         assert!(!text().contains("DELETE"), "{}", text());
         configure("");
         assert!(text().contains(&deletion), "{}", text());
-        assert_eq!(text().contains("A dry run does not run `clone.drain`"), tags.len() == 1, "{}", text());
+        assert_eq!(
+            text().contains("A dry run does not run `clone.drain`"),
+            tags.len() == 1,
+            "{}",
+            text()
+        );
         let (code, document) = run(home.path(), &api, "auto --dry-run");
-        assert_eq!((code, document["recovery"]["plan"]["name"].as_str()), (0, Some("web001")), "{document}");
+        assert_eq!(
+            (code, document["recovery"]["plan"]["name"].as_str()),
+            (0, Some("web001")),
+            "{document}"
+        );
         assert!(api.is_unchanged() && !home.path().join("drained").exists());
         run(home.path(), &api, "auto");
         assert!(api.requests().contains(&deletion));
@@ -289,13 +374,22 @@ fn a_dry_run_of_auto_shows_the_next_step_of_a_release() {
     let settings = format!("{QUICK}\nmin = 2\ntarget.cpu = 60\nclone.drain = 'true'");
     fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
     api.world.with(|world| world.add_snapshot("next", Flaw::None));
-    let image = |name| api.world.with(|world| world.images().iter().find(|image| image.name == name).unwrap().id);
+    let image = |name| {
+        api.world.with(|world| world.images().iter().find(|image| image.name == name).unwrap().id)
+    };
     let (old, new) = (image("snap"), image("next"));
-    api.tag("base", &format!("dropscale-release:web:1:accepted:{new}:s-1vcpu-2gb:{old}:s-1vcpu-2gb"));
+    api.tag(
+        "base",
+        &format!("dropscale-release:web:1:accepted:{new}:s-1vcpu-2gb:{old}:s-1vcpu-2gb"),
+    );
     api.tag("base", &format!("dropscale:deploying:web:1:{}", Timestamp::now().as_second()));
     let (_, document) = run(home.path(), &api, "auto --dry-run");
     let plan = &document["recovery"]["plan"];
-    assert_eq!((plan["name"].as_str(), plan["image"].as_str()), (Some("web002"), Some("next")), "{document}");
+    assert_eq!(
+        (plan["name"].as_str(), plan["image"].as_str()),
+        (Some("web002"), Some("next")),
+        "{document}"
+    );
     assert!(api.is_unchanged());
     assert_eq!(run(home.path(), &api, "auto").1["recovery"]["success"], true);
     assert_eq!(api.droplets(), ["base", "web001", "web002"]);
@@ -306,25 +400,30 @@ fn the_arguments_of_programs_are_never_printed() {
     let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
     let command = "['true', '--password', 'hunter2']";
     let valid = format!(
-        "clone.drain = {command}\nclone.check = {command}\nmetrics.backlog = {{ command = {command}, per_droplet = 1 }}\n\
-         [[notify]]\ncommand = {command}"
+        "clone.drain = {command}\nclone.check = {command}\nmetrics.backlog = {{ command = \
+         {command}, per_droplet = 1 }}\n[[notify]]\ncommand = {command}"
     );
     for (text, expected) in [
         (configuration(&valid), "true (arguments hidden)"),
         (configuration(&valid).replace("false", "'lb'"), "clone.drain needs"),
         (configuration("clone.check = ['true', 'hunter2', 6379]"), "clone.check must be a command"),
-        (configuration(&format!("metrics = [{{ command = {command} }}]")), "metrics must be a table"),
+        (
+            configuration(&format!("metrics = [{{ command = {command} }}]")),
+            "metrics must be a table",
+        ),
     ] {
         fs::write(home.path().join("config.toml"), text).unwrap();
         for format in ["text", "json"] {
-            let output = program(home.path(), &api, &["info", "-vv", "-o", format]).output().unwrap();
+            let output =
+                program(home.path(), &api, &["info", "-vv", "-o", format]).output().unwrap();
             let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
             assert!(printed.contains(expected) && !printed.contains("hunter2"), "{printed}");
         }
     }
 }
 
-/// Answers every query like a server whose queue has been empty for long, with these additional fields. Returns the port.
+/// Answers every query like a server whose queue has been empty for long, with these additional
+/// fields. Returns the port.
 fn serve_empty_queue(fields: &'static str) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -334,7 +433,10 @@ fn serve_empty_queue(fields: &'static str) -> u16 {
             let now = Timestamp::now().as_second();
             let past: Vec<Value> = (now - 60..now).map(|at| json!([at, "0"])).collect();
             let data = json!({ "resultType": "vector", "result": [{ "value": [now, "0"], "values": past }] });
-            let _ = write!(stream, "HTTP/1.0 200 OK\r\n\r\n{{\"status\":\"success\",{fields},\"data\":{data}}}");
+            let _ = write!(
+                stream,
+                "HTTP/1.0 200 OK\r\n\r\n{{\"status\":\"success\",{fields},\"data\":{data}}}"
+            );
         }
     });
     port
@@ -349,7 +451,8 @@ fn a_partial_answer_prevents_scaling_down_and_a_note_does_not() {
         (r#""infos":["PromQL info: metric might not be a counter"]"#, "down"),
         (r#""warnings":["PromQL info: metric might not be a counter","a store is down"]"#, "hold"),
     ] {
-        let (api, home, port) = (Api::new(3, 0.1), tempfile::tempdir().unwrap(), serve_empty_queue(fields));
+        let (api, home, port) =
+            (Api::new(3, 0.1), tempfile::tempdir().unwrap(), serve_empty_queue(fields));
         let settings = format!(
             "{QUICK}\nscale_down_after = '10s'\nclone.drain = 'true'\n\
              metrics.backlog = {{ prometheus = 'http://127.0.0.1:{port}', query = 'sum(jobs)', per_droplet = 4 }}"
@@ -363,7 +466,8 @@ fn a_partial_answer_prevents_scaling_down_and_a_note_does_not() {
 #[test]
 fn power_on_ends_when_the_worker_is_on() {
     let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
-    fs::write(home.path().join("config.toml"), configuration(&format!("{QUICK}\ntarget.cpu = 60"))).unwrap();
+    fs::write(home.path().join("config.toml"), configuration(&format!("{QUICK}\ntarget.cpu = 60")))
+        .unwrap();
     let id = api.id("web001");
     api.world.with(|world| world.power_off(id));
     let (code, document) = run(home.path(), &api, "power-on web001 --yes");
@@ -373,12 +477,24 @@ fn power_on_ends_when_the_worker_is_on() {
 #[test]
 fn the_tenant_and_the_prefix_reach_the_server() {
     let answer = r#"{"status":"success","data":{"resultType":"scalar","result":[1,"7"]}}"#;
-    let (api, home, server) =
-        (Api::new(0, 0.1), tempfile::tempdir().unwrap(), crate::cloud::server::Server::always(200, answer));
-    let metric =
-        format!("prometheus = '{}/api/v1/proxy/', query = 'up', per_droplet = 1, tenant = 'shop'", server.address);
-    fs::write(home.path().join("config.toml"), configuration(&format!("metrics.jobs = {{ {metric} }}"))).unwrap();
+    let (api, home, server) = (
+        Api::new(0, 0.1),
+        tempfile::tempdir().unwrap(),
+        crate::cloud::server::Server::always(200, answer),
+    );
+    let metric = format!(
+        "prometheus = '{}/api/v1/proxy/', query = 'up', per_droplet = 1, tenant = 'shop'",
+        server.address
+    );
+    fs::write(
+        home.path().join("config.toml"),
+        configuration(&format!("metrics.jobs = {{ {metric} }}")),
+    )
+    .unwrap();
     assert_eq!(run(home.path(), &api, "status").0, 0);
     let asked = &server.asked()[0];
-    assert!(asked.line.starts_with("GET /api/v1/proxy/api/v1/query?") && asked.headers.contains("x-scope-orgid: shop"));
+    assert!(
+        asked.line.starts_with("GET /api/v1/proxy/api/v1/query?")
+            && asked.headers.contains("x-scope-orgid: shop")
+    );
 }

@@ -53,7 +53,8 @@ impl Drop for Process {
 }
 
 fn redis(socket: &Path, line: &str) -> String {
-    let output = Command::new("redis-cli").arg("-s").arg(socket).args(line.split(' ')).output().unwrap();
+    let output =
+        Command::new("redis-cli").arg("-s").arg(socket).args(line.split(' ')).output().unwrap();
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
@@ -65,10 +66,18 @@ fn export(socket: PathBuf) -> u16 {
         for mut stream in listener.incoming().flatten() {
             BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty);
             // Two reads could count a job both as waiting and as running.
-            let lengths = redis(&socket, "eval return{redis.call('llen','waiting'),redis.call('hlen','running')} 0");
+            let lengths = redis(
+                &socket,
+                "eval return{redis.call('llen','waiting'),redis.call('hlen','running')} 0",
+            );
             let Some((waiting, running)) = lengths.split_once('\n') else { continue };
-            let body = format!("jobs{{state=\"waiting\"}} {waiting}\njobs{{state=\"running\"}} {running}\n");
-            let _ = write!(stream, "HTTP/1.0 200 OK\r\nContent-Type: text/plain; version=0.0.4\r\n\r\n{body}");
+            let body = format!(
+                "jobs{{state=\"waiting\"}} {waiting}\njobs{{state=\"running\"}} {running}\n"
+            );
+            let _ = write!(
+                stream,
+                "HTTP/1.0 200 OK\r\nContent-Type: text/plain; version=0.0.4\r\n\r\n{body}"
+            );
         }
     });
     port
@@ -85,27 +94,38 @@ struct Site {
 impl Site {
     fn new() -> Self {
         let home = tempfile::tempdir().unwrap();
-        let (socket, write) =
-            (home.path().join("redis.sock"), |name, text: &str| fs::write(home.path().join(name), text).unwrap());
+        let (socket, write) = (home.path().join("redis.sock"), |name, text: &str| {
+            fs::write(home.path().join(name), text).unwrap()
+        });
         let redis = Process::start_quietly(
-            Command::new("redis-server").args(["--port", "0", "--save", "", "--unixsocket"]).arg(&socket),
+            Command::new("redis-server")
+                .args(["--port", "0", "--save", "", "--unixsocket"])
+                .arg(&socket),
         );
         let target = format!("127.0.0.1:{}", export(socket));
         write(
             "prometheus.yml",
             &format!(
-                "scrape_configs: [{{ job_name: queue, scrape_interval: 1s, static_configs: [{{ targets: ['{target}'] }}] }}]"
+                "scrape_configs: [{{ job_name: queue, scrape_interval: 1s, static_configs: [{{ \
+                 targets: ['{target}'] }}] }}]"
             ),
         );
         write("drain.sh", DRAIN);
-        let prometheus_port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let prometheus_port =
+            TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         let settings = format!(
             "{QUICK}\nmax = 6\nscaling_interval = '10s'\nscale_down_after = '2s'\nclone.drain = ['sh', '{}/drain.sh']\n\
              metrics.backlog = {{ prometheus = 'http://127.0.0.1:{prometheus_port}', query = 'sum(jobs)', per_droplet = 4 }}",
             home.path().display()
         );
         write("config.toml", &configuration(&settings));
-        let site = Self { api: Api::new(0, 0.1), workers: BTreeMap::new(), _redis: redis, prometheus_port, home };
+        let site = Self {
+            api: Api::new(0, 0.1),
+            workers: BTreeMap::new(),
+            _redis: redis,
+            prometheus_port,
+            home,
+        };
         let deadline = Instant::now() + TIMEOUT;
         while site.redis("ping") != "PONG" {
             assert!(Instant::now() < deadline, "Redis did not start");
@@ -125,7 +145,8 @@ impl Site {
 
     fn start_dropscale(&self) -> Process {
         let log = fs::File::create(self.home.path().join("decisions")).unwrap();
-        let mut command = program(self.home.path(), &self.api, &["auto", "--watch", "--every", "1s"]);
+        let mut command =
+            program(self.home.path(), &self.api, &["auto", "--watch", "--every", "1s"]);
         Process::start(command.stdout(log).stderr(Stdio::null()))
     }
 
@@ -135,14 +156,20 @@ impl Site {
 
     /// Starts a worker for each running droplet, and kills those of the others.
     fn follow_droplets(&mut self) {
-        let running: Vec<String> = self
-            .api
-            .world
-            .with(|world| world.droplets().filter(|it| it.status() == "active").map(|it| it.name.clone()).collect());
+        let running: Vec<String> = self.api.world.with(|world| {
+            world
+                .droplets()
+                .filter(|it| it.status() == "active")
+                .map(|it| it.name.clone())
+                .collect()
+        });
         self.workers.retain(|name, _| running.contains(name));
         for name in running {
             let mut command = Command::new("sh");
-            command.args(["-c", WORKER]).env("NAME", &name).env("SOCKET", self.home.path().join("redis.sock"));
+            command
+                .args(["-c", WORKER])
+                .env("NAME", &name)
+                .env("SOCKET", self.home.path().join("redis.sock"));
             self.workers.entry(name).or_insert_with(|| Process::start_quietly(&mut command));
         }
     }
@@ -150,14 +177,19 @@ impl Site {
     fn wait_for(&mut self, what: &str, condition: impl Fn(&Self) -> bool) {
         let deadline = Instant::now() + TIMEOUT;
         while !condition(self) {
-            assert!(Instant::now() < deadline, "timeout: waited for {what}\n{:?}", self.decisions().lines().last());
+            assert!(
+                Instant::now() < deadline,
+                "timeout: waited for {what}\n{:?}",
+                self.decisions().lines().last()
+            );
             self.follow_droplets();
             std::thread::sleep(Duration::from_millis(50));
         }
     }
 
     fn wait_for_decisions(&mut self, text: &str, count: usize) {
-        let with_text = |site: &Self| site.decisions().lines().filter(|line| line.contains(text)).count();
+        let with_text =
+            |site: &Self| site.decisions().lines().filter(|line| line.contains(text)).count();
         let before = with_text(self);
         self.wait_for(text, |site| with_text(site) >= before + count);
     }
@@ -178,8 +210,13 @@ fn the_query_of_the_manual_is_unknown_while_one_exporter_is_down() {
     let link = path("link.sock");
     std::os::unix::fs::symlink(path("redis.sock"), &link).unwrap();
     let targets = format!("targets: ['127.0.0.1:{}', ", export(link.clone()));
-    let query = include_str!("../../../docs/own-metrics.md").lines().find(|line| line.starts_with("sum(jobs")).unwrap();
-    for (file, old, new) in [("prometheus.yml", "targets: [", &*targets), ("config.toml", "sum(jobs)", query)] {
+    let query = include_str!("../../../docs/own-metrics.md")
+        .lines()
+        .find(|line| line.starts_with("sum(jobs"))
+        .unwrap();
+    for (file, old, new) in
+        [("prometheus.yml", "targets: [", &*targets), ("config.toml", "sum(jobs)", query)]
+    {
         fs::write(path(file), fs::read_to_string(path(file)).unwrap().replace(old, new)).unwrap();
     }
     site.redis("hset running a 1 b 2");
@@ -188,7 +225,8 @@ fn the_query_of_the_manual_is_unknown_while_one_exporter_is_down() {
         let output = program(site.home.path(), &site.api, &["status"]).output().unwrap();
         serde_json::from_slice::<serde_json::Value>(&output.stdout).unwrap()
     };
-    let backlog = |site: &Site| status(site)["clusterMetrics"]["metrics"]["backlog"]["value"].as_f64();
+    let backlog =
+        |site: &Site| status(site)["clusterMetrics"]["metrics"]["backlog"]["value"].as_f64();
     site.wait_for("the sum of both exporters", |site| backlog(site) == Some(4.0));
     fs::remove_file(link).unwrap();
     site.wait_for("another value", |site| backlog(site) != Some(4.0));
@@ -215,7 +253,9 @@ fn every_job_of_a_burst_finishes_once_although_dropscale_is_killed_and_prometheu
 
     let _prometheus = site.start_prometheus();
     let is_draining = |site: &Site| site.redis("keys quiet:*").lines().count() == 3;
-    site.wait_for("three drains", |site| is_draining(site) && site.api.tags("base", "dropscale:claim:").is_empty());
+    site.wait_for("three drains", |site| {
+        is_draining(site) && site.api.tags("base", "dropscale:claim:").is_empty()
+    });
     drop(dropscale);
     let _dropscale = site.start_dropscale();
     site.wait_for_decisions("finishing its jobs", 3);
@@ -223,8 +263,12 @@ fn every_job_of_a_burst_finishes_once_although_dropscale_is_killed_and_prometheu
 
     site.open_gates(|job| held.lines().any(|held| held == job));
     site.wait_for("the removals", |site| site.api.droplets() == ["base"]);
-    let mut done: Vec<usize> = site.redis("lrange done 0 -1").lines().map(|job| job.parse().unwrap()).collect();
+    let mut done: Vec<usize> =
+        site.redis("lrange done 0 -1").lines().map(|job| job.parse().unwrap()).collect();
     done.sort_unstable();
     assert_eq!(done, (0..JOBS).collect::<Vec<_>>());
-    assert_eq!(site.api.requests().iter().filter(|request| *request == "POST /v2/droplets").count(), 3);
+    assert_eq!(
+        site.api.requests().iter().filter(|request| *request == "POST /v2/droplets").count(),
+        3
+    );
 }

@@ -1,5 +1,6 @@
-//! What must hold at every request, whatever failed before. The cluster is compared right before and right after each
-//! request, so that what time or a person changes is never blamed on the program.
+//! What must hold at every request, whatever failed before. The cluster is compared right before
+//! and right after each request, so that what time or a person changes is never blamed on the
+//! program.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -52,7 +53,9 @@ fn id(nonce: &Nonce) -> String {
 }
 
 fn is_base_tag(tag: &str) -> bool {
-    Lock::parse("web", tag).is_some() || Marker::parse("web", tag).is_some() || Backoff::parse("web", tag).is_some()
+    Lock::parse("web", tag).is_some()
+        || Marker::parse("web", tag).is_some()
+        || Backoff::parse("web", tag).is_some()
 }
 
 /// All droplets of the account.
@@ -76,7 +79,8 @@ pub fn droplets(world: &World) -> BTreeMap<u64, Seen> {
 pub struct Checks {
     min: usize,
     max: usize,
-    /// The droplets that dropscale created: the scenario's clones, and those that it has requested since.
+    /// The droplets that dropscale created: the scenario's clones, and those that it has requested
+    /// since.
     clones: BTreeSet<u64>,
     /// All droplets after the last request.
     droplets: BTreeMap<u64, Seen>,
@@ -89,7 +93,11 @@ pub struct Checks {
 impl Checks {
     fn new(world: &World, (min, max): (usize, usize)) -> Self {
         let droplets = droplets(world);
-        let clones = droplets.iter().filter(|(_, seen)| seen.tags.contains(OWNERSHIP)).map(|(id, _)| *id).collect();
+        let clones = droplets
+            .iter()
+            .filter(|(_, seen)| seen.tags.contains(OWNERSHIP))
+            .map(|(id, _)| *id)
+            .collect();
         Self { min, max, clones, droplets, has_no_crashes: false, violations: BTreeSet::new() }
     }
 
@@ -102,13 +110,17 @@ impl Checks {
     }
 
     fn report(&mut self, call: &Call, violation: &str) {
-        self.violations.insert(format!("at {} {} {}: {violation}", call.number, call.method, call.path));
+        self.violations
+            .insert(format!("at {} {} {}: {violation}", call.number, call.method, call.path));
     }
 
     /// Checks a request that may never be carried out.
     fn handle_request(&mut self, call: &Call, world: &World) {
         self.droplets = droplets(world);
-        let target = call.path.strip_prefix("/v2/droplets/").and_then(|rest| rest.split('/').next()?.parse().ok());
+        let target = call
+            .path
+            .strip_prefix("/v2/droplets/")
+            .and_then(|rest| rest.split('/').next()?.parse().ok());
         let target: Option<u64> = target.filter(|_| call.method != "GET");
         if let Some((id, seen)) = target.and_then(|id| self.droplets.get_key_value(&id))
             && !(self.clones.contains(id) && seen.is_in_operation())
@@ -125,11 +137,15 @@ impl Checks {
     /// Checks that there is at most one operation, and that it holds the lock.
     fn check_lock(&mut self, call: &Call) {
         let tags = || self.droplets.values().flat_map(|droplet| &droplet.tags);
-        let operations: BTreeSet<String> = tags().filter_map(|tag| operation(tag)).map(|o| id(&o.nonce)).collect();
+        let operations: BTreeSet<String> =
+            tags().filter_map(|tag| operation(tag)).map(|o| id(&o.nonce)).collect();
         let locks: BTreeSet<String> =
             tags().filter_map(|tag| Lock::parse("web", tag)).map(|lock| id(&lock.nonce)).collect();
         if operations.len() > 1 || !operations.is_subset(&locks) {
-            self.report(call, &format!("the operations {operations:?} run with the locks {locks:?}"));
+            self.report(
+                call,
+                &format!("the operations {operations:?} run with the locks {locks:?}"),
+            );
         }
     }
 
@@ -141,11 +157,18 @@ impl Checks {
             let new = self.droplets.iter().filter(|(id, _)| !before.contains_key(id));
             for (id, seen) in new {
                 self.clones.insert(*id);
-                if !(seen.tags.contains(TAG) && seen.tags.contains(OWNERSHIP) && seen.is_in_operation()) {
+                if !(seen.tags.contains(TAG)
+                    && seen.tags.contains(OWNERSHIP)
+                    && seen.is_in_operation())
+                {
                     found.push(format!("{} was created with the tags {:?}", seen.name, seen.tags));
                 }
             }
-            let count = self.droplets.iter().filter(|(id, d)| self.clones.contains(id) || d.tags.contains(TAG)).count();
+            let count = self
+                .droplets
+                .iter()
+                .filter(|(id, d)| self.clones.contains(id) || d.tags.contains(TAG))
+                .count();
             if count > self.max {
                 found.push(format!("{count} droplets are more than the maximum"));
             }
@@ -155,12 +178,18 @@ impl Checks {
             Some(format!("{} {what}: {old:?} became {:?}", old.name, self.droplets.get(id)))
         };
         found.extend(before.iter().filter_map(problem));
-        let serving = |droplets: &BTreeMap<u64, Seen>| droplets.values().filter(|droplet| droplet.is_serving).count();
+        let serving = |droplets: &BTreeMap<u64, Seen>| {
+            droplets.values().filter(|droplet| droplet.is_serving).count()
+        };
         let left = serving(&self.droplets);
         if left < serving(&before) && left < self.min.max(1) {
             found.push(format!("{left} serving droplets are fewer than the minimum"));
         }
-        let pending = self.droplets.values().flat_map(|d| &d.tags).filter_map(|tag| OperationTag::parse_pending(tag));
+        let pending = self
+            .droplets
+            .values()
+            .flat_map(|d| &d.tags)
+            .filter_map(|tag| OperationTag::parse_pending(tag));
         let pending: BTreeSet<String> = pending.map(|operation| id(&operation.nonce)).collect();
         if pending.len() > 1 {
             found.push(format!("two operations create droplets: {pending:?}"));
@@ -180,8 +209,10 @@ impl Checks {
                 (true, true) => old.is_attached.then_some("was deleted while it was attached"),
             };
         };
-        let is_of_reboot = |tag: &&String| (is_clone || old.name == BASE) && REBOOT_TAGS.contains(&tag.as_str());
-        let mut changed_tags = old.tags.symmetric_difference(&new.tags).filter(|tag| !is_of_reboot(tag));
+        let is_of_reboot =
+            |tag: &&String| (is_clone || old.name == BASE) && REBOOT_TAGS.contains(&tag.as_str());
+        let mut changed_tags =
+            old.tags.symmetric_difference(&new.tags).filter(|tag| !is_of_reboot(tag));
         let was_moved = old.is_attached != new.is_attached && !old.is_rebooting();
         if old.is_rebooting() && !new.is_rebooting() && !new.is_attached {
             return Some("was left detached by a reboot");
@@ -195,9 +226,12 @@ impl Checks {
         if was_moved && !is_in_operation {
             return Some("was attached or detached without an operation");
         }
-        let is_check =
-            |tag: &String| tag.starts_with("dropscale-check:") && (is_in_operation || old.tags.contains(tag));
-        if !changed_tags.all(|tag| operation(tag).is_some() || is_check(tag) || (tag == TAG && is_in_operation)) {
+        let is_check = |tag: &String| {
+            tag.starts_with("dropscale-check:") && (is_in_operation || old.tags.contains(tag))
+        };
+        if !changed_tags
+            .all(|tag| operation(tag).is_some() || is_check(tag) || (tag == TAG && is_in_operation))
+        {
             return Some("lost or got a tag");
         }
         let is_abandoned = is_in_operation && !new.is_in_operation() && !new.is_attached;

@@ -1,5 +1,5 @@
-//! Each request that changes something gets a wrong answer. This run or the next one reaches the expected result all the
-//! same.
+//! Each request that changes something gets a wrong answer. This run or the next one reaches the
+//! expected result all the same.
 
 use std::fmt;
 
@@ -34,15 +34,21 @@ fn quick() -> Vec<ApiFault> {
 }
 
 /// Each of these answers at each change.
-fn wrong_answers<'a>(setup: &'a Setup, fates: &[ApiFault], fault: fn(ApiFault) -> Fault) -> Vec<WrongAnswer<'a>> {
+fn wrong_answers<'a>(
+    setup: &'a Setup,
+    fates: &[ApiFault],
+    fault: fn(ApiFault) -> Fault,
+) -> Vec<WrongAnswer<'a>> {
     let changes = Harness::new(setup).run_undisturbed().changes;
-    let answer = |at, fate: &ApiFault| WrongAnswer { setup, at: At::Change(at), fault: fault(fate.clone()) };
+    let answer =
+        |at, fate: &ApiFault| WrongAnswer { setup, at: At::Change(at), fault: fault(fate.clone()) };
     (1..=changes).flat_map(|at| fates.iter().map(move |fate| answer(at, fate))).collect()
 }
 
 fn answer_and_recover(case: &WrongAnswer<'_>) -> Result<(), String> {
     let harness = Harness::new(case.setup);
-    let (request, exit) = harness.run_with_fault(case.setup.command, case.at, case.fault.clone())?;
+    let (request, exit) =
+        harness.run_with_fault(case.setup.command, case.at, case.fault.clone())?;
     if !matches!(exit.code, Some(0 | 1 | 3)) {
         return Err(format!("{request}: {exit:?}"));
     }
@@ -53,7 +59,12 @@ fn answer_and_recover(case: &WrongAnswer<'_>) -> Result<(), String> {
 #[test]
 fn the_next_run_cleans_up_after_a_wrong_answer_to_any_change() {
     let all = setup::BY_ID.iter().flat_map(|setup| wrong_answers(setup, &quick(), Fault::Answer));
-    cases::run_all("wrong answers", 24, &sample(29, all.step_by(4)).collect::<Vec<_>>(), answer_and_recover);
+    cases::run_all(
+        "wrong answers",
+        24,
+        &sample(29, all.step_by(4)).collect::<Vec<_>>(),
+        answer_and_recover,
+    );
 }
 
 /// `cargo test -- --ignored --nocapture any_wrong_answer`
@@ -78,7 +89,8 @@ fn the_next_run_cleans_up_after_wrong_answers_that_take_long() {
         ApiFault::Error(ApiError::rate_limited(None)),
     ];
     let once = setup::ALL.iter().flat_map(|setup| wrong_answers(setup, &slow, Fault::Answer));
-    let always = setup::ALL.iter().flat_map(|setup| wrong_answers(setup, &quick(), Fault::AnswerAll));
+    let always =
+        setup::ALL.iter().flat_map(|setup| wrong_answers(setup, &quick(), Fault::AnswerAll));
     let cases: Vec<WrongAnswer<'_>> = once.chain(always).collect();
     cases::run_all("wrong answers that take long", 100, &cases, answer_and_recover);
 }

@@ -27,8 +27,21 @@ pub fn run_all<C: Display + Sync>(
         }
     });
     let failed = failed.into_inner().unwrap();
-    println!("{what}: {} cases in {} s, {} failed", cases.len(), started.elapsed().as_secs(), failed.len());
+    println!(
+        "{what}: {} cases in {} s, {} failed",
+        cases.len(),
+        started.elapsed().as_secs(),
+        failed.len()
+    );
     // The details are long, so each case is named again at the end.
-    let summaries: Vec<String> = failed.iter().map(|text| text.lines().take(4).collect::<Vec<_>>().join("")).collect();
-    assert!(failed.is_empty(), "{}\n{} of {}:\n{}", failed.join("\n"), failed.len(), cases.len(), summaries.join("\n"));
+    let summaries: Vec<String> =
+        failed.iter().map(|text| text.lines().take(4).collect::<Vec<_>>().join("")).collect();
+    assert!(
+        failed.is_empty(),
+        "{}\n{} of {}:\n{}",
+        failed.join("\n"),
+        failed.len(),
+        cases.len(),
+        summaries.join("\n")
+    );
 }

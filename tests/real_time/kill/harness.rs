@@ -1,5 +1,6 @@
-//! Runs the program against a simulated cloud on the loopback interface. The cloud's clock advances only with each
-//! request and when a test says so: every run makes the same requests, and hours pass in no time.
+//! Runs the program against a simulated cloud on the loopback interface. The cloud's clock advances
+//! only with each request and when a test says so: every run makes the same requests, and hours
+//! pass in no time.
 
 use std::io::Read;
 use std::path::Path;
@@ -69,7 +70,9 @@ impl Interceptor {
             self.changes += 1;
             At::Change(self.changes)
         };
-        let Some((_, fault)) = self.fault.take_if(|(planned, _)| *planned == at) else { return ApiFault::None };
+        let Some((_, fault)) = self.fault.take_if(|(planned, _)| *planned == at) else {
+            return ApiFault::None;
+        };
         self.hit.get_or_insert_with(|| format!("{} {}", call.method, call.path));
         match fault {
             Fault::Answer(fate) => fate,
@@ -111,7 +114,8 @@ pub struct Harness<'a> {
 impl<'a> Harness<'a> {
     pub fn new(setup: &'a Setup) -> Self {
         let clock = ManualClock::starting_at(START);
-        let world = SharedWorld::new(&setup.scenario(), 1, Arc::clone(&clock) as Arc<dyn Clock>).unwrap();
+        let world =
+            SharedWorld::new(&setup.scenario(), 1, Arc::clone(&clock) as Arc<dyn Clock>).unwrap();
         world.with(|world| setup.prepare(world));
         clock.advance(EXPIRY);
         let interceptor = Arc::new(Mutex::new(Interceptor::default()));
@@ -125,7 +129,15 @@ impl<'a> Harness<'a> {
         });
         let home = tempfile::tempdir().unwrap();
         setup.write_config(&home.path().join("config.toml"));
-        Self { version: Version::This, setup, api: Api::serve(world), clock, interceptor, checks, home }
+        Self {
+            version: Version::This,
+            setup,
+            api: Api::serve(world),
+            clock,
+            interceptor,
+            checks,
+            home,
+        }
     }
 
     /// Runs the program until it ends or is killed.
@@ -158,16 +170,23 @@ impl<'a> Harness<'a> {
         exit
     }
 
-    /// Runs the program with a fault and returns the request that it occurred at. The last reads may be missing,
-    /// since the number of polls varies.
-    pub fn run_with_fault(&self, command: &[&str], at: At, fault: Fault) -> Result<(String, Exit), String> {
+    /// Runs the program with a fault and returns the request that it occurred at. The last reads
+    /// may be missing, since the number of polls varies.
+    pub fn run_with_fault(
+        &self,
+        command: &[&str],
+        at: At,
+        fault: Fault,
+    ) -> Result<(String, Exit), String> {
         self.interceptor().fault = Some((at, fault));
         let exit = self.run(command);
         let mut interceptor = self.interceptor();
         interceptor.fault = None;
         match interceptor.hit.take() {
             Some(request) => Ok((request, exit)),
-            None if matches!(at, At::Read(at) if at > exit.reads) => Ok(("no request".to_owned(), exit)),
+            None if matches!(at, At::Read(at) if at > exit.reads) => {
+                Ok(("no request".to_owned(), exit))
+            }
             None => Err(format!("the fault did not occur: {exit:?}")),
         }
     }
@@ -177,7 +196,8 @@ impl<'a> Harness<'a> {
         self.clock.advance(EXPIRY);
     }
 
-    /// Runs the command again at once and after all locks have expired. Then `auto` has to clean up.
+    /// Runs the command again at once and after all locks have expired. Then `auto` has to clean
+    /// up.
     pub fn recover(&self) -> Result<(), String> {
         self.run(self.setup.command);
         self.expire();
@@ -218,15 +238,19 @@ impl<'a> Harness<'a> {
 
     fn unsettled(&self) -> Vec<String> {
         let clones = self.checks.lock().unwrap().clones();
-        self.api.world.with(|world| [unsettled_droplets(world, &clones), leftover_tags(world)].concat())
+        self.api
+            .world
+            .with(|world| [unsettled_droplets(world, &clones), leftover_tags(world)].concat())
     }
 
     /// The names of the clones.
     fn clones(&self) -> Vec<String> {
         let clones = self.checks.lock().unwrap().clones();
         let is_clone = |droplet: &&dropscale::simulator::Droplet| clones.contains(&droplet.id);
-        let mut names: Vec<String> =
-            self.api.world.with(|world| world.droplets().filter(is_clone).map(|d| d.name.clone()).collect());
+        let mut names: Vec<String> = self
+            .api
+            .world
+            .with(|world| world.droplets().filter(is_clone).map(|d| d.name.clone()).collect());
         names.sort();
         names
     }

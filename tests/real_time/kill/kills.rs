@@ -1,5 +1,5 @@
-//! The program is killed at each request in turn, before or after it is carried out. The next run, on this machine or
-//! another, finishes or undoes the operation.
+//! The program is killed at each request in turn, before or after it is carried out. The next run,
+//! on this machine or another, finishes or undoes the operation.
 
 use std::fmt;
 
@@ -25,7 +25,9 @@ impl fmt::Display for Kill<'_> {
 fn all_kills(setup: &Setup) -> Vec<Kill<'_>> {
     let Exit { changes, reads, .. } = Harness::new(setup).run_undisturbed();
     let at = (1..=changes).map(At::Change).chain((1..=reads).map(At::Read));
-    pairs(at, [false, true]).map(|(at, is_carried_out)| Kill { setup, at, is_carried_out }).collect()
+    pairs(at, [false, true])
+        .map(|(at, is_carried_out)| Kill { setup, at, is_carried_out })
+        .collect()
 }
 
 /// The kills that leave different clouds: one after each change.
@@ -40,7 +42,11 @@ fn kill(harness: &Harness<'_>, kill: &Kill<'_>) -> Result<String, String> {
     let (request, exit) = harness.run_with_fault(kill.setup.command, kill.at, fault)?;
     // After its last read the program ends by itself.
     let is_over = matches!(kill.at, At::Read(at) if at > exit.reads) && exit.code == Some(0);
-    if exit.code.is_none() || is_over { Ok(request) } else { Err(format!("{request} did not kill it: {exit:?}")) }
+    if exit.code.is_none() || is_over {
+        Ok(request)
+    } else {
+        Err(format!("{request} did not kill it: {exit:?}"))
+    }
 }
 
 fn kill_and_recover(case: &Kill<'_>) -> Result<(), String> {
@@ -87,8 +93,8 @@ fn versions_finish_the_operations_of_each_other() {
     }
 }
 
-/// The run that cleans up is killed as well, at any change. All pairs take half an hour, so this tries a part that has each change as the
-/// first and as the second one.
+/// The run that cleans up is killed as well, at any change. All pairs take half an hour, so this
+/// tries a part that has each change as the first and as the second one.
 ///
 /// `cargo test -- --ignored --nocapture two_kills`
 #[test]
@@ -96,9 +102,11 @@ fn versions_finish_the_operations_of_each_other() {
 fn the_third_run_cleans_up_after_two_kills() {
     let all: Vec<Kill<'_>> = setup::ALL.iter().flat_map(all_kills).collect();
     let firsts = || all.iter().filter(|kill| matches!(kill.at, At::Change(_)));
-    let seconds = || (1..=14).flat_map(|at| [false, true].map(|is_carried_out| (at, is_carried_out)));
-    let pairs =
-        firsts().flat_map(|first| seconds().map(move |(at, is_carried_out)| TwoKills { first, at, is_carried_out }));
+    let seconds =
+        || (1..=14).flat_map(|at| [false, true].map(|is_carried_out| (at, is_carried_out)));
+    let pairs = firsts().flat_map(|first| {
+        seconds().map(move |(at, is_carried_out)| TwoKills { first, at, is_carried_out })
+    });
     cases::run_all("two kills", 8, &pairs.step_by(37).collect::<Vec<_>>(), |case| {
         let harness = Harness::new(case.first.setup);
         kill(&harness, case.first)?;
@@ -120,6 +128,10 @@ struct TwoKills<'a> {
 
 impl fmt::Display for TwoKills<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}, and the next run at change {}, carried out: {}", self.first, self.at, self.is_carried_out)
+        write!(
+            f,
+            "{}, and the next run at change {}, carried out: {}",
+            self.first, self.at, self.is_carried_out
+        )
     }
 }

@@ -1,8 +1,9 @@
-//! The real program against the simulated cloud over HTTP. It is killed at every single request, every request that
-//! changes something gets a wrong answer, two of it work on one cluster, and people change droplets by hand.
+//! The real program against the simulated cloud over HTTP. It is killed at every single request,
+//! every request that changes something gets a wrong answer, two of it work on one cluster, and
+//! people change droplets by hand.
 //!
-//! `setup` describes the commands and their clusters, `harness` runs the program, and `cases` runs many cases in
-//! parallel. `always` checks the cluster at every request, `settled` in the end.
+//! `setup` describes the commands and their clusters, `harness` runs the program, and `cases` runs
+//! many cases in parallel. `always` checks the cluster at every request, `settled` in the end.
 
 mod always;
 mod answers;

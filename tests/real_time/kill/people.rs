@@ -16,8 +16,8 @@ fn droplets(world: &mut World) -> Vec<String> {
     droplets.map(|droplet| format!("{droplet:?}")).collect()
 }
 
-/// Runs the commands in turn, each after the last one's lock, cooldown and backoff have expired, until a droplet is not
-/// what it was before. Returns all that was wrong.
+/// Runs the commands in turn, each after the last one's lock, cooldown and backoff have expired,
+/// until a droplet is not what it was before. Returns all that was wrong.
 fn problems(harness: &Harness<'_>, commands: &[&[&str]]) -> Vec<String> {
     let before = harness.by_hand(droplets);
     for command in commands.iter().cycle().take(small_or_full(2, 6)) {
@@ -38,7 +38,8 @@ fn problems(harness: &Harness<'_>, commands: &[&[&str]]) -> Vec<String> {
 
 #[test]
 fn a_hand_made_droplet_that_the_load_balancer_refuses_stays() {
-    let settings = "[[faults]]\nkind = \"error\"\nstatus = 422\nmethods = [\"POST\"]\npath = \"/v2/load_balancers/\"\n";
+    let settings = "[[faults]]\nkind = \"error\"\nstatus = 422\nmethods = [\"POST\"]\npath = \
+                    \"/v2/load_balancers/\"\n";
     let setup = Setup { thresholds: NO_CHANGE, settings, ..CLUSTER };
     let mut found = Vec::new();
     for command in [&["doctor", "--fix", "--yes"][..], &["up", "--yes"], &["auto"]] {

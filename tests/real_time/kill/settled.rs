@@ -6,9 +6,11 @@ use dropscale::simulator::World;
 
 use super::always::{OWNERSHIP, REBOOT_TAGS, TAG};
 
-/// The clones that do not serve or that an operation still works on, and droplets that the load balancer should have.
+/// The clones that do not serve or that an operation still works on, and droplets that the load
+/// balancer should have.
 pub fn unsettled_droplets(world: &World, clones: &BTreeSet<u64>) -> Vec<String> {
-    let members: BTreeSet<u64> = world.balancers().last().unwrap().members.keys().copied().collect();
+    let members: BTreeSet<u64> =
+        world.balancers().last().unwrap().members.keys().copied().collect();
     let mut left = Vec::new();
     for droplet in world.droplets().filter(|droplet| clones.contains(&droplet.id)) {
         let is_attached = members.contains(&droplet.id);
@@ -18,9 +20,12 @@ pub fn unsettled_droplets(world: &World, clones: &BTreeSet<u64>) -> Vec<String> 
             left.push(format!("{name} is {status}, attached: {is_attached}, {tags:?}"));
         }
     }
-    let rebooting = world.droplets().filter(|droplet| REBOOT_TAGS.iter().any(|tag| droplet.tags.contains(*tag)));
+    let rebooting = world
+        .droplets()
+        .filter(|droplet| REBOOT_TAGS.iter().any(|tag| droplet.tags.contains(*tag)));
     left.extend(rebooting.map(|droplet| format!("{} has {:?}", droplet.name, droplet.tags)));
-    let cluster: BTreeSet<u64> = world.droplets().filter(|d| d.tags.contains(TAG)).map(|d| d.id).collect();
+    let cluster: BTreeSet<u64> =
+        world.droplets().filter(|d| d.tags.contains(TAG)).map(|d| d.id).collect();
     if members != cluster {
         left.push(format!("the load balancer has {members:?}, the cluster {cluster:?}"));
     }
@@ -29,8 +34,9 @@ pub fn unsettled_droplets(world: &World, clones: &BTreeSet<u64>) -> Vec<String> 
 
 /// The tags of operations that are over.
 pub fn leftover_tags(world: &World) -> Vec<String> {
-    let is_left =
-        |tag: &str| tag.starts_with("dropscale:") && tag != OWNERSHIP && !tag.starts_with("dropscale:backoff:");
+    let is_left = |tag: &str| {
+        tag.starts_with("dropscale:") && tag != OWNERSHIP && !tag.starts_with("dropscale:backoff:")
+    };
     let tags = world.tags().into_iter().filter(|(tag, _)| is_left(tag));
     tags.map(|(tag, _)| format!("the tag {tag} is left")).collect()
 }

@@ -1,5 +1,5 @@
-//! A command, the cluster that it runs on, and the clones that should be there in the end. The bounds are as tight as
-//! possible: one droplet more or less violates them.
+//! A command, the cluster that it runs on, and the clones that should be there in the end. The
+//! bounds are as tight as possible: one droplet more or less violates them.
 
 use std::path::Path;
 
@@ -53,9 +53,12 @@ pub const UP: Setup = Setup {
     prepare: |_| {},
     expected: &[&["web001", "web002"]],
 };
-pub const DOWN: Setup = Setup { name: "down", command: &["down", "--yes"], clones: 2, expected: &[&["web001"]], ..UP };
-pub const AUTO_UP: Setup = Setup { name: "auto under load", command: &["auto"], thresholds: BUSY, ..UP };
-pub const AUTO_DOWN: Setup = Setup { name: "auto without load", command: &["auto"], thresholds: CALM, ..DOWN };
+pub const DOWN: Setup =
+    Setup { name: "down", command: &["down", "--yes"], clones: 2, expected: &[&["web001"]], ..UP };
+pub const AUTO_UP: Setup =
+    Setup { name: "auto under load", command: &["auto"], thresholds: BUSY, ..UP };
+pub const AUTO_DOWN: Setup =
+    Setup { name: "auto without load", command: &["auto"], thresholds: CALM, ..DOWN };
 
 /// From 3 to 6 droplets in parallel, and from 5 to 3 one after another.
 pub const UP_BY_3: Setup = Setup {
@@ -65,10 +68,17 @@ pub const UP_BY_3: Setup = Setup {
     expected: &[&["web001", "web002", "web003", "web004"]],
     ..UP
 };
-pub const DOWN_BY_2: Setup =
-    Setup { name: "down by 2", command: &["scale", "3", "--yes"], clones: 3, max: 5, expected: &[&["web001"]], ..UP };
+pub const DOWN_BY_2: Setup = Setup {
+    name: "down by 2",
+    command: &["scale", "3", "--yes"],
+    clones: 3,
+    max: 5,
+    expected: &[&["web001"]],
+    ..UP
+};
 
-/// One clone was being added and one was being removed. The former is brought in, or removed if that takes too long.
+/// One clone was being added and one was being removed. The former is brought in, or removed if
+/// that takes too long.
 pub const AUTO_RECOVERS: Setup = Setup {
     name: "auto after a crash",
     command: &["auto"],
@@ -96,10 +106,18 @@ pub const REHEARSE: Setup = Setup {
     ..UP
 };
 
-pub const REBOOT: Setup =
-    Setup { name: "reboot", command: &["reboot", "web001", "--yes"], min: 2, expected: &[&["web001"]], ..UP };
-pub const REBOOT_BASE: Setup =
-    Setup { name: "power cycle of the base", command: &["reboot", "web-base", "--power-cycle", "--yes"], ..REBOOT };
+pub const REBOOT: Setup = Setup {
+    name: "reboot",
+    command: &["reboot", "web001", "--yes"],
+    min: 2,
+    expected: &[&["web001"]],
+    ..UP
+};
+pub const REBOOT_BASE: Setup = Setup {
+    name: "power cycle of the base",
+    command: &["reboot", "web-base", "--power-cycle", "--yes"],
+    ..REBOOT
+};
 
 /// Those whose load balancer names its members by id.
 pub const BY_ID: [Setup; 6] = [UP, DOWN, AUTO_UP, AUTO_DOWN, AUTO_RECOVERS, REHEARSE];
@@ -127,7 +145,11 @@ fn leave_unfinished(world: &mut World) {
     world.create_tag(&draining).unwrap();
     world.tag_droplet(&draining, removed).unwrap();
     world.detach_by_hand(removed);
-    create(world, "web003", &[TAG, OWNERSHIP, &OperationTag { at, nonce: Nonce::new(2) }.pending()]);
+    create(
+        world,
+        "web003",
+        &[TAG, OWNERSHIP, &OperationTag { at, nonce: Nonce::new(2) }.pending()],
+    );
 }
 
 /// The id of the droplet with this name.
@@ -154,11 +176,11 @@ impl Setup {
     pub fn scenario(&self) -> Scenario {
         let tag = if self.by_tag { "tag = \"web\"," } else { "" };
         let text = format!(
-            "description = \"{}\"\nhistory = \"60s\"\nlimits = {{ hour = 0, minute = 0 }}\n\
-             cluster = {{ clones = {}, foreign = {} }}\nload_balancer = {{ {tag} healthy_after = \"0s\" }}\n\
-             boot = {{ time = \"2s\", jitter = 0.0, ready_after = \"0s\", shutdown = \"1s\" }}\n\
-             metrics = {{ step = \"1s\", lag = \"0s\", load_smoothing = \"2s\" }}\nothers = {{ droplets = 3 }}\n\
-             [workload]\nbase = 40.0\n{}",
+            "description = \"{}\"\nhistory = \"60s\"\nlimits = {{ hour = 0, minute = 0 \
+             }}\ncluster = {{ clones = {}, foreign = {} }}\nload_balancer = {{ {tag} \
+             healthy_after = \"0s\" }}\nboot = {{ time = \"2s\", jitter = 0.0, ready_after = \
+             \"0s\", shutdown = \"1s\" }}\nmetrics = {{ step = \"1s\", lag = \"0s\", \
+             load_smoothing = \"2s\" }}\nothers = {{ droplets = 3 }}\n[workload]\nbase = 40.0\n{}",
             self.name, self.clones, self.foreign, self.settings
         );
         Scenario::parse(&text, self.name).unwrap()
@@ -177,11 +199,12 @@ impl Setup {
     /// Writes the configuration, with timeouts as short as possible.
     pub fn write_config(&self, path: &Path) {
         let text = format!(
-            "[clusters.web]\ntag = \"web\"\nbase_droplet = \"web-base\"\nsnapshot = \"web-snapshot\"\n\
-             clone_prefix = \"web\"\nload_balancer = \"web-lb\"\nmin = {}\nmax = {}\nscaling_interval = \"10s\"\n{}\n\
-             [clusters.web.timing]\nlock_settle = \"10ms\"\nstep_poll = \"50ms\"\nmetrics_step = \"1s\"\n\
-             metrics_window = \"4s\"\ncreate = \"1s\"\nattach = \"90s\"\ndrain = 0\nshutdown = \"5s\"\ndelete = \"20s\"\n\
-             backoff = \"1s\"\nbackoff_max = \"1s\"\n",
+            "[clusters.web]\ntag = \"web\"\nbase_droplet = \"web-base\"\nsnapshot = \
+             \"web-snapshot\"\nclone_prefix = \"web\"\nload_balancer = \"web-lb\"\nmin = {}\nmax \
+             = {}\nscaling_interval = \"10s\"\n{}\n[clusters.web.timing]\nlock_settle = \
+             \"10ms\"\nstep_poll = \"50ms\"\nmetrics_step = \"1s\"\nmetrics_window = \
+             \"4s\"\ncreate = \"1s\"\nattach = \"90s\"\ndrain = 0\nshutdown = \"5s\"\ndelete = \
+             \"20s\"\nbackoff = \"1s\"\nbackoff_max = \"1s\"\n",
             self.min, self.max, self.thresholds
         );
         std::fs::write(path, text).unwrap();

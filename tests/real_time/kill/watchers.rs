@@ -1,5 +1,6 @@
-//! Two programs watch one cluster, twenty times as fast as usual. The load rises until they add a clone, and falls until they
-//! remove one. Nothing is killed and nothing fails, so every operation must hold the lock, and there is never more than one.
+//! Two programs watch one cluster, twenty times as fast as usual. The load rises until they add a
+//! clone, and falls until they remove one. Nothing is killed and nothing fails, so every operation
+//! must hold the lock, and there is never more than one.
 
 use std::fmt;
 use std::fs::File;
@@ -58,7 +59,8 @@ const LOCK_EXPIRY: Duration = Duration::from_secs(6 * 60);
 /// Each factor of the load lasts until a request with this method reaches the droplets.
 const PHASES: [(f64, &str); 2] = [(12.0, "POST"), (1.0, "DELETE")];
 
-/// A phase usually takes ten seconds. If reads are late, a watcher can wait half a minute for a tag that the other has deleted.
+/// A phase usually takes ten seconds. If reads are late, a watcher can wait half a minute for a tag
+/// that the other has deleted.
 const PHASE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 struct Seed(u64);
@@ -81,7 +83,11 @@ fn log_path(home: &Path, is_second: bool) -> PathBuf {
 }
 
 fn stop(mut child: Child) -> Result<(), String> {
-    rustix::process::kill_process(rustix::process::Pid::from_child(&child), rustix::process::Signal::TERM).unwrap();
+    rustix::process::kill_process(
+        rustix::process::Pid::from_child(&child),
+        rustix::process::Signal::TERM,
+    )
+    .unwrap();
     let status = child.wait().unwrap();
     if status.success() { Ok(()) } else { Err(format!("it ended with {status}")) }
 }
@@ -100,7 +106,11 @@ fn creates_and_deletes(world: &mut World) -> mpsc::Receiver<String> {
 }
 
 /// The load waits for the watchers, so that a busy machine makes them miss nothing.
-fn vary_load(world: &SharedWorld, methods: &mpsc::Receiver<String>, phases: usize) -> Result<(), String> {
+fn vary_load(
+    world: &SharedWorld,
+    methods: &mpsc::Receiver<String>,
+    phases: usize,
+) -> Result<(), String> {
     for (factor, awaited) in PHASES.into_iter().cycle().take(phases) {
         world.with(|world| world.set_load_factor(factor));
         let missing = |_| format!("no {awaited} of a droplet at {factor} times the load");
@@ -114,13 +124,14 @@ fn watch(seed: u64, phases: usize, second: Version) -> Result<(), String> {
     scenario.consistency.lag = Duration::from_millis(if seed.is_multiple_of(4) { 300 } else { 0 });
     let clock = SkippingClock::late_by(Duration::ZERO);
     let world = SharedWorld::new(&scenario, seed, clock.clone()).unwrap();
-    let (methods, checks) = world.with(|world| (creates_and_deletes(world), always::watch(world, BOUNDS)));
+    let (methods, checks) =
+        world.with(|world| (creates_and_deletes(world), always::watch(world, BOUNDS)));
     checks.lock().unwrap().has_no_crashes = true;
     let api = Api::serve(world.clone());
     let home = tempfile::tempdir().unwrap();
     std::fs::write(home.path().join("config.toml"), CONFIG).unwrap();
-    let watchers =
-        [(Version::This, false), (second, true)].map(|(it, is_second)| start(it, home.path(), &api.url, is_second));
+    let watchers = [(Version::This, false), (second, true)]
+        .map(|(it, is_second)| start(it, home.path(), &api.url, is_second));
     let mut problems: Vec<String> = vary_load(&world, &methods, phases).err().into_iter().collect();
     // A watcher that is stopped may leave an operation without a lock.
     checks.lock().unwrap().has_no_crashes = false;
@@ -134,7 +145,8 @@ fn watch(seed: u64, phases: usize, second: Version) -> Result<(), String> {
             break;
         }
         program(Version::This, home.path(), &api.url).arg("auto").output().unwrap();
-        // A watcher that was stopped while it requested a droplet leaves its lock until that expires.
+        // A watcher that was stopped while it requested a droplet leaves its lock until that
+        // expires.
         clock.skip(LOCK_EXPIRY);
     }
     problems.extend(unsettled());
@@ -144,21 +156,29 @@ fn watch(seed: u64, phases: usize, second: Version) -> Result<(), String> {
     }
     let requests = world.with(|world| changes(world));
     let (problems, requests) = (problems.join("\n  "), requests.join("\n  "));
-    let [first, second] = [false, true].map(|it| std::fs::read_to_string(log_path(home.path(), it)).unwrap());
-    Err(format!("{problems}\n  all changes:\n  {requests}\n  the first watcher:\n{first}\n  the second:\n{second}"))
+    let [first, second] =
+        [false, true].map(|it| std::fs::read_to_string(log_path(home.path(), it)).unwrap());
+    Err(format!(
+        "{problems}\n  all changes:\n  {requests}\n  the first watcher:\n{first}\n  the \
+         second:\n{second}"
+    ))
 }
 
 /// The requests that changed something.
 fn changes(world: &World) -> Vec<String> {
     let start_ms = world.log().first().map_or(0, |call| call.at_ms);
     let changes = world.log().iter().filter(|call| call.method != "GET");
-    changes.map(|c| format!("{:>6} ms  {:>4} {} {}", c.at_ms - start_ms, c.number, c.method, c.path)).collect()
+    changes
+        .map(|c| format!("{:>6} ms  {:>4} {} {}", c.at_ms - start_ms, c.number, c.method, c.path))
+        .collect()
 }
 
 /// Every other run is stopped while it adds a clone, and the others while they remove one.
 fn watch_many(seeds: impl Iterator<Item = u64>, parallel: usize, second: Version) {
     let seeds: Vec<Seed> = seeds.map(Seed).collect();
-    cases::run_all("two watchers", parallel, &seeds, |seed| watch(seed.0, 2 + usize::from(seed.0 % 2 == 1), second));
+    cases::run_all("two watchers", parallel, &seeds, |seed| {
+        watch(seed.0, 2 + usize::from(seed.0 % 2 == 1), second)
+    });
 }
 
 #[test]

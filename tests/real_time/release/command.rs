@@ -21,7 +21,11 @@ fn a_single_droplet_becomes_a_cluster_that_releases_a_version_and_goes_back() {
     deploy.wait_for("Taking a snapshot of web-1");
     let ended = deploy.end();
     assert_eq!(ended.says("runs on all clones").document["success"], true);
-    assert!(matches!(&site.versions()[..], [new] if new.starts_with("web-20")), "{:?}", site.versions());
+    assert!(
+        matches!(&site.versions()[..], [new] if new.starts_with("web-20")),
+        "{:?}",
+        site.versions()
+    );
     site.run("deploy --undo --yes", 0).says("web-snapshot is in use again");
     assert_eq!(site.versions(), ["web-snapshot"]);
     site.run("deploy web-snapshot --retire-base --yes", 0);
@@ -39,7 +43,10 @@ fn the_same_version_again_changes_nothing_and_undo_leads_to_the_one_before() {
     site.run("deploy a --yes", 0).says("already");
     assert_eq!(changes(site.api.requests()), before);
     let (_, shown) = crate::commands::in_terminal(&site.api.url, &["deploy", "--undo"], "n\nn\n");
-    assert!(shown.contains("Roll back to snap? [y/N]") && !shown.contains("older installations"), "{shown}");
+    assert!(
+        shown.contains("Roll back to snap? [y/N]") && !shown.contains("older installations"),
+        "{shown}"
+    );
     site.run("deploy --undo --yes", 0);
     assert_eq!(site.versions(), ["snap"]);
 }
@@ -74,7 +81,8 @@ fn a_signal_ends_the_command_and_says_how_to_go_on() {
 fn a_size_beyond_the_spending_limit_is_refused_before_anything_is_written() {
     let site = Site::new(1, "max_monthly_cost = 40");
     for snapshot in ["", " a"] {
-        site.run(&format!("deploy{snapshot} --size s-4vcpu-8gb --yes"), 3).says("spending limit of $40/mo");
+        site.run(&format!("deploy{snapshot} --size s-4vcpu-8gb --yes"), 3)
+            .says("spending limit of $40/mo");
     }
     assert!(site.api.is_unchanged());
 }
@@ -93,7 +101,10 @@ fn the_plan_names_snapshot_size_and_price() {
     site.run("deploy Snap --yes", 2).says("did you mean \"snap\"?");
     site.api.world.with(|world| world.add_built_image("built", Flaw::None));
     let (_, shown) = crate::commands::in_terminal(&site.api.url, &["deploy", "built"], "y\nn\n");
-    assert!(shown.contains("take its place? [y/N]") && shown.contains("One more clone ($12.00/mo)"), "{shown}");
+    assert!(
+        shown.contains("take its place? [y/N]") && shown.contains("One more clone ($12.00/mo)"),
+        "{shown}"
+    );
     assert!(site.api.is_unchanged());
 }
 
@@ -110,7 +121,13 @@ fn a_snapshot_that_is_being_taken_is_waited_for_and_not_released() {
 
 #[test]
 fn the_scope_for_snapshots_is_named() {
-    let listed = include_str!("../../../docs/setup.md").split("```text").nth(1).unwrap().split("```").next().unwrap();
+    let listed = include_str!("../../../docs/setup.md")
+        .split("```text")
+        .nth(1)
+        .unwrap()
+        .split("```")
+        .next()
+        .unwrap();
     assert!(include_str!("../../../docs/setup.md").contains("`image:create`"));
     let mut account = scenario(1, 0.4);
     account.account.scopes = Some(listed.split_whitespace().map(str::to_owned).collect());
@@ -126,15 +143,23 @@ fn every_machine_sees_a_rejection_and_what_the_base_droplet_serves() {
     let ended = site.run("deploy bad --yes", 1);
     let progress = &ended.says("The base droplet base still serves bad").document["progress"];
     assert_eq!(progress["verdict"]["result"], "fails");
-    assert_eq!((&progress["versions"][0]["snapshot"], &progress["versions"][0]["serving"]), (&"bad".into(), &1.into()));
+    assert_eq!(
+        (&progress["versions"][0]["snapshot"], &progress["versions"][0]["serving"]),
+        (&"bad".into(), &1.into())
+    );
     let history = site.run("history -o text", 0).text;
     let rows = history.lines().skip(1).filter(|line| !line.starts_with(' '));
     let kinds: Vec<&str> = rows.filter_map(|row| row.split_whitespace().nth(2)).collect();
-    assert!(kinds.contains(&"release") && !kinds.contains(&"replace"), "a rejection is one row:\n{history}");
+    assert!(
+        kinds.contains(&"release") && !kinds.contains(&"replace"),
+        "a rejection is one row:\n{history}"
+    );
     site.run("history --details -o text", 0).says("bad is rejected");
-    std::fs::remove_file(crate::launcher::state_folder(site.home.path()).join("journal.jsonl")).unwrap();
+    std::fs::remove_file(crate::launcher::state_folder(site.home.path()).join("journal.jsonl"))
+        .unwrap();
     assert_eq!(site.run("status", 0).document["release"], *progress);
-    site.run("status -o text", 0).says("Serving: bad on 1 droplet (base), snap on 1 droplet (web001)");
+    site.run("status -o text", 0)
+        .says("Serving: bad on 1 droplet (base), snap on 1 droplet (web001)");
     site.run("history -o text", 0).says("fails   bad: ").says("server errors");
 }
 
@@ -151,7 +176,10 @@ fn what_terraform_undoes_is_reported_and_put_back() {
     for id in ["web001", "web002"].map(|name| site.api.id(name)) {
         site.api.world.with(|world| world.detach_by_hand(id));
     }
-    site.run("status -o text", 0).says("error: 2 droplets").says("`dropscale attach --all`").says("lost a pause");
+    site.run("status -o text", 0)
+        .says("error: 2 droplets")
+        .says("`dropscale attach --all`")
+        .says("lost a pause");
     assert!(!site.run("doctor --fix --yes", 1).text.contains("Replace them"));
     assert_eq!(site.api.tags("base", "dropscale-release").len(), 1);
     for line in ["attach --all --yes", "attach --all --yes", "resume"] {
@@ -164,11 +192,14 @@ fn what_terraform_undoes_is_reported_and_put_back() {
 #[test]
 fn the_dry_run_has_its_plan_whether_or_not_there_is_something_to_do() {
     let api = crate::simulated_api::Api::new(1, 0.1);
-    for (line, text) in
-        [("deploy snap", "`dropscale deploy --renew`"), ("deploy --renew", "Renew the clones of cluster web")]
-    {
-        let (code, document, _) =
-            crate::commands::run(&api.url, &format!("{line} --dry-run").split(' ').collect::<Vec<_>>());
+    for (line, text) in [
+        ("deploy snap", "`dropscale deploy --renew`"),
+        ("deploy --renew", "Renew the clones of cluster web"),
+    ] {
+        let (code, document, _) = crate::commands::run(
+            &api.url,
+            &format!("{line} --dry-run").split(' ').collect::<Vec<_>>(),
+        );
         assert_eq!((code, &document["dryRun"]), (0, &true.into()), "{document}");
         assert!(document["plan"]["text"].as_str().unwrap().contains(text), "{document}");
     }

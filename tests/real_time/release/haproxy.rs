@@ -1,5 +1,5 @@
-//! A real `haproxy` before an HTTP server for each simulated droplet, all on loopback. Its counters are the API's metrics, and clients
-//! count what they get.
+//! A real `haproxy` before an HTTP server for each simulated droplet, all on loopback. Its counters
+//! are the API's metrics, and clients count what they get.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -23,10 +23,12 @@ const HAPROXY: &str = env!("DROPSCALE_PATH_haproxy");
 const SERVERS: usize = 6;
 const MOST_REQUESTS: usize = 20_000;
 
-/// How long the servers work on the request of each client, in milliseconds. The slow ones are always in flight.
+/// How long the servers work on the request of each client, in milliseconds. The slow ones are
+/// always in flight.
 const CLIENTS: [u64; 7] = [15, 15, 15, 15, 600, 700, 800];
 
-/// A clock that follows the system's, but waits for the clients. So each second has 200 requests, however busy the machine is.
+/// A clock that follows the system's, but waits for the clients. So each second has 200 requests,
+/// however busy the machine is.
 #[derive(Debug)]
 pub struct TrafficClock(Mutex<Timestamp>);
 
@@ -73,15 +75,20 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// A server cuts its requests while its droplet is off, or has a file `down` in its subfolder. With the snapshot `faulty`, every
-    /// fifth response is an error.
+    /// A server cuts its requests while its droplet is off, or has a file `down` in its subfolder.
+    /// With the snapshot `faulty`, every fifth response is an error.
     pub fn start(world: &SharedWorld, clock: &Arc<TrafficClock>, folder: &Path) -> Self {
-        let shared =
-            Arc::new(Shared { folder: folder.to_owned(), backends: Mutex::default(), is_over: AtomicBool::new(false) });
-        let servers: Vec<SocketAddr> = (0..SERVERS).map(|position| shared.serve(position)).collect();
+        let shared = Arc::new(Shared {
+            folder: folder.to_owned(),
+            backends: Mutex::default(),
+            is_over: AtomicBool::new(false),
+        });
+        let servers: Vec<SocketAddr> =
+            (0..SERVERS).map(|position| shared.serve(position)).collect();
         let mut config = format!(
-            "global\nmaxconn 100\nstats socket {}/admin level admin\nlisten web\nmode http\nbind fd@0\nbalance roundrobin\nretries 0\n\
-             timeout connect 10s\ntimeout client 10s\ntimeout server 10s\n",
+            "global\nmaxconn 100\nstats socket {}/admin level admin\nlisten web\nmode http\nbind \
+             fd@0\nbalance roundrobin\nretries 0\ntimeout connect 10s\ntimeout client \
+             10s\ntimeout server 10s\n",
             folder.display()
         );
         for (position, address) in servers.iter().enumerate() {
@@ -119,7 +126,8 @@ impl Proxy {
     /// Stops the clients, and returns how many requests they made, and how many of them failed.
     pub fn count(mut self) -> (usize, usize) {
         self.shared.is_over.store(true, Relaxed);
-        let all: Vec<Option<u16>> = self.clients.drain(..).flat_map(|client| client.join().unwrap()).collect();
+        let all: Vec<Option<u16>> =
+            self.clients.drain(..).flat_map(|client| client.join().unwrap()).collect();
         (all.len(), all.iter().filter(|status| **status != Some(200)).count())
     }
 }
@@ -147,7 +155,9 @@ impl Shared {
         thread::spawn(move || {
             for (number, stream) in listener.incoming().flatten().enumerate() {
                 // Only the proxy's end connects without a request.
-                if shared.is_over.load(Relaxed) && stream.peek(&mut [0]).is_ok_and(|bytes| bytes == 0) {
+                if shared.is_over.load(Relaxed)
+                    && stream.peek(&mut [0]).is_ok_and(|bytes| bytes == 0)
+                {
                     return;
                 }
                 let shared = Arc::clone(&shared);
@@ -158,18 +168,25 @@ impl Shared {
     }
 
     fn respond(&self, mut stream: TcpStream, position: usize, number: usize) -> Option<()> {
-        let head: Vec<String> =
-            BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
+        let head: Vec<String> = BufReader::new(&stream)
+            .lines()
+            .map_while(Result::ok)
+            .take_while(|line| !line.is_empty())
+            .collect();
         thread::sleep(Duration::from_millis(head.first()?.split([' ', '/']).nth(2)?.parse().ok()?));
         let backend = self.backends.lock().unwrap().values().nth(position).cloned();
-        let backend =
-            backend.filter(|backend| backend.is_on && !self.folder.join(&backend.name).join("down").exists())?;
+        let backend = backend.filter(|backend| {
+            backend.is_on && !self.folder.join(&backend.name).join("down").exists()
+        })?;
         let status = if backend.image == "faulty" && number.is_multiple_of(5) { 500 } else { 200 };
-        stream.write_all(format!("HTTP/1.0 {status} -\r\nContent-Length: 0\r\n\r\n").as_bytes()).ok()
+        stream
+            .write_all(format!("HTTP/1.0 {status} -\r\nContent-Length: 0\r\n\r\n").as_bytes())
+            .ok()
     }
 
     fn ask(&self, command: &str) -> String {
-        let (mut socket, mut answer) = (UnixStream::connect(self.folder.join("admin")).unwrap(), String::new());
+        let (mut socket, mut answer) =
+            (UnixStream::connect(self.folder.join("admin")).unwrap(), String::new());
         socket.write_all(format!("{command}\n").as_bytes()).unwrap();
         socket.read_to_string(&mut answer).unwrap();
         answer
@@ -208,10 +225,15 @@ impl Shared {
             backends.entry(droplet.id).or_insert(Backend { name, image, ..Backend::default() });
         }
         for (position, (id, backend)) in backends.iter_mut().enumerate() {
-            backend.is_on = world.droplet(*id).is_ok_and(|droplet| droplet.is_ready(world.now_ms()));
-            let is_member = world.balancers()[0].members.get(id).is_some_and(|member| member.healthy);
+            backend.is_on =
+                world.droplet(*id).is_ok_and(|droplet| droplet.is_ready(world.now_ms()));
+            let is_member =
+                world.balancers()[0].members.get(id).is_some_and(|member| member.healthy);
             if std::mem::replace(&mut backend.is_member, is_member) != is_member {
-                self.ask(&format!("set server web/s{position} state {}", if is_member { "ready" } else { "maint" }));
+                self.ask(&format!(
+                    "set server web/s{position} state {}",
+                    if is_member { "ready" } else { "maint" }
+                ));
             }
         }
     }

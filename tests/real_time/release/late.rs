@@ -1,4 +1,5 @@
-//! The real program on an API whose reads show changes late. Each command starts as soon as the one before has ended.
+//! The real program on an API whose reads show changes late. Each command starts as soon as the one
+//! before has ended.
 
 use std::time::Duration;
 
@@ -34,7 +35,10 @@ fn a_cluster_is_set_up_scaled_and_released() {
     // The marker of `down` has started a cooldown.
     site.api.world.with(|world| {
         let markers: Vec<String> = world.tags().iter().map(|(tag, _)| (*tag).to_owned()).collect();
-        markers.iter().filter(|tag| tag.starts_with("scaling-")).for_each(|tag| world.delete_tag(tag).unwrap());
+        markers
+            .iter()
+            .filter(|tag| tag.starts_with("scaling-"))
+            .for_each(|tag| world.delete_tag(tag).unwrap());
     });
     site.run("pause 1h", 0);
     site.run("resume", 0).says("no longer paused");
@@ -61,7 +65,9 @@ fn the_next_command_sees_a_change() {
 fn a_change_that_does_not_show_is_named() {
     let site = Site::unconfigured(account(1, Duration::from_secs(50)));
     site.configure(&format!("{NAMES}{TIMING}attach = '3s'\n"));
-    site.run("pause 1h", 0).says("written, but not visible yet: droplet").says("got the tag dropscale:pause:web:");
+    site.run("pause 1h", 0)
+        .says("written, but not visible yet: droplet")
+        .says("got the tag dropscale:pause:web:");
 }
 
 #[test]

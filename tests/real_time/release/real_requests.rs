@@ -16,7 +16,8 @@ fn start(clones: u32) -> (Fleet, Proxy) {
     let clock = TrafficClock::new();
     let fleet = Fleet::serving(Api::serve(SharedWorld::new(&account, 1, clock.clone()).unwrap()));
     let config = std::fs::read_to_string(fleet.path("config.toml")).unwrap();
-    let (cluster, timing) = (config.split("timing =").next().unwrap(), TIMING.replace("drain = 0", "drain = 3"));
+    let (cluster, timing) =
+        (config.split("timing =").next().unwrap(), TIMING.replace("drain = 0", "drain = 3"));
     fleet.write("config.toml", &format!("{cluster}{timing}"));
     for name in ["good", "faulty"] {
         fleet.api.world.with(|world| world.add_built_image(name, Flaw::None));
@@ -36,7 +37,12 @@ fn run(fleet: &Fleet, arguments: &[&str], expected: i32, text: &str) {
 #[cfg_attr(not(all(has_sshd, has_haproxy)), ignore = "needs Linux, sshd and haproxy")]
 fn a_rolling_restart_scaling_down_and_a_good_release_lose_no_request() {
     let (fleet, proxy) = start(2);
-    run(&fleet, &["run", "--rolling", "--batch", "2", "--", RESTART], 0, "base, web001, web002: restarted");
+    run(
+        &fleet,
+        &["run", "--rolling", "--batch", "2", "--", RESTART],
+        0,
+        "base, web001, web002: restarted",
+    );
     run(&fleet, &["down", "--yes"], 0, "web002 was removed");
     run(&fleet, &["deploy", "good", "--yes"], 0, "good runs on all clones");
     let (all, failed) = proxy.count();
@@ -58,7 +64,10 @@ fn a_version_with_a_fifth_of_errors_is_taken_back() {
     let (fleet, proxy) = start(3);
     run(&fleet, &["deploy", "faulty", "--yes"], 1, "of all responses are server errors");
     assert_eq!(fleet.api.members(), ["base", "web001", "web002", "web003"]);
-    assert_eq!(fleet.api.requests().iter().filter(|request| *request == "POST /v2/droplets").count(), 1);
+    assert_eq!(
+        fleet.api.requests().iter().filter(|request| *request == "POST /v2/droplets").count(),
+        1
+    );
     assert!(proxy.count().1 > 0);
 }
 
@@ -66,7 +75,12 @@ fn a_version_with_a_fifth_of_errors_is_taken_back() {
 #[cfg_attr(not(all(has_sshd, has_haproxy)), ignore = "needs Linux, sshd and haproxy")]
 fn a_rolling_command_keeps_the_minimum_and_stops_at_the_first_failure() {
     let (fleet, proxy) = start(2);
-    run(&fleet, &["run", "--rolling", "--batch", "3", "--", "true"], 3, "Add a droplet with `dropscale up");
+    run(
+        &fleet,
+        &["run", "--rolling", "--batch", "3", "--", "true"],
+        3,
+        "Add a droplet with `dropscale up",
+    );
     assert!(fleet.api.is_unchanged());
     run(&fleet, &["run", "--rolling", "--", "touch ~/down; false"], 1, "base, web001: not run");
     assert_eq!(fleet.api.members(), ["base", "web001"]);

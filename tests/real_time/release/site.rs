@@ -14,8 +14,8 @@ use crate::launcher;
 use crate::simulated_api::{Api, scenario};
 
 /// Makes a release of one clone take seconds.
-pub const TIMING: &str = "\n[clusters.web.timing]\npoll = '1s'\nmetrics_step = '1s'\nlock_settle = '50ms'\n\
-                          step_poll = '500ms'\ndrain = 0\n";
+pub const TIMING: &str = "\n[clusters.web.timing]\npoll = '1s'\nmetrics_step = '1s'\nlock_settle \
+                          = '50ms'\nstep_poll = '500ms'\ndrain = 0\n";
 
 pub struct Site {
     pub api: Api,
@@ -81,8 +81,17 @@ impl Site {
 
     pub fn start(&self, line: &str) -> Running {
         let mut command = self.command(line);
-        let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        Running { messages: BufReader::new(child.stderr.take().unwrap()), child, read: String::new() }
+        let mut child = command
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        Running {
+            messages: BufReader::new(child.stderr.take().unwrap()),
+            child,
+            read: String::new(),
+        }
     }
 
     /// Runs a command, which must end with this exit code.
@@ -106,7 +115,11 @@ impl Running {
     /// Waits for a message with this text.
     pub fn wait_for(&mut self, text: &str) {
         while !self.read.contains(text) {
-            assert!(self.messages.read_line(&mut self.read).unwrap() > 0, "no {text:?} in {}", self.read);
+            assert!(
+                self.messages.read_line(&mut self.read).unwrap() > 0,
+                "no {text:?} in {}",
+                self.read
+            );
         }
     }
 
@@ -115,7 +128,11 @@ impl Running {
         self.child.stdout.take().unwrap().read_to_string(&mut output).unwrap();
         self.messages.read_to_string(&mut self.read).unwrap();
         let document = serde_json::from_str(&output).unwrap_or_default();
-        Ended { code: self.child.wait().unwrap().code(), document, text: format!("{}{output}", self.read) }
+        Ended {
+            code: self.child.wait().unwrap().code(),
+            document,
+            text: format!("{}{output}", self.read),
+        }
     }
 }
 

@@ -15,7 +15,9 @@ fn snapshots(site: &Site) -> Vec<String> {
 }
 
 fn proofs(site: &Site) -> usize {
-    site.api.world.with(|world| world.tags().iter().filter(|(tag, _)| tag.starts_with("dropscale-snapshot:")).count())
+    site.api.world.with(|world| {
+        world.tags().iter().filter(|(tag, _)| tag.starts_with("dropscale-snapshot:")).count()
+    })
 }
 
 /// Adds a snapshot as an earlier `deploy` would have left it.
@@ -24,7 +26,9 @@ fn add_taken(site: &Site, name: &str) -> u64 {
     checksum.write(name.as_bytes());
     site.api.world.with(|world| {
         let id = world.add_snapshot(name, Flaw::None);
-        world.create_tag(&format!("dropscale-snapshot:web:{base}:{id}:{:016x}", checksum.finish())).unwrap();
+        world
+            .create_tag(&format!("dropscale-snapshot:web:{base}:{id}:{:016x}", checksum.finish()))
+            .unwrap();
         id
     })
 }
@@ -44,7 +48,10 @@ fn a_release_deletes_what_its_plan_names_and_keeps_the_way_back() {
         .says(&format!("it deletes 1 older snapshot for good, which saves $0.14/mo: {first}."))
         .says(&format!("Deleted older snapshots: {first}\n"));
     let after = snapshots(&site);
-    assert_eq!((&after[..4], after.len(), proofs(&site)), (&["snap", "a", "b", second].map(str::to_owned)[..], 5, 2));
+    assert_eq!(
+        (&after[..4], after.len(), proofs(&site)),
+        (&["snap", "a", "b", second].map(str::to_owned)[..], 5, 2)
+    );
     site.run("rollback --yes", 0).says(&format!("{second} is in use again"));
     assert_eq!(snapshots(&site), after);
     site.run("rollback a --yes", 2).says("run `dropscale deploy NAME`");
@@ -53,9 +60,13 @@ fn a_release_deletes_what_its_plan_names_and_keeps_the_way_back() {
 #[test]
 fn a_snapshot_that_is_foreign_or_used_anywhere_is_kept() {
     let mut site = Site::new(1, KEEP_ONE);
-    site.configure("[clusters.api]\ntag = 'api'\nbase_droplet = 'api'\nsnapshot = 'configured'\nclone_prefix = 'api'\nload_balancer = 'api'\n");
+    site.configure(
+        "[clusters.api]\ntag = 'api'\nbase_droplet = 'api'\nsnapshot = 'configured'\nclone_prefix \
+         = 'api'\nload_balancer = 'api'\n",
+    );
     let [_, renamed, run, pooled, released, recorded, _] =
-        ["configured", "old", "run", "pooled", "released", "recorded", "unused"].map(|name| add_taken(&site, name));
+        ["configured", "old", "run", "pooled", "released", "recorded", "unused"]
+            .map(|name| add_taken(&site, name));
     site.api.world.with(|world| {
         world.rename_snapshot(renamed, "golden");
         // A person has chosen the same name.
@@ -69,9 +80,15 @@ fn a_snapshot_that_is_foreign_or_used_anywhere_is_kept() {
             ..Default::default()
         };
         world.create_droplet(&staging).unwrap();
-        world.create_tag(&format!("dropscale-release:shop:2:accepted:7:s-1vcpu-1gb:{released}:s-1vcpu-1gb")).unwrap();
-        let record =
-            format!("dropscale-deploy:shop:1780000000:1:2:1780000000:release:{recorded}:s-1vcpu-1gb:::::3::ci");
+        world
+            .create_tag(&format!(
+                "dropscale-release:shop:2:accepted:7:s-1vcpu-1gb:{released}:s-1vcpu-1gb"
+            ))
+            .unwrap();
+        let record = format!(
+            "dropscale-deploy:shop:1780000000:1:2:1780000000:release:{recorded}:\
+             s-1vcpu-1gb:::::3::ci"
+        );
         world.create_tag(&record).unwrap();
     });
     let proxy = rewritten(&site.api, move |path, body| {
@@ -81,7 +98,10 @@ fn a_snapshot_that_is_foreign_or_used_anywhere_is_kept() {
     });
     site.api.url.clone_from(&proxy.address);
     site.run("deploy --yes --cluster web -o text", 0).says("Deleted older snapshots: unused\n");
-    assert_eq!(snapshots(&site)[3..10], ["configured", "golden", "run", "pooled", "released", "recorded", "unused"]);
+    assert_eq!(
+        snapshots(&site)[3..10],
+        ["configured", "golden", "run", "pooled", "released", "recorded", "unused"]
+    );
 }
 
 #[test]
@@ -104,7 +124,10 @@ fn a_missing_scope_or_a_gap_in_the_account_is_only_a_warning() {
     add_taken(&site, "old");
     let refuse = |world: &mut World| {
         world.inject(|call| match (call.method, call.path.starts_with("/v2/snapshots/")) {
-            ("DELETE", true) => ApiFault::Error(ApiError::new(403, "You are not authorized to perform this operation")),
+            ("DELETE", true) => ApiFault::Error(ApiError::new(
+                403,
+                "You are not authorized to perform this operation",
+            )),
             _ => ApiFault::None,
         });
     };
@@ -117,15 +140,18 @@ fn a_missing_scope_or_a_gap_in_the_account_is_only_a_warning() {
     let mut site = Site::new(1, KEEP_ONE);
     add_taken(&site, "old");
     let proxy = rewritten(&site.api, |path, body| {
-        for droplet in
-            items(body, "droplets").into_iter().filter(|_| path.starts_with("droplets?") && !path.contains("tag_name"))
+        for droplet in items(body, "droplets")
+            .into_iter()
+            .filter(|_| path.starts_with("droplets?") && !path.contains("tag_name"))
         {
             droplet["image"] = Value::Null;
         }
     });
     site.api.url.clone_from(&proxy.address);
-    site.run("deploy --yes -o text", 0)
-        .says("warning: cannot tell which older snapshots the release deletes: DigitalOcean does not say which image base runs");
+    site.run("deploy --yes -o text", 0).says(
+        "warning: cannot tell which older snapshots the release deletes: DigitalOcean does not \
+         say which image base runs",
+    );
     assert!(snapshots(&site).contains(&"old".to_owned()));
 }
 
@@ -133,12 +159,17 @@ fn a_missing_scope_or_a_gap_in_the_account_is_only_a_warning() {
 fn cost_and_doctor_name_what_unneeded_snapshots_cost() {
     let site = Site::new(1, "");
     add_taken(&site, "old");
-    site.run("cost -o text", 0).says("You also pay $0.42/mo for 3 snapshots that the cluster does not need");
+    site.run("cost -o text", 0)
+        .says("You also pay $0.42/mo for 3 snapshots that the cluster does not need");
     assert_eq!(site.run("cost", 0).document["unneeded_snapshots"]["count"], 3);
     site.run("doctor -o text", 0)
-        .says("you pay $0.14/mo for 1 snapshot that this cluster does not need: old\n  To let each release delete")
         .says(
-            "you pay $0.28/mo for 2 snapshots that this cluster does not need: a, b\n  dropscale never deletes these",
+            "you pay $0.14/mo for 1 snapshot that this cluster does not need: old\n  To let each \
+             release delete",
+        )
+        .says(
+            "you pay $0.28/mo for 2 snapshots that this cluster does not need: a, b\n  dropscale \
+             never deletes these",
         );
 }
 
@@ -148,7 +179,8 @@ fn the_interface_deletes_what_it_has_named_before_it_asked() {
     for name in ["old", "newer"] {
         add_taken(&site, name);
     }
-    let mut pty = crate::tui::terminal::pty::Pty::run(&mut site.command("--cluster web"), (120, 36));
+    let mut pty =
+        crate::tui::terminal::pty::Pty::run(&mut site.command("--cluster web"), (120, 36));
     pty.expect("web001");
     pty.keys(":deploy --extra\r");
     pty.expect("deletes 2 older snapshots");
@@ -162,11 +194,17 @@ fn the_interface_deletes_what_it_has_named_before_it_asked() {
 
 #[test]
 fn the_library_ignores_the_setting() {
-    assert!(dropscale::config::parse_str(&format!("{}{KEEP_ONE}", super::site::NAMES), "config.toml").is_ok());
+    assert!(
+        dropscale::config::parse_str(&format!("{}{KEEP_ONE}", super::site::NAMES), "config.toml")
+            .is_ok()
+    );
 }
 
 fn approvals(site: &Site) -> Vec<String> {
-    let tags = site.api.world.with(|world| world.tags().into_iter().map(|(tag, _)| tag.to_owned()).collect::<Vec<_>>());
+    let tags = site
+        .api
+        .world
+        .with(|world| world.tags().into_iter().map(|(tag, _)| tag.to_owned()).collect::<Vec<_>>());
     tags.into_iter().filter(|tag| tag.starts_with("dropscale-prune:")).collect()
 }
 
@@ -175,13 +213,16 @@ fn start_on_laptop(site: &Site, settings: &str) {
     let path = site.home.path().join("laptop.toml");
     std::fs::write(&path, format!("{NAMES}{settings}{TIMING}")).unwrap();
     site.run("pause 10m", 0);
-    site.start(&format!("deploy a --yes --config {}", path.display())).wait_for("Waiting for the pause");
+    site.start(&format!("deploy a --yes --config {}", path.display()))
+        .wait_for("Waiting for the pause");
     site.run("resume", 0);
 }
 
 #[test]
 fn a_machine_that_keeps_fewer_deletes_only_what_the_confirmed_plan_named() {
-    for (settings, left) in [("release.keep_snapshots = 2\n", &["s2", "s3"][..]), ("", &["s1", "s2", "s3"])] {
+    for (settings, left) in
+        [("release.keep_snapshots = 2\n", &["s2", "s3"][..]), ("", &["s1", "s2", "s3"])]
+    {
         let site = Site::new(1, KEEP_ONE);
         for name in ["s1", "s2", "s3"] {
             add_taken(&site, name);
@@ -234,7 +275,8 @@ fn rejected_snapshots_take_no_place() {
         add_taken(&site, name);
     }
     let failing = site.home.path().join("failing.toml");
-    std::fs::write(&failing, format!("{NAMES}clone.check = 'false'\n{TIMING}health = '1s'\n")).unwrap();
+    std::fs::write(&failing, format!("{NAMES}clone.check = 'false'\n{TIMING}health = '1s'\n"))
+        .unwrap();
     for name in ["bad1", "bad2"] {
         site.run(&format!("deploy {name} --yes --config {}", failing.display()), 1);
     }

@@ -15,13 +15,22 @@ fn the_commands_say_why_a_release_is_blocked() {
     site.api.world.with(|world| {
         world.inject(|call| {
             let fails = call.path.contains("frontend_http_responses");
-            if fails { ApiFault::Error(ApiError::new(400, "no such metric")) } else { ApiFault::None }
+            if fails {
+                ApiFault::Error(ApiError::new(400, "no such metric"))
+            } else {
+                ApiFault::None
+            }
         });
     });
     let mut deploy = site.start("deploy a --yes");
-    deploy.wait_for("The release is blocked: cannot read metrics of the load balancer (error counts)");
+    deploy.wait_for(
+        "The release is blocked: cannot read metrics of the load balancer (error counts)",
+    );
     drop(deploy);
-    site.run("status --output text", 0).says("release is blocked").says("(HTTP 400)").says("dropscale deploy --undo");
+    site.run("status --output text", 0)
+        .says("release is blocked")
+        .says("(HTTP 400)")
+        .says("dropscale deploy --undo");
     site.run("deploy --undo --yes", 0);
     assert_eq!(site.versions(), ["snap"]);
 }
@@ -29,11 +38,13 @@ fn the_commands_say_why_a_release_is_blocked() {
 #[test]
 #[ignore = "waits for the rate limiter"]
 fn a_health_poll_that_the_rate_limiter_holds_back_rejects_no_version() {
-    let (mut account, (sender, receiver)) = (crate::simulated_api::scenario(1, 0.4), mpsc::channel());
+    let (mut account, (sender, receiver)) =
+        (crate::simulated_api::scenario(1, 0.4), mpsc::channel());
     account.load_balancer.healthy_after = Duration::from_secs(28);
     let site = Site::unconfigured(account);
     site.configure(&format!("{NAMES}{}health = '30s'\n", TIMING.replace("500ms", "100ms")));
-    // Waiting for this lock takes most of the minute's requests. The health polls of the new droplet take the rest.
+    // Waiting for this lock takes most of the minute's requests. The health polls of the new
+    // droplet take the rest.
     let lock = Lock::new(Timestamp::now(), Nonce::new(1)).tag("web");
     site.api.world.with(|world| {
         let base = world.droplets().find(|droplet| droplet.name == "base").unwrap().id;
@@ -48,6 +59,10 @@ fn a_health_poll_that_the_rate_limiter_holds_back_rejects_no_version() {
     let ended = deploy.end();
     assert_eq!(ended.code, Some(0), "{}", ended.text);
     let calls = site.api.world.with(|world| world.log().to_vec());
-    let polls = calls.windows(2).filter(|pair| pair.iter().all(|call| call.path.contains("health_checks")));
-    assert!(polls.map(|pair| pair[1].at_ms - pair[0].at_ms).max() > Some(20_000), "no health poll has waited");
+    let polls =
+        calls.windows(2).filter(|pair| pair.iter().all(|call| call.path.contains("health_checks")));
+    assert!(
+        polls.map(|pair| pair[1].at_ms - pair[0].at_ms).max() > Some(20_000),
+        "no health poll has waited"
+    );
 }

@@ -1,4 +1,5 @@
-//! The files of the service. A named pipe without a writer hangs like a file on a lost network drive.
+//! The files of the service. A named pipe without a writer hangs like a file on a lost network
+//! drive.
 
 use std::fs;
 use std::path::Path;
@@ -29,7 +30,11 @@ fn files_that_hang_stop_neither_scaling_nor_signals() {
     // The token is read again after it was rejected.
     let mut is_first = true;
     let reject_once = move |_: &_| {
-        if std::mem::take(&mut is_first) { ApiFault::Error(ApiError::unauthorized()) } else { ApiFault::None }
+        if std::mem::take(&mut is_first) {
+            ApiFault::Error(ApiError::unauthorized())
+        } else {
+            ApiFault::None
+        }
     };
     api.world.with(|world| world.inject(reject_once));
     service.signal(Signal::HUP);
@@ -56,7 +61,13 @@ fn a_reload_checks_the_file_that_the_service_reads() {
     let check = |pid: u32| {
         let mut command = launcher::dropscale(home);
         command.env("STATE_DIRECTORY", home).env("MAINPID", pid.to_string());
-        command.args(["info", "--check", "--config"]).arg(home.join("missing.toml")).output().unwrap().status.code()
+        command
+            .args(["info", "--check", "--config"])
+            .arg(home.join("missing.toml"))
+            .output()
+            .unwrap()
+            .status
+            .code()
     };
     assert_eq!([pid, pid + 1].map(check), [Some(0), Some(2)]);
     fs::write(home.join("config.toml"), "max =").unwrap();

@@ -14,8 +14,10 @@ use crate::{launcher, poll};
 
 /// Sends a request, such as `GET /metrics`. Returns the status and the body.
 fn send(address: &str, request: &str, headers: &str, body: &str) -> (u16, String) {
-    let host = if headers.contains("host:") { String::new() } else { format!("host: {address}\r\n") };
-    let length = if body.is_empty() { String::new() } else { format!("content-length: {}\r\n", body.len()) };
+    let host =
+        if headers.contains("host:") { String::new() } else { format!("host: {address}\r\n") };
+    let length =
+        if body.is_empty() { String::new() } else { format!("content-length: {}\r\n", body.len()) };
     let mut stream = TcpStream::connect(address).unwrap();
     write!(stream, "{request} HTTP/1.1\r\n{host}{length}{headers}\r\n{body}").unwrap();
     let mut response = String::new();
@@ -52,7 +54,11 @@ fn hold_scaling(api: &Api) -> Sender<()> {
             let id = call.path.strip_prefix("/v2/droplets/").and_then(|id| id.parse().ok());
             let is_new_clone = call.method == "GET" && id > newest;
             let is_held = release.try_recv() == Err(TryRecvError::Empty);
-            if is_held && is_new_clone { ApiFault::Error(ApiError::new(503, "busy")) } else { ApiFault::None }
+            if is_held && is_new_clone {
+                ApiFault::Error(ApiError::new(503, "busy"))
+            } else {
+                ApiFault::None
+            }
         });
     });
     hold
@@ -85,8 +91,12 @@ fn scripts_for_scale_go_keep_working() {
     let keys = |value: &Value| value.as_object().unwrap().keys().cloned().collect::<Vec<_>>();
     let status = run("status", "");
     assert_eq!(keys(&status)[..4], ["dropletMetrics", "clusterMetrics", "scaleUp", "scaleDown"]);
-    assert_eq!(keys(&status["clusterMetrics"])[..5], ["ID", "valid", "load", "freeMemory", "outboundBandwidth"]);
-    let is_list = |request: &&String| request.starts_with("GET /v2/droplets?") && !request.contains("clone");
+    assert_eq!(
+        keys(&status["clusterMetrics"])[..5],
+        ["ID", "valid", "load", "freeMemory", "outboundBandwidth"]
+    );
+    let is_list =
+        |request: &&String| request.starts_with("GET /v2/droplets?") && !request.contains("clone");
     assert_eq!(run("info", "")["info"]["baseDroplet"]["name"], "base");
     let before = api.requests().iter().filter(is_list).count();
     (0..20).for_each(|_| drop(run("info", "")));
@@ -116,7 +126,8 @@ fn a_second_request_is_refused_while_the_first_one_scales() {
     for _ in 0..2 {
         let (address, sender) = (address.clone(), sender.clone());
         std::thread::spawn(move || {
-            let document: Value = serde_json::from_str(&get(&address, "/?op=up", &trusted()).1).unwrap();
+            let document: Value =
+                serde_json::from_str(&get(&address, "/?op=up", &trusted()).1).unwrap();
             sender.send(document).unwrap();
         });
     }
@@ -132,7 +143,10 @@ fn a_second_request_is_refused_while_the_first_one_scales() {
 fn the_function_is_called_like_a_web_function() {
     let api = Api::new(1, 0.15);
     let (service, address) = start(&api);
-    let (json, form) = ("content-type: application/json\r\n", "content-type: application/x-www-form-urlencoded\r\n");
+    let (json, form) = (
+        "content-type: application/json\r\n",
+        "content-type: application/x-www-form-urlencoded\r\n",
+    );
     for (request, headers, body) in [
         ("GET /scale?op=status", "", ""),
         ("GET /api/v1/web/fn-01b08248/autoscale/scale?op=status", "", ""),
@@ -146,14 +160,20 @@ fn the_function_is_called_like_a_web_function() {
         ("POST /?op=status", "content-type: text/plain\r\n", "from a timer"),
     ] {
         let (status, response) = send(&address, request, headers, body);
-        assert!(status == 200 && response.contains("\"dropletMetrics\""), "{request} {body}: {status} {response}");
+        assert!(
+            status == 200 && response.contains("\"dropletMetrics\""),
+            "{request} {body}: {status} {response}"
+        );
     }
     let (status, response) = send(&address, "POST /scale", json, r#"{"op": "up"}"#);
     assert!(status == 200 && response.contains("X-Require-Whisk-Auth"), "{status} {response}");
     assert_eq!(api.droplets().len(), 2);
     let (_, response) = send(&address, "POST /scale", &trusted(), r#"{"op": "up"}"#);
     assert!(response.contains("\"success\": true") && api.droplets().len() == 3, "{response}");
-    assert!(get(&address, "/metrics?op=status", "").1.contains("dropscale_up"), "it is still the page for Prometheus");
+    assert!(
+        get(&address, "/metrics?op=status", "").1.contains("dropscale_up"),
+        "it is still the page for Prometheus"
+    );
     assert_eq!(get(&address, "/healthz?op=status", "").1, "ok\n");
     service.stop();
 }
@@ -162,8 +182,14 @@ fn the_function_is_called_like_a_web_function() {
 fn head_returns_the_status_without_a_body() {
     let api = Api::new(0, 0.15);
     let (service, address) = start(&api);
-    for (path, status) in [("/healthz", 200), ("/metrics", 200), ("/?op=status", 200), ("/nothing", 404)] {
-        assert_eq!(send(&address, &format!("HEAD {path}"), "", ""), (status, String::new()), "{path}");
+    for (path, status) in
+        [("/healthz", 200), ("/metrics", 200), ("/?op=status", 200), ("/nothing", 404)]
+    {
+        assert_eq!(
+            send(&address, &format!("HEAD {path}"), "", ""),
+            (status, String::new()),
+            "{path}"
+        );
     }
     service.stop();
 }
@@ -183,10 +209,18 @@ fn requests_through_a_proxy_need_the_secret() {
             for host in ["", "host: dropscale.example\r\n"] {
                 let forwarded = format!("{header}\r\n{host}");
                 assert_eq!(get(&address, path, &forwarded).0, 401, "{path} {forwarded}");
-                assert_eq!(get(&address, path, &(forwarded + &trusted())).0, 200, "{path} {header}");
+                assert_eq!(
+                    get(&address, path, &(forwarded + &trusted())).0,
+                    200,
+                    "{path} {header}"
+                );
             }
         }
-        assert_eq!(get(&address, "/healthz", &format!("{header}\r\n")).0, 200, "load balancers have no secret");
+        assert_eq!(
+            get(&address, "/healthz", &format!("{header}\r\n")).0,
+            200,
+            "load balancers have no secret"
+        );
     }
     service.stop();
 }
@@ -195,10 +229,14 @@ fn requests_through_a_proxy_need_the_secret() {
 fn a_wrong_secret_is_rejected() {
     let api = Api::new(0, 0.15);
     let (service, address) = start(&api);
-    for header in ["x-require-whisk-auth: 0123456789abcdeF\r\n", "authorization: Bearer wrong\r\n"] {
+    for header in ["x-require-whisk-auth: 0123456789abcdeF\r\n", "authorization: Bearer wrong\r\n"]
+    {
         for path in ["/metrics", "/?op=status", "/?op=up"] {
             let (status, body) = get(&address, path, header);
-            assert!(status == 401 && body.starts_with("{\n \"error\": "), "{path} {header}: {status} {body}");
+            assert!(
+                status == 401 && body.starts_with("{\n \"error\": "),
+                "{path} {header}: {status} {body}"
+            );
         }
     }
     // A proxy can check passwords itself, and pass them on.
@@ -219,7 +257,8 @@ fn idle_connections_block_neither_monitoring_nor_a_client_that_scales() {
     while api.droplets().len() < 3 {
         poll::pause();
     }
-    let mut idle: Vec<TcpStream> = (0..200).map(|_| TcpStream::connect(&address).unwrap()).collect();
+    let mut idle: Vec<TcpStream> =
+        (0..200).map(|_| TcpStream::connect(&address).unwrap()).collect();
     for client in idle.iter_mut().step_by(2) {
         // The oldest are closed already.
         let _ = client.write_all(b"GET /metrics HTTP/1.1\r\nx: ");

@@ -31,9 +31,10 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 fn cluster(name: &str, tag: &str) -> String {
     format!(
-        "[clusters.{name}]\ntag = '{tag}'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = '{name}'\n\
-         load_balancer = 'lb'\n[clusters.{name}.timing]\nlock_settle = '10ms'\nstep_poll = '100ms'\nboot = '60s'\n\
-         drain = 0\nhealth = '60s'\nmetrics_step = '1s'\nmetrics_window = '4s'\n"
+        "[clusters.{name}]\ntag = '{tag}'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix \
+         = '{name}'\nload_balancer = 'lb'\n[clusters.{name}.timing]\nlock_settle = \
+         '10ms'\nstep_poll = '100ms'\nboot = '60s'\ndrain = 0\nhealth = '60s'\nmetrics_step = \
+         '1s'\nmetrics_window = '4s'\n"
     )
 }
 
@@ -53,7 +54,11 @@ impl Service {
         let path = |name: &str| home.path().join(name);
         write_private(&path("token"), TOKEN);
         write_private(&path("secret"), SECRET);
-        fs::write(path("config.toml"), format!("api_url = '{}'\njournal = false\n{config}", api.url)).unwrap();
+        fs::write(
+            path("config.toml"),
+            format!("api_url = '{}'\njournal = false\n{config}", api.url),
+        )
+        .unwrap();
         let systemd = UnixDatagram::bind(path("notify")).unwrap();
         systemd.set_read_timeout(Some(PATIENCE)).unwrap();
         let mut command = launcher::dropscale(home.path());
@@ -61,13 +66,23 @@ impl Service {
             .env("STATE_DIRECTORY", home.path())
             .env("NOTIFY_SOCKET", path("notify"))
             .args(["auto", "--watch", "--every", "1s"]);
-        command.arg("--config").arg(path("config.toml")).arg("--token-file").arg(path("token")).args(arguments);
+        command
+            .arg("--config")
+            .arg(path("config.toml"))
+            .arg("--token-file")
+            .arg(path("token"))
+            .args(arguments);
         if arguments.contains(&"--listen") {
             command.arg("--secret-file").arg(path("secret"));
         }
-        command.current_dir(home.path()).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
+            .current_dir(home.path())
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
         let mut child = command.spawn().unwrap();
-        let (documents, log) = (lines(child.stdout.take().unwrap()), lines(child.stderr.take().unwrap()));
+        let (documents, log) =
+            (lines(child.stdout.take().unwrap()), lines(child.stderr.take().unwrap()));
         Self { home, child, documents, log, systemd, seen: Vec::new() }
     }
 
@@ -75,7 +90,8 @@ impl Service {
     fn wait_for(&mut self, text: &str) -> Value {
         loop {
             let line = self.log.recv_timeout(PATIENCE);
-            let line = line.unwrap_or_else(|_| panic!("no line with {text:?} after {:#?}", self.seen));
+            let line =
+                line.unwrap_or_else(|_| panic!("no line with {text:?} after {:#?}", self.seen));
             assert!(!line.contains(TOKEN) && !line.contains("/hook-secret"), "{line}");
             self.seen.push(serde_json::from_str(&line).unwrap());
             let line = &self.seen[self.seen.len() - 1];
@@ -88,7 +104,8 @@ impl Service {
     /// Returns the first document that satisfies a condition.
     fn wait_for_document(&self, is_wanted: impl Fn(&Value) -> bool) -> Value {
         loop {
-            let document = serde_json::from_str(&self.documents.recv_timeout(PATIENCE).unwrap()).unwrap();
+            let document =
+                serde_json::from_str(&self.documents.recv_timeout(PATIENCE).unwrap()).unwrap();
             if is_wanted(&document) {
                 return document;
             }
@@ -99,7 +116,8 @@ impl Service {
     fn wait_for_systemd(&self, message: &str) {
         let mut buffer = [0; 256];
         loop {
-            // A signal ends a wait that has a timeout, and the programs of other tests send one when they exit.
+            // A signal ends a wait that has a timeout, and the programs of other tests send one
+            // when they exit.
             let length = retry_on_intr(|| rustix::io::read(&self.systemd, &mut buffer)).unwrap();
             if std::str::from_utf8(&buffer[..length]).unwrap().lines().any(|line| line == message) {
                 return;
@@ -157,7 +175,10 @@ fn the_log_says_what_happened_and_nothing_else() {
     service.wait_for("Scale-up finished");
     let lines = service.stop();
     let texts: Vec<&str> = lines.iter().map(|line| line["message"].as_str().unwrap()).collect();
-    assert!(texts[0].starts_with("Started dropscale ") && texts[0].ends_with(" for web"), "{texts:#?}");
+    assert!(
+        texts[0].starts_with("Started dropscale ") && texts[0].ends_with(" for web"),
+        "{texts:#?}"
+    );
     assert!(texts[1].starts_with("Scale-up started: 2 → 3: Load per vCPU 0."), "{texts:#?}");
     assert!(texts[2].starts_with("Scale-up finished: web002 is serving"), "{texts:#?}");
     assert!(texts.len() <= 5, "{texts:#?}");
@@ -170,8 +191,15 @@ fn each_evaluation_is_a_document_on_standard_output() {
     let api = Api::new(1, 0.9);
     let service = Service::start(&api, &cluster("web", "web"), &[]);
     let document = service.wait_for_document(|document| document["scaleUp"]["msg"] != "");
-    assert_eq!((&document["scaleUp"]["success"], &document["scaleDown"]["success"]), (&json!(true), &json!(false)));
-    assert_eq!((&document["status"]["scaleUp"], &document["cluster"]), (&json!(true), &json!("web")), "{document}");
+    assert_eq!(
+        (&document["scaleUp"]["success"], &document["scaleDown"]["success"]),
+        (&json!(true), &json!(false))
+    );
+    assert_eq!(
+        (&document["status"]["scaleUp"], &document["cluster"]),
+        (&json!(true), &json!("web")),
+        "{document}"
+    );
     let document = service.wait_for_document(|_| true);
     assert_eq!(
         (&document["status"]["dropletCount"], &document["scaleUp"]["msg"]),
@@ -204,7 +232,12 @@ fn a_crash_writes_no_token_to_the_disk() {
     let mut service = Service::start(&api, &cluster("web", "web"), &[]);
     service.wait_for("Started");
     let maximum = getrlimit(Resource::Core).maximum;
-    prlimit(Some(Pid::from_child(&service.child)), Resource::Core, Rlimit { current: maximum, maximum }).unwrap();
+    prlimit(
+        Some(Pid::from_child(&service.child)),
+        Resource::Core,
+        Rlimit { current: maximum, maximum },
+    )
+    .unwrap();
     service.signal(Signal::ABORT);
     let status = service.child.wait().unwrap();
     assert_eq!((status.signal(), status.core_dumped()), (Some(Signal::ABORT.as_raw()), false));
@@ -215,7 +248,8 @@ fn the_log_file_can_be_renamed() {
     let api = Api::new(1, 0.15);
     let folder = tempfile::tempdir().unwrap();
     let (file, renamed) = (folder.path().join("log"), folder.path().join("log.1"));
-    let mut service = Service::start(&api, &cluster("web", "web"), &["--log-file", file.to_str().unwrap()]);
+    let mut service =
+        Service::start(&api, &cluster("web", "web"), &["--log-file", file.to_str().unwrap()]);
     let wait_for = |text: &str| {
         while !fs::read_to_string(&file).unwrap_or_default().contains(text) {
             poll::pause();
@@ -236,7 +270,8 @@ fn a_log_file_that_cannot_be_written_does_not_stop_the_service() {
     let api = Api::new(1, 0.15);
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("missing/log");
-    let mut service = Service::start(&api, &cluster("web", "web"), &["--log-file", file.to_str().unwrap()]);
+    let mut service =
+        Service::start(&api, &cluster("web", "web"), &["--log-file", file.to_str().unwrap()]);
     service.wait_for_systemd("READY=1");
     fs::create_dir(file.parent().unwrap()).unwrap();
     service.signal(Signal::TERM);
@@ -287,7 +322,8 @@ fn a_changed_configuration_applies_by_itself() {
     let mut service = Service::start(&api, &cluster("web", "web"), &[]);
     service.wait_for("Started");
     let path = service.home.path().join("config.toml");
-    let changed = fs::read_to_string(&path).unwrap().replace("tag = 'web'", "tag = 'other'\nmin = 2");
+    let changed =
+        fs::read_to_string(&path).unwrap().replace("tag = 'web'", "tag = 'other'\nmin = 2");
     fs::write(&path, changed).unwrap();
     service.wait_for("Reload or restart dropscale to use the new clusters.web.tag");
     service.wait_for("The changed configuration applies now");
@@ -323,9 +359,16 @@ fn an_interrupted_operation_is_logged_and_can_be_continued() {
     }
     let lines = service.stop();
     let text = "Unfinished: scaling up of web, droplet web002";
-    assert!(lines.iter().any(|line| line["message"].as_str().unwrap().starts_with(text)), "{lines:#?}");
+    assert!(
+        lines.iter().any(|line| line["message"].as_str().unwrap().starts_with(text)),
+        "{lines:#?}"
+    );
     assert!(api.tags("base", "dropscale:claim:").is_empty(), "the lock is released");
-    assert_eq!(api.tags("web002", "dropscale:pending:").len(), 1, "recovery finds the clone by this tag");
+    assert_eq!(
+        api.tags("web002", "dropscale:pending:").len(),
+        1,
+        "recovery finds the clone by this tag"
+    );
 }
 
 #[test]
@@ -336,8 +379,8 @@ fn a_receiver_that_fails_twice_gets_each_notification_once() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("event");
     let config = format!(
-        "[[notify]]\nwebhook = '{}/hook-secret'\n[[notify]]\ncommand = ['/bin/sh', '-c', \
-         'echo $DROPSCALE_CLUSTER $DROPSCALE_EVENT >> {}']\n{}",
+        "[[notify]]\nwebhook = '{}/hook-secret'\n[[notify]]\ncommand = ['/bin/sh', '-c', 'echo \
+         $DROPSCALE_CLUSTER $DROPSCALE_EVENT >> {}']\n{}",
         receiver.address,
         file.display(),
         cluster("web", "web")
@@ -354,10 +397,17 @@ fn a_receiver_that_fails_twice_gets_each_notification_once() {
         poll::pause();
     }
     service.stop();
-    let bodies: Vec<Value> = receiver.asked().iter().map(|asked| serde_json::from_str(&asked.body).unwrap()).collect();
+    let bodies: Vec<Value> =
+        receiver.asked().iter().map(|asked| serde_json::from_str(&asked.body).unwrap()).collect();
     assert_eq!(bodies.len(), 3, "{bodies:#?}");
-    assert!(bodies.iter().all(|body| body == &bodies[0]), "retries are the same notification: {bodies:#?}");
-    assert_eq!((&bodies[0]["event"], &bodies[0]["cluster"]), (&json!("token_refused"), &json!("web")));
+    assert!(
+        bodies.iter().all(|body| body == &bodies[0]),
+        "retries are the same notification: {bodies:#?}"
+    );
+    assert_eq!(
+        (&bodies[0]["event"], &bodies[0]["cluster"]),
+        (&json!("token_refused"), &json!("web"))
+    );
     assert_eq!(fs::read_to_string(file).unwrap(), "web token_refused\n");
 }
 
@@ -365,7 +415,11 @@ fn a_receiver_that_fails_twice_gets_each_notification_once() {
 fn a_heartbeat_says_that_the_service_works() {
     let api = Api::new(1, 0.05);
     let receiver = Server::start(|_, _| ok(200, b""));
-    let config = format!("[[notify]]\nheartbeat = '{}/ping-secret'\n{}", receiver.address, cluster("web", "web"));
+    let config = format!(
+        "[[notify]]\nheartbeat = '{}/ping-secret'\n{}",
+        receiver.address,
+        cluster("web", "web")
+    );
     let service = Service::start(&api, &config, &[]);
     while receiver.lines().is_empty() {
         poll::pause();
@@ -377,14 +431,23 @@ fn a_heartbeat_says_that_the_service_works() {
 #[test]
 fn an_invalid_configuration_shows_in_the_status_and_is_notified_until_it_is_corrected() {
     let (api, receiver) = (Api::new(0, 0.05), Server::always(200, ""));
-    let mut service =
-        Service::start(&api, &format!("[[notify]]\nwebhook = '{}'\n{}", receiver.address, cluster("web", "web")), &[]);
+    let mut service = Service::start(
+        &api,
+        &format!("[[notify]]\nwebhook = '{}'\n{}", receiver.address, cluster("web", "web")),
+        &[],
+    );
     service.wait_for("Started");
     let path = service.home.path().join("config.toml");
     let valid = fs::read_to_string(&path).unwrap();
-    let check =
-        || launcher::dropscale(path.parent().unwrap()).args(["info", "--check", "--config"]).arg(&path).output();
-    for (text, code, status) in [("bot = 'hunter2'", 2, "Invalid configuration, see the log. "), ("", 0, "")] {
+    let check = || {
+        launcher::dropscale(path.parent().unwrap())
+            .args(["info", "--check", "--config"])
+            .arg(&path)
+            .output()
+    };
+    for (text, code, status) in
+        [("bot = 'hunter2'", 2, "Invalid configuration, see the log. "), ("", 0, "")]
+    {
         fs::write(&path, format!("{valid}{text}")).unwrap();
         assert_eq!(check().unwrap().status.code(), Some(code));
         service.signal(Signal::HUP);
@@ -395,8 +458,10 @@ fn an_invalid_configuration_shows_in_the_status_and_is_notified_until_it_is_corr
     while receiver.asked().len() < 2 && Instant::now() < deadline {
         poll::pause();
     }
-    let events =
-        receiver.asked().into_iter().map(|asked| serde_json::from_str::<Value>(&asked.body).unwrap()["event"].clone());
+    let events = receiver
+        .asked()
+        .into_iter()
+        .map(|asked| serde_json::from_str::<Value>(&asked.body).unwrap()["event"].clone());
     assert_eq!(events.collect::<Vec<_>>(), ["cannot_scale", "recovered"]);
 }
 
@@ -407,29 +472,40 @@ fn the_journal_of_systemd_gets_priorities_and_no_second_time() {
     let (reader, writer) = std::io::pipe().unwrap();
     let stream = fs::File::from(std::os::fd::OwnedFd::from(writer));
     let about = stream.metadata().unwrap();
-    let mut command = crate::commands::program(home.path(), &api.url, &["auto", "--watch", "-o", "text"]);
-    command.env("CLUSTER_TAG", "none").env("JOURNAL_STREAM", format!("{}:{}", about.dev(), about.ino()));
+    let mut command =
+        crate::commands::program(home.path(), &api.url, &["auto", "--watch", "-o", "text"]);
+    command
+        .env("CLUSTER_TAG", "none")
+        .env("JOURNAL_STREAM", format!("{}:{}", about.dev(), about.ino()));
     let mut child = command.stdout(stream.try_clone().unwrap()).stderr(stream).spawn().unwrap();
     let lines: Vec<String> = lines(reader).iter().take(2).collect();
     child.kill().and_then(|()| child.wait()).unwrap();
-    assert!(lines[0].starts_with("<6>INFO  Started") && lines[1].starts_with("<3>ERROR none: "), "{lines:?}");
+    assert!(
+        lines[0].starts_with("<6>INFO  Started") && lines[1].starts_with("<3>ERROR none: "),
+        "{lines:?}"
+    );
 }
 
 #[test]
 fn the_doctor_sends_a_test_and_shows_the_error_of_a_command() {
-    let (api, home, receiver) = (Api::new(0, 0.05), tempfile::tempdir().unwrap(), Server::always(200, ""));
+    let (api, home, receiver) =
+        (Api::new(0, 0.05), tempfile::tempdir().unwrap(), Server::always(200, ""));
     let url = &receiver.address;
     let notify = format!(
-        "notify = [{{ webhook = '{url}', events = ['disk_full'] }}, {{ heartbeat = '{url}/beat' }}, \
-         {{ command = ['sh', '-c', 'echo no $DROPSCALE_EVENT >&2; exit 9'] }}]"
+        "notify = [{{ webhook = '{url}', events = ['disk_full'] }}, {{ heartbeat = '{url}/beat' \
+         }}, {{ command = ['sh', '-c', 'echo no $DROPSCALE_EVENT >&2; exit 9'] }}]"
     );
     fs::write(home.path().join("config.toml"), notify).unwrap();
-    let mut command =
-        crate::commands::program(home.path(), &api.url, &["doctor", "--notify", "--config", "config.toml"]);
+    let mut command = crate::commands::program(
+        home.path(),
+        &api.url,
+        &["doctor", "--notify", "--config", "config.toml"],
+    );
     let output = command.current_dir(&home).output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
     assert!(
-        text.contains("cannot notify command sh (exit status: 9: no test)") && text.contains("sent a test to webhook"),
+        text.contains("cannot notify command sh (exit status: 9: no test)")
+            && text.contains("sent a test to webhook"),
         "{text}"
     );
     assert_eq!((output.status.code(), receiver.asked().len()), (Some(1), 1));

@@ -14,8 +14,10 @@ fn notify(home: &Path, receivers: &str, variables: &[(&str, &str)]) -> String {
     let api = Api::new(0, 0.05);
     fs::write(home.join("config.toml"), format!("notify = [{receivers}]")).unwrap();
     let mut command = program(home, &api.url, &["doctor", "--notify", "--config", "config.toml"]);
-    let text =
-        String::from_utf8(command.envs(variables.iter().copied()).current_dir(home).output().unwrap().stdout).unwrap();
+    let text = String::from_utf8(
+        command.envs(variables.iter().copied()).current_dir(home).output().unwrap().stdout,
+    )
+    .unwrap();
     assert!(!text.contains("hook-secret"), "{text}");
     text
 }
@@ -25,7 +27,10 @@ fn a_command_can_print_in_the_background_after_dropscale_has_exited() {
     let home = tempfile::tempdir().unwrap();
     assert!(Command::new("mkfifo").arg(home.path().join("go")).status().unwrap().success());
     let script = "(cat go; echo sending; echo sending >&2; touch sent) &";
-    assert!(notify(home.path(), &format!("{{ command = ['sh', '-c', '{script}'] }}"), &[]).contains("sent a test"));
+    assert!(
+        notify(home.path(), &format!("{{ command = ['sh', '-c', '{script}'] }}"), &[])
+            .contains("sent a test")
+    );
     fs::write(home.path().join("go"), "").unwrap();
     poll::until("notification", || home.path().join("sent").exists());
 }
@@ -41,9 +46,11 @@ fn requests_name_the_program_and_errors_their_cause() {
         busy.address
     );
     let text = notify(home.path(), &receivers, &[("HTTPS_PROXY", &proxy.address)]);
-    for cause in
-        ["HTTP 429, asks to wait 1m 30s", "webhook 127.0.0.1 (Connection refused", "alerts.invalid (the proxy failed"]
-    {
+    for cause in [
+        "HTTP 429, asks to wait 1m 30s",
+        "webhook 127.0.0.1 (Connection refused",
+        "alerts.invalid (the proxy failed",
+    ] {
         assert!(text.contains(cause), "no {cause:?} in {text}");
     }
     assert!(busy.asked()[0].headers.contains("user-agent: dropscale/"));

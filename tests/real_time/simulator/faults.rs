@@ -57,7 +57,8 @@ async fn a_hanging_request_does_not_block_others() {
 
 #[tokio::test]
 async fn faults_of_the_scenario_affect_matching_requests() {
-    let settings = "faults = [{ kind = \"error\", path = \"/v2/tags\", status = 500, from = \"60s\" }]";
+    let settings =
+        "faults = [{ kind = \"error\", path = \"/v2/tags\", status = 500, from = \"60s\" }]";
     let server = Server::start(settings);
     assert_eq!(server.get("/v2/tags").await.status, 200, "not yet");
     server.pass(60);

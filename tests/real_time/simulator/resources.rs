@@ -29,10 +29,18 @@ async fn pages_link_to_each_other() {
     let mut next = format!("http://{}/v2/droplets?per_page=3", server.address());
     let (mut ids, mut pages) = (Vec::new(), 0);
     loop {
-        let path = next.strip_prefix(&format!("http://{}", server.address())).expect("a link to this server");
+        let path = next
+            .strip_prefix(&format!("http://{}", server.address()))
+            .expect("a link to this server");
         let body = server.get(path).await.body;
         assert_eq!(body["meta"]["total"], 7);
-        ids.extend(body["droplets"].as_array().unwrap().iter().map(|droplet| droplet["id"].as_u64().unwrap()));
+        ids.extend(
+            body["droplets"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(|droplet| droplet["id"].as_u64().unwrap()),
+        );
         pages += 1;
         match body["links"]["pages"]["next"].as_str() {
             Some(link) => next = link.to_owned(),
@@ -43,15 +51,21 @@ async fn pages_link_to_each_other() {
     assert_eq!((pages, ids.len()), (3, 7));
     let tagged = server.get("/v2/droplets?tag_name=web&per_page=1").await.body;
     assert_eq!(tagged["meta"]["total"], 2);
-    assert!(tagged["links"]["pages"]["next"].as_str().unwrap().contains("tag_name=web"), "the filter stays");
+    assert!(
+        tagged["links"]["pages"]["next"].as_str().unwrap().contains("tag_name=web"),
+        "the filter stays"
+    );
     assert_eq!(server.get("/v2/tags").await.body["links"], json!({}), "one page has no links");
 }
 
 #[tokio::test]
 async fn a_page_has_20_items_by_default_and_at_most_200() {
     let server = Server::start("others = { tags = 300 }");
-    for (query, length) in [("", 20), ("?per_page=1000", 200), ("?per_page=200&page=2", 102), ("?page=99", 0)] {
-        let tags = server.get(&format!("/v2/tags{query}")).await.body["tags"].as_array().unwrap().len();
+    for (query, length) in
+        [("", 20), ("?per_page=1000", 200), ("?per_page=200&page=2", 102), ("?page=99", 0)]
+    {
+        let tags =
+            server.get(&format!("/v2/tags{query}")).await.body["tags"].as_array().unwrap().len();
         assert_eq!(tags, length, "{query}");
     }
 }
@@ -68,7 +82,10 @@ async fn a_droplet_is_created_boots_shuts_down_and_is_deleted() {
     assert_eq!(server.get(&action).await.body["action"]["status"], "in-progress");
     let busy = [server.ask("DELETE", &path, "").await, server.ask("DELETE", &path, "").await];
     assert_eq!(busy.each_ref().map(|response| response.status), [422, 422]);
-    assert_ne!(busy[0].body["message"], busy[1].body["message"], "the API has two messages for this");
+    assert_ne!(
+        busy[0].body["message"], busy[1].body["message"],
+        "the API has two messages for this"
+    );
     server.pass(31);
     let droplet = server.get(&path).await.body["droplet"].clone();
     assert_eq!((droplet["status"].as_str(), &droplet["locked"]), (Some("active"), &json!(false)));
@@ -120,7 +137,11 @@ async fn an_invalid_create_request_is_rejected_with_a_reason() {
         body[field] = value;
         let response = server.ask("POST", "/v2/droplets", &body.to_string()).await;
         let message = response.body["message"].as_str().unwrap();
-        assert!(response.status == 422 && message.contains(reason), "{field}: {} {message}", response.status);
+        assert!(
+            response.status == 422 && message.contains(reason),
+            "{field}: {} {message}",
+            response.status
+        );
     }
 }
 
@@ -128,8 +149,13 @@ async fn an_invalid_create_request_is_rejected_with_a_reason() {
 async fn colons_in_tags_may_be_encoded() {
     let server = Server::start("");
     let id = first(&server, "/v2/droplets", "id").await;
-    let resources = json!({ "resources": [{ "resource_id": id, "resource_type": "droplet" }] }).to_string();
-    assert_eq!(server.ask("POST", "/v2/tags/a:b/resources", &resources).await.status, 404, "it must exist first");
+    let resources =
+        json!({ "resources": [{ "resource_id": id, "resource_type": "droplet" }] }).to_string();
+    assert_eq!(
+        server.ask("POST", "/v2/tags/a:b/resources", &resources).await.status,
+        404,
+        "it must exist first"
+    );
     assert_eq!(server.ask("POST", "/v2/tags", r#"{"name": "a:b"}"#).await.status, 201);
     assert_eq!(server.ask("POST", "/v2/tags/a%3Ab/resources", &resources).await.status, 204);
     assert_eq!(server.get("/v2/tags/a:b").await.body["tag"]["resources"]["droplets"]["count"], 1);
@@ -145,18 +171,25 @@ async fn droplets_are_added_to_a_load_balancer_by_id_unless_it_has_a_tag() {
     let server = Server::start("load_balancer = { busy = \"5s\" }");
     let path = format!("/v2/load_balancers/{}", first(&server, "/v2/load_balancers", "id").await);
     let id: u64 = first(&server, "/v2/droplets", "id").await.parse().unwrap();
-    let (members, droplets) = (format!("{path}/droplets"), json!({ "droplet_ids": [id] }).to_string());
+    let (members, droplets) =
+        (format!("{path}/droplets"), json!({ "droplet_ids": [id] }).to_string());
     assert_eq!(server.ask("DELETE", &members, &droplets).await.status, 204);
     let busy = server.ask("POST", &members, &droplets).await;
     assert_eq!((busy.status, busy.body["id"].as_str()), (403, Some("forbidden")));
-    assert_eq!(server.get(&path).await.body["load_balancer"]["droplet_ids"].as_array().unwrap().len(), 1);
+    assert_eq!(
+        server.get(&path).await.body["load_balancer"]["droplet_ids"].as_array().unwrap().len(),
+        1
+    );
     server.pass(5);
     assert_eq!(server.ask("POST", &members, &droplets).await.status, 204);
     assert_eq!(server.ask("POST", &members, "{}").await.status, 422);
 
     let server = Server::start("load_balancer = { tag = \"web\" }");
     let balancer = server.get("/v2/load_balancers").await.body["load_balancers"][0].clone();
-    assert_eq!((balancer["tag"].as_str(), balancer["droplet_ids"].as_array().unwrap().len()), (Some("web"), 2));
+    assert_eq!(
+        (balancer["tag"].as_str(), balancer["droplet_ids"].as_array().unwrap().len()),
+        (Some("web"), 2)
+    );
     let members = format!("/v2/load_balancers/{}/droplets", balancer["id"].as_str().unwrap());
     assert_eq!(server.ask("POST", &members, &droplets).await.status, 422);
 }
@@ -166,9 +199,15 @@ async fn metrics_are_matrices_with_strings() {
     let server = Server::start("history = \"20m\"");
     let id = first(&server, "/v2/droplets", "id").await;
     let range = format!("host_id={id}&start={}&end={EPOCH}", EPOCH - 600);
-    for (series, count) in [("load_1", 1), ("memory_available", 1), ("filesystem_free", 1), ("cpu", 8)] {
-        let body = server.get(&format!("/v2/monitoring/metrics/droplet/{series}?{range}")).await.body;
-        assert_eq!((body["status"].as_str(), body["data"]["resultType"].as_str()), (Some("success"), Some("matrix")));
+    for (series, count) in
+        [("load_1", 1), ("memory_available", 1), ("filesystem_free", 1), ("cpu", 8)]
+    {
+        let body =
+            server.get(&format!("/v2/monitoring/metrics/droplet/{series}?{range}")).await.body;
+        assert_eq!(
+            (body["status"].as_str(), body["data"]["resultType"].as_str()),
+            (Some("success"), Some("matrix"))
+        );
         let result = body["data"]["result"].as_array().unwrap();
         assert_eq!(result.len(), count, "{series}");
         assert_eq!(result[0]["metric"]["host_id"], id);
@@ -177,11 +216,20 @@ async fn metrics_are_matrices_with_strings() {
             assert!(sample[1].as_str().unwrap().parse::<f64>().unwrap() >= 0.0, "{series}");
         }
     }
-    let out = format!("/v2/monitoring/metrics/droplet/bandwidth?{range}&interface=public&direction=outbound");
+    let out = format!(
+        "/v2/monitoring/metrics/droplet/bandwidth?{range}&interface=public&direction=outbound"
+    );
     assert_eq!(server.get(&out).await.body["data"]["result"][0]["metric"]["direction"], "outbound");
     let new = new_droplet(&server).await["droplet"]["id"].clone();
-    let empty = format!("/v2/monitoring/metrics/droplet/load_1?host_id={new}&start={}&end={EPOCH}", EPOCH - 600);
-    assert_eq!(server.get(&empty).await.body["data"]["result"], json!([]), "a new droplet has none yet");
+    let empty = format!(
+        "/v2/monitoring/metrics/droplet/load_1?host_id={new}&start={}&end={EPOCH}",
+        EPOCH - 600
+    );
+    assert_eq!(
+        server.get(&empty).await.body["data"]["result"],
+        json!([]),
+        "a new droplet has none yet"
+    );
 }
 
 #[tokio::test]
@@ -205,8 +253,13 @@ async fn metrics_require_all_parameters() {
 async fn droplets_have_addresses_that_are_not_routed() {
     let server = Server::start("others = { droplets = 20 }");
     let listed = server.get("/v2/droplets?per_page=200").await.body;
-    let networks = listed["droplets"].as_array().unwrap().iter().flat_map(|d| d["networks"]["v4"].as_array().unwrap());
-    let addresses: Vec<&Value> = networks.flat_map(|network| [&network["ip_address"], &network["gateway"]]).collect();
+    let networks = listed["droplets"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .flat_map(|d| d["networks"]["v4"].as_array().unwrap());
+    let addresses: Vec<&Value> =
+        networks.flat_map(|network| [&network["ip_address"], &network["gateway"]]).collect();
     assert!(addresses.len() > 80);
     for address in addresses {
         let address: std::net::Ipv4Addr = address.as_str().unwrap().parse().unwrap();

@@ -31,7 +31,10 @@ impl Both {
     fn new(settings: &str) -> Self {
         let server = Server::start(settings);
         let url = format!("http://{}", server.address()).parse().unwrap();
-        let options = ClientOptions { clock: server.clock.clone(), ..ClientOptions::new(url, "simulated".into()) };
+        let options = ClientOptions {
+            clock: server.clock.clone(),
+            ..ClientOptions::new(url, "simulated".into())
+        };
         let memory = SimulatedCloud::new(server.api.world.clone(), server.clock.clone());
         Self { http: Client::new(options).unwrap(), memory, server }
     }
@@ -64,7 +67,9 @@ fn the_scenarios_of_the_example_are_valid() {
 
 #[tokio::test]
 async fn pools_and_network_load_balancers_are_equal() {
-    let both = Both::new("history = \"30m\"\nload_balancer = { network = true }\nothers = { pool_droplets = 2 }");
+    let both = Both::new(
+        "history = \"30m\"\nload_balancer = { network = true }\nothers = { pool_droplets = 2 }",
+    );
     assert_eq!(agree!(both, cloud => cloud.pool_members()).len(), 2);
     let pool = agree!(both, cloud => cloud.pools()).remove(0);
     assert_eq!(agree!(both, cloud => cloud.pool_history(&pool.id)).len(), 1);
@@ -72,7 +77,8 @@ async fn pools_and_network_load_balancers_are_equal() {
     assert!(!balancer.forwards_http);
     let end = Timestamp::from_second(EPOCH).unwrap();
     let window = Window { start: Timestamp::from_second(EPOCH - 600).unwrap(), end };
-    for (series, has_data) in [(LoadBalancerSeries::RequestsPerSecond, false), (LoadBalancerSeries::HealthChecks, true)]
+    for (series, has_data) in
+        [(LoadBalancerSeries::RequestsPerSecond, false), (LoadBalancerSeries::HealthChecks, true)]
     {
         let found = agree!(both, cloud => cloud.load_balancer_series(&balancer.id, series, window));
         assert_eq!(!found.is_empty(), has_data, "{series:?}");
@@ -81,8 +87,8 @@ async fn pools_and_network_load_balancers_are_equal() {
 
 #[tokio::test]
 async fn lists_are_equal_to_the_last_page() {
-    let settings = "limits = { hour = 0, minute = 0 }\naccount = { droplet_limit = 1000 }\n\
-         others = { droplets = 3, snapshots = 210, load_balancers = 60, tags = 210 }";
+    let settings = "limits = { hour = 0, minute = 0 }\naccount = { droplet_limit = 1000 }\nothers \
+                    = { droplets = 3, snapshots = 210, load_balancers = 60, tags = 210 }";
     let both = Both::new(settings);
     assert_eq!(agree!(both, cloud => cloud.droplets("web")).len(), 2);
     assert_eq!(agree!(both, cloud => cloud.droplets("other")).len(), 3);
@@ -93,7 +99,8 @@ async fn lists_are_equal_to_the_last_page() {
     let balancers = agree!(both, cloud => cloud.load_balancers());
     assert_eq!(balancers.len(), 61);
     agree!(both, cloud => cloud.load_balancer(&balancers[60].id));
-    let (over_http, in_memory) = (both.http.droplet(DropletId(1)).await, both.memory.droplet(DropletId(1)).await);
+    let (over_http, in_memory) =
+        (both.http.droplet(DropletId(1)).await, both.memory.droplet(DropletId(1)).await);
     assert!(over_http.unwrap_err().is_not_found() && in_memory.unwrap_err().is_not_found());
 }
 
@@ -132,11 +139,17 @@ async fn the_parts_of_a_new_cluster_are_equal() {
         health_path: "/health".to_owned(),
     };
     let made = both.http.create_load_balancer(&new).await.unwrap();
-    assert_eq!((made.status.as_str(), &made.ip, made.members.as_slice()), ("new", &None, &[base.id][..]));
+    assert_eq!(
+        (made.status.as_str(), &made.ip, made.members.as_slice()),
+        ("new", &None, &[base.id][..])
+    );
     let url = made.health_check.as_ref().unwrap().url("localhost");
     assert_eq!(url, "http://localhost:8080/health");
     let action = both.http.take_snapshot(base.id, "web-snapshot").await.unwrap();
-    assert!(both.memory.take_snapshot(base.id, "other").await.unwrap_err().is_transient(), "one is being taken");
+    assert!(
+        both.memory.take_snapshot(base.id, "other").await.unwrap_err().is_transient(),
+        "one is being taken"
+    );
     for snapshots in [0, 1] {
         agree!(both, cloud => cloud.load_balancer(&made.id));
         agree!(both, cloud => cloud.action(base.id, action));
@@ -176,14 +189,18 @@ async fn metrics_are_equal() {
         D::PrivateInbound,
     ];
     for series in of_droplets {
-        assert!(!agree!(both, cloud => cloud.droplet_series(id, series, window)).is_empty(), "{series:?}");
+        assert!(
+            !agree!(both, cloud => cloud.droplet_series(id, series, window)).is_empty(),
+            "{series:?}"
+        );
     }
     let balancer = both.memory.load_balancers().await.unwrap()[0].id.clone();
     let of_balancers = [L::HealthChecks, L::RequestsPerSecond, L::ResponseTimeP95];
     for series in of_balancers {
         agree!(both, cloud => cloud.load_balancer_series(&balancer, series, window));
     }
-    let health = agree!(both, cloud => cloud.load_balancer_series(&balancer, L::HealthChecks, window));
+    let health =
+        agree!(both, cloud => cloud.load_balancer_series(&balancer, L::HealthChecks, window));
     assert_eq!(health.len(), 2, "one series for each member");
 }
 

@@ -29,7 +29,8 @@ pub struct Answer {
 
 impl Answer {
     pub fn header(&self, name: &str) -> Option<&str> {
-        let line = self.head.lines().find(|line| line.to_lowercase().starts_with(&format!("{name}:")))?;
+        let line =
+            self.head.lines().find(|line| line.to_lowercase().starts_with(&format!("{name}:")))?;
         Some(line.split_once(':')?.1.trim())
     }
 }
@@ -39,7 +40,8 @@ impl Server {
     pub fn start(settings: &str) -> Self {
         let text = format!("description = \"a test\"\n{settings}\n[workload]\nbase = 40.0\n");
         let clock = ManualClock::starting_at(EPOCH);
-        let world = SharedWorld::new(&Scenario::parse(&text, "test").unwrap(), 1, clock.clone()).unwrap();
+        let world =
+            SharedWorld::new(&Scenario::parse(&text, "test").unwrap(), 1, clock.clone()).unwrap();
         Self { api: Api::serve(world), clock }
     }
 
@@ -66,16 +68,25 @@ impl Server {
         self.send(method, path, "authorization: Bearer simulated\r\n", body).await.unwrap()
     }
 
-    /// Sends a request with these headers. Returns `None` if the connection closes without a response.
-    pub async fn send(&self, method: &str, path: &str, headers: &str, body: &str) -> Option<Answer> {
+    /// Sends a request with these headers. Returns `None` if the connection closes without a
+    /// response.
+    pub async fn send(
+        &self,
+        method: &str,
+        path: &str,
+        headers: &str,
+        body: &str,
+    ) -> Option<Answer> {
         let mut stream = TcpStream::connect(self.address()).await.unwrap();
         let (host, length) = (self.address(), body.len());
         let request = format!(
-            "{method} {path} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\ncontent-length: {length}\r\n{headers}\r\n{body}"
+            "{method} {path} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\ncontent-length: \
+             {length}\r\n{headers}\r\n{body}"
         );
         stream.write_all(request.as_bytes()).await.unwrap();
         let mut bytes = Vec::new();
-        let read = tokio::time::timeout(Duration::from_secs(20), stream.read_to_end(&mut bytes)).await;
+        let read =
+            tokio::time::timeout(Duration::from_secs(20), stream.read_to_end(&mut bytes)).await;
         if read.expect("an response in time").is_err() || bytes.is_empty() {
             return None;
         }

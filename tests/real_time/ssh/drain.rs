@@ -13,21 +13,32 @@ pub const RELEASED_PROBE: &str =
     r#"restrict,command="echo dropscale-ready; exec /bin/sh /usr/local/bin/dropscale-probe" "#;
 
 pub fn key_options() -> &'static str {
-    include_str!("../../../docs/hooks.md").lines().find_map(|line| line.strip_suffix("ssh-ed25519 AAAA…")).unwrap()
+    include_str!("../../../docs/hooks.md")
+        .lines()
+        .find_map(|line| line.strip_suffix("ssh-ed25519 AAAA…"))
+        .unwrap()
 }
 
 fn hook(name: &str) -> &'static str {
-    include_str!("../../../docs/workers.md").lines().find(|line| line.starts_with(&format!("clone.{name} = "))).unwrap()
+    include_str!("../../../docs/workers.md")
+        .lines()
+        .find(|line| line.starts_with(&format!("clone.{name} = ")))
+        .unwrap()
 }
 
-/// A worker whose key has these options, and whose `systemctl stop` runs this script. Its host key is still unknown.
+/// A worker whose key has these options, and whose `systemctl stop` runs this script. Its host key
+/// is still unknown.
 fn workers(options: &str, stop: &str) -> Fleet {
     let fleet = Fleet::start(1);
     for name in ["base", "web001"] {
         fleet.restrict_key(name, options);
-        fleet.write_program(&format!("{name}/systemctl"), &format!("echo \"$@\" >> ~/asked; [ $1 != stop ] || {stop}"));
+        fleet.write_program(
+            &format!("{name}/systemctl"),
+            &format!("echo \"$@\" >> ~/asked; [ $1 != stop ] || {stop}"),
+        );
     }
-    let cluster = configuration(&format!("{QUICK}\ntarget.cpu = 60\n{}\n{}", hook("drain"), hook("check")));
+    let cluster =
+        configuration(&format!("{QUICK}\ntarget.cpu = 60\n{}\n{}", hook("drain"), hook("check")));
     fleet.write("config.toml", &format!("ssh_user = '{}'\n{cluster}", Fleet::user()));
     fleet
 }
@@ -42,7 +53,8 @@ fn run(fleet: &Fleet, arguments: &[&str]) -> String {
 }
 
 fn was_asked(fleet: &Fleet, words: &str) -> bool {
-    fs::read_to_string(fleet.path("web001/asked")).is_ok_and(|asked| asked.lines().any(|line| line == words))
+    fs::read_to_string(fleet.path("web001/asked"))
+        .is_ok_and(|asked| asked.lines().any(|line| line == words))
 }
 
 #[test]
@@ -51,7 +63,10 @@ fn a_worker_is_checked_and_drained_with_the_restricted_key_or_any_other() {
     for options in [key_options(), ""] {
         let fleet = workers(options, "true");
         let output = run(&fleet, &["down", "--yes"]);
-        assert!(was_asked(&fleet, "is-active worker") && was_asked(&fleet, "stop worker"), "{output}");
+        assert!(
+            was_asked(&fleet, "is-active worker") && was_asked(&fleet, "stop worker"),
+            "{output}"
+        );
         assert_eq!(fleet.api.droplets(), ["base"], "{output}");
     }
 }
@@ -70,7 +85,10 @@ fn a_worker_is_never_idle_without_proof() {
     ] {
         let fleet = workers(options, stop);
         // If all checks failed, the removal would not even start.
-        fleet.write("config.toml", &fs::read_to_string(fleet.path("config.toml")).unwrap().replace(hook("check"), ""));
+        fleet.write(
+            "config.toml",
+            &fs::read_to_string(fleet.path("config.toml")).unwrap().replace(hook("check"), ""),
+        );
         let output = run(&fleet, &["down", "--yes"]);
         assert_eq!(fleet.api.droplets(), ["base", "web001"], "{options}");
         assert!(output.contains(error), "{options}: {output}");
@@ -80,19 +98,37 @@ fn a_worker_is_never_idle_without_proof() {
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn the_dispatcher_runs_nothing_that_a_request_adds() {
-    let fleet = workers(&key_options().replace("'systemctl is-active worker'", r#"\"echo 'it''s' ok!\""#), "true");
+    let fleet = workers(
+        &key_options().replace("'systemctl is-active worker'", r#"\"echo 'it''s' ok!\""#),
+        "true",
+    );
     let run_line = |line: &str| run(&fleet, &["run", "-o", "text", "--on", "web001", "--", line]);
     assert!(run_line("echo 'it''s' ok!").starts_with("web001: its ok!\n"));
-    for added in ["; touch ~/ran", "\ntouch ~/ran", " $(touch ~/ran)", "' && touch ~/ran '", " ", "*"] {
-        assert!(run_line(&format!("systemctl stop worker{added}")).contains("does not allow"), "{added}");
+    for added in
+        ["; touch ~/ran", "\ntouch ~/ran", " $(touch ~/ran)", "' && touch ~/ran '", " ", "*"]
+    {
+        assert!(
+            run_line(&format!("systemctl stop worker{added}")).contains("does not allow"),
+            "{added}"
+        );
     }
     // Requests that dropscale does not make.
     fleet.write_program("web001/printenv", "touch ~/ran");
-    for request in ["touch ~/ran", "echo dropscale-ready\n# dropscale-probe\ntouch ~/ran", "systemctl stop worker", "*"]
-    {
+    for request in [
+        "touch ~/ran",
+        "echo dropscale-ready\n# dropscale-probe\ntouch ~/ran",
+        "systemctl stop worker",
+        "*",
+    ] {
         let mut ssh = Command::new(fleet.path("ssh"));
         let address = fleet.addresses("web001");
-        ssh.args(["-n", "-o", "StrictHostKeyChecking=accept-new", address.split(' ').next().unwrap(), request]);
+        ssh.args([
+            "-n",
+            "-o",
+            "StrictHostKeyChecking=accept-new",
+            address.split(' ').next().unwrap(),
+            request,
+        ]);
         let output = ssh.output().unwrap();
         assert_eq!(output.status.success(), request.contains("probe"), "{request}: {output:?}");
     }
@@ -103,9 +139,14 @@ fn the_dispatcher_runs_nothing_that_a_request_adds() {
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn the_doctor_tries_the_key_without_stopping_the_worker() {
     let without_entry = key_options().replace("'systemctl stop worker' ", "");
-    for (options, failures) in [("", 0), (key_options(), 0), (&without_entry, 1), (RELEASED_PROBE, 2)] {
+    for (options, failures) in
+        [("", 0), (key_options(), 0), (&without_entry, 1), (RELEASED_PROBE, 2)]
+    {
         let fleet = workers(options, "true");
-        fleet.write("config.toml", &(fs::read_to_string(fleet.path("config.toml")).unwrap() + "fast_path = true"));
+        fleet.write(
+            "config.toml",
+            &(fs::read_to_string(fleet.path("config.toml")).unwrap() + "fast_path = true"),
+        );
         let output = run(&fleet, &["doctor", "--ssh", "-o", "text"]);
         assert_eq!(output.matches("cannot run on base").count(), failures, "{output}");
         assert_eq!(output.contains("the survey could not run"), !options.is_empty(), "{output}");
@@ -120,12 +161,18 @@ fn the_doctor_notes_a_database_on_the_base_droplet() {
     let fleet = workers("", "true");
     // A process has the name of its script.
     fleet.write_program("mariadbd", "echo started; read line");
-    let mut server = Command::new(fleet.path("mariadbd")).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut server = Command::new(fleet.path("mariadbd"))
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
     server.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
     let output = run(&fleet, &["doctor", "--ssh", "-o", "text"]);
     server.wait().unwrap();
     assert!(output.contains("MariaDB runs here"), "{output}");
     let locked = workers("", "true");
     locked.refuse_key("base");
-    assert!(run(&locked, &["doctor", "--ssh"]).contains("cannot log in to base: permission denied"));
+    assert!(
+        run(&locked, &["doctor", "--ssh"]).contains("cannot log in to base: permission denied")
+    );
 }

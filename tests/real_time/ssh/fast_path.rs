@@ -32,16 +32,24 @@ fn the_service_says_when_its_key_is_refused() {
     let fleet = restricted();
     fleet.refuse_key("base");
     fleet.refuse_key("web001");
-    fleet.spawn(&["auto", "--watch", "--every", "1s"]).expect("the fast path cannot read enough droplets over SSH");
+    fleet
+        .spawn(&["auto", "--watch", "--every", "1s"])
+        .expect("the fast path cannot read enough droplets over SSH");
 }
 
 #[test]
 #[ignore = "keeps all processors busy for 40 seconds"]
 fn full_processors_double_the_cluster() {
     let fleet = restricted();
-    let spin =
-        || Command::new("sh").args(["-c", "while kill -0 $PPID; do :; done"]).stderr(Stdio::null()).spawn().unwrap();
-    let spinners: Vec<_> = (0..std::thread::available_parallelism().unwrap().get()).map(|_| spin()).collect();
+    let spin = || {
+        Command::new("sh")
+            .args(["-c", "while kill -0 $PPID; do :; done"])
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap()
+    };
+    let spinners: Vec<_> =
+        (0..std::thread::available_parallelism().unwrap().get()).map(|_| spin()).collect();
     let mut service = fleet.spawn(&["auto", "--watch", "--every", "20s"]);
     service.expect("2 → 4: live CPU");
     for mut spinner in spinners {

@@ -26,7 +26,10 @@ fn for_each_key(test: impl Fn(Key) + Sync) {
     std::thread::scope(|scope| {
         for key in [Key::Unrestricted, Key::Dispatcher, Key::ReleasedDispatcher] {
             let test = &test;
-            std::thread::Builder::new().name(format!("{key:?}")).spawn_scoped(scope, move || test(key)).unwrap();
+            std::thread::Builder::new()
+                .name(format!("{key:?}"))
+                .spawn_scoped(scope, move || test(key))
+                .unwrap();
         }
     });
 }
@@ -37,8 +40,8 @@ struct Workers(Fleet);
 impl Workers {
     fn start(clones: u32, key: Key, settings: &str) -> Self {
         let workers = Self(Fleet::start(clones));
-        let options =
-            key_options().replace("'systemctl stop worker' 'systemctl is-active worker'", "prepare check drain");
+        let options = key_options()
+            .replace("'systemctl stop worker' 'systemctl is-active worker'", "prepare check drain");
         for name in workers.0.api.droplets().iter().map(String::as_str).chain([LATER]) {
             workers.0.restrict_key(name, if key == Key::Unrestricted { "" } else { &options });
             for hook in ["prepare", "check", "drain"] {
@@ -46,31 +49,41 @@ impl Workers {
             }
         }
         if key == Key::ReleasedDispatcher {
-            workers.0.write("dropscale-dispatch", include_str!("../../released/1e8ab29/dispatch.sh"));
+            workers
+                .0
+                .write("dropscale-dispatch", include_str!("../../released/1e8ab29/dispatch.sh"));
         }
         workers.configure(&Fleet::user(), settings);
         workers
     }
 
     fn configure(&self, user: &str, settings: &str) {
-        let cluster =
-            configuration(&format!("{QUICK}\nscale_up.cpu = 99\nclone.drain = {{ ssh = 'drain' }}\n{settings}"));
+        let cluster = configuration(&format!(
+            "{QUICK}\nscale_up.cpu = 99\nclone.drain = {{ ssh = 'drain' }}\n{settings}"
+        ));
         self.0.write("config.toml", &format!("ssh_user = '{user}'\n{cluster}"));
     }
 
     fn hook(&self, droplet: &str, name: &str, script: &str) {
-        self.0.write_program(&format!("{droplet}/{name}"), &format!("{script}\necho {name} >> ~/ran"));
+        self.0.write_program(
+            &format!("{droplet}/{name}"),
+            &format!("{script}\necho {name} >> ~/ran"),
+        );
     }
 
     fn ran(&self, droplet: &str) -> String {
-        fs::read_to_string(self.0.path(&format!("{droplet}/ran"))).unwrap_or_default().replace('\n', " ")
+        fs::read_to_string(self.0.path(&format!("{droplet}/ran")))
+            .unwrap_or_default()
+            .replace('\n', " ")
     }
 
     fn command(&self, line: &str) -> Command {
         let home = self.0.path("");
         let mut command = program(&home, &self.0.api, &["-o", "text"]);
         // The `ssh` in this folder leads every address to the local server.
-        command.env("PATH", format!("{}:/usr/bin:/bin", home.display())).env("XDG_RUNTIME_DIR", &home);
+        command
+            .env("PATH", format!("{}:/usr/bin:/bin", home.display()))
+            .env("XDG_RUNTIME_DIR", &home);
         command.args(line.split(' '));
         command
     }
@@ -104,7 +117,11 @@ fn a_hook_that_outlives_its_timeout_keeps_its_worker_from_draining() {
                 "{output}"
             );
         }
-        assert_eq!((workers.ran(LATER), workers.0.api.droplets().len()), (String::new(), 2), "{output}");
+        assert_eq!(
+            (workers.ran(LATER), workers.0.api.droplets().len()),
+            (String::new(), 2),
+            "{output}"
+        );
         drop(running);
         // The failure has paused the cluster for a minute.
         let backoff = workers.0.api.tags("base", "dropscale:backoff:").remove(0);
@@ -124,7 +141,10 @@ fn a_busy_worker_is_not_idle_because_printenv_fails() {
         workers.0.write_program("web001/printenv", "exit 1");
         workers.hook("web001", "drain", "echo still busy >&2; exit 4");
         let output = workers.run("down --yes");
-        assert!(output.contains("exit code 4: still busy") && workers.0.api.droplets().len() == 2, "{output}");
+        assert!(
+            output.contains("exit code 4: still busy") && workers.0.api.droplets().len() == 2,
+            "{output}"
+        );
     }
 }
 
@@ -134,12 +154,21 @@ fn the_dispatcher_runs_a_request_of_the_last_release_without_printenv() {
     let workers = Workers::start(0, Key::Dispatcher, "");
     workers.0.write_program("base/printenv", "exit 1");
     workers.hook("base", "drain", "exit 75");
-    let script =
-        r#""${SHELL:-sh}" -c "$(echo echo dropscale-ready; printenv DROPSCALE_COMMAND)"; echo dropscale-exit $?"#;
+    let script = r#""${SHELL:-sh}" -c "$(echo echo dropscale-ready; printenv DROPSCALE_COMMAND)"; echo dropscale-exit $?"#;
     let (mut ssh, addresses) = (Command::new(workers.0.path("ssh")), workers.0.addresses("base"));
-    ssh.args(["-n", "-q", "-o", "StrictHostKeyChecking=accept-new", addresses.split(' ').next().unwrap()]);
-    let output = ssh.arg(format!("exec env 'DROPSCALE_COMMAND=drain' sh -c '{script}'")).output().unwrap();
-    assert_eq!((output.stdout, output.stderr), (b"dropscale-ready\ndropscale-exit 75\n".to_vec(), Vec::new()));
+    ssh.args([
+        "-n",
+        "-q",
+        "-o",
+        "StrictHostKeyChecking=accept-new",
+        addresses.split(' ').next().unwrap(),
+    ]);
+    let output =
+        ssh.arg(format!("exec env 'DROPSCALE_COMMAND=drain' sh -c '{script}'")).output().unwrap();
+    assert_eq!(
+        (output.stdout, output.stderr),
+        (b"dropscale-ready\ndropscale-exit 75\n".to_vec(), Vec::new())
+    );
 }
 
 #[test]
@@ -167,7 +196,8 @@ fn the_doctor_names_the_risk_of_the_released_dispatcher() {
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn a_clone_that_refuses_the_key_once_serves_soon() {
     for_each_key(|key| {
-        let workers = Workers::start(0, key, if key == Key::Unrestricted { PREPARE } else { CHECK });
+        let workers =
+            Workers::start(0, key, if key == Key::Unrestricted { PREPARE } else { CHECK });
         workers.0.refuse_once(LATER);
         workers.spawn("up --yes").expect("web001 is serving");
         assert_eq!(workers.0.count_connections(LATER), 2);
@@ -217,7 +247,8 @@ fn a_dropped_connection_rejects_no_release() {
     for_each_key(|key| {
         let workers = Workers::start(0, key, CHECK);
         workers.0.api.world.with(|world| world.add_snapshot("new", Flaw::None));
-        // The first check lets it join. The second one loses its connection, and the next login is refused.
+        // The first check lets it join. The second one loses its connection, and the next login is
+        // refused.
         let pipe = workers.0.pipe("later/pipe");
         workers.hook(LATER, "check", "[ ! -f ~/ran ] || [ ! -p ~/pipe ] || cat ~/pipe");
         let mut deploy = workers.spawn("deploy new --yes");
@@ -233,19 +264,29 @@ fn a_dropped_connection_rejects_no_release() {
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn what_ssh_says_is_not_the_output_of_a_command() {
     let workers = Workers::start(0, Key::Unrestricted, "");
-    // Without a shared connection, `ssh` itself reports the loss. Its output is copied, which shows when the login has finished.
-    let start = "echo banner >&2; mkfifo ~/$$; tee -a ~/received < ~/$$ & exec > ~/$$ /usr/bin/ssh -S none";
-    workers.0.write("ssh", &fs::read_to_string(workers.0.path("ssh")).unwrap().replace("exec /usr/bin/ssh", start));
+    // Without a shared connection, `ssh` itself reports the loss. Its output is copied, which shows
+    // when the login has finished.
+    let start =
+        "echo banner >&2; mkfifo ~/$$; tee -a ~/received < ~/$$ & exec > ~/$$ /usr/bin/ssh -S none";
+    workers.0.write(
+        "ssh",
+        &fs::read_to_string(workers.0.path("ssh")).unwrap().replace("exec /usr/bin/ssh", start),
+    );
     let pipe = workers.0.pipe("base/pipe");
     workers.hook("base", "check", "cat ~/pipe");
     let mut run = workers.spawn("run -- check");
     let _running = run.wait_for_reader(&pipe);
-    poll::until("login", || fs::read_to_string(workers.0.path("received")).unwrap().contains("dropscale-ready"));
+    poll::until("login", || {
+        fs::read_to_string(workers.0.path("received")).unwrap().contains("dropscale-ready")
+    });
     workers.0.disconnect("base");
     run.expect("connection lost");
     run.child.wait().unwrap();
     let all = run.stop();
-    assert!(!all.contains("banner") && !all.contains("127.0.0.1") && !all.contains("client_loop"), "{all}");
+    assert!(
+        !all.contains("banner") && !all.contains("127.0.0.1") && !all.contains("client_loop"),
+        "{all}"
+    );
 }
 
 #[test]
@@ -271,7 +312,11 @@ fn the_recording_follows_a_new_user_and_pauses_no_hook() {
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn a_worker_that_never_passes_its_check_has_last_words() {
-    let workers = Workers::start(0, Key::Unrestricted, &format!("{CHECK}\nrecord = true\nlogs.files = ['~/*.log']"));
+    let workers = Workers::start(
+        0,
+        Key::Unrestricted,
+        &format!("{CHECK}\nrecord = true\nlogs.files = ['~/*.log']"),
+    );
     let config = fs::read_to_string(workers.0.path("config.toml")).unwrap();
     workers.0.write("config.toml", &config.replace("step_poll", "health = '2s', step_poll"));
     workers.hook(LATER, "check", "exit 1");

@@ -1,5 +1,5 @@
-//! A simulated cluster whose droplets have SSH servers. A configuration of `ssh` sends every address to a local port, and each
-//! connection to it gets its own `sshd`.
+//! A simulated cluster whose droplets have SSH servers. A configuration of `ssh` sends every
+//! address to a local port, and each connection to it gets its own `sshd`.
 
 use std::fmt::Write as _;
 use std::io::{self, BufRead, BufReader};
@@ -77,18 +77,20 @@ impl Fleet {
         }
         let (port, root) = (fleet.serve(LATER), fleet.folder.path().display());
         let all = format!(
-            "Host bastion\nStrictHostKeyChecking accept-new\n\
-             Host *\nHostName 127.0.0.1\nPort {port}\nIdentityFile {root}/key\nUserKnownHostsFile {root}/known_hosts\n\
-             KexAlgorithms curve25519-sha256\n"
+            "Host bastion\nStrictHostKeyChecking accept-new\nHost *\nHostName 127.0.0.1\nPort \
+             {port}\nIdentityFile {root}/key\nUserKnownHostsFile \
+             {root}/known_hosts\nKexAlgorithms curve25519-sha256\n"
         );
         fleet.write("ssh_config", &(hosts + &all));
         // `ssh` ignores `HOME` when it looks for its configuration.
         fleet.write_program("ssh", &format!("exec /usr/bin/ssh -F {root}/ssh_config \"$@\""));
         let user = Self::user();
-        let timing =
-            "poll = '1s', lock_settle = '10ms', step_poll = '100ms', metrics_step = '1s', metrics_window = '4s'";
-        let config =
-            format!("ssh_user = '{user}'\n[clusters.web]\nmax = 30\nlogs.files = ['~/*.log']\ntiming = {{ {timing} }}");
+        let timing = "poll = '1s', lock_settle = '10ms', step_poll = '100ms', metrics_step = \
+                      '1s', metrics_window = '4s'";
+        let config = format!(
+            "ssh_user = '{user}'\n[clusters.web]\nmax = 30\nlogs.files = ['~/*.log']\ntiming = {{ \
+             {timing} }}"
+        );
         fleet.write("config.toml", &config);
         fleet
     }
@@ -103,8 +105,9 @@ impl Fleet {
         fs::create_dir(&home).unwrap();
         fs::copy(self.path("key.pub"), home.join("keys")).unwrap();
         let config = format!(
-            "HostKey {root}/host_key\nAuthorizedKeysFile {root}/{name}/keys\nStrictModes no\nAuthenticationMethods publickey\n\
-             SetEnv DROPLET={name} HOME={root}/{name} PATH={root}/{name}:/usr/bin:/bin\n"
+            "HostKey {root}/host_key\nAuthorizedKeysFile {root}/{name}/keys\nStrictModes \
+             no\nAuthenticationMethods publickey\nSetEnv DROPLET={name} HOME={root}/{name} \
+             PATH={root}/{name}:/usr/bin:/bin\n"
         );
         fs::write(home.join("sshd_config"), config).unwrap();
         fs::write(home.join("app.log"), "").unwrap();
@@ -143,7 +146,14 @@ impl Fleet {
     pub fn create_key(&self, file: &str) {
         let _ = fs::remove_file(self.path(file));
         let mut keygen = Command::new("ssh-keygen");
-        assert!(keygen.args(["-q", "-t", "ed25519", "-N", "", "-f"]).arg(self.path(file)).status().unwrap().success());
+        assert!(
+            keygen
+                .args(["-q", "-t", "ed25519", "-N", "", "-f"])
+                .arg(self.path(file))
+                .status()
+                .unwrap()
+                .success()
+        );
     }
 
     pub fn addresses(&self, name: &str) -> String {
@@ -179,12 +189,16 @@ impl Fleet {
         self.path(file)
     }
 
-    /// Puts these options before the key. The scripts that they name in `/usr/local/bin` are installed elsewhere.
+    /// Puts these options before the key. The scripts that they name in `/usr/local/bin` are
+    /// installed elsewhere.
     pub fn restrict_key(&self, name: &str, options: &str) {
         self.write("dropscale-probe", include_str!("../../../assets/probe.sh"));
         self.write("dropscale-dispatch", include_str!("../../../assets/dispatch.sh"));
         let options = options.replace("/usr/local/bin/", self.path("").to_str().unwrap());
-        self.write(&format!("{name}/keys"), &(options + &fs::read_to_string(self.path("key.pub")).unwrap()));
+        self.write(
+            &format!("{name}/keys"),
+            &(options + &fs::read_to_string(self.path("key.pub")).unwrap()),
+        );
     }
 
     fn with_connections<T>(&self, read: impl FnOnce(&Connections) -> T) -> T {
@@ -193,14 +207,17 @@ impl Fleet {
 
     pub fn disconnect(&self, name: &str) {
         self.with_connections(|connections| {
-            for connection in connections.all.iter().filter(|connection| connection.droplet == name) {
+            for connection in connections.all.iter().filter(|connection| connection.droplet == name)
+            {
                 let _ = connection.stream.shutdown(Shutdown::Both);
             }
         });
     }
 
     pub fn count_connections(&self, name: &str) -> usize {
-        self.with_connections(|connections| connections.all.iter().filter(|it| it.droplet == name).count())
+        self.with_connections(|connections| {
+            connections.all.iter().filter(|it| it.droplet == name).count()
+        })
     }
 
     pub fn most_hanging_connections(&self) -> usize {
@@ -209,18 +226,23 @@ impl Fleet {
 
     pub fn command(&self, arguments: &[&str]) -> Command {
         let root = self.folder.path();
-        let mut command = program(root, &self.api.url, &["--config", self.path("config.toml").to_str().unwrap()]);
+        let mut command =
+            program(root, &self.api.url, &["--config", self.path("config.toml").to_str().unwrap()]);
         if !arguments.contains(&"-o") {
             command.args(["-o", "text"]);
         }
-        command.args(arguments).env("XDG_RUNTIME_DIR", root).env("PATH", format!("{}:/usr/bin:/bin", root.display()));
+        command
+            .args(arguments)
+            .env("XDG_RUNTIME_DIR", root)
+            .env("PATH", format!("{}:/usr/bin:/bin", root.display()));
         command
     }
 
     /// Returns the exit code, the standard output and the standard error of the program.
     pub fn run(&self, arguments: &[&str]) -> (i32, String, String) {
         let output = self.command(arguments).output().unwrap();
-        let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+        let [out, err] =
+            [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
         (output.status.code().unwrap(), out, err)
     }
 
@@ -247,9 +269,13 @@ impl Connections {
         self.all.push(Connection { droplet: name.to_owned(), stream, sshd });
         let is_open = |mut stream: &TcpStream| {
             stream.set_nonblocking(true).unwrap();
-            io::copy(&mut stream, &mut io::sink()).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
+            io::copy(&mut stream, &mut io::sink())
+                .is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
         };
-        let hanging = self.all.iter().filter(|connection| connection.sshd.is_none() && is_open(&connection.stream));
+        let hanging = self
+            .all
+            .iter()
+            .filter(|connection| connection.sshd.is_none() && is_open(&connection.stream));
         self.most_hanging = self.most_hanging.max(hanging.count());
     }
 }
@@ -278,7 +304,9 @@ impl Running {
         let (reader, writer) = io::pipe().unwrap();
         let child = command.stdout(writer.try_clone().unwrap()).stderr(writer).spawn().unwrap();
         let (sender, lines) = mpsc::channel();
-        thread::spawn(move || BufReader::new(reader).lines().try_for_each(|line| sender.send(line.unwrap())));
+        thread::spawn(move || {
+            BufReader::new(reader).lines().try_for_each(|line| sender.send(line.unwrap()))
+        });
         Self { child, lines, seen: Vec::new() }
     }
 
@@ -288,22 +316,35 @@ impl Running {
         let deadline = Instant::now() + Duration::from_secs(60);
         let mut is_found = self.seen.iter().any(|line| line.contains(text));
         while !is_found {
-            let line =
-                deadline.checked_duration_since(Instant::now()).and_then(|left| self.lines.recv_timeout(left).ok());
-            let Some(line) = line else { panic!("no {text:?} after {:#?}", self.seen.rchunks(20).next()) };
+            let line = deadline
+                .checked_duration_since(Instant::now())
+                .and_then(|left| self.lines.recv_timeout(left).ok());
+            let Some(line) = line else {
+                panic!("no {text:?} after {:#?}", self.seen.rchunks(20).next())
+            };
             is_found = line.contains(text);
             self.seen.push(line);
         }
     }
 
-    /// Waits until a command on a droplet reads a named pipe. That command runs until the result is dropped.
+    /// Waits until a command on a droplet reads a named pipe. That command runs until the result is
+    /// dropped.
     #[track_caller]
     pub fn wait_for_reader(&mut self, pipe: &Path) -> OwnedFd {
         let mut writer = None;
         poll::until("reader of the pipe", || {
-            writer = rustix::fs::open(pipe, OFlags::WRONLY | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty()).ok();
+            writer = rustix::fs::open(
+                pipe,
+                OFlags::WRONLY | OFlags::NONBLOCK | OFlags::CLOEXEC,
+                Mode::empty(),
+            )
+            .ok();
             self.seen.extend(self.lines.try_iter());
-            assert!(writer.is_some() || self.child.try_wait().unwrap().is_none(), "it has ended: {:#?}", self.seen);
+            assert!(
+                writer.is_some() || self.child.try_wait().unwrap().is_none(),
+                "it has ended: {:#?}",
+                self.seen
+            );
             writer.is_some()
         });
         writer.unwrap()

@@ -38,7 +38,11 @@ fn a_hook_logs_in_with_a_key_that_is_only_in_the_agent() {
     let variables = fs::read_to_string(fleet.path("variables")).unwrap();
     let names = variables.lines().filter_map(|line| Some(line.split_once('=')?.0));
     let known = ["PATH", "HOME", "SSH_AUTH_SOCK", "PWD", "SHLVL", "_"];
-    assert_eq!(names.filter(|name| !name.starts_with("DROPSCALE_") && !known.contains(name)).count(), 0, "{variables}");
+    assert_eq!(
+        names.filter(|name| !name.starts_with("DROPSCALE_") && !known.contains(name)).count(),
+        0,
+        "{variables}"
+    );
 }
 
 #[test]
@@ -53,5 +57,8 @@ fn a_hook_that_asks_on_the_terminal_fails_at_once() {
         "{}",
         terminal.text()
     );
-    assert_eq!((fleet.api.droplets(), fleet.api.tags("base", "dropscale:claim:")), (vec!["base".to_owned()], vec![]));
+    assert_eq!(
+        (fleet.api.droplets(), fleet.api.tags("base", "dropscale:claim:")),
+        (vec!["base".to_owned()], vec![])
+    );
 }

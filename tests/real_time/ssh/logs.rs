@@ -23,13 +23,20 @@ fn files_in_different_time_zones_are_merged_by_utc() {
         let at = Timestamp::now() - SignedDuration::from_secs(seconds);
         format!("{} {text}\n", at.display_with_offset(Offset::constant(hours)))
     };
-    fleet.write("base/app.log", &(line(900, 9, "old") + &line(40, 9, "one") + &line(10, 9, "four\x1b]0;")));
+    fleet.write(
+        "base/app.log",
+        &(line(900, 9, "old") + &line(40, 9, "one") + &line(10, 9, "four\x1b]0;")),
+    );
     fleet.write("web001/app.log", &line(20, -5, "three"));
     fleet.write("web001/it's $new.log", &(line(30, 0, "ERROR two") + "  at main\n"));
-    // The first lines only wait a second for a login. So neither droplet reads its log before the other has logged in.
+    // The first lines only wait a second for a login. So neither droplet reads its log before the
+    // other has logged in.
     for (name, other) in [("base", "web001"), ("web001", "base")] {
         let wait = format!("touch ~/is-in; until [ -e ~/../{other}/is-in ]; do sleep 0.05; done");
-        fleet.write_program(&format!("{name}/tail"), &format!("{wait}; PATH=/usr/bin:/bin exec tail \"$@\""));
+        fleet.write_program(
+            &format!("{name}/tail"),
+            &format!("{wait}; PATH=/usr/bin:/bin exec tail \"$@\""),
+        );
     }
     let (code, out, err) = fleet.run(&["logs"]);
     let lines: Vec<&str> = out.lines().map(|line| line.split_once("Z ").unwrap().1).collect();
@@ -42,9 +49,13 @@ fn files_in_different_time_zones_are_merged_by_utc() {
     ];
     assert_eq!((code, &lines[..], err.as_str()), (0, &expected[..], ""));
     assert!(fleet.run(&["logs", "--since", "1h", "--grep", "OLD"]).1.ends_with("app.log: old\n"));
-    let (code, out, err) = fleet.run(&["logs", "-o", "json", "--file", "~/it's $new.log", "--grep", "two"]);
+    let (code, out, err) =
+        fleet.run(&["logs", "-o", "json", "--file", "~/it's $new.log", "--grep", "two"]);
     let document: Value = serde_json::from_str(&out).unwrap();
-    assert_eq!((code, &document["droplet"], &document["level"]), (1, &json!("web001"), &json!("error")));
+    assert_eq!(
+        (code, &document["droplet"], &document["level"]),
+        (1, &json!("web001"), &json!("error"))
+    );
     assert!(err.contains("base: tail: cannot open"), "{err}");
 }
 
@@ -53,12 +64,19 @@ fn files_in_different_time_zones_are_merged_by_utc() {
 fn a_journal_that_the_user_may_not_read_is_reported() {
     let fleet = Fleet::start(1);
     let at = Timestamp::now().as_microsecond().to_string();
-    let entry = json!({ "__REALTIME_TIMESTAMP": at, "MESSAGE": "started", "SYSLOG_IDENTIFIER": "shop" });
-    fleet.write_program("base/journalctl", &format!("case $* in *--system*|*--unit=shop*) echo '{entry}';; esac"));
+    let entry =
+        json!({ "__REALTIME_TIMESTAMP": at, "MESSAGE": "started", "SYSLOG_IDENTIFIER": "shop" });
+    fleet.write_program(
+        "base/journalctl",
+        &format!("case $* in *--system*|*--unit=shop*) echo '{entry}';; esac"),
+    );
     fleet.write_program("web001/journalctl", "exit 0");
     let (code, out, err) = fleet.run(&["logs", "--unit", "shop"]);
     assert!(code == 1 && out.ends_with("base   shop: started\n"), "{out}{err}");
-    assert_eq!(err, "web001: cannot read the systemd journal. Add the SSH user to the group systemd-journal\n");
+    assert_eq!(
+        err,
+        "web001: cannot read the systemd journal. Add the SSH user to the group systemd-journal\n"
+    );
 }
 
 #[test]
@@ -90,8 +108,12 @@ fn twenty_droplets_are_followed_while_some_hang_refuse_flood_disappear_and_join(
     assert_eq!(code, 0, "{err}");
     append(&fleet, LATER, "a new clone");
     append(&fleet, "web019", "still here");
-    for text in ["web004 a new clone", "web004: removed, so its logs are gone", "web005 meanwhile", "web019 still here"]
-    {
+    for text in [
+        "web004 a new clone",
+        "web004: removed, so its logs are gone",
+        "web005 meanwhile",
+        "web019 still here",
+    ] {
         logs.expect(text);
     }
     assert_eq!(logs.seen.iter().filter(|line| line.contains("web005 hello")).count(), 1);
@@ -103,8 +125,19 @@ fn twenty_droplets_are_followed_while_some_hang_refuse_flood_disappear_and_join(
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn nothing_keeps_running_on_a_droplet_after_the_program_is_killed() {
     let fleet = Fleet::start(0);
-    assert!(std::process::Command::new("mkfifo").arg(fleet.path("base/pipe")).status().unwrap().success());
-    let mut logs = fleet.spawn(&["logs", "-f", "--command", "echo started; exec >~/pipe; sleep 20; echo survived"]);
+    assert!(
+        std::process::Command::new("mkfifo")
+            .arg(fleet.path("base/pipe"))
+            .status()
+            .unwrap()
+            .success()
+    );
+    let mut logs = fleet.spawn(&[
+        "logs",
+        "-f",
+        "--command",
+        "echo started; exec >~/pipe; sleep 20; echo survived",
+    ]);
     logs.expect("started");
     let pipe = File::open(fleet.path("base/pipe")).unwrap();
     drop(logs);
@@ -134,10 +167,15 @@ fn the_interface_shows_the_configured_logs() {
 fn a_program_may_log_in_another_zone_than_its_droplet() {
     let fleet = Fleet::start(0);
     for hours in [-6, 9] {
-        let at = |minutes: i64| (Timestamp::now() + SignedDuration::from_mins(hours * 60 - minutes)).strftime("%F %T");
+        let at = |minutes: i64| {
+            (Timestamp::now() + SignedDuration::from_mins(hours * 60 - minutes)).strftime("%F %T")
+        };
         fleet.write("base/app.log", &format!("{} old\n{} fresh\n", at(20), at(0)));
         let (code, out, err) = fleet.run(&["logs"]);
-        assert!(code == 0 && out.ends_with("app.log: fresh\n") && out.lines().count() == 1, "{out}{err}");
+        assert!(
+            code == 0 && out.ends_with("app.log: fresh\n") && out.lines().count() == 1,
+            "{out}{err}"
+        );
     }
 }
 
@@ -160,7 +198,10 @@ fn new_files_are_followed_but_no_compressed_or_rotated_ones() {
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn a_journal_that_fails_is_no_success() {
     let fleet = Fleet::start(0);
-    fleet.write_program("base/journalctl", "case $* in *--since*) echo damaged >&2; exit 4;; *) echo x;; esac");
+    fleet.write_program(
+        "base/journalctl",
+        "case $* in *--since*) echo damaged >&2; exit 4;; *) echo x;; esac",
+    );
     let (code, _, err) = fleet.run(&["logs", "--unit", "shop"]);
     assert!(code == 1 && err.contains("damaged") && err.contains("exit code 4"), "{err}");
 }
@@ -172,7 +213,10 @@ fn more_droplets_are_followed_than_the_soft_limit_of_open_files_allows() {
     for name in fleet.api.droplets() {
         append(&fleet, &name, &format!("hello from {name}"));
     }
-    let mut logs = Running::start(launcher::after_shell("ulimit -Sn 24", &fleet.command(&["logs", "--follow"])));
+    let mut logs = Running::start(launcher::after_shell(
+        "ulimit -Sn 24",
+        &fleet.command(&["logs", "--follow"]),
+    ));
     fleet.api.droplets().iter().for_each(|name| logs.expect(&format!("hello from {name}")));
     assert!(!logs.seen.concat().contains("open files"), "{:#?}", logs.seen);
 }

@@ -23,8 +23,14 @@ fn its_output_is_only_in_the_journal() {
     let expected = "web001 could not be prepared: install-release over SSH failed (exit code 4)";
     assert!(code == 1 && out.contains(expected) && out.contains("history --details"), "{out}{err}");
     assert_eq!(fleet.api.droplets(), ["base"]);
-    let all = [out, err, fleet.run(&["history"]).1, fleet.run(&["history", "-o", "json"]).1, fleet.run(&["status"]).1]
-        .concat();
+    let all = [
+        out,
+        err,
+        fleet.run(&["history"]).1,
+        fleet.run(&["history", "-o", "json"]).1,
+        fleet.run(&["status"]).1,
+    ]
+    .concat();
     assert!(!all.contains("hunter2") && !all.contains("no such tag"), "{all}");
     let details = fleet.run(&["history", "--details"]).1;
     let has = |text| details.lines().any(|line| line.contains(" prepare ") && line.contains(text));
@@ -41,13 +47,23 @@ fn it_is_repeated_after_a_kill() {
     drop(up);
     fs::remove_file(&pipe).unwrap();
     let id = fleet.api.id("web001");
-    let is_attached = || fleet.api.world.with(|world| world.balancers()[0].members.contains_key(&id));
+    let is_attached =
+        || fleet.api.world.with(|world| world.balancers()[0].members.contains_key(&id));
     assert_eq!((fleet.run(&["hosts"]).0, is_attached()), (3, false));
     fleet.api.world.with(|world| {
-        let lock = world.tags().into_iter().find(|(tag, _)| tag.starts_with("dropscale:claim:")).unwrap().0.to_owned();
+        let lock = world
+            .tags()
+            .into_iter()
+            .find(|(tag, _)| tag.starts_with("dropscale:claim:"))
+            .unwrap()
+            .0
+            .to_owned();
         world.delete_tag(&lock).unwrap();
     });
     let (_, out, err) = fleet.run(&["doctor", "--fix", "--yes"]);
-    assert!(is_attached() && fs::read_to_string(fleet.path("later/runs")).unwrap() == "run\nrun\n", "{out}{err}");
+    assert!(
+        is_attached() && fs::read_to_string(fleet.path("later/runs")).unwrap() == "run\nrun\n",
+        "{out}{err}"
+    );
     assert_eq!(fleet.run(&["hosts"]).1.lines().count(), 2);
 }

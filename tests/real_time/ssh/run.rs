@@ -20,7 +20,11 @@ fn equal_results_of_twenty_droplets_are_grouped_and_each_failure_is_named() {
     let (code, out, err) = fleet.run(&["run", "--", script]);
     let mut lines: Vec<&str> = out.lines().collect();
     lines[2..].sort_unstable();
-    assert_eq!((code, &lines[..2]), (1, &["15 droplets: 1.4.2", "web003: 1.4.1"][..]), "{out}{err}");
+    assert_eq!(
+        (code, &lines[..2]),
+        (1, &["15 droplets: 1.4.2", "web003: 1.4.1"][..]),
+        "{out}{err}"
+    );
     assert!(lines[2].starts_with("web004: ") && lines[2].contains("timed out"), "{out}");
     assert!(lines[3].starts_with("web005: permission denied"), "{out}");
     assert_eq!(lines[4..], [r"web006: exit code 7: \x1b[2J", "web008: powered off"]);
@@ -30,7 +34,9 @@ fn equal_results_of_twenty_droplets_are_grouped_and_each_failure_is_named() {
     assert_eq!((code, out.as_str()), (0, "base, web007: a  $b\n"));
     assert_eq!(fleet.count_connections("web007"), 1, "the connection is shared");
     assert!(fleet.api.is_unchanged());
-    for (name, advice) in [("base", "keep them, run `dropscale deploy"), ("web001", "make them on the base droplet")] {
+    for (name, advice) in
+        [("base", "keep them, run `dropscale deploy"), ("web001", "make them on the base droplet")]
+    {
         let (_, _, err) = fleet.run(&["run", "--on", name, "--stdin", "--", "cat"]);
         assert!(err.contains(advice), "{err}");
     }
@@ -52,7 +58,11 @@ fn at_most_eight_connections_start_at_once() {
     let fleet = Fleet::start(11);
     fleet.api.droplets().iter().for_each(|name| fleet.hang(name));
     assert_eq!(fleet.run(&["run", "--", "true"]).0, 1);
-    assert!((2..=8).contains(&fleet.most_hanging_connections()), "{}", fleet.most_hanging_connections());
+    assert!(
+        (2..=8).contains(&fleet.most_hanging_connections()),
+        "{}",
+        fleet.most_hanging_connections()
+    );
 }
 
 #[test]
@@ -61,7 +71,10 @@ fn a_command_that_floods_or_hangs_is_limited() {
     let fleet = Fleet::start(0);
     let (code, out, _) = fleet.run(&["run", "-o", "json", "--", "yes | head -c 1000000"]);
     let document: Value = serde_json::from_str(&out).unwrap();
-    assert_eq!((code, document["droplets"][0]["skipped_bytes"].as_u64()), (0, Some(1_000_000 - 256 * 1024)));
+    assert_eq!(
+        (code, document["droplets"][0]["skipped_bytes"].as_u64()),
+        (0, Some(1_000_000 - 256 * 1024))
+    );
     let (code, out, _) = fleet.run(&["run", "--timeout", "1s", "--", "tail -f ~/app.log"]);
     assert_eq!((code, out.as_str()), (1, "base: not finished after 1s. It may still be running\n"));
 }
@@ -73,7 +86,8 @@ fn a_lost_connection_and_ctrl_c_are_reported() {
     for (name, expected) in [("base", "base: connection lost"), ("web001", "web001: interrupted")] {
         let pipe = fleet.path(name).join("pipe");
         assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
-        let mut run = fleet.spawn(&["run", "--on", name, "--", "yes | head -c 9000000; cat ~/pipe"]);
+        let mut run =
+            fleet.spawn(&["run", "--on", name, "--", "yes | head -c 9000000; cat ~/pipe"]);
         let _running = fs::File::create(&pipe).unwrap();
         if name == "base" {
             fleet.disconnect(name);
@@ -98,7 +112,10 @@ fn nothing_runs_on_guests_or_without_permission() {
     for names in ["base,web01", ""] {
         assert_eq!(fleet.run(&["run", "--on", names, "--", "true"]).0, 2);
     }
-    assert_eq!(fleet.run(&["run", "--on", "unhealthy", "--", "true"]).1, "No droplet matches, so nothing was run\n");
+    assert_eq!(
+        fleet.run(&["run", "--on", "unhealthy", "--", "true"]).1,
+        "No droplet matches, so nothing was run\n"
+    );
     assert_eq!(fleet.count_connections("base"), 0);
     let (_, out, err) = fleet.run(&["run", "--", "true"]);
     assert!(out == "base: done, no output\n" && err.contains("Skipping web001"), "{out}{err}");
@@ -111,11 +128,17 @@ fn host_keys_are_kept_by_id_and_always_checked() {
     let fleet = Fleet::start(1);
     fleet.configure("web001", "StrictHostKeyChecking yes");
     let (_, out, _) = fleet.run(&["run", "--", "echo hello"]);
-    assert!(out.starts_with("base: hello\nweb001: the host key is unknown or has changed"), "{out}");
+    assert!(
+        out.starts_with("base: hello\nweb001: the host key is unknown or has changed"),
+        "{out}"
+    );
     let id = fleet.api.id("base");
     let image = fleet.api.world.with(|world| world.droplet(id).unwrap().image);
     let known = fs::read_to_string(fleet.path("known_hosts")).unwrap();
-    assert!(known.starts_with(&format!("{id}-{image} ssh-ed25519 ")) && known.lines().count() == 1, "{known}");
+    assert!(
+        known.starts_with(&format!("{id}-{image} ssh-ed25519 ")) && known.lines().count() == 1,
+        "{known}"
+    );
     fleet.disconnect("base");
     fleet.create_key("host_key");
     let (_, out, _) = fleet.run(&["run", "--on", "base", "--", "echo hello"]);
@@ -145,7 +168,8 @@ fn input_reaches_every_droplet_or_nothing_runs() {
     fleet.write("new.conf", &text);
     for (flag, code) in [("--yes", 2), ("--stdin", 0)] {
         let mut command = fleet.command(&["run", flag, "--on", "all", "--", "tee ~/app.conf"]);
-        let output = command.stdin(fs::File::open(fleet.path("new.conf")).unwrap()).output().unwrap();
+        let output =
+            command.stdin(fs::File::open(fleet.path("new.conf")).unwrap()).output().unwrap();
         assert_eq!(output.status.code(), Some(code));
         for file in ["base/app.conf", "web001/app.conf"] {
             assert!(fs::read_to_string(fleet.path(file)).ok() == (code == 0).then(|| text.clone()));

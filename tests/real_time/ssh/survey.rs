@@ -16,7 +16,8 @@ fn answer(fleet: &Fleet, droplet: &str, facts: &str) {
 }
 
 fn unprepared_droplet() -> Fleet {
-    let mut scenario = Scenario::parse(include_str!("../../../assets/scenarios/plain.toml"), "plain").unwrap();
+    let mut scenario =
+        Scenario::parse(include_str!("../../../assets/scenarios/plain.toml"), "plain").unwrap();
     scenario.snapshot.time = Duration::ZERO;
     scenario.load_balancer.starts_in = Duration::ZERO;
     scenario.load_balancer.healthy_after = Duration::ZERO;
@@ -83,7 +84,11 @@ fn the_doctor_surveys_the_base_droplet_and_one_clone() {
     let (code, out, _) = fleet.run(&["doctor", "--ssh"]);
     assert_eq!(code, code_without_login, "{out}");
     assert!(out.contains("ledger got 2 files since the clone was created"), "{out}");
-    assert!(out.contains("The survey has 3 findings") && !out.contains("No problems") && !out.contains('\x1b'));
+    assert!(
+        out.contains("The survey has 3 findings")
+            && !out.contains("No problems")
+            && !out.contains('\x1b')
+    );
     assert_eq!(fleet.count_connections("base"), 1);
     assert_eq!(fleet.count_connections("web001") + fleet.count_connections("web002"), 1);
 }

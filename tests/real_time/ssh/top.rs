@@ -16,36 +16,63 @@ fn droplets(document: &str) -> Vec<Value> {
 /// Returns the numbers in the second line that a program prints.
 fn numbers(command: &str) -> Vec<f64> {
     let output = Command::new("sh").args(["-c", command]).output().unwrap().stdout;
-    String::from_utf8(output).unwrap().lines().nth(1).unwrap().split_whitespace().flat_map(str::parse).collect()
+    String::from_utf8(output)
+        .unwrap()
+        .lines()
+        .nth(1)
+        .unwrap()
+        .split_whitespace()
+        .flat_map(str::parse)
+        .collect()
 }
 
 #[test]
-#[cfg_attr(not(all(has_sshd, has_awks)), ignore = "needs Linux, sshd, gawk, mawk, busybox and free")]
+#[cfg_attr(
+    not(all(has_sshd, has_awks)),
+    ignore = "needs Linux, sshd, gawk, mawk, busybox and free"
+)]
 fn every_awk_finds_a_busy_loop_and_agrees_with_free_and_df() {
     let fleet = Fleet::start(2);
-    for (name, program, arguments) in [("base", "mawk", ""), ("web001", "gawk", ""), ("web002", "busybox", "awk")] {
+    for (name, program, arguments) in
+        [("base", "mawk", ""), ("web001", "gawk", ""), ("web002", "busybox", "awk")]
+    {
         fleet.write_program(&format!("{name}/awk"), &format!("exec {program} {arguments} \"$@\""));
     }
     let spinner = fleet.path("a) b\x1b[2J");
     symlink("/bin/sh", &spinner).unwrap();
     // It ends with this test, too.
     let script = "while kill -0 $PPID; do :; done # secret";
-    let mut busy = Command::new(spinner).args(["-c", script]).stderr(Stdio::null()).spawn().unwrap();
+    let mut busy =
+        Command::new(spinner).args(["-c", script]).stderr(Stdio::null()).spawn().unwrap();
     let (code, out, err) = fleet.run(&["top", "-o", "json"]);
     busy.kill().and_then(|()| busy.wait()).unwrap();
     assert!(code == 0 && !out.contains("secret"), "{out}{err}");
     let (memory, disk) = (numbers("free -k"), numbers("df -Pk /"));
     assert_eq!(droplets(&out).len(), 3);
     for droplet in droplets(&out) {
-        let program = droplet["programs"].as_array().unwrap().iter().find(|it| it["name"] == r"a) b\x1b[2J");
+        let program =
+            droplet["programs"].as_array().unwrap().iter().find(|it| it["name"] == r"a) b\x1b[2J");
         let program = program.unwrap_or_else(|| panic!("{droplet:#}"));
-        assert!(program["pid"] == busy.id() && program["cpu_percent"].as_f64() > Some(0.0), "{program}");
-        assert!(droplet["cpu_percent"].as_f64() >= program["cpu_percent"].as_f64().map(|it| it / 2.0), "{droplet:#}");
+        assert!(
+            program["pid"] == busy.id() && program["cpu_percent"].as_f64() > Some(0.0),
+            "{program}"
+        );
+        assert!(
+            droplet["cpu_percent"].as_f64() >= program["cpu_percent"].as_f64().map(|it| it / 2.0),
+            "{droplet:#}"
+        );
         // Other tests change both meanwhile.
-        let is_near = |key: &str, percent: f64| (droplet[key].as_f64().unwrap() - percent).abs() < 5.0;
-        assert!(is_near("memory_percent", (1.0 - memory[5] / memory[0]) * 100.0), "{droplet:#} {memory:?}");
+        let is_near =
+            |key: &str, percent: f64| (droplet[key].as_f64().unwrap() - percent).abs() < 5.0;
+        assert!(
+            is_near("memory_percent", (1.0 - memory[5] / memory[0]) * 100.0),
+            "{droplet:#} {memory:?}"
+        );
         let root = &droplet["disks"][0];
-        assert!((root["used_bytes"].as_f64().unwrap() / 1024.0 - disk[1]).abs() < disk[0] * 0.05, "{root} {disk:?}");
+        assert!(
+            (root["used_bytes"].as_f64().unwrap() / 1024.0 - disk[1]).abs() < disk[0] * 0.05,
+            "{root} {disk:?}"
+        );
     }
 }
 
@@ -63,8 +90,14 @@ fn droplets_that_cannot_be_read_are_unknown_and_say_why() {
     let (code, out, _) = fleet.run(&["top", "-o", "json"]);
     let all = droplets(&out);
     assert!(code == 1 && all[0]["error"].is_null() && all[0]["cpu_percent"].is_number(), "{out}");
-    let reasons =
-        ["timed out", "permission denied", r"awk: \x1b[2Jnot found", "too long", "cannot read /proc", "powered off"];
+    let reasons = [
+        "timed out",
+        "permission denied",
+        r"awk: \x1b[2Jnot found",
+        "too long",
+        "cannot read /proc",
+        "powered off",
+    ];
     assert_eq!(all.len(), reasons.len() + 1);
     for (droplet, reason) in all[1..].iter().zip(reasons) {
         assert!(droplet["error"].as_str().unwrap().contains(reason), "{droplet:#}");
@@ -78,14 +111,19 @@ fn watching_survives_a_lost_connection_and_leaves_nothing_behind_after_a_kill() 
     let fleet = Fleet::start(1);
     let pipe = fleet.path("base/alive");
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
-    fleet.write_program("base/awk", "case $* in *version) ;; *) exec 9>~/alive;; esac; exec /usr/bin/awk \"$@\"");
+    fleet.write_program(
+        "base/awk",
+        "case $* in *version) ;; *) exec 9>~/alive;; esac; exec /usr/bin/awk \"$@\"",
+    );
     let mut top = fleet.spawn(&["top", "--watch", "-o", "json"]);
     let alive = File::open(pipe).unwrap();
     let expect_both = |top: &mut Running| {
         let has_both = |_| {
             top.seen.clear();
             top.expect("cpu_percent");
-            droplets(top.seen.last().unwrap()).iter().all(|droplet| droplet["cpu_percent"].is_number())
+            droplets(top.seen.last().unwrap())
+                .iter()
+                .all(|droplet| droplet["cpu_percent"].is_number())
         };
         assert!((0..60).any(has_both), "{:?}", top.seen);
     };
@@ -94,7 +132,11 @@ fn watching_survives_a_lost_connection_and_leaves_nothing_behind_after_a_kill() 
     top.expect("connection lost");
     expect_both(&mut top);
     top.child.kill().unwrap();
-    assert_eq!(read_to_string(alive).unwrap(), "", "the pipe closes when the probe and its children have exited");
+    assert_eq!(
+        read_to_string(alive).unwrap(),
+        "",
+        "the pipe closes when the probe and its children have exited"
+    );
 }
 
 #[test]

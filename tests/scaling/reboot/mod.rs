@@ -24,7 +24,8 @@ use crate::release::driver::{MINUTE, cluster};
 use crate::sample::{pairs, sample};
 
 const REBOOTED: &str = "was rebooted and is back in service";
-const LATE: [&str; 2] = ["consistency = { lag = '60s' }", "consistency = { lag = '60s', late_share = 0.5 }"];
+const LATE: [&str; 2] =
+    ["consistency = { lag = '60s' }", "consistency = { lag = '60s', late_share = 0.5 }"];
 
 /// Each droplet with its status, its tags and whether the load balancer has it.
 type Droplets = Vec<(u64, &'static str, Vec<String>, bool)>;
@@ -34,7 +35,12 @@ impl Bench {
         self.reboot_reporting(name, method, Arc::new(|_| {})).await
     }
 
-    async fn reboot_reporting(&self, name: &str, method: RebootMethod, report: Reporter) -> OperationState {
+    async fn reboot_reporting(
+        &self,
+        name: &str,
+        method: RebootMethod,
+        report: Reporter,
+    ) -> OperationState {
         let (cloud, id) = (self.cloud(1), self.by_hand(name, |_, id| DropletId(id)));
         let requested = program::Operation::requested(program::Change::Reboot(id, method));
         Box::pin(self.scaler(&cloud).run_any(self.observer(&cloud), requested, report)).await
@@ -61,17 +67,24 @@ impl Bench {
 
     /// The reboots and power cycles of all droplets.
     pub fn reboots(&self) -> Vec<&'static str> {
-        let kinds = self.world.with(|world| world.all_actions().map(|action| action.kind).collect::<Vec<_>>());
+        let kinds = self
+            .world
+            .with(|world| world.all_actions().map(|action| action.kind).collect::<Vec<_>>());
         kinds.into_iter().filter(|kind| ["reboot", "power_cycle"].contains(kind)).collect()
     }
 
     /// Leaves out the tags that the base droplet has for the whole cluster.
     pub fn droplets(&self) -> Droplets {
-        let is_own = |tag: &&String| !["dropscale-seen:", "dropscale:claim:"].iter().any(|it| tag.starts_with(it));
+        let is_own = |tag: &&String| {
+            !["dropscale-seen:", "dropscale:claim:"].iter().any(|it| tag.starts_with(it))
+        };
         self.world.with(|world| {
             let members = &world.balancers().last().unwrap().members;
-            let droplets = world.droplets().map(|it| (it, it.tags.iter().filter(is_own).cloned().collect()));
-            droplets.map(|(it, tags)| (it.id, it.status(), tags, members.contains_key(&it.id))).collect()
+            let droplets =
+                world.droplets().map(|it| (it, it.tags.iter().filter(is_own).cloned().collect()));
+            droplets
+                .map(|(it, tags)| (it.id, it.status(), tags, members.contains_key(&it.id)))
+                .collect()
         })
     }
 
@@ -80,7 +93,9 @@ impl Bench {
         let tags = Arc::new(Mutex::new(BTreeSet::new()));
         let seen = Arc::clone(&tags);
         self.by_hand(name, |world, id| {
-            world.after_each_call(move |_, world| seen.lock().unwrap().extend(world.droplet(id).unwrap().tags.clone()));
+            world.after_each_call(move |_, world| {
+                seen.lock().unwrap().extend(world.droplet(id).unwrap().tags.clone())
+            });
         });
         tags
     }
@@ -101,14 +116,26 @@ pub fn text(operation: &OperationState) -> &str {
 
 #[track_caller]
 pub fn assert_failed(operation: &OperationState, part: &str) {
-    assert!(matches!(&operation.outcome, Some(Outcome::Failed(text)) if text.contains(part)), "{}", text(operation));
+    assert!(
+        matches!(&operation.outcome, Some(Outcome::Failed(text)) if text.contains(part)),
+        "{}",
+        text(operation)
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_droplet_leaves_reboots_and_comes_back_healthy() {
     let by_tag = "load_balancer.tag = 'web'";
-    let cases = [("", "web-base"), ("", "web001"), (by_tag, "web001"), (LATE[0], "web001"), (LATE[1], "web-base")];
-    for ((settings, name), method) in cases.into_iter().flat_map(|it| [(it, Graceful), (it, PowerCycle)]) {
+    let cases = [
+        ("", "web-base"),
+        ("", "web001"),
+        (by_tag, "web001"),
+        (LATE[0], "web001"),
+        (LATE[1], "web-base"),
+    ];
+    for ((settings, name), method) in
+        cases.into_iter().flat_map(|it| [(it, Graceful), (it, PowerCycle)])
+    {
         let bench = cluster(1, settings);
         let before = bench.droplets();
         let left_at = Arc::new(Mutex::new(0));
@@ -119,12 +146,22 @@ async fn a_droplet_leaves_reboots_and_comes_back_healthy() {
                     *left_at = world.now_ms();
                 }
                 let is_reboot = call.method == "POST" && call.path.ends_with("/actions");
-                assert!(!is_reboot || world.now_ms() - *left_at >= 60_000, "its connections have not ended");
+                assert!(
+                    !is_reboot || world.now_ms() - *left_at >= 60_000,
+                    "its connections have not ended"
+                );
             });
         });
-        assert_eq!(text(&bench.reboot(name, method).await), format!("{name} {REBOOTED}"), "{settings}");
+        assert_eq!(
+            text(&bench.reboot(name, method).await),
+            format!("{name} {REBOOTED}"),
+            "{settings}"
+        );
         assert_eq!(bench.reboots(), [if method == Graceful { "reboot" } else { "power_cycle" }]);
-        assert!(bench.by_hand(name, |world, id| world.balancers()[0].members[&id].healthy), "{settings}");
+        assert!(
+            bench.by_hand(name, |world, id| world.balancers()[0].members[&id].healthy),
+            "{settings}"
+        );
         assert_eq!(bench.droplets(), before, "{settings}");
     }
 }
@@ -132,10 +169,14 @@ async fn a_droplet_leaves_reboots_and_comes_back_healthy() {
 #[tokio::test(start_paused = true)]
 async fn a_health_check_from_before_the_reboot_does_not_count() {
     for settings in ["", LATE[0]] {
-        let mut bench = cluster(1, &format!("boot = {{ shutdown = '1s', ready_after = '24h' }}\n{settings}"));
+        let mut bench =
+            cluster(1, &format!("boot = {{ shutdown = '1s', ready_after = '24h' }}\n{settings}"));
         Arc::make_mut(&mut bench.spec).timing.drain = Duration::ZERO;
         let before = bench.droplets();
-        assert_failed(&bench.reboot("web001", Graceful).await, "the reboot has ended. web001 was not healthy");
+        assert_failed(
+            &bench.reboot("web001", Graceful).await,
+            "the reboot has ended. web001 was not healthy",
+        );
         assert_eq!(bench.droplets(), before);
     }
 }
@@ -144,15 +185,22 @@ async fn a_health_check_from_before_the_reboot_does_not_count() {
 async fn a_healthy_droplet_that_the_minimum_needs_is_refused_with_the_way_to_make_room() {
     let mut bench = cluster(1, "");
     bench.configure().min = 2;
-    let refusal = "without web001, fewer than the minimum of 2 would serve. Add a droplet with `dropscale up`, or lower the \
-                   minimum with `dropscale limits`";
-    assert_eq!(bench.reboot("web001", PowerCycle).await.outcome, Some(Outcome::Refused(refusal.to_owned())));
+    let refusal = "without web001, fewer than the minimum of 2 would serve. Add a droplet with \
+                   `dropscale up`, or lower the minimum with `dropscale limits`";
+    assert_eq!(
+        bench.reboot("web001", PowerCycle).await.outcome,
+        Some(Outcome::Refused(refusal.to_owned()))
+    );
     assert_eq!(bench.mutations(), [""; 0]);
     bench.up().await;
     assert!(text(&bench.reboot("web001", Graceful).await).ends_with(REBOOTED));
 
     let alone = cluster(0, "").reboot("web-base", Graceful).await;
-    assert!(text(&alone).ends_with("Add a droplet with `dropscale up`"), "no minimum is lower: {}", text(&alone));
+    assert!(
+        text(&alone).ends_with("Add a droplet with `dropscale up`"),
+        "no minimum is lower: {}",
+        text(&alone)
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -175,13 +223,17 @@ async fn a_droplet_returns_without_a_reboot_if_the_others_fail_while_it_drains()
 
 #[tokio::test(start_paused = true)]
 async fn the_power_is_only_cut_on_request() {
-    for (boot, why) in
-        [("ignored_shutdowns = 1.0", "could not reboot"), ("shutdown = '1h'", "did not finish the reboot")]
-    {
+    for (boot, why) in [
+        ("ignored_shutdowns = 1.0", "could not reboot"),
+        ("shutdown = '1h'", "did not finish the reboot"),
+    ] {
         let bench = cluster(1, &format!("boot.{boot}"));
         let (before, operation) = (bench.droplets(), bench.reboot("web001", Graceful).await);
         assert_failed(&operation, why);
-        assert_failed(&operation, "web001 was put back. To cut its power, run `dropscale reboot web001 --power-cycle`");
+        assert_failed(
+            &operation,
+            "web001 was put back. To cut its power, run `dropscale reboot web001 --power-cycle`",
+        );
         assert_eq!((bench.reboots(), bench.droplets()), (vec!["reboot"], before));
     }
     let bench = cluster(1, "boot.ignored_shutdowns = 1.0");
@@ -200,7 +252,11 @@ async fn other_droplets_are_refused_with_the_reason() {
         ("web-base", "which the base droplet must keep"),
     ] {
         let operation = bench.reboot(name, PowerCycle).await;
-        assert!(operation.was_refused_at_start() && text(&operation).contains(reason), "{}", text(&operation));
+        assert!(
+            operation.was_refused_at_start() && text(&operation).contains(reason),
+            "{}",
+            text(&operation)
+        );
     }
     assert_eq!(bench.mutations(), [""; 0]);
     let bench = cluster(1, "");
@@ -214,7 +270,10 @@ async fn a_droplet_that_a_person_has_taken_out_stays_out() {
         let bench = cluster(1, "");
         bench.run(Change::Detach(bench.by_hand(name, |_, id| DropletId(id)))).await;
         let before = bench.droplets();
-        assert_eq!(text(&bench.reboot(name, Graceful).await), format!("{name} was rebooted and stays out of service"));
+        assert_eq!(
+            text(&bench.reboot(name, Graceful).await),
+            format!("{name} was rebooted and stays out of service")
+        );
         assert_eq!((bench.reboots(), bench.droplets()), (vec!["reboot"], before));
     }
 }
@@ -238,16 +297,26 @@ async fn recovery_does_not_power_on_what_a_person_has_powered_off() {
     bench.kill_reboot(Phase::Drain).await;
     bench.by_hand("web001", World::cut_power).unwrap();
     sleep(MINUTE).await;
-    bench.cloud(2).take_snapshot(bench.by_hand("web001", |_, id| DropletId(id)), "backup").await.unwrap();
+    bench
+        .cloud(2)
+        .take_snapshot(bench.by_hand("web001", |_, id| DropletId(id)), "backup")
+        .await
+        .unwrap();
     sleep(MINUTE * 20).await;
-    assert_eq!(text(&bench.run(Change::Recover).await), "web001 was powered off, taken out or deleted meanwhile");
+    assert_eq!(
+        text(&bench.run(Change::Recover).await),
+        "web001 was powered off, taken out or deleted meanwhile"
+    );
     let clone = &bench.clones()[0];
     assert_eq!((clone.status, &clone.tags[..]), ("off", &["web".to_owned()][..]));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_reboot_whose_response_is_lost_is_not_repeated() {
-    let cases = [(ApiFault::ResponseLost, 1, REBOOTED), (ApiFault::ConnectionLost, 0, "shows no reboot of web001")];
+    let cases = [
+        (ApiFault::ResponseLost, 1, REBOOTED),
+        (ApiFault::ConnectionLost, 0, "shows no reboot of web001"),
+    ];
     for (settings, (fault, count, expected)) in
         ["", LATE[0], LATE[1]].into_iter().flat_map(|it| cases.clone().map(|case| (it, case)))
     {
@@ -256,19 +325,31 @@ async fn a_reboot_whose_response_is_lost_is_not_repeated() {
         bench.reboot("web001", Graceful).await;
         sleep(MINUTE).await;
         let before = bench.droplets();
-        let is_reboot = |call: &dropscale::simulator::Call| call.method == "POST" && call.path.ends_with("/actions");
-        bench
-            .world
-            .with(|world| world.inject(move |call| if is_reboot(call) { fault.clone() } else { ApiFault::None }));
+        let is_reboot = |call: &dropscale::simulator::Call| {
+            call.method == "POST" && call.path.ends_with("/actions")
+        };
+        bench.world.with(|world| {
+            world.inject(move |call| if is_reboot(call) { fault.clone() } else { ApiFault::None })
+        });
         let operation = bench.reboot("web001", Graceful).await;
         assert!(text(&operation).contains(expected), "{settings}: {}", text(&operation));
-        assert_eq!(bench.mutations().iter().filter(|request| request.ends_with("/actions")).count(), 2);
+        assert_eq!(
+            bench.mutations().iter().filter(|request| request.ends_with("/actions")).count(),
+            2
+        );
         assert_eq!((bench.reboots().len(), bench.droplets()), (1 + count, before));
     }
 }
 
-/// Lets autoscaling run after a disturbed reboot. Every droplet must be as before, and may only have had tags that lead to no removal.
-pub async fn check_recovery(bench: &Bench, name: &str, allowed: &[&str], context: &str, run: impl Future<Output = ()>) {
+/// Lets autoscaling run after a disturbed reboot. Every droplet must be as before, and may only
+/// have had tags that lead to no removal.
+pub async fn check_recovery(
+    bench: &Bench,
+    name: &str,
+    allowed: &[&str],
+    context: &str,
+    run: impl Future<Output = ()>,
+) {
     let (before, tags) = (bench.droplets(), bench.watch_tags(name));
     let mut known = bench.by_hand(name, |world, id| world.droplet(id).unwrap().tags.clone());
     known.extend(allowed.iter().map(|tag| (*tag).to_owned()));
@@ -278,7 +359,8 @@ pub async fn check_recovery(bench: &Bench, name: &str, allowed: &[&str], context
     bench.serve_for(MINUTE).await;
     assert_eq!(bench.droplets(), before, "{context}");
     assert!(bench.reboots().len() <= 1, "{context}");
-    let is_of_base = |tag: &&String| name == "web-base" && (tag.contains(":claim:") || tag.contains("-seen:"));
+    let is_of_base =
+        |tag: &&String| name == "web-base" && (tag.contains(":claim:") || tag.contains("-seen:"));
     let tags = tags.lock().unwrap();
     assert_eq!(tags.difference(&known).find(|tag| !is_of_base(tag)), None, "{context}");
 }

@@ -18,8 +18,11 @@ async fn count_calls(settings: &str, name: &str, method: RebootMethod) -> u64 {
 }
 
 async fn dies_at_every_request(settings: &str, name: &str, method: RebootMethod) {
-    for (number, is_done) in sample(13, pairs(1..=count_calls(settings, name, method).await, [false, true])) {
-        let (bench, context) = (impatient(settings), format!("{name} {settings}: killed at {number}, {is_done}"));
+    for (number, is_done) in
+        sample(13, pairs(1..=count_calls(settings, name, method).await, [false, true]))
+    {
+        let (bench, context) =
+            (impatient(settings), format!("{name} {settings}: killed at {number}, {is_done}"));
         let run = Box::pin(bench.kill_at(number, is_done, bench.reboot(name, method)));
         check_recovery(&bench, name, &TAGS, &context, run).await;
     }
@@ -35,12 +38,15 @@ async fn after_a_kill_at_any_request_the_droplet_is_on_and_in_service() {
 #[tokio::test(start_paused = true)]
 async fn after_a_kill_with_late_reads_the_droplet_is_on_and_in_service() {
     dies_at_every_request(LATE[0], "web001", PowerCycle).await;
-    dies_at_every_request(&format!("{}\nload_balancer.tag = 'web'", LATE[1]), "web001", Graceful).await;
+    dies_at_every_request(&format!("{}\nload_balancer.tag = 'web'", LATE[1]), "web001", Graceful)
+        .await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn after_a_failure_of_any_request_the_droplet_is_on_and_in_service() {
-    for (number, fault) in sample(17, pairs(1..=count_calls("", "web001", PowerCycle).await, faults())) {
+    for (number, fault) in
+        sample(17, pairs(1..=count_calls("", "web001", PowerCycle).await, faults()))
+    {
         let (bench, context) = (impatient(""), format!("request {number}: {fault:?}"));
         bench.fail(number, fault);
         let run = async {
@@ -55,9 +61,12 @@ async fn after_a_failure_of_any_request_the_droplet_is_on_and_in_service() {
 async fn an_interrupted_reboot_is_recovered_at_once_even_if_reads_are_late() {
     let by_tag = format!("{}\nload_balancer.tag = 'web'", LATE[1]);
     let phases = [Phase::Drain, Phase::Boot, Phase::Health];
-    for (settings, phase) in ["", LATE[0], &by_tag].into_iter().flat_map(|it| phases.map(|phase| (it, phase))) {
+    for (settings, phase) in
+        ["", LATE[0], &by_tag].into_iter().flat_map(|it| phases.map(|phase| (it, phase)))
+    {
         let bench = impatient(settings);
-        let (before, cloud, (report, started)) = (bench.droplets(), bench.cloud(1), watch_for(phase));
+        let (before, cloud, (report, started)) =
+            (bench.droplets(), bench.cloud(1), watch_for(phase));
         let requested = program::Operation::requested(program::Change::Reboot(
             bench.by_hand("web001", |_, id| DropletId(id)),
             PowerCycle,
@@ -67,7 +76,8 @@ async fn an_interrupted_reboot_is_recovered_at_once_even_if_reads_are_late() {
             started.await;
             scaler.stop();
         };
-        let (operation, ()) = tokio::join!(Box::pin(scaler.run_any(bench.observer(&cloud), requested, report)), stop);
+        let (operation, ()) =
+            tokio::join!(Box::pin(scaler.run_any(bench.observer(&cloud), requested, report)), stop);
         assert_failed(&operation, "To put it back now, run `dropscale doctor --fix`");
         bench.serve_for(MINUTE * 5).await;
         assert_eq!(bench.droplets(), before, "{settings} {phase:?}");
@@ -87,13 +97,19 @@ async fn autoscaling_does_not_replace_a_clone_for_failing_its_check_while_it_boo
 async fn a_version_that_ignores_the_tags_does_not_remove_the_clone_after_a_kill() {
     for phase in [Phase::Drain, Phase::Boot, Phase::Health] {
         let bench = impatient("boot.ready_after = '90s'");
-        let (before, cloud) = (bench.droplets(), Arc::new((*bench.cloud(4)).clone().as_second_release()));
+        let (before, cloud) =
+            (bench.droplets(), Arc::new((*bench.cloud(4)).clone().as_second_release()));
         let (spec, policy) = (Arc::clone(&bench.spec), Arc::clone(&bench.policy));
-        let mut earlier = Controller::new(cloud, spec, policy, &[], Duration::ZERO, Arc::new(|| Nonce::new(99)));
+        let mut earlier =
+            Controller::new(cloud, spec, policy, &[], Duration::ZERO, Arc::new(|| Nonce::new(99)));
         bench.kill_reboot(phase).await;
         for _ in 0..30 {
             let evaluation = earlier.evaluate().await.unwrap();
-            assert_eq!(earlier.act(&evaluation, Arc::new(|_| {}), pending()).await, None, "{phase:?}");
+            assert_eq!(
+                earlier.act(&evaluation, Arc::new(|_| {}), pending()).await,
+                None,
+                "{phase:?}"
+            );
             sleep(MINUTE / 2).await;
         }
         bench.serve_for(MINUTE).await;
@@ -104,10 +120,14 @@ async fn a_version_that_ignores_the_tags_does_not_remove_the_clone_after_a_kill(
 #[tokio::test(start_paused = true)]
 async fn a_clone_is_only_removed_by_name_once_its_reboot_is_finished() {
     let bench = cluster(1, "");
-    let remove = Change::Down(Selection::Droplets(vec![bench.by_hand("web001", |_, id| DropletId(id))]));
+    let remove =
+        Change::Down(Selection::Droplets(vec![bench.by_hand("web001", |_, id| DropletId(id))]));
     bench.kill_reboot(Phase::Boot).await;
     sleep(MINUTE * 6).await;
-    assert!(text(&bench.run(remove.clone()).await).contains("an earlier operation is unfinished (web001)"));
+    assert!(
+        text(&bench.run(remove.clone()).await)
+            .contains("an earlier operation is unfinished (web001)")
+    );
     bench.run(Change::Recover).await;
     bench.run(remove).await;
     assert_eq!(bench.names(), [""; 0]);
@@ -149,7 +169,11 @@ async fn a_droplet_that_4f3f7fc_has_put_back_and_then_detached_stays_out() {
     let before = bench.droplets();
     // That version leaves this tag on it.
     let tag = "dropscale-rebooting";
-    bench.by_hand("web-base", |world, id| world.create_tag(tag).and_then(|()| world.tag_droplet(tag, id))).unwrap();
+    bench
+        .by_hand("web-base", |world, id| {
+            world.create_tag(tag).and_then(|()| world.tag_droplet(tag, id))
+        })
+        .unwrap();
     bench.serve_for(MINUTE * 7).await;
     assert_eq!(bench.droplets(), before);
 }

@@ -76,7 +76,9 @@ async fn a_scale_up_on_another_machine_goes_before_the_next_reboot() {
 
 #[tokio::test(start_paused = true)]
 async fn overload_stops_the_series_if_no_scale_up_comes() {
-    for (service_max, why) in [(None, "nothing scales it"), (Some(3), "maximum of 3"), (Some(9), "in time")] {
+    for (service_max, why) in
+        [(None, "nothing scales it"), (Some(3), "maximum of 3"), (Some(9), "in time")]
+    {
         let mut bench = tracking_cpu(service_max.unwrap_or(9));
         // The service dies after it has announced itself.
         if service_max.is_some() {
@@ -84,7 +86,10 @@ async fn overload_stops_the_series_if_no_scale_up_comes() {
         }
         bench.configure().max = 9;
         let (series, end) = reboot_in_surge(&bench).await;
-        assert!(matches!(&end, Err(ReleaseError::Blocked(text)) if text.contains(why)), "{why}: {end:?}");
+        assert!(
+            matches!(&end, Err(ReleaseError::Blocked(text)) if text.contains(why)),
+            "{why}: {end:?}"
+        );
         assert_eq!((bench.reboots().len(), series.waiting.len()), (1, 2));
     }
 }

@@ -41,7 +41,10 @@ impl Chaos {
             rng: Rng::with_seed(plan.seed ^ 0x5eed),
             read: plan.faults_read,
             change: plan.faults_change,
-            outage: plan.outage.as_ref().map_or(0..0, |seconds| at_ms(seconds.start)..at_ms(seconds.end)),
+            outage: plan
+                .outage
+                .as_ref()
+                .map_or(0..0, |seconds| at_ms(seconds.start)..at_ms(seconds.end)),
             over: false,
             lives: BTreeMap::new(),
             calls: 0,

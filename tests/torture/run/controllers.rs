@@ -1,5 +1,5 @@
-//! The controllers, which run the real code and are restarted when they are killed: the terminal's worker, `auto` with and
-//! without `--watch`, and manual `up` and `down`.
+//! The controllers, which run the real code and are restarted when they are killed: the terminal's
+//! worker, `auto` with and without `--watch`, and manual `up` and `down`.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -57,7 +57,8 @@ impl RandomRun {
     /// Restarts a controller until the faults end. The last run continues.
     pub(super) async fn act(self, index: usize) {
         let actor = self.plan.actors[index];
-        let first = u32::try_from(index).unwrap() * 1000 + if actor.kind == ActorKind::Old { OLD } else { 0 };
+        let first = u32::try_from(index).unwrap() * 1000
+            + if actor.kind == ActorKind::Old { OLD } else { 0 };
         for caller in first + 1.. {
             if lock(&self.chaos).is_over() {
                 return;
@@ -107,7 +108,8 @@ impl Living {
     }
 
     pub(super) fn cloud(&self) -> Arc<SimulatedCloud> {
-        let clock = Skewed { clock: self.run.clock, by: SignedDuration::from_secs(self.actor.skew_s) };
+        let clock =
+            Skewed { clock: self.run.clock, by: SignedDuration::from_secs(self.actor.skew_s) };
         let cloud = SimulatedCloud::new(self.run.world.clone(), Arc::new(clock));
         Arc::new(cloud.with_caller(self.caller).with_hooks(self.run.hooks(self.caller)))
     }
@@ -146,10 +148,15 @@ impl Living {
                     let clones: Vec<_> = {
                         let state = handle.state.borrow();
                         let seen = state.clusters[0].observation.clone();
-                        seen.map(|seen| seen.members.iter().map(|m| m.droplet.id).collect()).unwrap_or_default()
+                        seen.map(|seen| seen.members.iter().map(|m| m.droplet.id).collect())
+                            .unwrap_or_default()
                     };
                     if let Some(droplet) = self.rng.choice(clones) {
-                        drop(handle.commands.try_send(run(Change::Down(Selection::Droplets(vec![droplet])))));
+                        drop(
+                            handle
+                                .commands
+                                .try_send(run(Change::Down(Selection::Droplets(vec![droplet])))),
+                        );
                     }
                 }
                 2 => self.change_one(&handle),
@@ -166,7 +173,10 @@ impl Living {
 
     /// Takes a droplet out of the load balancer, puts it back, or powers it on.
     fn change_one(&mut self, handle: &Handle) {
-        let ids = self.run.world.with(|world| world.droplets().map(|droplet| droplet.id).collect::<Vec<_>>());
+        let ids = self
+            .run
+            .world
+            .with(|world| world.droplets().map(|droplet| droplet.id).collect::<Vec<_>>());
         let Some(id) = self.rng.choice(ids) else { return };
         let make = [Change::Detach, Change::Attach, Change::PowerOn][self.rng.usize(0..3)];
         lock(&self.run.checker).requested.insert(id);
@@ -178,7 +188,11 @@ impl Living {
         let mut spec = self.run.plan.spec.clone();
         spec.timing.poll = self.actor.every;
         let cluster = ClusterSetup { spec: Arc::new(spec), policy: self.policy(), auto: true };
-        let setup = Setup { focus: None, range: Duration::ZERO, ..Setup::new(vec![cluster], self.nonces()) };
+        let setup = Setup {
+            focus: None,
+            range: Duration::ZERO,
+            ..Setup::new(vec![cluster], self.nonces())
+        };
         let _worker = start(self.cloud(), setup);
         pending::<()>().await;
     }
@@ -196,7 +210,15 @@ impl Living {
         loop {
             let cloud = Arc::new((*self.cloud()).clone().as_second_release());
             let (spec, policy) = (self.spec(), self.policy());
-            auto(&mut Controller::new(cloud, spec, policy, &[], Duration::ZERO, Arc::clone(&nonces))).await;
+            auto(&mut Controller::new(
+                cloud,
+                spec,
+                policy,
+                &[],
+                Duration::ZERO,
+                Arc::clone(&nonces),
+            ))
+            .await;
             sleep(self.actor.every).await;
         }
     }
@@ -206,7 +228,11 @@ impl Living {
         let mut controller = self.controller(self.nonces());
         while !self.is_over() {
             let count = self.rng.usize(1..=4);
-            let change = if self.rng.bool() { Change::Up(count) } else { Change::Down(Selection::Count(count)) };
+            let change = if self.rng.bool() {
+                Change::Up(count)
+            } else {
+                Change::Down(Selection::Count(count))
+            };
             let is_automatic = self.rng.u8(0..3) == 0;
             let evaluation = if is_automatic { controller.evaluate().await.ok() } else { None };
             let decision = evaluation.map(|evaluation| evaluation.decision);

@@ -18,8 +18,10 @@ pub const LONGEST_DELAY: Duration = Duration::from_secs(900);
 
 /// Runs `clone.prepare` on the droplet, and with `has_jobs` the programs of `Workers`, too.
 pub fn remote_hooks(timeout: Duration, has_jobs: bool) -> CloneHooks {
-    let prepare = Some(Preparation { command: HookCommand::Remote("fetch secret".to_owned()), timeout });
-    let [remote_check, remote_drain] = ["check", "drain"].map(|line| has_jobs.then(|| line.to_owned()));
+    let prepare =
+        Some(Preparation { command: HookCommand::Remote("fetch secret".to_owned()), timeout });
+    let [remote_check, remote_drain] =
+        ["check", "drain"].map(|line| has_jobs.then(|| line.to_owned()));
     CloneHooks { prepare, remote_check, remote_drain, ..CloneHooks::default() }
 }
 
@@ -32,7 +34,11 @@ impl Plan {
     /// Neither `scale.go` nor earlier versions prepare clones.
     pub(super) fn with_remote_hooks(mut self) -> Self {
         self.chaos += LONGEST_DELAY / 2;
-        for actor in self.actors.iter_mut().filter(|actor| matches!(actor.kind, ActorKind::Old | ActorKind::Earlier)) {
+        for actor in self
+            .actors
+            .iter_mut()
+            .filter(|actor| matches!(actor.kind, ActorKind::Old | ActorKind::Earlier))
+        {
             actor.kind = ActorKind::Watch;
         }
         self
@@ -40,7 +46,9 @@ impl Plan {
 
     pub(super) fn servers(&self, world: &SharedWorld) -> SshServers {
         let seed = self.seed;
-        SshServers::new(world, move |id| FirstMinute::random(&mut Rng::with_seed((seed << 24) ^ id), PREPARE_TIMEOUT))
+        SshServers::new(world, move |id| {
+            FirstMinute::random(&mut Rng::with_seed((seed << 24) ^ id), PREPARE_TIMEOUT)
+        })
     }
 }
 

@@ -1,7 +1,9 @@
-//! One run in virtual time, determined by its seed. `plan` chooses what happens, `chaos` lets requests fail and kills
-//! controllers, `controllers` runs dropscale, `old` imitates `scale.go`, `people` makes manual changes, `releases` asks for
-//! versions and `reboots` for reboots, and `checker` checks each step and the end. Every fifth seed has `workers` instead of a
-//! load balancer, and `jobs` keeps them busy. Some have `hooks` that run over SSH. `snapshots` gives old ones other uses.
+//! One run in virtual time, determined by its seed. `plan` chooses what happens, `chaos` lets
+//! requests fail and kills controllers, `controllers` runs dropscale, `old` imitates `scale.go`,
+//! `people` makes manual changes, `releases` asks for versions and `reboots` for reboots, and
+//! `checker` checks each step and the end. Every fifth seed has `workers` instead of a load
+//! balancer, and `jobs` keeps them busy. Some have `hooks` that run over SSH. `snapshots` gives old
+//! ones other uses.
 
 mod chaos;
 mod checker;
@@ -55,7 +57,11 @@ impl fmt::Display for Broken {
             writeln!(f, "{step}")?;
         }
         writeln!(f, "seed {}: {}", self.seed, self.what)?;
-        write!(f, "see it again: cargo run --profile dist --example torture -- --seed {}", self.seed)
+        write!(
+            f,
+            "see it again: cargo run --profile dist --example torture -- --seed {}",
+            self.seed
+        )
     }
 }
 
@@ -147,7 +153,8 @@ pub fn start(seed: u64, verbose: bool) -> Result<Tally, Broken> {
     follow(Plan::of(seed), verbose, RandomRun::run)
 }
 
-/// Repeats what seed 17768 once did. A seed loses such a rare situation whenever a request is added.
+/// Repeats what seed 17768 once did. A seed loses such a rare situation whenever a request is
+/// added.
 #[allow(dead_code, reason = "the example only runs seeds")]
 pub fn remove_last_healthy_clone() -> Result<Tally, Broken> {
     let plan = Plan::of(17768);
@@ -209,7 +216,8 @@ impl RandomRun {
         let chaos = Arc::new(Mutex::new(Chaos::of(&plan)));
         let servers = plan.servers(&world);
         lock(&checker).servers = Some(servers.clone());
-        let queue = Queue { unnoticed: plan.grace(), servers: Some(servers.clone()), ..Queue::default() };
+        let queue =
+            Queue { unnoticed: plan.grace(), servers: Some(servers.clone()), ..Queue::default() };
         let workers = Workers::new(&world, queue);
         world.with(|world| {
             plan.set_up(world);
@@ -219,14 +227,17 @@ impl RandomRun {
             lock(&checker).begin(world);
             let fates = Arc::clone(&chaos);
             world.inject(move |call| lock(&fates).fate(call));
-            let (listener, queue) = (Arc::clone(&checker), plan.has_jobs().then(|| Arc::clone(&workers.queue)));
+            let (listener, queue) =
+                (Arc::clone(&checker), plan.has_jobs().then(|| Arc::clone(&workers.queue)));
             world.before_each_call(move |call, world| {
                 lock(&listener).before_call(call);
                 lock(&listener).follow_series(call, world);
                 lock(&listener).remember_snapshots(call, world);
                 if let Some(mut queue) = queue.as_deref().map(lock) {
                     // People or a reboot may have cured it.
-                    queue.frozen.retain(|id| world.droplet(*id).is_ok_and(|droplet| droplet.unhealthy));
+                    queue
+                        .frozen
+                        .retain(|id| world.droplet(*id).is_ok_and(|droplet| droplet.unhealthy));
                     if !lock(&listener).is_of_reboot(call) {
                         queue.before_call(call, world);
                     }
@@ -275,7 +286,10 @@ impl RandomRun {
             match settled {
                 Ok(()) if good > 1 => return Ok(self.tally(begin.elapsed())),
                 Err(what) if begin.elapsed() > self.plan.cleanup_timeout() => {
-                    return Err(format!("{} s after the last fault {what}", begin.elapsed().as_secs()));
+                    return Err(format!(
+                        "{} s after the last fault {what}",
+                        begin.elapsed().as_secs()
+                    ));
                 }
                 _ => {}
             }
@@ -283,8 +297,12 @@ impl RandomRun {
     }
 
     fn record(&self) {
-        let line = |call: &Call| format!("{} {} {} {}", call.at_ms - EPOCH * 1000, call.caller, call.method, call.path);
-        self.world.with(|world| recording::record(&format!("seed-{}", self.plan.seed), world.log().iter().map(line)));
+        let line = |call: &Call| {
+            format!("{} {} {} {}", call.at_ms - EPOCH * 1000, call.caller, call.method, call.path)
+        };
+        self.world.with(|world| {
+            recording::record(&format!("seed-{}", self.plan.seed), world.log().iter().map(line))
+        });
     }
 
     /// Waits, unless a check fails.
@@ -304,7 +322,8 @@ impl RandomRun {
 
     fn tally(&self, settled_after: Duration) -> Tally {
         let drained = lock(&self.workers.queue).idle_at.len() as u64;
-        let (chaos, checker, servers) = (lock(&self.chaos), lock(&self.checker), self.servers.log());
+        let (chaos, checker, servers) =
+            (lock(&self.chaos), lock(&self.checker), self.servers.log());
         Tally {
             refusals: servers.refusals,
             drops: servers.drops,

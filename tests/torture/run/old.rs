@@ -1,5 +1,5 @@
-//! `scale.go` with its faults: it knows only the marker, checks and then acts, names clones by their number, deletes them
-//! without detaching them, and abandons clones after errors.
+//! `scale.go` with its faults: it knows only the marker, checks and then acts, names clones by
+//! their number, deletes them without detaching them, and abandons clones after errors.
 
 use std::time::Duration;
 
@@ -25,10 +25,14 @@ impl Living {
         let plan = std::sync::Arc::clone(&self.run.plan);
         let (tag, prefix) = (&plan.spec.tag, &plan.spec.clone_prefix);
         let droplets = cloud.droplets(tag).await?;
-        let Some(base) = droplets.iter().find(|d| d.name == plan.spec.base_droplet) else { return Ok(()) };
+        let Some(base) = droplets.iter().find(|d| d.name == plan.spec.base_droplet) else {
+            return Ok(());
+        };
         let now = self.run.world.clock().now();
         if let Some(marker) = base.tags.iter().find_map(|tag| Marker::parse(prefix, tag)) {
-            if marker.remaining(now, plan.policy.scaling_interval).is_some() || marker.is_in_future(now) {
+            if marker.remaining(now, plan.policy.scaling_interval).is_some()
+                || marker.is_in_future(now)
+            {
                 return Ok(());
             }
             cloud.delete_tag(&marker.tag(prefix)).await?;
@@ -40,13 +44,19 @@ impl Living {
         let marker = Marker { at: now }.tag(prefix);
         cloud.create_tag(&marker).await?;
         cloud.tag_droplet(&marker, base.id).await?;
-        if busy { self.grow(cloud, base, droplets.len()).await } else { self.shrink(cloud, &droplets).await }
+        if busy {
+            self.grow(cloud, base, droplets.len()).await
+        } else {
+            self.shrink(cloud, &droplets).await
+        }
     }
 
     async fn grow(&self, cloud: &SimulatedCloud, base: &Droplet, count: usize) -> Result<()> {
         let spec = &self.run.plan.spec;
         let snapshots = cloud.snapshots().await?;
-        let Some(snapshot) = snapshots.iter().find(|s| s.name == spec.snapshot) else { return Ok(()) };
+        let Some(snapshot) = snapshots.iter().find(|s| s.name == spec.snapshot) else {
+            return Ok(());
+        };
         let new = NewDroplet {
             name: format!("{}{count:03}", spec.clone_prefix),
             region: base.region.clone(),
@@ -68,7 +78,9 @@ impl Living {
             }
         }
         let balancers = cloud.load_balancers().await?;
-        let Some(balancer) = balancers.iter().find(|b| b.name == spec.load_balancer) else { return Ok(()) };
+        let Some(balancer) = balancers.iter().find(|b| b.name == spec.load_balancer) else {
+            return Ok(());
+        };
         cloud.attach(&balancer.id, &[made]).await
     }
 

@@ -34,19 +34,25 @@ impl RandomRun {
         }
     }
 
-    /// People take a clone out of the load balancer, all other droplets fall sick, and people confirm the removal of the first.
+    /// People take a clone out of the load balancer, all other droplets fall sick, and people
+    /// confirm the removal of the first.
     pub(super) async fn remove_last_healthy_clone(self) -> Result<Tally, String> {
         lock(&self.chaos).end(false);
         self.world.with(World::stop_faults);
         let person = self.life(self.plan.actors[0], 1);
         let run = async |change| {
-            person.controller(person.nonces()).run(Operation::requested(change), Arc::new(|_| {}), pending()).await
+            person
+                .controller(person.nonces())
+                .run(Operation::requested(change), Arc::new(|_| {}), pending())
+                .await
         };
         run(Change::Up(1)).await;
         let clone = self.world.with(|world| {
-            let is_clone = |droplet: &&Droplet| droplet.tags.contains(&self.plan.spec.ownership_tag());
+            let is_clone =
+                |droplet: &&Droplet| droplet.tags.contains(&self.plan.spec.ownership_tag());
             let clone = world.droplets().find(is_clone).unwrap().id;
-            let members = world.droplets().filter(|droplet| droplet.tags.contains(&self.plan.spec.tag));
+            let members =
+                world.droplets().filter(|droplet| droplet.tags.contains(&self.plan.spec.tag));
             for id in members.map(|droplet| droplet.id).collect::<Vec<_>>() {
                 world.set_unhealthy(id, id != clone);
             }
@@ -70,13 +76,20 @@ impl RandomRun {
         let mut failing = BTreeSet::new();
         while !lock(&self.chaos).is_over() {
             self.world.with(|world| {
-                let members = world.droplets().filter(|droplet| droplet.tags.contains(&self.plan.spec.tag));
-                let passing: Vec<u64> =
-                    members.filter(|droplet| !droplet.unhealthy).map(|droplet| droplet.id).collect();
+                let members =
+                    world.droplets().filter(|droplet| droplet.tags.contains(&self.plan.spec.tag));
+                let passing: Vec<u64> = members
+                    .filter(|droplet| !droplet.unhealthy)
+                    .map(|droplet| droplet.id)
+                    .collect();
                 for id in passing {
                     failing.insert(id);
                     world.set_unhealthy(id, true);
-                    lock(&self.checker).people(&format!("break the health check of {id}"), id, world);
+                    lock(&self.checker).people(
+                        &format!("break the health check of {id}"),
+                        id,
+                        world,
+                    );
                 }
             });
             sleep(self.plan.spec.timing.step_poll).await;
@@ -98,7 +111,11 @@ impl RandomRun {
             return None;
         }
         if rng.u8(0..9) == 0 {
-            let name = if rng.bool() { format!("{}{:03}", spec.clone_prefix, rng.u8(1..9)) } else { "db-1".to_owned() };
+            let name = if rng.bool() {
+                format!("{}{:03}", spec.clone_prefix, rng.u8(1..9))
+            } else {
+                "db-1".to_owned()
+            };
             return Self::create(world, &name, &spec.tag);
         }
         let candidates: Vec<(u64, String)> = world
@@ -166,11 +183,15 @@ impl RandomRun {
         Some((format!("{what} {id} ({name})"), id))
     }
 
-    /// Runs `adopt` for a droplet, and tries again a few times. A patient person first waits until the API shows everything.
+    /// Runs `adopt` for a droplet, and tries again a few times. A patient person first waits until
+    /// the API shows everything.
     pub(super) async fn adopt(self, id: u64, is_patient: bool) {
         let mut known = BTreeSet::new();
         if is_patient {
-            known = self.world.with(|world| world.droplet(id).map(|droplet| droplet.tags.clone())).unwrap_or_default();
+            known = self
+                .world
+                .with(|world| world.droplet(id).map(|droplet| droplet.tags.clone()))
+                .unwrap_or_default();
             sleep(self.plan.grace()).await;
         }
         for _ in 0..5 {
@@ -189,10 +210,16 @@ impl RandomRun {
 
     /// Makes the requests of the command, which refuses while an operation runs.
     async fn try_to_adopt(&self, id: DropletId) -> Option<()> {
-        let (cloud, spec) = (self.life(self.plan.next, ADOPTER).cloud(), Arc::new(self.plan.spec.clone()));
-        let seen =
-            Observer::new(Arc::clone(&cloud), Arc::clone(&spec), MetricSelection::default()).read().await.ok()?;
-        seen.require_base(&spec).and(seen.require_known_tags()).ok().filter(|()| seen.lock().is_none())?;
+        let (cloud, spec) =
+            (self.life(self.plan.next, ADOPTER).cloud(), Arc::new(self.plan.spec.clone()));
+        let seen = Observer::new(Arc::clone(&cloud), Arc::clone(&spec), MetricSelection::default())
+            .read()
+            .await
+            .ok()?;
+        seen.require_base(&spec)
+            .and(seen.require_known_tags())
+            .ok()
+            .filter(|()| seen.lock().is_none())?;
         cloud.create_tag(&spec.ownership_tag()).await.ok()?;
         adopt(&*cloud, &spec, &seen, id).await.ok()
     }

@@ -141,12 +141,16 @@ impl Plan {
     fn with_lag(mut self, rng: &mut Rng) -> Self {
         let list_lag = self.scenario.consistency.list_lag;
         let longest_ms = [200, 1000, 5000, 20_000, 60_000, rng.u64(1..=60_000)][rng.usize(0..6)];
-        let lag = Duration::from_millis(longest_ms).min(Duration::from_secs(60).saturating_sub(list_lag));
+        let lag =
+            Duration::from_millis(longest_ms).min(Duration::from_secs(60).saturating_sub(list_lag));
         let share = [1.0, 0.5, rng.f64()][rng.usize(0..3)];
         let jitter = [0.0, 0.0, 1.0, rng.f64()][rng.usize(0..4)];
-        let reads = ["by_id", "lists", "tags", "actions", "load_balancers"].get(rng.usize(0..15)).unwrap_or(&"all");
+        let reads = ["by_id", "lists", "tags", "actions", "load_balancers"]
+            .get(rng.usize(0..15))
+            .unwrap_or(&"all");
         let settings = format!(
-            "consistency = {{ lag = '{}ms', late_share = {share:?}, lag_jitter = {jitter:?}, late_reads = '{reads}',",
+            "consistency = {{ lag = '{}ms', late_share = {share:?}, lag_jitter = {jitter:?}, \
+             late_reads = '{reads}',",
             lag.as_millis()
         );
         self.settings = self.settings.replace("consistency = {", &settings);
@@ -161,7 +165,12 @@ impl Plan {
     /// Adds a person who releases versions, and time for several of them.
     fn with_releases(mut self, rng: &mut Rng) -> Self {
         let fuse = rng.bool().then(|| rng.u64(50..=1500));
-        self.actors.push(Actor { kind: ActorKind::Releaser, skew_s: skew(rng), fuse, ..self.actors[0] });
+        self.actors.push(Actor {
+            kind: ActorKind::Releaser,
+            skew_s: skew(rng),
+            fuse,
+            ..self.actors[0]
+        });
         self.chaos *= 3;
         self.policy.max_monthly_cost = (rng.u8(0..3) == 0).then(|| rng.u32(24..=80));
         if rng.u8(0..4) == 0 {
@@ -174,7 +183,8 @@ impl Plan {
     pub fn set_up(&self, world: &mut World) {
         let Some(tag) = self.scenario.load_balancer.tag.clone() else { return };
         world.create_tag(&tag).unwrap();
-        let members: Vec<u64> = world.droplets_tagged(&self.spec.tag).iter().map(|d| d.id).collect();
+        let members: Vec<u64> =
+            world.droplets_tagged(&self.spec.tag).iter().map(|d| d.id).collect();
         for id in members {
             world.tag_droplet(&tag, id).unwrap();
         }
@@ -189,8 +199,9 @@ impl Plan {
         self.scenario.consistency.list_lag + self.scenario.consistency.lag + Duration::from_secs(15)
     }
 
-    /// How long cleaning up may take after the last fault: a lock must expire, an unfinished operation is tried once more and then
-    /// undone, and unused tags are deleted once an hour. A release may have to replace every clone.
+    /// How long cleaning up may take after the last fault: a lock must expire, an unfinished
+    /// operation is tried once more and then undone, and unused tags are deleted once an hour. A
+    /// release may have to replace every clone.
     pub fn cleanup_timeout(&self) -> Duration {
         let timing = &self.spec.timing;
         let replaced = if self.has_releases() { self.policy.max + 2 } else { 0 };
@@ -198,13 +209,18 @@ impl Plan {
             + timing.backoff_max * 3
             + Duration::from_secs(3600)
             + self.scenario.boot.time * 2
-            + if self.has_jobs() { LONGEST_JOB * u32::try_from(replaced + 2).unwrap() } else { Duration::ZERO }
+            + if self.has_jobs() {
+                LONGEST_JOB * u32::try_from(replaced + 2).unwrap()
+            } else {
+                Duration::ZERO
+            }
             + if self.has_remote_hooks() {
                 LONGEST_DELAY * u32::try_from(replaced + 2).unwrap()
             } else {
                 Duration::ZERO
             }
-            + (timing.longest_operation() + self.scenario.boot.time) * u32::try_from(replaced).unwrap()
+            + (timing.longest_operation() + self.scenario.boot.time)
+                * u32::try_from(replaced).unwrap()
     }
 }
 
@@ -253,7 +269,8 @@ fn skew(rng: &mut Rng) -> i64 {
 const SLOW_BOOT_S: u32 = 900;
 
 fn settings(rng: &mut Rng, pace: Pace, min: usize, max: usize) -> String {
-    let balancer = ["", "tag = \"web\", ", &format!("tag = \"{BALANCER_TAG}\", ")][rng.usize(0..3)].to_owned();
+    let balancer =
+        ["", "tag = \"web\", ", &format!("tag = \"{BALANCER_TAG}\", ")][rng.usize(0..3)].to_owned();
     let often = |rng: &mut Rng| if rng.u8(0..3) == 0 { rng.f64() * 0.4 } else { 0.0 };
     let [stuck, vanish, sick, silent, ignored] = [(); 5].map(|()| often(rng));
     let lag = if rng.bool() { rng.u32(0..=8) } else { 0 };
@@ -283,7 +300,11 @@ wave = {{ period = "{period}s", amplitude = 0.9 }}
         healthy = pace.of(5, rng.u32(5..=60)),
         shutdown = pace.of(5, rng.u32(5..=60)),
         // Sometimes longer than an operation waits.
-        boot = if rng.u8(0..8) == 0 { SLOW_BOOT_S } else { pace.of(rng.u32(5..=50), rng.u32(60..=400)) },
+        boot = if rng.u8(0..8) == 0 {
+            SLOW_BOOT_S
+        } else {
+            pace.of(rng.u32(5..=50), rng.u32(60..=400))
+        },
         latency = rng.u32(20..=1500),
         base = rng.u32(10..=300),
         period = rng.u32(200..=900) * pace.of(1, 3),
@@ -336,7 +357,8 @@ fn policy(rng: &mut Rng, min: usize, max: usize) -> Policy {
 
 fn actors(rng: &mut Rng, in_step: bool) -> Vec<Actor> {
     let pace = seconds(rng, 20, 90);
-    let mut kinds = vec![[ActorKind::Terminal, ActorKind::Watch, ActorKind::Timer][rng.usize(0..3)]];
+    let mut kinds =
+        vec![[ActorKind::Terminal, ActorKind::Watch, ActorKind::Timer][rng.usize(0..3)]];
     for _ in 1..rng.usize(1..=3) {
         use ActorKind::{Earlier, Hand, Old, Terminal, Timer, Watch};
         kinds.push([Terminal, Watch, Timer, Hand, Hand, Old, Earlier][rng.usize(0..7)]);

@@ -1,4 +1,5 @@
-//! A person who reboots single droplets or all in a series, and allows that to interrupt their jobs.
+//! A person who reboots single droplets or all in a series, and allows that to interrupt their
+//! jobs.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -71,11 +72,16 @@ impl RandomRun {
     fn set_application(&self, id: u64, is_running: bool) {
         self.world.with(|world| {
             world.set_unhealthy(id, !is_running);
-            lock(&self.checker).people(&format!("the application of {id} runs: {is_running}"), id, world);
+            lock(&self.checker).people(
+                &format!("the application of {id} runs: {is_running}"),
+                id,
+                world,
+            );
         });
     }
 
-    /// Reboots any droplet from time to time, until the faults end. Some of these commands are killed.
+    /// Reboots any droplet from time to time, until the faults end. Some of these commands are
+    /// killed.
     pub(super) async fn reboot_droplets(self) {
         let Some(every) = self.plan.people_every else { return };
         let mut rng = Rng::with_seed(self.plan.seed ^ 0xb007);
@@ -100,11 +106,14 @@ impl Living {
         let mut controller = self.controller(nonces);
         let Ok(evaluation) = controller.evaluate().await else { return };
         let mut series = RebootSeries::default();
-        for member in evaluation.observation.members.iter().rev().filter(|member| member.role != Role::Guest) {
+        for member in
+            evaluation.observation.members.iter().rev().filter(|member| member.role != Role::Guest)
+        {
             series.add(member);
         }
 
-        let method = if self.rng.bool() { RebootMethod::Graceful } else { RebootMethod::PowerCycle };
+        let method =
+            if self.rng.bool() { RebootMethod::Graceful } else { RebootMethod::PowerCycle };
         let doomed = series.waiting.get(self.rng.usize(0..4)).map(|droplet| droplet.id.0);
         let report = self.watch_series(method, doomed, Arc::clone(broken));
         let end = controller.reboot_series(&mut series, method, report).await;
@@ -118,12 +127,19 @@ impl Living {
     }
 
     /// Tells the checker where a series is, and keeps the application of `doomed` from returning.
-    fn watch_series(&self, method: RebootMethod, doomed: Option<u64>, broken: BrokenDroplets) -> Reporter {
+    fn watch_series(
+        &self,
+        method: RebootMethod,
+        doomed: Option<u64>,
+        broken: BrokenDroplets,
+    ) -> Reporter {
         let run = self.run.clone();
         let caller = self.caller;
         let booted = Mutex::new(BTreeSet::new());
         Arc::new(move |state| {
-            let Some(DropletId(id)) = state.clones.first().and_then(|clone| clone.droplet) else { return };
+            let Some(DropletId(id)) = state.clones.first().and_then(|clone| clone.droplet) else {
+                return;
+            };
             if !["reboot", "power_cycle"].contains(&state.kind.key) {
                 return;
             }
@@ -132,7 +148,8 @@ impl Living {
                 lock(&run.checker).series_leaves(caller);
             }
 
-            let is_returning = state.current().is_some_and(|it| matches!(it.phase, Phase::Attach | Phase::Health));
+            let is_returning =
+                state.current().is_some_and(|it| matches!(it.phase, Phase::Attach | Phase::Health));
             if is_returning && lock(&booted).insert(id) {
                 lock(&run.checker).series_awaits(caller, id);
                 if doomed == Some(id) {
@@ -145,14 +162,19 @@ impl Living {
     }
 
     async fn reboot(mut self) {
-        let ids = self.run.world.with(|world| world.droplets().map(|droplet| droplet.id).collect::<Vec<_>>());
+        let ids = self
+            .run
+            .world
+            .with(|world| world.droplets().map(|droplet| droplet.id).collect::<Vec<_>>());
         let id = self.rng.choice(ids).unwrap();
-        let method = if self.rng.bool() { RebootMethod::Graceful } else { RebootMethod::PowerCycle };
+        let method =
+            if self.rng.bool() { RebootMethod::Graceful } else { RebootMethod::PowerCycle };
         lock(&self.run.checker).asks_for_reboot(&self.run.clock, self.caller, id, method);
         let cloud = self.cloud();
         let observer = Observer::new(Arc::clone(&cloud), self.spec(), MetricSelection::default());
         let scaler = Scaler::new(cloud, self.spec(), self.policy(), self.nonces());
-        let requested = program::Operation::requested(program::Change::Reboot(DropletId(id), method));
+        let requested =
+            program::Operation::requested(program::Change::Reboot(DropletId(id), method));
         let operation = scaler.run_any(observer, requested, Arc::new(|_| {})).await;
         lock(&self.run.checker).note(&self.run.clock, operation.outcome.unwrap().text());
     }

@@ -1,4 +1,5 @@
-//! Records the requests of tests, so that `diff -r` shows whether a change of the code has changed them.
+//! Records the requests of tests, so that `diff -r` shows whether a change of the code has changed
+//! them.
 
 use std::path::PathBuf;
 use std::{env, fs};
@@ -12,6 +13,7 @@ pub fn folder() -> Option<PathBuf> {
 pub fn record(name: &str, requests: impl Iterator<Item = String>) {
     if let Some(folder) = folder() {
         fs::create_dir_all(&folder).unwrap();
-        fs::write(folder.join(name), requests.map(|request| request + "\n").collect::<String>()).unwrap();
+        fs::write(folder.join(name), requests.map(|request| request + "\n").collect::<String>())
+            .unwrap();
     }
 }

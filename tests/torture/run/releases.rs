@@ -1,4 +1,5 @@
-//! What people ask for around releases, in any order. In the end, someone does what a blocked release advises.
+//! What people ask for around releases, in any order. In the end, someone does what a blocked
+//! release advises.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -25,11 +26,13 @@ pub const HELPER: u32 = 950_000;
 /// The caller who releases a version before the faults start.
 pub const FIRST: u32 = 960_000;
 
-/// How often a version whose clones keep failing is tried again, before the advice to release another one is followed.
+/// How often a version whose clones keep failing is tried again, before the advice to release
+/// another one is followed.
 const MAX_RETRIES: usize = 8;
 
 /// Sizes with their prices. The last one is mistyped.
-pub const SIZES: [(&str, u32); 4] = [("s-1vcpu-1gb", 6), ("s-1vcpu-2gb", 12), ("s-4vcpu-8gb", 48), ("s-1vcpu-1g", 0)];
+pub const SIZES: [(&str, u32); 4] =
+    [("s-1vcpu-1gb", 6), ("s-1vcpu-2gb", 12), ("s-4vcpu-8gb", 48), ("s-1vcpu-1g", 0)];
 
 type Machine = Controller<SimulatedCloud>;
 
@@ -61,9 +64,11 @@ impl RandomRun {
             sleep(Duration::from_secs(120)).await;
             let mut machine = helper.controller(Arc::clone(&nonces));
             let Ok(seen) = machine.read_for_release().await else { continue };
-            // Like `status`, which knows the configuration of the other machines, and other droplets only if the cluster has to grow.
+            // Like `status`, which knows the configuration of the other machines, and other
+            // droplets only if the cluster has to grow.
             let total = seen.count() + seen.other_droplets.unwrap_or_default();
-            let is_full = seen.releasing.is_some() && seen.droplet_limit.is_some_and(|limit| total as u64 >= limit);
+            let is_full = seen.releasing.is_some()
+                && seen.droplet_limit.is_some_and(|limit| total as u64 >= limit);
             let status = if is_full { Box::pin(machine.evaluate()).await.ok() } else { None };
             let other_droplets = status.and_then(|status| status.observation.other_droplets);
             let shown = Observation { other_droplets, ..seen.clone() };
@@ -73,17 +78,25 @@ impl RandomRun {
             self.check_advice(&shown);
             if let NextStep::Blocked(blockage) = progress.step {
                 lock(&self.checker).tally.freed += 1;
-                let has_given_up = matches!(blockage.refusal, Refusal::NotReleased(NotReleased::GaveUp { .. }));
+                let has_given_up =
+                    matches!(blockage.refusal, Refusal::NotReleased(NotReleased::GaveUp { .. }));
                 retries += usize::from(has_given_up);
                 if has_given_up && retries > MAX_RETRIES {
                     let other = self.world.with(|world| world.add_snapshot("other", Flaw::None));
-                    Box::pin(helper.command(&format!("dropscale deploy {other}"), &seen, &mut machine)).await;
+                    Box::pin(helper.command(
+                        &format!("dropscale deploy {other}"),
+                        &seen,
+                        &mut machine,
+                    ))
+                    .await;
                 } else {
                     Box::pin(helper.free(&blockage, &seen, &mut machine)).await;
                 }
             }
             for finding in findings(&shown, &self.plan.spec, &policy) {
-                if let FindingKind::Release(ReleaseFinding::ClonesFail { command, .. }) = finding.kind {
+                if let FindingKind::Release(ReleaseFinding::ClonesFail { command, .. }) =
+                    finding.kind
+                {
                     Box::pin(helper.command(command, &seen, &mut machine)).await;
                 }
             }
@@ -97,7 +110,9 @@ impl Living {
         let mut must_undo = self.run.plan.starts_with_undo() && self.caller % 1000 == 1;
         while !self.is_over() {
             match machine.read_for_release().await {
-                Ok(seen) if std::mem::take(&mut must_undo) => Box::pin(self.undo_at_maximum(&seen, &mut machine)).await,
+                Ok(seen) if std::mem::take(&mut must_undo) => {
+                    Box::pin(self.undo_at_maximum(&seen, &mut machine)).await
+                }
                 Ok(seen) => Box::pin(self.ask_for_something(&seen, &mut machine)).await,
                 Err(_) => {}
             }
@@ -123,11 +138,14 @@ impl Living {
                 let tag = Pause { until }.tag("web");
                 self.change_account("creates a pause", |world, _| world.create_tag(&tag).unwrap());
                 sleep(self.run.plan.scenario.consistency.tag_usable_after).await;
-                return self.change_account("pauses", |world, base| world.tag_droplet(&tag, base).unwrap());
+                return self.change_account("pauses", |world, base| {
+                    world.tag_droplet(&tag, base).unwrap()
+                });
             }
             3 => {
                 let min = self.rng.usize(1..=3);
-                let limits = TemporaryLimits { at: seen.at, until, min, max: min + self.rng.usize(0..=3) };
+                let limits =
+                    TemporaryLimits { at: seen.at, until, min, max: min + self.rng.usize(0..=3) };
                 return run(machine, Change::Limit(Some(limits))).await;
             }
             4..=6 => "--undo".to_owned(),
@@ -135,18 +153,28 @@ impl Living {
             9 => snapshot.unwrap_or_default().to_string(),
             10 => seen.release.as_ref().map_or(0, |release| release.in_use.image).to_string(),
             _ => {
-                let add = if self.rng.bool() { World::add_snapshot } else { World::add_built_image };
-                let flaw = [Flaw::None, Flaw::None, Flaw::None, Flaw::Dead, Flaw::Errors][self.rng.usize(0..5)];
+                let add =
+                    if self.rng.bool() { World::add_snapshot } else { World::add_built_image };
+                let flaw = [Flaw::None, Flaw::None, Flaw::None, Flaw::Dead, Flaw::Errors]
+                    [self.rng.usize(0..5)];
                 self.run.world.with(|world| add(world, "next", flaw)).to_string()
             }
         };
-        let size = if what == "--undo" { String::new() } else { format!("--size {}", SIZES[self.rng.usize(0..4)].0) };
-        let options: Vec<&str> =
-            [&size, "--extra", "--retire-base"].into_iter().filter(|_| self.rng.u8(0..3) == 0).collect();
-        self.command(&format!("dropscale deploy {what} {}", options.join(" ")), seen, machine).await;
+        let size = if what == "--undo" {
+            String::new()
+        } else {
+            format!("--size {}", SIZES[self.rng.usize(0..4)].0)
+        };
+        let options: Vec<&str> = [&size, "--extra", "--retire-base"]
+            .into_iter()
+            .filter(|_| self.rng.u8(0..3) == 0)
+            .collect();
+        self.command(&format!("dropscale deploy {what} {}", options.join(" ")), seen, machine)
+            .await;
     }
 
-    /// Undoes a release in a cluster that has no room for another worker. If there is none, it releases a version for the next time.
+    /// Undoes a release in a cluster that has no room for another worker. If there is none, it
+    /// releases a version for the next time.
     async fn undo_at_maximum(&mut self, seen: &Observation, machine: &mut Machine) {
         if Deployment::undo(seen).is_none() {
             return self.command("dropscale deploy", seen, machine).await;
@@ -166,7 +194,11 @@ impl Living {
 
     fn change_account(&self, what: &str, change: impl FnOnce(&mut World, u64)) {
         self.run.world.with(|world| {
-            let base = world.droplets().find(|droplet| droplet.name == self.run.plan.spec.base_droplet).unwrap().id;
+            let base = world
+                .droplets()
+                .find(|droplet| droplet.name == self.run.plan.spec.base_droplet)
+                .unwrap()
+                .id;
             change(world, base);
             lock(&self.run.checker).account_changed(what, world);
         });
@@ -184,10 +216,14 @@ impl Living {
         use dropscale::cluster::FailureClass::Limit;
         use dropscale::policy::NotReleased::{Blocked, TooExpensive};
         match refusal {
-            Refusal::BackingOff { class: Limit, .. } => self.run.world.with(|world| world.set_droplet_limit(100)),
+            Refusal::BackingOff { class: Limit, .. } => {
+                self.run.world.with(|world| world.set_droplet_limit(100))
+            }
             Refusal::NotReleased(Blocked { why, .. }) => return self.raise_limit(why, has_command),
             _ if has_command => return false,
-            Refusal::DropletLimit { .. } => self.run.world.with(|world| world.set_droplet_limit(100)),
+            Refusal::DropletLimit { .. } => {
+                self.run.world.with(|world| world.set_droplet_limit(100))
+            }
             Refusal::SpendingLimit { .. } | Refusal::NotReleased(TooExpensive { .. }) => {
                 lock(&self.run.checker).configured.max_monthly_cost = None;
             }
@@ -198,8 +234,12 @@ impl Living {
 
     async fn command(&mut self, line: &str, seen: &Observation, machine: &mut Machine) {
         lock(&self.run.checker).asks(&self.run.clock, line);
-        if let ["doctl", "compute", "droplet", "tag", id, "--tag-name", tag] = line.split(' ').collect::<Vec<_>>()[..] {
-            return self.change_account(line, |world, _| drop(world.tag_droplet(tag, id.parse().unwrap())));
+        if let ["doctl", "compute", "droplet", "tag", id, "--tag-name", tag] =
+            line.split(' ').collect::<Vec<_>>()[..]
+        {
+            return self.change_account(line, |world, _| {
+                drop(world.tag_droplet(tag, id.parse().unwrap()))
+            });
         }
         let find = |name: Option<String>| {
             let is_named = |droplet: &&dropscale::cluster::Droplet| {
@@ -210,12 +250,22 @@ impl Living {
             id
         };
         let change = match Cli::try_parse_from(line.split_whitespace()).unwrap().command.unwrap() {
-            CliCommand::Deploy(args) => return self.deploy(&args, seen, machine).await.unwrap_or_default(),
+            CliCommand::Deploy(args) => {
+                return self.deploy(&args, seen, machine).await.unwrap_or_default();
+            }
             CliCommand::Attach(args) => Change::Attach(find(args.name)),
             CliCommand::Down(args) => Change::Down(Selection::Droplets(vec![find(args.name)])),
             CliCommand::Limits(args) => {
-                let (min, until) = (self.run.plan.policy.in_force(seen).min, seen.at + Duration::from_secs(6 * 3600));
-                Change::Limit(Some(TemporaryLimits { at: seen.at, until, min, max: args.max.unwrap().into() }))
+                let (min, until) = (
+                    self.run.plan.policy.in_force(seen).min,
+                    seen.at + Duration::from_secs(6 * 3600),
+                );
+                Change::Limit(Some(TemporaryLimits {
+                    at: seen.at,
+                    until,
+                    min,
+                    max: args.max.unwrap().into(),
+                }))
             }
             _ => unreachable!("{line}"),
         };
@@ -234,8 +284,9 @@ impl Living {
             _ if args.undo => Deployment::undo(seen)?,
             (None, Some(running)) => running,
             (name, _) => {
-                let name =
-                    name.clone().unwrap_or_else(|| self.run.take_snapshot_for_release(&mut self.rng).to_string());
+                let name = name.clone().unwrap_or_else(|| {
+                    self.run.take_snapshot_for_release(&mut self.rng).to_string()
+                });
                 let cloud = self.cloud();
                 let mut image = find_image(&*cloud, &name).await.ok()?;
                 // The real command waits until a late API shows its snapshot.
@@ -244,7 +295,8 @@ impl Living {
                     image = find_image(&*cloud, &name).await.ok()?;
                 }
                 let image = image.ok()?;
-                let deployment = Deployment::of(&image, args.size.as_deref(), seen, &plan.spec).ok()?;
+                let deployment =
+                    Deployment::of(&image, args.size.as_deref(), seen, &plan.spec).ok()?;
                 if seen.snapshots.iter().all(|known| known.id != image.id) {
                     planned_on.snapshots = seen.snapshots.iter().cloned().chain([image]).collect();
                 }
@@ -265,13 +317,22 @@ impl Living {
         };
         let say = |text: &str| lock(&checker).note(&clock, text);
         let deployment = deployment.with_options(args.extra, args.retire_base);
-        let confirm = |named| lock(&checker).snapshots.confirm_plan(deployment.version().image, named);
-        let end = Box::pin(machine.release_and_delete_snapshots(&deployment, &planned_on, confirm, &say, signal)).await;
+        let confirm =
+            |named| lock(&checker).snapshots.confirm_plan(deployment.version().image, named);
+        let end = Box::pin(machine.release_and_delete_snapshots(
+            &deployment,
+            &planned_on,
+            confirm,
+            &say,
+            signal,
+        ))
+        .await;
         say(&format!("{:?}", end.result));
         if let (Err(ReleaseError::Refused(refusal)), HELPER) = (&end.result, caller) {
             self.raise_limit(refusal, false);
         }
-        if matches!((&end.result, caller), (Err(ReleaseError::Blocked(why)), HELPER) if why.contains("droplet limit")) {
+        if matches!((&end.result, caller), (Err(ReleaseError::Blocked(why)), HELPER) if why.contains("droplet limit"))
+        {
             world.with(|world| world.set_droplet_limit(100));
         }
         lock(&checker).tally.released += u64::from(end.result.is_ok());
@@ -286,7 +347,9 @@ async fn run(machine: &Machine, change: Change) {
 /// Does what Terraform does. Locks stay: without them, nothing keeps two machines apart.
 fn erase_tags(world: &mut World, base: u64) {
     let tags = world.droplets().find(|droplet| droplet.id == base).unwrap().tags.clone();
-    for tag in tags.iter().filter(|tag| tag.starts_with("dropscale") && Lock::parse("web", tag).is_none()) {
+    for tag in
+        tags.iter().filter(|tag| tag.starts_with("dropscale") && Lock::parse("web", tag).is_none())
+    {
         world.untag_droplet(tag, base).unwrap();
     }
 }

@@ -1,4 +1,5 @@
-//! `release.keep_snapshots` in the runs with releases, while people and another cluster take an interest in the same snapshots.
+//! `release.keep_snapshots` in the runs with releases, while people and another cluster take an
+//! interest in the same snapshots.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -67,7 +68,12 @@ impl RandomRun {
                 let mut checksum = fnv::FnvHasher::default();
                 std::hash::Hasher::write(&mut checksum, image.name.as_bytes());
                 let checksum = std::hash::Hasher::finish(&checksum);
-                world.create_tag(&format!("dropscale-snapshot:web:{}:{id}:{checksum:016x}", image.droplet)).unwrap();
+                world
+                    .create_tag(&format!(
+                        "dropscale-snapshot:web:{}:{id}:{checksum:016x}",
+                        image.droplet
+                    ))
+                    .unwrap();
             });
         }
     }
@@ -85,7 +91,9 @@ impl RandomRun {
 
     fn use_a_snapshot(&self, world: &mut World, number: u32, rng: &mut Rng) {
         let others = world.images().iter().filter(|image| image.name != self.plan.spec.snapshot);
-        let Some(image) = rng.choice(others.map(|image| image.id).collect::<Vec<_>>()) else { return };
+        let Some(image) = rng.choice(others.map(|image| image.id).collect::<Vec<_>>()) else {
+            return;
+        };
         let version = Version { image, size: "s-1vcpu-2gb".to_owned() };
         let what = match rng.u8(0..5) {
             0 => {
@@ -108,21 +116,25 @@ impl RandomRun {
                 "releases to another cluster"
             }
             3 => {
-                let record =
-                    format!("dropscale-deploy:api:1700000000:{number}:{number}:1700000000:release:{image}:s:::::3::ci");
+                let record = format!(
+                    "dropscale-deploy:api:1700000000:{number}:{number}:1700000000:release:{image}:\
+                     s:::::3::ci"
+                );
                 world.create_tag(&record).unwrap();
                 "has released to another cluster"
             }
             _ => {
                 let (name, region) = (format!("staging-{number}"), world.scenario().region.clone());
-                let has_room =
-                    world.droplets().count() + self.plan.policy.max + 4 < world.scenario().account.droplet_limit;
-                let new = NewDroplet { name, region, size: version.size, image, ..NewDroplet::default() };
+                let has_room = world.droplets().count() + self.plan.policy.max + 4
+                    < world.scenario().account.droplet_limit;
+                let new =
+                    NewDroplet { name, region, size: version.size, image, ..NewDroplet::default() };
                 if !has_room || world.create_droplet(&new).is_err() {
                     return;
                 }
                 // The checker sees it running.
-                return lock(&self.checker).account_changed(&format!("creates a droplet from snapshot {image}"), world);
+                return lock(&self.checker)
+                    .account_changed(&format!("creates a droplet from snapshot {image}"), world);
             }
         };
         let mut checker = lock(&self.checker);

@@ -1,4 +1,5 @@
-//! The workers of a queue on simulated droplets, in virtual time. They answer the user's programs `drain`, `check` and `count`.
+//! The workers of a queue on simulated droplets, in virtual time. They answer the user's programs
+//! `drain`, `check` and `count`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -66,16 +67,21 @@ impl Queue {
     pub fn before_call(&mut self, call: &Call, world: &World) {
         let Some(id) = stopped_clone(call, world) else { return };
         self.follow_boot(id, world);
-        let is_unnoticed = |at: &i64| u128::try_from(world.now_ms() - at).unwrap() < self.unnoticed.as_millis();
+        let is_unnoticed =
+            |at: &i64| u128::try_from(world.now_ms() - at).unwrap() < self.unnoticed.as_millis();
         let is_busy = self.idle_at.get(&id).is_none_or(|idle_at| *idle_at > Instant::now());
-        if (is_busy && !self.started_at.get(&id).is_some_and(is_unnoticed)) || self.is_started_by_hook(id) {
+        if (is_busy && !self.started_at.get(&id).is_some_and(is_unnoticed))
+            || self.is_started_by_hook(id)
+        {
             self.killed.push(format!("{} {}", call.method, call.path));
         }
     }
 
     /// Returns true if a run of `clone.prepare` has ended after the last `drain`, or has not ended.
     fn is_started_by_hook(&self, id: u64) -> bool {
-        let ends = |servers: &SshServers| servers.log().preparations.get(&id)?.iter().map(|(_, end)| *end).max();
+        let ends = |servers: &SshServers| {
+            servers.log().preparations.get(&id)?.iter().map(|(_, end)| *end).max()
+        };
         self.servers.as_ref().and_then(ends) > self.stopped_at.get(&id).copied()
     }
 
@@ -88,8 +94,13 @@ impl Queue {
 
     /// A droplet that has booted takes jobs again.
     fn follow_boot(&mut self, id: u64, world: &World) {
-        let boots = world.all_actions().filter(|action| action.droplet == id && BOOTS.contains(&action.kind));
-        let last = boots.filter_map(|action| action.completed_at_ms).filter(|at| *at <= world.now_ms()).max();
+        let boots = world
+            .all_actions()
+            .filter(|action| action.droplet == id && BOOTS.contains(&action.kind));
+        let last = boots
+            .filter_map(|action| action.completed_at_ms)
+            .filter(|at| *at <= world.now_ms())
+            .max();
         if let Some(at) = last.filter(|at| self.started_at.get(&id) < Some(at)) {
             self.idle_at.remove(&id);
             self.started_at.insert(id, at);
@@ -127,9 +138,14 @@ impl Workers {
     }
 
     async fn answer(self, call: HookCall) -> Result<String, HookError> {
-        let exit = |code| Err(HookError::Failed { code: Some(code), text: format!("exit status: {code}") });
-        let id =
-            call.variables.iter().find(|(name, _)| *name == "DROPSCALE_DROPLET_ID").map(|(_, id)| id.parse().unwrap());
+        let exit = |code| {
+            Err(HookError::Failed { code: Some(code), text: format!("exit status: {code}") })
+        };
+        let id = call
+            .variables
+            .iter()
+            .find(|(name, _)| *name == "DROPSCALE_DROPLET_ID")
+            .map(|(_, id)| id.parse().unwrap());
         let program = call.words[0].as_str();
         let is_frozen = id.is_some_and(|id| lock(&self.queue).frozen.contains(&id));
         if is_frozen || lock(&self.queue).broken.contains(&program) {

@@ -23,12 +23,21 @@ fn a_command_with_arguments_asks_before_it_changes_anything() {
         ("scale 2", Change::Down(Selection::Droplets(vec![clone(3), clone(2)]))),
         ("down web001", Change::Down(Selection::Droplets(vec![clone(1)]))),
         ("detach 1002", Change::Detach(clone(2))),
-        ("limits --max 12 --min 3 --until 2h", Change::Limit(Some(TemporaryLimits { at, until, min: 3, max: 12 }))),
-        ("limits --max=12 --min=3 --until=2h", Change::Limit(Some(TemporaryLimits { at, until, min: 3, max: 12 }))),
+        (
+            "limits --max 12 --min 3 --until 2h",
+            Change::Limit(Some(TemporaryLimits { at, until, min: 3, max: 12 })),
+        ),
+        (
+            "limits --max=12 --min=3 --until=2h",
+            Change::Limit(Some(TemporaryLimits { at, until, min: 3, max: 12 })),
+        ),
         ("reboot --power-cycle web001", Change::Reboot(clone(1), RebootMethod::PowerCycle)),
         ("pause 2 hours", Change::Pause(Some(Pause { until }))),
         // 0 leaves the minimum to the configuration and its schedule.
-        ("limits --max 12 --until 2h", Change::Limit(Some(TemporaryLimits { at, until, min: 0, max: 12 }))),
+        (
+            "limits --max 12 --until 2h",
+            Change::Limit(Some(TemporaryLimits { at, until, min: 0, max: 12 })),
+        ),
     ];
     for (line, change) in cases {
         let mut screen = typed(Fixture::new(4), line);
@@ -40,11 +49,14 @@ fn a_command_with_arguments_asks_before_it_changes_anything() {
 
 #[test]
 fn a_name_that_starts_a_sentence_stays_as_it_is() {
-    for (line, start) in
-        [("limits --max 12 --until 2h", "lb-web takes only"), ("down web-base", "web-base is not removed")]
-    {
+    for (line, start) in [
+        ("limits --max 12 --until 2h", "lb-web takes only"),
+        ("down web-base", "web-base is not removed"),
+    ] {
         let mut screen = typed(Fixture::new(4), line);
-        screen.update_observation(|seen| seen.load_balancer.as_mut().unwrap().membership = Membership::ById);
+        screen.update_observation(|seen| {
+            seen.load_balancer.as_mut().unwrap().membership = Membership::ById
+        });
         screen.press(KeyCode::Enter);
         screen.expect(start);
     }
@@ -150,9 +162,13 @@ fn advice_names_what_works_here() {
     let advice = |fixture: Fixture| {
         let mut screen = Screen::new(fixture);
         screen.update(|state| {
-            let errors = FindingKind::ServerErrors { percent: 9.0, released: Some("v2".to_owned()) };
+            let errors =
+                FindingKind::ServerErrors { percent: 9.0, released: Some("v2".to_owned()) };
             let droplet = &state.clusters[0].observation.as_ref().unwrap().members[1].droplet;
-            let findings = [Finding::for_cluster(errors), Finding::for_droplet(FindingKind::Off, droplet, true)];
+            let findings = [
+                Finding::for_cluster(errors),
+                Finding::for_droplet(FindingKind::Off, droplet, true),
+            ];
             state.clusters[0].findings = Arc::new(findings.into());
         });
         screen

@@ -51,7 +51,9 @@ fn a_removal_names_its_droplet_and_removes_no_other() {
     screen.keys("d");
     screen.expect("Remove clone web002 (id 1002");
     // Another clone has become the newest meanwhile.
-    screen.update(|state| state.clusters[0].observation = Fixture::new(4).build().clusters[0].observation.clone());
+    screen.update(|state| {
+        state.clusters[0].observation = Fixture::new(4).build().clusters[0].observation.clone()
+    });
     screen.expect("Remove clone web002 (id 1002");
     assert_eq!(screen.keys("y"), [down(clone(2))]);
 }
@@ -61,7 +63,9 @@ fn a_plan_that_has_changed_must_be_read_again() {
     let mut screen = Screen::new(Fixture::new(3));
     screen.keys("u");
     screen.expect("Add clone web003");
-    screen.update(|state| state.clusters[0].observation = Fixture::new(4).build().clusters[0].observation.clone());
+    screen.update(|state| {
+        state.clusters[0].observation = Fixture::new(4).build().clusters[0].observation.clone()
+    });
     screen.expect("Add clone web004");
     assert!(screen.keys("y").is_empty());
     screen.expect("Add clone web004");
@@ -77,7 +81,9 @@ fn a_refusal_explains_itself_and_cannot_be_confirmed() {
     // It became impossible while the dialog was open.
     let mut screen = Screen::new(Fixture::new(3));
     screen.keys("u");
-    screen.update(|state| state.clusters[0].policy = Fixture::new(3).max(3).build().clusters[0].policy.clone());
+    screen.update(|state| {
+        state.clusters[0].policy = Fixture::new(3).max(3).build().clusters[0].policy.clone()
+    });
     screen.expect("The maximum of 3 droplets is reached");
     assert!(screen.keys("y").is_empty());
 }
@@ -191,7 +197,9 @@ fn the_page_of_a_removed_droplet_closes() {
     screen.keys("j");
     screen.press(KeyCode::Enter);
     screen.keys("d");
-    screen.update_observation(|observation| observation.members.retain(|member| member.droplet.id != clone(1)));
+    screen.update_observation(|observation| {
+        observation.members.retain(|member| member.droplet.id != clone(1))
+    });
     screen.expect("The droplet no longer exists");
     screen.expect("NAME");
     assert!(screen.keys("y").iter().all(|task| !matches!(task, Task::Send(Command::Run { .. }))));

@@ -106,7 +106,8 @@ fn with_one_cluster_tab_moves_through_the_tabs() {
 #[test]
 fn clusters_are_switched_and_the_worker_is_notified() {
     let mut screen = Screen::with(two_clusters(), fixtures::options(), (120, 36));
-    let is_focus = |tasks: &[Task], index| tasks.contains(&Task::Send(Command::Focus { cluster: index }));
+    let is_focus =
+        |tasks: &[Task], index| tasks.contains(&Task::Send(Command::Focus { cluster: index }));
     assert!(is_focus(&screen.press(KeyCode::Tab), 1));
     assert!(is_focus(&screen.press(KeyCode::Tab), 0));
     assert!(is_focus(&screen.keys("2"), 1));
@@ -132,7 +133,10 @@ fn the_address_is_copied_and_pages_are_saved() {
     screen.expect("dropscale-web-droplets-20251124T120000Z.csv");
     let tasks = screen.press(KeyCode::Enter);
     let [Task::Save { name, text }] = &tasks[..] else { panic!("{tasks:?}") };
-    assert_eq!((name.as_str(), text.lines().count()), ("dropscale-web-droplets-20251124T120000Z.csv", 4));
+    assert_eq!(
+        (name.as_str(), text.lines().count()),
+        ("dropscale-web-droplets-20251124T120000Z.csv", 4)
+    );
     for page in ["e", "w", "c"] {
         screen.keys(page);
         screen.keys("x");
@@ -145,7 +149,9 @@ fn the_address_is_copied_and_pages_are_saved() {
 #[test]
 fn ssh_opens_a_session_to_the_selected_droplet() {
     let mut screen = Screen::new(Fixture::new(3));
-    assert!(matches!(&screen.keys("jS")[..], [Task::Ssh(droplet)] if droplet.public_ip() == Some("203.0.113.11")));
+    assert!(
+        matches!(&screen.keys("jS")[..], [Task::Ssh(droplet)] if droplet.public_ip() == Some("203.0.113.11"))
+    );
     assert!(Screen::new(Fixture::new(3).demo()).keys("S").is_empty(), "the demo has no servers");
 }
 
@@ -185,7 +191,12 @@ fn behind_a_confirmation_nothing_can_be_clicked() {
 #[test]
 fn only_the_footer_of_the_demo_offers_its_keys() {
     let footer = |fixture: Fixture| {
-        Screen::with(fixture.build(), fixtures::options(), (80, 24)).text().lines().last().unwrap().to_owned()
+        Screen::with(fixture.build(), fixtures::options(), (80, 24))
+            .text()
+            .lines()
+            .last()
+            .unwrap()
+            .to_owned()
     };
     assert!(footer(Fixture::new(3).demo()).contains("+ - traffic  K crash"));
     assert!(!footer(Fixture::new(3)).contains("traffic"));

@@ -27,10 +27,12 @@ pub struct Story {
 
 impl Story {
     fn new(member: &Member, second: i64) -> Self {
-        let noise =
-            fastrand::Rng::with_seed(fastrand::Rng::with_seed(member.droplet.id.0).u64(..) ^ second.unsigned_abs())
-                .f64();
-        let work = 34.0 + 9.0 * (f64::from(i32::try_from(second).unwrap()) / 19.0).sin() + 8.0 * noise;
+        let noise = fastrand::Rng::with_seed(
+            fastrand::Rng::with_seed(member.droplet.id.0).u64(..) ^ second.unsigned_abs(),
+        )
+        .f64();
+        let work =
+            34.0 + 9.0 * (f64::from(i32::try_from(second).unwrap()) / 19.0).sin() + 8.0 * noise;
         let gauges = vec![
             (Gauge::Memory, 41.0),
             (Gauge::Inbound, work / 30.0),
@@ -48,7 +50,8 @@ impl Story {
             is_read_only: false,
             silence: None,
         };
-        for (name, cpu_percent) in [("puma", work), ("nginx", 4.0), ("sidekiq", 2.0), ("sshd", 0.0)] {
+        for (name, cpu_percent) in [("puma", work), ("nginx", 4.0), ("sidekiq", 2.0), ("sshd", 0.0)]
+        {
             story.run(name, cpu_percent, -80_000);
         }
         story
@@ -87,14 +90,25 @@ impl Story {
         let uptime_s = f64::from(self.uptime_s) + f64::from(i32::try_from(self.second).unwrap());
         let sample = LiveSample::new(second, uptime_s, Some(Arc::new(scan)), Arc::new(vec![disk]))
             .with(Gauge::Cpu, cpu.min(100.0));
-        let sample = self.gauges.into_iter().fold(sample, |sample, (gauge, value)| sample.with(gauge, value));
+        let sample = self
+            .gauges
+            .into_iter()
+            .fold(sample, |sample, (gauge, value)| sample.with(gauge, value));
         let samples = if self.silence.is_some() { Vec::new() } else { vec![sample] };
-        LiveUpdate { member: Arc::new(member.clone()), samples, error: self.silence.and_then(Result::err) }
+        LiveUpdate {
+            member: Arc::new(member.clone()),
+            samples,
+            error: self.silence.and_then(Result::err),
+        }
     }
 }
 
 /// Returns the samples of these seconds.
-pub fn batches(state: &AppState, seconds: Range<i64>, change: impl Fn(&mut Story)) -> Vec<LiveBatch> {
+pub fn batches(
+    state: &AppState,
+    seconds: Range<i64>,
+    change: impl Fn(&mut Story),
+) -> Vec<LiveBatch> {
     let members = &state.clusters[0].observation.as_ref().unwrap().members;
     let batch = |second| {
         let update = |member| {
@@ -178,8 +192,14 @@ fn each_kind_of_trouble_has_its_sentence() {
             |it| it.gauges.push((Gauge::OomKills, f64::from(it.second == -30))),
             "✗ web001  out of memory: a process was killed 30s ago",
         ),
-        (|it| it.gauges.push((Gauge::Steal, 25.0)), "! web001  25% of its CPU is stolen by the host"),
-        (|it| it.gauges.push((Gauge::Memory, 95.0)), "! web001  memory is 95% full: sidekiq has 205 MB"),
+        (
+            |it| it.gauges.push((Gauge::Steal, 25.0)),
+            "! web001  25% of its CPU is stolen by the host",
+        ),
+        (
+            |it| it.gauges.push((Gauge::Memory, 95.0)),
+            "! web001  memory is 95% full: sidekiq has 205 MB",
+        ),
     ];
     for (trouble, sentence) in troubles {
         let screen = page(4, |story| {
@@ -222,8 +242,9 @@ fn a_healthy_cluster_has_nothing_odd_in_any_second() {
 
 #[test]
 fn a_stuck_worker_of_the_application_stands_out_at_the_usual_load() {
-    let stuck =
-        |story: &mut Story| story.programs[0].cpu_percent = if story.is("web001", -9..100) { 94.0 } else { 55.0 };
+    let stuck = |story: &mut Story| {
+        story.programs[0].cpu_percent = if story.is("web001", -9..100) { 94.0 } else { 55.0 }
+    };
     let mut screen = page(3, stuck);
     screen.expect_absent("on the others");
     play(&mut screen, 1..11, stuck);
@@ -322,16 +343,25 @@ fn a_silent_droplet_keeps_the_values_of_the_api_with_their_age_and_the_reason() 
 fn nothing_is_read_unasked() {
     let reads = |tasks: &[Task]| tasks.iter().any(|task| matches!(task, Task::ReadLive(Some(_))));
     let mut screen = Screen::with(two_clusters(), fixtures::options(), (200, 60));
-    assert!(!reads(&screen.app.drain_tasks()) && !reads(&screen.press(KeyCode::Enter)) && !reads(&screen.keys("h")));
+    assert!(
+        !reads(&screen.app.drain_tasks())
+            && !reads(&screen.press(KeyCode::Enter))
+            && !reads(&screen.keys("h"))
+    );
     assert!(reads(&screen.keys("p")));
     assert!(screen.keys("2").contains(&Task::ReadLive(None)));
     screen.keys("p:stop_live");
     assert_eq!(screen.press(KeyCode::Enter), [Task::ReadLive(None)]);
     screen.expect("Events");
 
-    let mut screen = Screen::with(two_clusters(), Options { is_live: true, ..fixtures::options() }, (120, 36));
+    let mut screen =
+        Screen::with(two_clusters(), Options { is_live: true, ..fixtures::options() }, (120, 36));
     assert!(reads(&screen.app.drain_tasks()));
-    assert!(screen.keys("2").contains(&Task::ReadLive(Some(LiveRequest { cluster: 1, urgent: Vec::new() }))));
+    assert!(
+        screen
+            .keys("2")
+            .contains(&Task::ReadLive(Some(LiveRequest { cluster: 1, urgent: Vec::new() })))
+    );
 }
 
 #[test]
@@ -361,7 +391,9 @@ fn the_usual_keys_work_on_the_selected_droplet() {
 fn in_a_large_cluster_the_selected_the_odd_and_the_visible_droplets_are_read() {
     let mut screen = page(300, incident);
     screen.keys("G");
-    let [Task::ReadLive(Some(request))] = &play(&mut screen, 1..2, incident)[..] else { panic!("no request") };
+    let [Task::ReadLive(Some(request))] = &play(&mut screen, 1..2, incident)[..] else {
+        panic!("no request")
+    };
     assert_eq!(request.urgent[..2], [clone(299), clone(3)]);
     assert!(request.urgent.contains(&clone(290)) && !request.urgent.contains(&clone(100)));
     screen.expect("live: 50 of 300");
@@ -370,7 +402,8 @@ fn in_a_large_cluster_the_selected_the_odd_and_the_visible_droplets_are_read() {
 
 #[test]
 fn every_size_and_every_kind_of_character_can_be_drawn() {
-    let has_braille = |screen: &Screen| screen.text().chars().any(|c| ('\u{2800}'..='\u{28ff}').contains(&c));
+    let has_braille =
+        |screen: &Screen| screen.text().chars().any(|c| ('\u{2800}'..='\u{28ff}').contains(&c));
     for (droplets, ascii, braille) in
         sample(4, [(6, true, true), (1, false, true), (6, false, false), (50, false, true)])
     {
@@ -379,7 +412,11 @@ fn every_size_and_every_kind_of_character_can_be_drawn() {
         screen.keys("p");
         play(&mut screen, -60..1, incident);
         assert_eq!((has_braille(&screen), screen.text().is_ascii()), (braille && !ascii, ascii));
-        assert!(!screen.text().trim_end_matches("? help  q quit").contains('?'), "{}", screen.text());
+        assert!(
+            !screen.text().trim_end_matches("? help  q quit").contains('?'),
+            "{}",
+            screen.text()
+        );
         for key in [KeyCode::Char(']'), KeyCode::Left, KeyCode::Enter, KeyCode::Esc, KeyCode::Esc] {
             screen.resize(120, 36);
             screen.press(key);

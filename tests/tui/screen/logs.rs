@@ -44,9 +44,18 @@ fn request(tasks: &[Task]) -> LogRequest {
 fn the_page_says_what_is_missing_at_every_size() {
     let mut screen = page();
     let off = LogNotice::Unreachable(SshError::Off);
-    let notices = [(1, off.clone()), (1, LogNotice::Connected), (2, LogNotice::Skipped(5)), (2, LogNotice::Skipped(7))];
-    let notices =
-        notices.into_iter().chain([(6, LogNotice::Skipped(8)), (3, LogNotice::Removed), (4, off.clone()), (5, off)]);
+    let notices = [
+        (1, off.clone()),
+        (1, LogNotice::Connected),
+        (2, LogNotice::Skipped(5)),
+        (2, LogNotice::Skipped(7)),
+    ];
+    let notices = notices.into_iter().chain([
+        (6, LogNotice::Skipped(8)),
+        (3, LogNotice::Removed),
+        (4, off.clone()),
+        (5, off),
+    ]);
     let notices = notices.map(|(number, notice)| (origin(number), notice)).collect();
     screen.app.add_logs(LogBatch { notices, left_out: 10, ..LogBatch::default() });
     screen.draw();
@@ -66,7 +75,9 @@ fn a_paused_page_stands_still_and_only_the_newest_lines_are_kept() {
     screen.keys(" k");
     add_lines(&mut screen, 100..30_000);
     screen.expect("paused, ≥20000 new lines");
-    assert!(matches!(&screen.keys("y")[..], [Task::Copy(text)] if text.ends_with("web002 Order 98.")));
+    assert!(
+        matches!(&screen.keys("y")[..], [Task::Copy(text)] if text.ends_with("web002 Order 98."))
+    );
     screen.keys(" ");
     screen.expect("Order 29999.");
     screen.keys("g");
@@ -92,8 +103,12 @@ fn an_event_leads_to_the_logs_of_its_droplet_and_moment() {
     let mut screen = Screen::new(Fixture::new(4).findings());
     let at = fixtures::now() - Duration::from_secs(3600);
     screen.update(|state| {
-        let kind = EventKind::FindingResolved { droplet: Some(clone(2)), text: "fails its health check".to_owned() };
-        state.clusters[0].events = Arc::new(vec![dropscale::worker::Event { id: 1, at, kind, count: 1 }]);
+        let kind = EventKind::FindingResolved {
+            droplet: Some(clone(2)),
+            text: "fails its health check".to_owned(),
+        };
+        state.clusters[0].events =
+            Arc::new(vec![dropscale::worker::Event { id: 1, at, kind, count: 1 }]);
     });
     screen.keys("e/health check");
     screen.press(KeyCode::Enter);
@@ -101,7 +116,9 @@ fn an_event_leads_to_the_logs_of_its_droplet_and_moment() {
     assert_eq!((droplet, query.end), (Some(clone(2)), LogEnd::At(at + Duration::from_secs(5))));
     assert_eq!(request(&screen.keys("l")).query.since, query.since + Duration::from_secs(60));
     assert_eq!(request(&screen.keys("G")).query.end, LogEnd::Never);
-    screen.update_observation(|observation| observation.members.retain(|member| member.droplet.id != clone(2)));
+    screen.update_observation(|observation| {
+        observation.members.retain(|member| member.droplet.id != clone(2))
+    });
     screen.expect("The droplet was removed, so its logs are gone");
 }
 

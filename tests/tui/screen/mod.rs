@@ -1,8 +1,11 @@
-//! The interface without a terminal: what keys do, what the screen shows, and what must never happen.
+//! The interface without a terminal: what keys do, what the screen shows, and what must never
+//! happen.
 
 use std::sync::Arc;
 
-use crossterm::event::{Event, KeyCode, KeyEvent, KeyModifiers, MouseButton, MouseEvent, MouseEventKind};
+use crossterm::event::{
+    Event, KeyCode, KeyEvent, KeyModifiers, MouseButton, MouseEvent, MouseEventKind,
+};
 use dropscale::cluster::{DropletId, Observation};
 use dropscale::control::scaling::{Change, Operation, Selection};
 use dropscale::control::worker::{AppState, Command, EventKind};
@@ -92,9 +95,13 @@ impl Screen {
 
     pub fn click(&mut self, text: &str) -> Vec<Task> {
         let lines = self.text();
-        let find = |(row, line): (usize, &str)| Some((line[..line.find(text)?].chars().count(), row));
-        let (column, row) =
-            lines.lines().enumerate().find_map(find).unwrap_or_else(|| panic!("no {text:?} in\n{lines}"));
+        let find =
+            |(row, line): (usize, &str)| Some((line[..line.find(text)?].chars().count(), row));
+        let (column, row) = lines
+            .lines()
+            .enumerate()
+            .find_map(find)
+            .unwrap_or_else(|| panic!("no {text:?} in\n{lines}"));
         let event = |kind| {
             let (column, row) = (u16::try_from(column).unwrap(), u16::try_from(row).unwrap());
             Event::Mouse(MouseEvent { kind, column, row, modifiers: KeyModifiers::NONE })
@@ -113,7 +120,12 @@ impl Screen {
         let buffer = self.buffer();
         let width = usize::from(buffer.area.width);
         let row = |cells: &[ratatui::buffer::Cell]| {
-            cells.iter().map(ratatui::buffer::Cell::symbol).collect::<String>().trim_end().to_owned()
+            cells
+                .iter()
+                .map(ratatui::buffer::Cell::symbol)
+                .collect::<String>()
+                .trim_end()
+                .to_owned()
         };
         buffer.content.chunks(width).map(row).collect::<Vec<_>>().join("\n")
     }
@@ -150,10 +162,12 @@ pub fn two_clusters() -> AppState {
     state
 }
 
-const SIZES: [(u16, u16); 8] = [(1, 1), (49, 12), (50, 12), (60, 16), (80, 24), (120, 36), (200, 60), (300, 100)];
+const SIZES: [(u16, u16); 8] =
+    [(1, 1), (49, 12), (50, 12), (60, 16), (80, 24), (120, 36), (200, 60), (300, 100)];
 
 /// The keys that open every page and every overlay.
-const VIEWS: [&str; 16] = ["", "p", "T", "O", "c", "e", "w", "o", "?", ":", "s", "x", "u", "d", "/we", "Kq"];
+const VIEWS: [&str; 16] =
+    ["", "p", "T", "O", "c", "e", "w", "o", "?", ":", "s", "x", "u", "d", "/we", "Kq"];
 
 fn fixtures() -> Vec<AppState> {
     vec![
@@ -189,7 +203,9 @@ fn names_from_the_api_cannot_control_the_terminal() {
     screen.expect("evil[31mtxt");
     screen.keys("GS");
     screen.press(KeyCode::Enter);
-    let is_safe = |c: char| !c.is_control() && !matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    let is_safe = |c: char| {
+        !c.is_control() && !matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+    };
     assert!(screen.text().chars().all(|c| c == '\n' || is_safe(c)));
 }
 
@@ -205,10 +221,17 @@ fn ascii_mode_uses_only_ascii() {
 
 #[test]
 fn without_colours_there_are_none() {
-    let options = Options { theme: Theme::default().with_colors(Colors::None), ..fixtures::options() };
+    let options =
+        Options { theme: Theme::default().with_colors(Colors::None), ..fixtures::options() };
     let mut screen = Screen::with(Fixture::new(4).findings().build(), options, (120, 36));
     screen.keys("u");
-    assert!(screen.buffer().content.iter().all(|cell| cell.fg == Color::Reset && cell.bg == Color::Reset));
+    assert!(
+        screen
+            .buffer()
+            .content
+            .iter()
+            .all(|cell| cell.fg == Color::Reset && cell.bg == Color::Reset)
+    );
     screen.expect("[ Cancel ]");
 }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use crossterm::event::KeyCode;
 use dropscale::cluster::{
-    DropletStatus, Health, Image, Lock, Metric, Nonce, OperationTag, Presence, Release, ReleaseState, Sample, Series,
-    Version,
+    DropletStatus, Health, Image, Lock, Metric, Nonce, OperationTag, Presence, Release,
+    ReleaseState, Sample, Series, Version,
 };
 use dropscale::control::scaling::{Change, Deployment};
 use dropscale::control::worker::{Command, Event, EventKind};
@@ -18,12 +18,15 @@ use super::{Screen, clone, run};
 
 #[test]
 fn droplets_are_only_called_missing_while_they_are() {
-    for (cpu, note) in [([90.0, 90.0], "▄ missing"), ([90.0, 20.0], "too few at "), ([20.0, 20.0], " allowed")] {
+    for (cpu, note) in
+        [([90.0, 90.0], "▄ missing"), ([90.0, 20.0], "too few at "), ([20.0, 20.0], " allowed")]
+    {
         let mut screen = Screen::new(Fixture::new(3));
         screen.update(|state| {
             let cluster = &mut state.clusters[0];
             Arc::make_mut(&mut cluster.policy).targets.insert(Metric::Cpu, 50.0);
-            let times = [1200, 30].map(|ago| fixtures::now() - jiff::SignedDuration::from_secs(ago));
+            let times =
+                [1200, 30].map(|ago| fixtures::now() - jiff::SignedDuration::from_secs(ago));
             let samples = times.into_iter().zip(cpu).map(|(at, value)| Sample { at, value });
             Arc::make_mut(&mut cluster.history).cluster.insert(Metric::Cpu, Series::new(samples));
         });
@@ -35,7 +38,9 @@ fn droplets_are_only_called_missing_while_they_are() {
 fn a_selection_stays_on_its_droplet() {
     let mut screen = Screen::new(Fixture::new(5));
     screen.keys("jj");
-    screen.update_observation(|observation| observation.members.retain(|member| member.droplet.id != clone(1)));
+    screen.update_observation(|observation| {
+        observation.members.retain(|member| member.droplet.id != clone(1))
+    });
     let tasks = screen.press(KeyCode::Enter);
     assert_eq!(tasks, [Task::Send(Command::Inspect { cluster: 0, droplet: Some(clone(2)) })]);
 }
@@ -47,7 +52,12 @@ fn a_selection_stays_on_its_event() {
     screen.update(|state| {
         let events = Arc::make_mut(&mut state.clusters[0].events);
         let id = events.last().unwrap().id + 1;
-        events.push(Event { id, at: fixtures::now(), kind: EventKind::Autoscaling { on: true }, count: 1 });
+        events.push(Event {
+            id,
+            at: fixtures::now(),
+            kind: EventKind::Autoscaling { on: true },
+            count: 1,
+        });
     });
     screen.press(KeyCode::Enter);
     screen.expect("Repeated");
@@ -58,9 +68,13 @@ fn a_selection_stays_on_its_event() {
 fn scaling_before_the_start_is_listed_with_the_events() {
     let mut screen = Screen::new(Fixture::new(3));
     screen.update(|state| {
-        let sample = |minute, value| Sample { at: fixtures::now() - SignedDuration::from_mins(minute), value };
+        let sample = |minute, value| Sample {
+            at: fixtures::now() - SignedDuration::from_mins(minute),
+            value,
+        };
         let history = Arc::make_mut(&mut state.clusters[0].history);
-        history.serving = Series::new([sample(90, 2.0), sample(80, 4.0), sample(70, 4.0), sample(1, 3.0)]);
+        history.serving =
+            Series::new([sample(90, 2.0), sample(80, 4.0), sample(70, 4.0), sample(1, 3.0)]);
     });
     screen.keys("e");
     screen.expect("10:40:00 ▲ 2 → 4 droplets serving");
@@ -75,12 +89,14 @@ fn the_release_page_compares_both_versions() {
     let new = Version { image: 2, size: "s-1vcpu-1gb".to_owned() };
     screen.update_observation(|observation| {
         let in_use = Version { image: observation.snapshot.as_ref().unwrap().id, ..new.clone() };
-        let image = Image { id: 2, name: "web-v2".to_owned(), ..observation.snapshot.clone().unwrap() };
+        let image =
+            Image { id: 2, name: "web-v2".to_owned(), ..observation.snapshot.clone().unwrap() };
         observation.members[4].droplet.image = Some(image);
         observation.members[4].replaces = Some(clone(1));
         observation.releasing = Some(1);
         let state = ReleaseState::Trial;
-        observation.release = Some(Release { number: 1, state, in_use, other: new.clone(), has_extra: false });
+        observation.release =
+            Some(Release { number: 1, state, in_use, other: new.clone(), has_extra: false });
     });
     for text in [
         "Trying web-v2",
@@ -129,8 +145,14 @@ fn late_data_says_how_old_it_is() {
 #[test]
 fn an_outage_of_the_api_keeps_the_last_data_and_says_so() {
     let screen = Screen::new(Fixture::new(3).api_down());
-    for text in ["✗ API failing", "data from 2m ago", "No connection", "HTTP 503", "Next attempt at 12:00:25", "web001"]
-    {
+    for text in [
+        "✗ API failing",
+        "data from 2m ago",
+        "No connection",
+        "HTTP 503",
+        "Next attempt at 12:00:25",
+        "web001",
+    ] {
         screen.expect(text);
     }
 }
@@ -138,13 +160,17 @@ fn an_outage_of_the_api_keeps_the_last_data_and_says_so() {
 #[test]
 fn the_status_of_a_droplet_names_its_stage() {
     let mut screen = Screen::new(Fixture::new(4).manual());
-    for (kind, word) in [("pending", "○ joining"), ("finishing", "○ finishing"), ("draining", "○ draining")] {
+    for (kind, word) in
+        [("pending", "○ joining"), ("finishing", "○ finishing"), ("draining", "○ draining")]
+    {
         screen.update_observation(|observation| {
             observation.members[3].droplet.tags = vec![format!("dropscale:{kind}:5:0a")];
         });
         screen.expect(word);
     }
-    screen.update_observation(|observation| observation.members[2].droplet.status = DropletStatus::Unknown);
+    screen.update_observation(|observation| {
+        observation.members[2].droplet.status = DropletStatus::Unknown
+    });
     screen.expect("! unknown");
 }
 
@@ -153,7 +179,8 @@ fn an_operation_of_another_machine_appears_with_its_name_and_steps() {
     let mut screen = Screen::new(Fixture::new(4).manual());
     screen.expect("auto off here");
     screen.update_observation(|observation| {
-        observation.presences = vec![Presence::new(observation.at, true, (1, 5), "bastion-2.example.com")];
+        observation.presences =
+            vec![Presence::new(observation.at, true, (1, 5), "bastion-2.example.com")];
     });
     screen.expect("auto on (bastion-2)");
     screen.expect("bastion-2 scales this cluster");
@@ -166,7 +193,9 @@ fn an_operation_of_another_machine_appears_with_its_name_and_steps() {
         clone.droplet.tags.push(OperationTag { at, nonce: lock.nonce.for_clone(0) }.pending());
         (clone.droplet.status, clone.attached) = (DropletStatus::New, false);
     });
-    for text in ["bastion is scaling up", "web003  ✓ created  ● booting  ○ joined", "50s of about", "3 → 4"] {
+    for text in
+        ["bastion is scaling up", "web003  ✓ created  ● booting  ○ joined", "50s of about", "3 → 4"]
+    {
         screen.expect(text);
     }
     screen.update_observation(|observation| {
@@ -231,14 +260,24 @@ fn the_odd_droplets_are_at_the_top_of_the_list() {
     });
     screen.keys("f");
     let names = |screen: &Screen| -> Vec<String> {
-        screen.text().lines().skip(3).take(3).map(|line| line.split_whitespace().nth(1).unwrap().to_owned()).collect()
+        screen
+            .text()
+            .lines()
+            .skip(3)
+            .take(3)
+            .map(|line| line.split_whitespace().nth(1).unwrap().to_owned())
+            .collect()
     };
     assert_eq!(names(&screen), ["web090", "web070", "web-base"]);
     screen.expect("CPU 97%, others 44%");
     screen.keys(":sort address");
     screen.press(KeyCode::Enter);
     screen.keys("g");
-    assert_eq!(names(&screen), ["web-base", "web001", "web002"], "203.0.113.100 comes after 203.0.113.11");
+    assert_eq!(
+        names(&screen),
+        ["web-base", "web001", "web002"],
+        "203.0.113.100 comes after 203.0.113.11"
+    );
 }
 
 #[test]
@@ -269,7 +308,8 @@ fn the_overview_tells_the_story_and_keeps_the_charts_that_decide() {
     for size in [(80, 24), (120, 36), (200, 60)] {
         let screen = Screen::with(Fixture::new(4).build(), fixtures::options(), size);
         let text = screen.text();
-        let places = ["╭ Requests ", "╭ Droplets 4", "╭ CPU ", "╭ Load per vCPU"].map(|title| text.find(title));
+        let places = ["╭ Requests ", "╭ Droplets 4", "╭ CPU ", "╭ Load per vCPU"]
+            .map(|title| text.find(title));
         assert!(places[0].is_some() && places.is_sorted(), "{text}");
     }
 }
@@ -292,7 +332,8 @@ fn a_failed_droplet_is_named_as_the_cause() {
         let seen = Arc::make_mut(cluster.observation.as_mut().unwrap());
         seen.members[2].health = Health::Unhealthy;
         Arc::make_mut(&mut cluster.policy).min = 3;
-        cluster.decision = Some(Arc::new(dropscale::policy::decide(seen, &cluster.spec, &cluster.policy)));
+        cluster.decision =
+            Some(Arc::new(dropscale::policy::decide(seen, &cluster.spec, &cluster.policy)));
     });
     screen.expect("3 → 4: web002 failed, and the minimum is 3");
 }

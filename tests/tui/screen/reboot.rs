@@ -74,7 +74,9 @@ fn the_released_app_reports_a_reboot_instead_of_losing_it() {
         screen.keys(key);
         screen.app.handle_event(&Event::Key(KeyCode::Char('y').into()))
     };
-    assert!(matches!(&confirm("u")[..], [Send(Run { operation, .. })] if operation.kind().key == "up"));
+    assert!(
+        matches!(&confirm("u")[..], [Send(Run { operation, .. })] if operation.kind().key == "up")
+    );
     assert!(
         matches!(&confirm("b")[..], [Send(ReportConfiguration { problem, .. })] if problem.starts_with("Reboot is not"))
     );

@@ -16,7 +16,8 @@ use crate::sample::sample;
 /// The recording has started 40 minutes ago. The last clone was lost 20 minutes ago.
 fn night(droplets: usize, size: (u16, u16)) -> Screen {
     let (folder, now) = (tempfile::tempdir().unwrap(), fixtures::now().as_second());
-    let mut cluster = RecordedCluster::new(droplets, now - 2400, folder.path(), "service", RETENTION);
+    let mut cluster =
+        RecordedCluster::new(droplets, now - 2400, folder.path(), "service", RETENTION);
     cluster.pass(600);
     cluster.live = (droplets < 50).then(LiveRecorder::default);
     let name = cluster.members.last().unwrap().droplet.name.clone();
@@ -24,9 +25,14 @@ fn night(droplets: usize, size: (u16, u16)) -> Screen {
     cluster.live = None;
     cluster.pass(1200);
     let mut recording = read(folder.path());
-    let log = ["resizing upload 8841 (212 MB)", "Out of memory: Killed process 811", "error: <b>connect() failed</b>"];
+    let log = [
+        "resizing upload 8841 (212 MB)",
+        "Out of memory: Killed process 811",
+        "error: <b>connect() failed</b>",
+    ];
     let log = (1..=12).map(|page| format!("GET /page/{page} 200")).chain(log.map(str::to_owned));
-    let log = log.map(|text| format!("2025-11-24T11:37:55+0000 {name} shop[811]: {text}")).collect();
+    let log =
+        log.map(|text| format!("2025-11-24T11:37:55+0000 {name} shop[811]: {text}")).collect();
     recording.last_words.push(LastWords {
         base: None,
         at: now - 1325,
@@ -39,7 +45,8 @@ fn night(droplets: usize, size: (u16, u16)) -> Screen {
     let state = Fixture::new(droplets - 1).build();
     let replay = Arc::new(Playback::new(&recording, &state.clusters[0].history, ""));
     let live = Arc::new(read_live(&[folder.path().to_owned()], key(), [now - 2000, now - 1200]));
-    let incidents = Arc::new(find_incidents(&recording, &replay, &state.clusters[0].policy, fixtures::now()));
+    let incidents =
+        Arc::new(find_incidents(&recording, &replay, &state.clusters[0].policy, fixtures::now()));
     let mut screen = Screen::with(state, fixtures::options(), size);
     screen.app.set_past(RecordedPast { cluster: 0, replay, incidents, live, problem: None });
     screen.keys("e");
@@ -63,8 +70,9 @@ fn a_lost_clone_has_a_lane_its_programs_and_its_last_lines_at_every_size() {
             screen.expect(if width > 80 { "connect() failed" } else { "T final logs" });
             snapshot(&format!("recording_{droplets}_{width}x{height}"), &screen);
         }
-        for (width, height) in
-            (1..130).step_by(9).flat_map(|width| (1..40).step_by(3).map(move |height| (width, height)))
+        for (width, height) in (1..130)
+            .step_by(9)
+            .flat_map(|width| (1..40).step_by(3).map(move |height| (width, height)))
         {
             screen.resize(width, height);
         }
@@ -90,10 +98,19 @@ fn the_live_page_plays_a_recorded_moment_without_a_login_and_returns() {
 #[test]
 fn a_played_moment_selects_its_droplet_and_leads_back_to_its_event() {
     let mut screen = night_at_the_runaway();
-    let title = screen.text().split("web002 at ").nth(1).map(|rest| format!("web002 at {}", &rest[..8])).unwrap();
+    let title = screen
+        .text()
+        .split("web002 at ")
+        .nth(1)
+        .map(|rest| format!("web002 at {}", &rest[..8]))
+        .unwrap();
     screen.keys("p");
     screen.press(KeyCode::Enter);
-    assert!(screen.text().lines().take(3).any(|line| line.contains("› web002")), "{}", screen.text());
+    assert!(
+        screen.text().lines().take(3).any(|line| line.contains("› web002")),
+        "{}",
+        screen.text()
+    );
     screen.press(KeyCode::Esc);
     screen.press(KeyCode::Right);
     screen.press(KeyCode::Esc);
@@ -106,7 +123,9 @@ fn the_report_has_the_events_the_droplets_the_gap_and_the_last_lines() {
     screen.keys("x");
     screen.press(KeyCode::Down);
     screen.press(KeyCode::Down);
-    let [Task::Save { name, text }] = &screen.press(KeyCode::Enter)[..] else { panic!("{}", screen.text()) };
+    let [Task::Save { name, text }] = &screen.press(KeyCode::Enter)[..] else {
+        panic!("{}", screen.text())
+    };
     assert_eq!(name.rsplit('.').next(), Some("md"));
     for part in [
         "| web002: convert 71% CPU",

@@ -38,7 +38,12 @@ fn a_snapshot_is_chosen_from_a_list_and_confirmed() {
     assert!(screen.press(KeyCode::Enter).is_empty());
     screen.expect("web-next");
     let tasks = screen.keys("y");
-    let [Task::Send(Command::Run { operation: Operation { change: Change::Deploy(deployment), .. }, .. })] = &tasks[..]
+    let [
+        Task::Send(Command::Run {
+            operation: Operation { change: Change::Deploy(deployment), .. },
+            ..
+        }),
+    ] = &tasks[..]
     else {
         panic!("{tasks:?}\n{}", screen.text());
     };
@@ -50,9 +55,17 @@ fn versions_are_shown_while_they_differ() {
     let mut screen = with_new_snapshot();
     screen.expect_absent("VERSION");
     screen.update_observation(|seen| {
-        let [in_use, other] =
-            [0, 1].map(|i| Version { image: seen.snapshots[i].id, size: seen.members[0].droplet.size.slug.clone() });
-        seen.release = Some(Release { number: 1, state: ReleaseState::Trial, in_use, other, has_extra: false });
+        let [in_use, other] = [0, 1].map(|i| Version {
+            image: seen.snapshots[i].id,
+            size: seen.members[0].droplet.size.slug.clone(),
+        });
+        seen.release = Some(Release {
+            number: 1,
+            state: ReleaseState::Trial,
+            in_use,
+            other,
+            has_extra: false,
+        });
         seen.releasing = Some(1);
         seen.members[2].droplet.image = Some(seen.snapshots[1].clone());
     });
@@ -79,10 +92,13 @@ fn after_release(state: ReleaseState, verdict: &str) -> Screen {
     let mut screen = with_new_snapshot();
     screen.update_observation(|seen| {
         let (size, at) = (seen.members[0].droplet.size.slug.clone(), seen.at.as_second() - 120);
-        let [old, new] = [0, 1].map(|i| Version { image: seen.snapshots[i].id, size: size.clone() });
+        let [old, new] =
+            [0, 1].map(|i| Version { image: seen.snapshots[i].id, size: size.clone() });
         let (in_use, other) = if state == ReleaseState::Accepted { (new, old) } else { (old, new) };
         seen.release = Some(Release { number: 2, state, in_use, other, has_extra: false });
-        let tag = format!("dropscale-deploy:web:{at}:1:2:{at}:release:{NEW}:{size}:::{NEW}::0:{verdict}:bastion");
+        let tag = format!(
+            "dropscale-deploy:web:{at}:1:2:{at}:release:{NEW}:{size}:::{NEW}::0:{verdict}:bastion"
+        );
         seen.load_balancer.as_mut().unwrap().membership = Membership::ById;
         seen.release_records = vec![ReleaseRecord::parse("web", &tag).unwrap()];
     });
@@ -114,7 +130,8 @@ fn a_rejection_is_said_once_with_the_step_that_failed() {
     screen.keys("R");
     for (width, height) in [(80, 24), (200, 60), (120, 36)] {
         screen.resize(width, height);
-        screen.expect("web-next was rejected  6.7% of all responses are server errors, 0.1% before.");
+        screen
+            .expect("web-next was rejected  6.7% of all responses are server errors, 0.1% before.");
         screen.expect("✓ snapshot  ✓ booted  ✓ healthy  ✗ canary  ○ all  ✓ rolled back");
         assert_eq!(screen.text().matches("6.7%").count(), 1);
         screen.expect("--retire-base");
@@ -127,7 +144,9 @@ fn a_rejection_is_said_once_with_the_step_that_failed() {
 
 #[test]
 fn a_release_and_its_reasons_are_drawn_at_any_size() {
-    for (state, verdict) in [(ReleaseState::Rejected, "start"), (ReleaseState::Accepted, "works-1800-10-10")] {
+    for (state, verdict) in
+        [(ReleaseState::Rejected, "start"), (ReleaseState::Accepted, "works-1800-10-10")]
+    {
         let mut screen = after_release(state, verdict);
         for keys in ["R", "w"] {
             screen.keys(keys);

@@ -3,8 +3,14 @@
 use super::*;
 use crate::sample::sample;
 
-const TABS: [(&str, &str); 6] =
-    [("i", "Overview"), ("p", "Live"), ("T", "Logs"), ("e", "Events"), ("R", "Release"), ("w", "Why")];
+const TABS: [(&str, &str); 6] = [
+    ("i", "Overview"),
+    ("p", "Live"),
+    ("T", "Logs"),
+    ("e", "Events"),
+    ("R", "Release"),
+    ("w", "Why"),
+];
 
 /// Returns the highlighted part of the header.
 fn place(screen: &Screen) -> String {
@@ -19,7 +25,9 @@ fn place(screen: &Screen) -> String {
 }
 
 fn logs_in(tasks: &[Task]) -> bool {
-    tasks.iter().any(|task| matches!(task, Task::ReadLive(Some(_)) | Task::ReadLogs(Some(_)) | Task::Ssh(_)))
+    tasks.iter().any(|task| {
+        matches!(task, Task::ReadLive(Some(_)) | Task::ReadLogs(Some(_)) | Task::Ssh(_))
+    })
 }
 
 fn press(screen: &mut Screen, key: char) -> Vec<Task> {
@@ -51,7 +59,11 @@ fn the_header_names_the_tab_and_the_keys_of_the_others() {
 
 #[test]
 fn moving_through_the_tabs_logs_in_nowhere() {
-    let mut screen = Screen::with(Fixture::new(3).build(), Options { mouse: true, ..fixtures::options() }, (120, 36));
+    let mut screen = Screen::with(
+        Fixture::new(3).build(),
+        Options { mouse: true, ..fixtures::options() },
+        (120, 36),
+    );
     for (_, name) in TABS.into_iter().cycle().skip(1).take(6) {
         assert!(!logs_in(&screen.keys(">")));
         assert_eq!(place(&screen), name);
@@ -74,8 +86,10 @@ fn moving_through_the_tabs_logs_in_nowhere() {
 fn two_presses_of_escape_reach_the_overview_after_any_keys() {
     let keys: Vec<char> = "ipTeRwcfo<>jh\r/\x1b".chars().collect();
     for seed in sample(5, 0..100) {
-        let (mut random, mut screen) =
-            (fastrand::Rng::with_seed(seed), Screen::with(two_clusters(), fixtures::options(), (80, 24)));
+        let (mut random, mut screen) = (
+            fastrand::Rng::with_seed(seed),
+            Screen::with(two_clusters(), fixtures::options(), (80, 24)),
+        );
         let mut typed = String::new();
         for _ in 0..8 {
             let key = random.choice(&keys).unwrap();
@@ -98,7 +112,9 @@ fn two_presses_of_escape_reach_the_overview_after_any_keys() {
 #[test]
 fn the_key_of_the_open_tab_returns_to_the_previous_one() {
     let mut screen = Screen::new(Fixture::new(3));
-    for (keys, expected) in [("ee", "Overview"), ("eTT", "Events"), ("c", "Overview › Chart"), ("ff", "Overview")] {
+    for (keys, expected) in
+        [("ee", "Overview"), ("eTT", "Events"), ("c", "Overview › Chart"), ("ff", "Overview")]
+    {
         screen.keys(keys);
         assert_eq!(place(&screen), expected, "after {keys}");
     }

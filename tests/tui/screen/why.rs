@@ -22,7 +22,8 @@ fn with_target(steps: &[(f64, f64)], change: fn(&mut Decision)) -> Screen {
         for (back, sample) in (0..).zip(seen.history.iter_mut().rev()) {
             sample.at = seen.at - SignedDuration::from_mins(1 + 2 * back);
         }
-        seen.requests = Arc::new(Series::new(seen.history.iter().map(|it| Sample { at: it.at, value: 200.0 })));
+        seen.requests =
+            Arc::new(Series::new(seen.history.iter().map(|it| Sample { at: it.at, value: 200.0 })));
         Arc::make_mut(&mut cluster.policy).targets = BTreeMap::from([(Metric::Cpu, 60.0)]);
         let mut decision = decide(seen, &cluster.spec, &cluster.policy);
         change(&mut decision);
@@ -35,7 +36,10 @@ fn with_target(steps: &[(f64, f64)], change: fn(&mut Decision)) -> Screen {
 /// Returns the length of the bar in a row, and the number after it.
 fn bar(screen: &Screen, label: &str) -> (usize, usize) {
     let text = screen.text();
-    let row = text.lines().find(|line| line.starts_with(&format!("│ {label} "))).unwrap_or_else(|| panic!("{text}"));
+    let row = text
+        .lines()
+        .find(|line| line.starts_with(&format!("│ {label} ")))
+        .unwrap_or_else(|| panic!("{text}"));
     let number = row.rsplit('━').next().unwrap().split_whitespace().next().unwrap();
     (row.matches('━').count(), number.parse().unwrap())
 }
@@ -43,9 +47,11 @@ fn bar(screen: &Screen, label: &str) -> (usize, usize) {
 #[test]
 fn one_number_leads_to_the_count_everywhere() {
     let mut screen = with_target(&[(4.0, 50.0); 10], |_| {});
-    for text in
-        ["4 droplets are right  CPU 50%, target 60%, needs 4 droplets", "▲ 5  CPU above 60%", "▼ 3  CPU below 45%"]
-    {
+    for text in [
+        "4 droplets are right  CPU 50%, target 60%, needs 4 droplets",
+        "▲ 5  CPU above 60%",
+        "▼ 3  CPU below 45%",
+    ] {
         screen.expect(text);
     }
     screen.expect("(about 180 req/s) for");
@@ -57,10 +63,13 @@ fn one_number_leads_to_the_count_everywhere() {
 #[test]
 fn each_bar_ends_at_its_number() {
     let screen = with_target(
-        &[[(4.0, 55.0); 5], [(4.0, 55.0), (4.0, 50.0), (4.0, 48.0), (4.0, 46.0), (4.0, 44.0)]].concat(),
+        &[[(4.0, 55.0); 5], [(4.0, 55.0), (4.0, 50.0), (4.0, 48.0), (4.0, 46.0), (4.0, 44.0)]]
+            .concat(),
         |_| {},
     );
-    let [(recent, 4), (cpu, 3), (minimum, 1)] = ["Recently", "CPU", "Minimum"].map(|label| bar(&screen, label)) else {
+    let [(recent, 4), (cpu, 3), (minimum, 1)] =
+        ["Recently", "CPU", "Minimum"].map(|label| bar(&screen, label))
+    else {
         panic!("{}", screen.text());
     };
     assert_eq!([cpu, minimum], [recent * 3 / 4, recent / 4]);
@@ -77,18 +86,37 @@ fn after_a_droplet_has_left_its_row_says_what_is_expected() {
 fn a_forecast_and_a_week_of_records_are_shown_if_they_are_known() {
     with_target(&[(4.0, 50.0); 10], |_| {}).expect_absent("forecast");
     let mut screen = with_target(&[(4.0, 50.0); 10], |decision| {
-        let (within, at) = (std::time::Duration::from_secs(360), decision.at + SignedDuration::from_mins(6));
-        decision.forecast =
-            Some(Forecast { at, within, droplets: 4, work: 2.5, growth: 0.22, is_usual: true, later: None });
+        let (within, at) =
+            (std::time::Duration::from_secs(360), decision.at + SignedDuration::from_mins(6));
+        decision.forecast = Some(Forecast {
+            at,
+            within,
+            droplets: 4,
+            work: 2.5,
+            growth: 0.22,
+            is_usual: true,
+            later: None,
+        });
     });
     screen.update(|state| {
         let record = |(days, counts): (i64, _)| {
             let reason = RecordedReason::Target(Metric::Cpu, 30.0, 60.0);
-            ScalingRecord::new(fixtures::now() - SignedDuration::from_hours(days * 24 + 1), counts, reason, "bastion")
+            ScalingRecord::new(
+                fixtures::now() - SignedDuration::from_hours(days * 24 + 1),
+                counts,
+                reason,
+                "bastion",
+            )
         };
         state.clusters[0].log = Arc::new([(6, (4, 8)), (5, (8, 4))].map(record).to_vec());
     });
-    for text in ["usually +22% by 12:05", "Last 6d", "4 to 8, 4.7 on average", "Always 8    $48/mo", "$20/mo, or 42%"] {
+    for text in [
+        "usually +22% by 12:05",
+        "Last 6d",
+        "4 to 8, 4.7 on average",
+        "Always 8    $48/mo",
+        "$20/mo, or 42%",
+    ] {
         screen.expect(text);
     }
     insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {

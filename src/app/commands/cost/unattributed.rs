@@ -7,12 +7,19 @@ use crate::io::cloud::DynCloud;
 use crate::model::cluster::{InvoiceItem, Observation, short_list};
 
 /// Returns their names. If the account cannot be listed, any droplet may be one.
-pub async fn find<'a>(invoice: &'a [InvoiceItem], observation: &Observation, subject: Subject<'_>) -> Vec<&'a str> {
+pub async fn find<'a>(
+    invoice: &'a [InvoiceItem],
+    observation: &Observation,
+    subject: Subject<'_>,
+) -> Vec<&'a str> {
     let Subject::Cluster(session) = subject else { return Vec::new() };
-    let is_of_a_cluster = |item: &InvoiceItem| session.config.clusters.iter().any(|it| item.was_member(&it.spec));
+    let is_of_a_cluster =
+        |item: &InvoiceItem| session.config.clusters.iter().any(|it| item.was_member(&it.spec));
 
     let mut items: Vec<&InvoiceItem> = invoice.iter().collect();
-    items.retain(|item| item.droplet.is_some_and(|id| observation.member(id).is_none()) && !is_of_a_cluster(item));
+    items.retain(|item| {
+        item.droplet.is_some_and(|id| observation.member(id).is_none()) && !is_of_a_cluster(item)
+    });
     if items.is_empty() {
         return Vec::new();
     }

@@ -1,4 +1,5 @@
-//! `demo`: the terminal interface on a simulated cloud, which this process serves over HTTP on a local port.
+//! `demo`: the terminal interface on a simulated cloud, which this process serves over HTTP on a
+//! local port.
 
 mod prologue;
 
@@ -46,7 +47,12 @@ const RANGE: Duration = Duration::from_secs(3600);
 
 const CONFIG: &str = include_str!("../../../../assets/demo.toml");
 
-pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console: Console) -> Result<Exit, Failure> {
+pub fn run(
+    args: &DemoArgs,
+    global: &Global,
+    environment: &Environment,
+    console: Console,
+) -> Result<Exit, Failure> {
     let scenario = Scenario::named_or_file(&args.scenario)?;
     let mut cluster = cluster(&scenario)?;
     let (recording, world) = prepare(args, &scenario, &mut cluster, console)?;
@@ -60,7 +66,8 @@ pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console:
     runtime.spawn(http::serve(world.clone(), listener, std::future::pending()));
     let demo_versions = world.with(|world| versions(world, &scenario));
     let mut options = ClientOptions::new(address(port)?, token(&scenario));
-    options.minute_limit = if scenario.limits.minute == 0 { u32::MAX } else { scenario.limits.minute };
+    options.minute_limit =
+        if scenario.limits.minute == 0 { u32::MAX } else { scenario.limits.minute };
     let client = Client::new(options)?;
     let range = if scenario.watched || is_slow(&scenario) { RANGE } else { FAST_RANGE };
     let (demo, commands) = mpsc::channel(16);
@@ -84,7 +91,10 @@ pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console:
     };
     // With `--config` the demo uses the keys, columns and mouse setting of that configuration.
     let options = match &global.flags.config {
-        Some(_) => interface::with_config(&config::load_ignoring_hooks(&global.flags, environment)?, options),
+        Some(_) => interface::with_config(
+            &config::load_ignoring_hooks(&global.flags, environment)?,
+            options,
+        ),
         None => options,
     };
     let sources = interface::start(&runtime, Arc::new(client), hooks, setup);
@@ -96,7 +106,8 @@ pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console:
 
 fn scenario_list() -> String {
     let (header, literal) = (STYLES.get_header(), STYLES.get_literal());
-    let lines = Scenario::descriptions().map(|(name, text)| format!("  {literal}{name:14}{literal:#}{text}"));
+    let lines = Scenario::descriptions()
+        .map(|(name, text)| format!("  {literal}{name:14}{literal:#}{text}"));
     format!("{header}Scenarios:{header:#}\n{}", lines.collect::<Vec<_>>().join("\n"))
 }
 
@@ -108,7 +119,8 @@ fn prepare(
     console: Console,
 ) -> Result<(Option<DemoRecording>, SharedWorld), Failure> {
     let failure = |error| Failure::new(Exit::Failed, format!("cannot simulate the past: {error}"));
-    let without_past = |recording| Ok((recording, SharedWorld::new(scenario, args.seed, Arc::new(SystemClock))?));
+    let without_past =
+        |recording| Ok((recording, SharedWorld::new(scenario, args.seed, Arc::new(SystemClock))?));
     let (prologue, is_night) = match &*args.scenario {
         NIGHT_SCENARIO => (NIGHT, true),
         DEFAULT_SCENARIO => (SHOP, false),
@@ -127,8 +139,12 @@ fn prepare(
             Err(error) if is_night => return Err(failure(error)),
             Err(_) => return without_past(None),
         };
-        let past =
-            prologue.simulate((scenario, args.seed), cluster.clone(), recording.recorder("service"), &mut signals);
+        let past = prologue.simulate(
+            (scenario, args.seed),
+            cluster.clone(),
+            recording.recorder("service"),
+            &mut signals,
+        );
         let world = Box::pin(past).await?;
         Ok((Some(recording), world))
     })
@@ -136,7 +152,8 @@ fn prepare(
 
 fn address(port: u16) -> Result<ApiUrl, Failure> {
     let url = format!("http://127.0.0.1:{port}");
-    url.parse().map_err(|error| Failure::new(Exit::Failed, format!("invalid address {url}: {error}")))
+    url.parse()
+        .map_err(|error| Failure::new(Exit::Failed, format!("invalid address {url}: {error}")))
 }
 
 fn token(scenario: &Scenario) -> SecretString {
@@ -166,11 +183,15 @@ fn cluster(scenario: &Scenario) -> Result<ClusterSetup, Failure> {
 
 /// The snapshots of the base droplet, as the client reads them.
 fn versions(world: &World, scenario: &Scenario) -> DemoVersions {
-    let is_of_cluster =
-        |name: &str| name == scenario.cluster.snapshot || scenario.versions.iter().any(|version| version.name == name);
+    let is_of_cluster = |name: &str| {
+        name == scenario.cluster.snapshot
+            || scenario.versions.iter().any(|version| version.name == name)
+    };
     let images = |works: bool| {
-        let found =
-            world.images().iter().filter(|image| is_of_cluster(&image.name) && (image.flaw == Flaw::None) == works);
+        let found = world
+            .images()
+            .iter()
+            .filter(|image| is_of_cluster(&image.name) && (image.flaw == Flaw::None) == works);
         let image = |image: &simulator::Image| Image {
             id: image.id,
             name: image.name.clone(),
@@ -209,7 +230,10 @@ mod tests {
         for name in Scenario::names() {
             let scenario = Scenario::named(name).unwrap();
             let cluster = cluster(&scenario).unwrap();
-            assert!(Scenario::descriptions().any(|listed| listed == (name, &scenario.description)), "{name}");
+            assert!(
+                Scenario::descriptions().any(|listed| listed == (name, &scenario.description)),
+                "{name}"
+            );
             assert_eq!(cluster.spec.tag, scenario.cluster.tag, "{name}");
             assert!(cluster.policy.max > scenario.cluster.clones as usize, "{name}");
         }

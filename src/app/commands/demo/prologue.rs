@@ -1,4 +1,5 @@
-//! What has happened before a demo opens. The service scales and records it in virtual time, while a clone fails.
+//! What has happened before a demo opens. The service scales and records it in virtual time, while
+//! a clone fails.
 
 use std::io;
 use std::sync::Arc;
@@ -82,14 +83,19 @@ impl Prologue {
         recorder: Arc<Recorder>,
         signals: &mut Signals,
     ) -> Result<SharedWorld, Failure> {
-        let (end, step_s) = (SystemClock.now(), scenario.metrics.step.as_secs().cast_signed().max(1));
+        let (end, step_s) =
+            (SystemClock.now(), scenario.metrics.step.as_secs().cast_signed().max(1));
         // It starts with a sample, so that it takes the same course at any time of day.
         let start =
-            Timestamp::from_second((end - self.tick * self.length).as_second() / step_s * step_s).unwrap_or(end);
-        let (clock, scenario_start) =
-            (Arc::new(TokioClock::starting_at(start)), if self.is_in_scenario { start } else { end });
+            Timestamp::from_second((end - self.tick * self.length).as_second() / step_s * step_s)
+                .unwrap_or(end);
+        let (clock, scenario_start) = (
+            Arc::new(TokioClock::starting_at(start)),
+            if self.is_in_scenario { start } else { end },
+        );
         let world = SharedWorld::before_start(scenario, seed, clock, scenario_start)?;
-        Arc::make_mut(&mut cluster.policy).replace_unhealthy_after = Some(self.tick * self.replaced_after);
+        Arc::make_mut(&mut cluster.policy).replace_unhealthy_after =
+            Some(self.tick * self.replaced_after);
         tokio::select! {
             () = self.serve(&world, cluster, Arc::clone(&recorder), end) => {}
             () = signals.receive() => {}
@@ -102,7 +108,13 @@ impl Prologue {
         Ok(world.with_clock(Arc::new(SystemClock)))
     }
 
-    async fn serve(&self, world: &SharedWorld, cluster: ClusterSetup, recorder: Arc<Recorder>, end: Timestamp) {
+    async fn serve(
+        &self,
+        world: &SharedWorld,
+        cluster: ClusterSetup,
+        recorder: Arc<Recorder>,
+        end: Timestamp,
+    ) {
         let hooks = Arc::new(DemoHooks { world: world.clone(), recorder: Arc::clone(&recorder) });
         let cloud = SimulatedCloud::new(world.clone(), Arc::clone(world.clock()));
         let setup = Setup { range: Duration::ZERO, ..Setup::new(vec![cluster], random_nonces()) };
@@ -142,7 +154,8 @@ pub fn adjust_to_night(policy: &mut Policy) {
 /// Scaling down removes the newest clone, which would end the failure before it starts.
 fn oldest_clone(world: &World) -> u64 {
     let clones = world.droplets().filter(|droplet| droplet.name != world.scenario().cluster.base);
-    let is_member = |id: &u64| world.balancers().iter().any(|balancer| balancer.members.contains_key(id));
+    let is_member =
+        |id: &u64| world.balancers().iter().any(|balancer| balancer.members.contains_key(id));
     clones.map(|clone| clone.id).filter(is_member).min().unwrap_or_default()
 }
 

@@ -1,5 +1,5 @@
-//! `deploy`: releases a new version to all clones, and waits until that has ended. Any machine that scales the cluster continues if this
-//! one stops.
+//! `deploy`: releases a new version to all clones, and waits until that has ended. Any machine that
+//! scales the cluster continues if this one stops.
 
 mod kept_logs;
 mod old_snapshots;
@@ -19,7 +19,9 @@ use crate::control::setup::{SetupError, SnapshotTaker};
 use crate::control::worker::{ClusterController, ReleaseEnd, ReleaseError, cancelled_by};
 use crate::model::cluster::{ClusterSpec, Droplet, Image, Observation};
 use crate::model::policy::{NotReleased, Refusal};
-use crate::model::release::{Deployment, ReleaseProgress, Rollout, UnneededSnapshot, describe_end, has_ended_well};
+use crate::model::release::{
+    Deployment, ReleaseProgress, Rollout, UnneededSnapshot, describe_end, has_ended_well,
+};
 use crate::util::text::capitalize;
 
 #[derive(Debug, Clone, Default, PartialEq, Args)]
@@ -45,10 +47,12 @@ pub struct DeployArgs {
     /// Do not ask for confirmation. Required without a terminal
     #[arg(short, long)]
     pub yes: bool,
-    /// Replace the clones although the snapshot is in use, for new SSH keys or user data. Takes no new snapshot
+    /// Replace the clones although the snapshot is in use, for new SSH keys or user data. Takes no
+    /// new snapshot
     #[arg(long, conflicts_with = "undo")]
     pub(super) renew: bool,
-    /// Keep the final logs of clones that fail, and print the errors among them. They may contain secrets
+    /// Keep the final logs of clones that fail, and print the errors among them. They may contain
+    /// secrets
     #[arg(long)]
     pub(super) keep_logs: bool,
 }
@@ -56,20 +60,23 @@ pub struct DeployArgs {
 impl DeployArgs {
     /// Hides what `rollback` has no use for.
     pub(super) fn hide_for_rollback(arg: clap::Arg) -> clap::Arg {
-        let is_hidden = ["snapshot", "size", "undo", "renew", "strict"].contains(&arg.get_id().as_str());
+        let is_hidden =
+            ["snapshot", "size", "undo", "renew", "strict"].contains(&arg.get_id().as_str());
         arg.hide(is_hidden)
     }
 
     /// Returns the arguments of `deploy --undo` for those of `rollback`.
     pub(super) fn of_rollback(&self) -> Result<Self, Failure> {
         if self.snapshot.is_some() || self.size.is_some() || self.renew {
-            let text = "rollback only returns to the previous version. For any other, run `dropscale deploy NAME`";
+            let text = "rollback only returns to the previous version. For any other, run \
+                        `dropscale deploy NAME`";
             return Err(Failure::new(Exit::Usage, text));
         }
         Ok(Self { undo: true, ..self.clone() })
     }
 
-    /// Returns what the arguments ask for, or `None` if there is nothing to undo. `image` is the snapshot that they name.
+    /// Returns what the arguments ask for, or `None` if there is nothing to undo. `image` is the
+    /// snapshot that they name.
     pub(super) fn deployment(
         &self,
         image: Option<&Image>,
@@ -77,8 +84,8 @@ impl DeployArgs {
         spec: &ClusterSpec,
     ) -> Result<Option<Deployment>, Refusal> {
         let size = self.size.as_deref();
-        let running =
-            Deployment::resume(observation).filter(|running| size.is_none_or(|size| size == running.version().size));
+        let running = Deployment::resume(observation)
+            .filter(|running| size.is_none_or(|size| size == running.version().size));
         let deployment = match (image, running) {
             _ if self.undo => Deployment::undo(observation),
             (Some(image), _) => Some(Deployment::of(image, size, observation, spec)?),
@@ -90,14 +97,16 @@ impl DeployArgs {
         };
         Ok(deployment.map(|deployment| {
             let deployment = if self.renew { deployment.renewing() } else { deployment };
-            Deployment { is_strict: self.strict, ..deployment }.with_options(self.extra, self.retire_base)
+            Deployment { is_strict: self.strict, ..deployment }
+                .with_options(self.extra, self.retire_base)
         }))
     }
 }
 
 /// A repeated job must not replace each clone twice.
-const ONLY_CONTINUED: &str = "this continues an earlier renewal, whose new clones stay. If you have changed keys or user data since \
-                              its start, run the command again afterwards";
+const ONLY_CONTINUED: &str = "this continues an earlier renewal, whose new clones stay. If you \
+                              have changed keys or user data since its start, run the command \
+                              again afterwards";
 
 pub async fn run(args: &DeployArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     if args.keep_logs {
@@ -111,7 +120,8 @@ pub async fn run(args: &DeployArgs, session: &Session, console: Console) -> Resu
         }
     };
     if args.keep_logs {
-        let has_removed_bad_clones = result == Ok(if args.undo { Exit::Done } else { Exit::Failed });
+        let has_removed_bad_clones =
+            result == Ok(if args.undo { Exit::Done } else { Exit::Failed });
         kept_logs::report(has_removed_bad_clones && !session.dry_run, session, console);
     }
     result
@@ -126,11 +136,16 @@ struct DeployCommand<'a> {
 }
 
 impl DeployCommand<'_> {
-    /// Makes one release. Returns `None` if that was an interrupted one, and the renewal is still to come.
-    async fn release(&mut self, controller: &mut ClusterController) -> Result<Option<Exit>, Failure> {
+    /// Makes one release. Returns `None` if that was an interrupted one, and the renewal is still
+    /// to come.
+    async fn release(
+        &mut self,
+        controller: &mut ClusterController,
+    ) -> Result<Option<Exit>, Failure> {
         let Self { session, console, .. } = *self;
         let observation = controller.read_for_release().await?;
-        let mut deployment = self.offer_retirement(self.read_request(&observation).await?, &observation);
+        let mut deployment =
+            self.offer_retirement(self.read_request(&observation).await?, &observation);
         let base = &observation.require_base(session.spec()).map_err(Refusal::from)?.droplet;
         let mut plan = match self.plan(&deployment, &observation) {
             Err(Refusal::NotReleased(nothing @ NotReleased::InUse { .. })) => {
@@ -143,7 +158,9 @@ impl DeployCommand<'_> {
         let continued = running.filter(|it| self.args.renew && deployment.is_part_of(it));
         let renews_later = continued.as_ref().is_some_and(|it| !it.is_renewal());
         if renews_later {
-            plan.text.push_str(" Then renew all clones, since some of them are older than this command.");
+            plan.text.push_str(
+                " Then renew all clones, since some of them are older than this command.",
+            );
         } else if continued.is_some() {
             plan.warnings.push(ONLY_CONTINUED.to_owned());
         }
@@ -159,21 +176,28 @@ impl DeployCommand<'_> {
         }
         let mut signals = self.signals.take().map_or_else(Signals::listen, Ok)?;
         if deployment.lacks_snapshot() {
-            deployment.release.other.image = self.take_snapshot(base, &deployment, &mut signals).await?.id;
+            deployment.release.other.image =
+                self.take_snapshot(base, &deployment, &mut signals).await?.id;
         }
         let stop = async {
             signals.receive().await;
             console.note("Stopping");
         };
         let say = |text: &str| print_note(text, session, console);
-        let confirmed =
-            ConfirmedRelease { deployment: deployment.clone(), approved_snapshots: UnneededSnapshot::proofs(&deleted) };
-        let end = cancelled_by(stop, |stop| controller.release(&confirmed, &say, reporter(console), stop)).await;
+        let confirmed = ConfirmedRelease {
+            deployment: deployment.clone(),
+            approved_snapshots: UnneededSnapshot::proofs(&deleted),
+        };
+        let end = cancelled_by(stop, |stop| {
+            controller.release(&confirmed, &say, reporter(console), stop)
+        })
+        .await;
         session.flush_journal(console);
         let report = async {
             // A last step that was interrupted may have deleted some.
             if end.result.is_ok() || end.observation.as_ref().is_some_and(has_ended_well) {
-                old_snapshots::report_deletion(&deleted, end.result.is_ok(), session, console).await;
+                old_snapshots::report_deletion(&deleted, end.result.is_ok(), session, console)
+                    .await;
             }
             if let (Ok(()) | Err(ReleaseError::NotInUse), Some(seen), false) =
                 (&end.result, &end.observation, renews_later)
@@ -199,29 +223,42 @@ impl DeployCommand<'_> {
 
     async fn read_request(&self, observation: &Observation) -> Result<Deployment, Failure> {
         let image = match &self.args.snapshot {
-            Some(name) => {
-                Some(find_image(&*self.session.client, name).await?.map_err(|_| no_snapshot(name, observation))?)
-            }
+            Some(name) => Some(
+                find_image(&*self.session.client, name)
+                    .await?
+                    .map_err(|_| no_snapshot(name, observation))?,
+            ),
             None => None,
         };
-        let nothing = "there is no release to roll back. `dropscale deploy NAME` releases any snapshot";
+        let nothing =
+            "there is no release to roll back. `dropscale deploy NAME` releases any snapshot";
         let deployment = self.args.deployment(image.as_ref(), observation, self.session.spec())?;
         deployment.ok_or_else(|| Failure::new(Exit::Refused, nothing))
     }
 
     fn plan(&self, deployment: &Deployment, observation: &Observation) -> Result<Plan, Refusal> {
         let policy = self.session.policy().in_force(observation);
-        Change::Deploy(deployment.clone()).plan(observation, self.session.spec(), &policy, CONFIRMED)
+        Change::Deploy(deployment.clone()).plan(
+            observation,
+            self.session.spec(),
+            &policy,
+            CONFIRMED,
+        )
     }
 
-    /// Asks in a terminal whether a clone should take the place of a base droplet with another version.
+    /// Asks in a terminal whether a clone should take the place of a base droplet with another
+    /// version.
     fn offer_retirement(&self, deployment: Deployment, observation: &Observation) -> Deployment {
         let Self { session, console, .. } = *self;
-        let may_ask = console.can_ask && !self.is_confirmed() && !session.dry_run && !session.config.read_only;
+        let may_ask = console.can_ask
+            && !self.is_confirmed()
+            && !session.dry_run
+            && !session.config.read_only;
         let policy = session.policy().in_force(observation);
         let is_bad = deployment.leaves_rejected_base(observation, session.spec(), &policy);
         let version = if is_bad { "the version that is rolled back" } else { "another version" };
-        let question = &format!("The base droplet would go on serving {version}. Let a clone take its place?");
+        let question =
+            &format!("The base droplet would go on serving {version}. Let a clone take its place?");
         let retiring = deployment.with_retirement(observation, session.spec(), &policy);
         retiring.filter(|_| may_ask && console.confirm(question).is_ok()).unwrap_or(deployment)
     }
@@ -231,7 +268,12 @@ impl DeployCommand<'_> {
     }
 
     /// Shows the plan and asks for confirmation. Returns false in a dry run.
-    fn confirm(&self, plan: Plan, deployment: &Deployment, deleted: &[UnneededSnapshot]) -> Result<bool, Failure> {
+    fn confirm(
+        &self,
+        plan: Plan,
+        deployment: &Deployment,
+        deleted: &[UnneededSnapshot],
+    ) -> Result<bool, Failure> {
         let question = &safe(&format!("{}?", deployment.title()), self.console.style);
         let mut preview = self.preview(plan, deployment);
         old_snapshots::add_to_preview(&mut preview, deleted);
@@ -245,7 +287,8 @@ impl DeployCommand<'_> {
         }
         let mut preview = Preview::new(&plan, self.console.style);
         preview.document["plan"]["text"] = json!(plan.text);
-        preview.document["plan"]["version"] = json!({ "snapshot": name, "size": deployment.version().size });
+        preview.document["plan"]["version"] =
+            json!({ "snapshot": name, "size": deployment.version().size });
         preview.document["requests"] = json!(plan.requests);
         preview
     }
@@ -266,9 +309,10 @@ impl DeployCommand<'_> {
         };
         result.map_err(|error| match error {
             SetupError::Cloud(error) if !error.is_transient() => error.into(),
-            error => {
-                Failure::new(Exit::Failed, error.explain_for_release(&deployment.command(self.args.size.as_deref())))
-            }
+            error => Failure::new(
+                Exit::Failed,
+                error.explain_for_release(&deployment.command(self.args.size.as_deref())),
+            ),
         })
     }
 
@@ -279,9 +323,13 @@ impl DeployCommand<'_> {
         deployment: &Deployment,
     ) -> Result<Exit, Failure> {
         let (spec, policy) = (self.session.spec(), self.session.policy());
-        let running = observation.as_ref().and_then(|observation| Rollout::running(observation, spec, policy));
+        let running = observation
+            .as_ref()
+            .and_then(|observation| Rollout::running(observation, spec, policy));
         let (exit, why) = match (result, &observation) {
-            (Ok(()), Some(seen)) => return self.report(Exit::Done, &describe_end(seen, spec), seen),
+            (Ok(()), Some(seen)) => {
+                return self.report(Exit::Done, &describe_end(seen, spec), seen);
+            }
             (Err(ReleaseError::NotInUse), Some(seen)) => {
                 return self.report(Exit::Failed, &deployment.describe_failure(seen, spec), seen);
             }
@@ -293,8 +341,13 @@ impl DeployCommand<'_> {
         let rest = running.filter(|running| deployment.is_part_of(running)).map_or_else(
             || "the release has not started".to_owned(),
             |running| {
-                let back = if running.is_judged() { ". To roll back, run `dropscale deploy --undo`" } else { "" };
-                let logs = if self.args.keep_logs { ". To keep logs, pass --keep-logs again" } else { "" };
+                let back = if running.is_judged() {
+                    ". To roll back, run `dropscale deploy --undo`"
+                } else {
+                    ""
+                };
+                let logs =
+                    if self.args.keep_logs { ". To keep logs, pass --keep-logs again" } else { "" };
                 format!("the release has not ended: {}{logs}{back}", running.continuation())
             },
         );
@@ -308,7 +361,11 @@ impl DeployCommand<'_> {
         deployment: &Deployment,
         observation: &Observation,
     ) -> Result<Exit, Failure> {
-        let text = if deployment.is_renewal() { "there is no clone to renew".to_owned() } else { why.to_string() };
+        let text = if deployment.is_renewal() {
+            "there is no clone to renew".to_owned()
+        } else {
+            why.to_string()
+        };
         let plan = Plan {
             change: Change::Deploy(deployment.clone()),
             text: self.session.command_flags.complete(&text),
@@ -339,10 +396,13 @@ impl DeployCommand<'_> {
         observation: &Observation,
     ) -> Result<Exit, Failure> {
         let spec = self.session.spec();
-        let progress = ReleaseProgress::new(observation, spec, &self.session.policy().in_force(observation));
+        let progress =
+            ReleaseProgress::new(observation, spec, &self.session.policy().in_force(observation));
         (document["success"], document["msg"]) = (json!(exit == Exit::Done), json!(text));
         (document["release"], document["progress"]) = (json!(observation.release), json!(progress));
-        let line = |text: &str| safe(&self.session.command_flags.complete(text), self.console.style) + "\n";
+        let line = |text: &str| {
+            safe(&self.session.command_flags.complete(text), self.console.style) + "\n"
+        };
         self.console.show(|| document, || line(text) + &line(&progress.serving()))?;
         Ok(exit)
     }
@@ -353,8 +413,10 @@ fn print_note(text: &str, session: &Session, console: Console) {
 }
 
 fn no_snapshot(name: &str, observation: &Observation) -> Failure {
-    let usable = observation.snapshots.iter().filter(|image| observation.rejection(image.id).is_none());
+    let usable =
+        observation.snapshots.iter().filter(|image| observation.rejection(image.id).is_none());
     let similar = crate::util::suggest::did_you_mean(name, usable.map(|image| image.name.as_str()));
-    let advice = if similar.is_empty() { ": `doctl compute snapshot list` shows all" } else { &similar };
+    let advice =
+        if similar.is_empty() { ": `doctl compute snapshot list` shows all" } else { &similar };
     Failure::new(Exit::Usage, format!("there is no snapshot {name:?}{advice}"))
 }

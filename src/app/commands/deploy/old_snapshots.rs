@@ -1,4 +1,5 @@
-//! What `deploy` says about older snapshots: those that it will delete, and afterwards those that are left.
+//! What `deploy` says about older snapshots: those that it will delete, and afterwards those that
+//! are left.
 
 use serde_json::json;
 
@@ -19,7 +20,8 @@ pub async fn add_to_plan(
     observation: &Observation,
     session: &Session,
 ) -> Vec<UnneededSnapshot> {
-    let (retention, policy) = (session.snapshot_retention(), session.policy().in_force(observation));
+    let (retention, policy) =
+        (session.snapshot_retention(), session.policy().in_force(observation));
     if retention.keep.is_none() || deployment.is_undo() {
         return Vec::new();
     }
@@ -32,24 +34,39 @@ pub fn add_to_preview(preview: &mut Preview, deleted: &[UnneededSnapshot]) {
     preview.document["plan"]["deleted_snapshots"] = deleted.iter().map(describe).collect();
 }
 
-/// Says what has become of the snapshots in the plan. Another machine may have made the last step, so only the account knows.
-pub async fn report_deletion(planned: &[UnneededSnapshot], has_ended: bool, session: &Session, console: Console) {
+/// Says what has become of the snapshots in the plan. Another machine may have made the last step,
+/// so only the account knows.
+pub async fn report_deletion(
+    planned: &[UnneededSnapshot],
+    has_ended: bool,
+    session: &Session,
+    console: Console,
+) {
     if planned.is_empty() {
         return;
     }
     let listed = match session.cloud.snapshots().await {
         Ok(listed) => listed,
-        Err(error) => return console.warn(&format!("cannot tell whether the older snapshots are deleted: {error}")),
+        Err(error) => {
+            return console
+                .warn(&format!("cannot tell whether the older snapshots are deleted: {error}"));
+        }
     };
     let (left, gone): (Vec<_>, Vec<_>) =
         planned.iter().partition(|it| listed.iter().any(|image| image.id == it.image.id));
     if !gone.is_empty() {
-        print_note(&format!("Deleted older snapshots: {}", UnneededSnapshot::names(gone)), session, console);
+        print_note(
+            &format!("Deleted older snapshots: {}", UnneededSnapshot::names(gone)),
+            session,
+            console,
+        );
     }
     if has_ended && !left.is_empty() {
         let (names, why) = (UnneededSnapshot::names(left), find_obstacle(session).await);
         console.warn(&safe(
-            &format!("these snapshots still exist, and the next release tries again: {names}. {why}"),
+            &format!(
+                "these snapshots still exist, and the next release tries again: {names}. {why}"
+            ),
             console.style,
         ));
     }
@@ -68,17 +85,23 @@ async fn find_obstacle(session: &Session) -> String {
 
 /// Names the released snapshots that nothing uses, unless the configuration decides about them.
 pub async fn advise(observation: &Observation, session: &Session, console: Console) {
-    let (retention, unused) = (session.snapshot_retention(), unused_snapshots(observation, session.spec()));
+    let (retention, unused) =
+        (session.snapshot_retention(), unused_snapshots(observation, session.spec()));
     if retention.keep.is_some() || unused.is_empty() {
         return;
     }
     // Without knowing what else uses them, there is no advice to give.
-    let unneeded = read_unneeded_snapshots(&*session.cloud, observation, session.spec(), &retention).await;
+    let unneeded =
+        read_unneeded_snapshots(&*session.cloud, observation, session.spec(), &retention).await;
     let mut unneeded = unneeded.unwrap_or_default();
     unneeded.retain(|it| unused.iter().any(|image| image.id == it.image.id));
     if !unneeded.is_empty() {
-        let (names, command) = (UnneededSnapshot::names(&unneeded), UnneededSnapshot::delete_command(&unneeded));
-        let text = format!("This cluster no longer needs these snapshots: {names}. To delete them, run `{command}`");
+        let (names, command) =
+            (UnneededSnapshot::names(&unneeded), UnneededSnapshot::delete_command(&unneeded));
+        let text = format!(
+            "This cluster no longer needs these snapshots: {names}. To delete them, run \
+             `{command}`"
+        );
         print_note(&text, session, console);
     }
 }

@@ -1,4 +1,5 @@
-//! `history`: shows past operations, from the journals of this machine, the scaling records, and DigitalOcean's list of recent actions.
+//! `history`: shows past operations, from the journals of this machine, the scaling records, and
+//! DigitalOcean's list of recent actions.
 
 mod own;
 mod rows;
@@ -98,13 +99,20 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     let flags = global.flags.clone();
     let config = config::load_ignoring_hooks(&flags, environment).inspect_err(|errors| {
-        console.warn(&format!("showing only the history file, because the configuration is invalid: {errors}"));
+        console.warn(&format!(
+            "showing only the history file, because the configuration is invalid: {errors}"
+        ));
     });
-    let cluster = config.as_ref().map(|config| config.cluster().spec.name.clone()).ok().or(flags.cluster);
+    let cluster =
+        config.as_ref().map(|config| config.cluster().spec.name.clone()).ok().or(flags.cluster);
     let folder = environment.state_folder().ok_or_else(|| {
-        Failure::new(Exit::Usage, "there is no folder for the history file: set HOME or XDG_STATE_HOME")
+        Failure::new(
+            Exit::Usage,
+            "there is no folder for the history file: set HOME or XDG_STATE_HOME",
+        )
     })?;
-    let is_wanted = |record: &Record| cluster.as_ref().is_none_or(|cluster| record.cluster == *cluster);
+    let is_wanted =
+        |record: &Record| cluster.as_ref().is_none_or(|cluster| record.cluster == *cluster);
     let mut records = read_journal(&folder, console)?;
     records.extend(read_service_journal(&folder, config.as_ref().ok(), console));
     records.stable_sort_by_key(|record| record.at);
@@ -118,8 +126,13 @@ pub async fn run(
         ),
         Err(_) => CloudHistory::default(),
     };
-    let schedule = config.as_ref().map(|config| config.cluster().policy.schedule.clone()).unwrap_or_default();
-    let start = args.since.as_ref().map(|since| find_start(since, Timestamp::now(), &schedule, console)).transpose()?;
+    let schedule =
+        config.as_ref().map(|config| config.cluster().policy.schedule.clone()).unwrap_or_default();
+    let start = args
+        .since
+        .as_ref()
+        .map(|since| find_start(since, Timestamp::now(), &schedule, console))
+        .transpose()?;
     let mut identity = Identity::new(&cloud, &records, &folder, config.as_ref().ok());
     let read_from = start.map_or(0, |start| start.as_second() - STORY_BEFORE_S);
     let recorded = config.as_ref().ok().filter(|_| args.details);
@@ -130,17 +143,21 @@ pub async fn run(
     });
     let mut later_deletions = LaterDeletions::default();
     let mut select = |mut records: Vec<Record>| {
-        records.retain(|it| is_wanted(it) && identity.may_show(it) && (args.details || !it.has_output()));
+        records.retain(|it| {
+            is_wanted(it) && identity.may_show(it) && (args.details || !it.has_output())
+        });
         later_deletions.rename(&mut records);
         records
     };
     let mut printer = HistoryPrinter {
-        table: TextTable::new(&["TIME", "WHAT", "DROPLET", "RESULT", "REASON", "BY"]).wrapped("REASON", &["BY"]),
+        table: TextTable::new(&["TIME", "WHAT", "DROPLET", "RESULT", "REASON", "BY"])
+            .wrapped("REASON", &["BY"]),
         is_detailed: args.details || args.follow,
         existing: cloud.droplets.as_ref().map(|droplets| droplets.keys().map(|id| id.0).collect()),
         console,
     };
-    let mut entries = merge(select(records), recorded.unwrap_or_default(), incidents.unwrap_or_default(), cloud);
+    let mut entries =
+        merge(select(records), recorded.unwrap_or_default(), incidents.unwrap_or_default(), cloud);
     entries.retain(|entry| Some(entry.at()) >= start);
     if entries.is_empty() && !args.follow && console.format == OutputFormat::Text {
         console.print("No history yet.\n")?;
@@ -153,7 +170,10 @@ pub async fn run(
     loop {
         sleep(FOLLOW_INTERVAL).await;
         let records = select(tail.read().map_err(|error| cannot_read(&folder, &error))?);
-        printer.print(&records.into_iter().map(Box::new).map(HistoryEntry::Step).collect::<Vec<_>>(), None)?;
+        printer.print(
+            &records.into_iter().map(Box::new).map(HistoryEntry::Step).collect::<Vec<_>>(),
+            None,
+        )?;
     }
 }
 
@@ -170,10 +190,16 @@ impl HistoryPrinter {
     fn print(&mut self, entries: &[HistoryEntry], limit: Option<usize>) -> Result<(), Failure> {
         let (console, style) = (self.console, self.console.style);
         if console.format == OutputFormat::Json {
-            return last(entries, limit).iter().try_for_each(|entry| console.document_line(&entry.document()));
+            return last(entries, limit)
+                .iter()
+                .try_for_each(|entry| console.document_line(&entry.document()));
         }
         let existing = self.existing.as_ref();
-        let rows = if self.is_detailed { rows::steps(entries, style) } else { rows::summary(entries, existing, style) };
+        let rows = if self.is_detailed {
+            rows::steps(entries, style)
+        } else {
+            rows::summary(entries, existing, style)
+        };
         for row in last(&rows, limit) {
             self.table.row(row.clone());
         }
@@ -181,7 +207,9 @@ impl HistoryPrinter {
         let style = Style { width: style.width.or(Some(USUAL_WIDTH)), ..style };
         let since = last(entries, limit).first().map(HistoryEntry::at).filter(|_| limit.is_some());
         let shown = entries.iter().filter(|entry| Some(entry.at()) >= since && limit != Some(0));
-        console.print_next(&(self.table.render_new(style) + &summary::incidents_and_logs(shown, style)))
+        console.print_next(
+            &(self.table.render_new(style) + &summary::incidents_and_logs(shown, style)),
+        )
     }
 }
 
@@ -193,7 +221,10 @@ fn last<T>(items: &[T], limit: Option<usize>) -> &[T] {
 fn read_journal(folder: &Path, console: Console) -> Result<Vec<Record>, Failure> {
     let journal = journal::read(folder).map_err(|error| cannot_read(folder, &error))?;
     if journal.damaged > 0 {
-        console.warn(&format!("skipping {} of the history file", plural(journal.damaged, "damaged line")));
+        console.warn(&format!(
+            "skipping {} of the history file",
+            plural(journal.damaged, "damaged line")
+        ));
     }
     Ok(journal.records)
 }
@@ -209,9 +240,12 @@ fn read_service_journal(folder: &Path, config: Option<&Config>, console: Console
         Err(error) => {
             if error.kind() == io::ErrorKind::PermissionDenied {
                 let file = config.and_then(|config| config.file.as_ref());
-                let flag =
-                    file.map_or_else(String::new, |file| format!(" --config {}", quote(&file.to_string_lossy())));
-                console.note(&format!("For the steps of the service, run `sudo dropscale history{flag}`"));
+                let flag = file.map_or_else(String::new, |file| {
+                    format!(" --config {}", quote(&file.to_string_lossy()))
+                });
+                console.note(&format!(
+                    "For the steps of the service, run `sudo dropscale history{flag}`"
+                ));
             }
             Vec::new()
         }
@@ -219,11 +253,13 @@ fn read_service_journal(folder: &Path, config: Option<&Config>, console: Console
 }
 
 fn cannot_read(folder: &Path, error: &io::Error) -> Failure {
-    let text = format!("cannot read the history file in {}: {error}. Check who owns it", folder.display());
+    let text =
+        format!("cannot read the history file in {}: {error}. Check who owns it", folder.display());
     Failure::new(Exit::Failed, text)
 }
 
-/// Reads the history that DigitalOcean keeps. The number of requests does not depend on the number of droplets.
+/// Reads the history that DigitalOcean keeps. The number of requests does not depend on the number
+/// of droplets.
 async fn read_cloud(
     config: &Config,
     global: &Global,
@@ -238,7 +274,9 @@ async fn read_cloud(
     let actions = async {
         match client.recent_actions().await {
             // Nothing else needs this scope.
-            Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => Ok(Vec::new()),
+            Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => {
+                Ok(Vec::new())
+            }
             actions => actions,
         }
     };
@@ -249,32 +287,48 @@ async fn read_cloud(
         in_time(client.tags()),
     )
     .await;
-    let tags = if droplets.is_err() { tags? } else { or_nothing(tags, "no scalings of other machines", console) };
+    let tags = if droplets.is_err() {
+        tags?
+    } else {
+        or_nothing(tags, "no scalings of other machines", console)
+    };
     let mut releases = Ok(Vec::new());
     if tags.iter().any(|tag| ReleaseRecord::parse(&spec.clone_prefix, &tag.name).is_some()) {
-        let mut observer =
-            ClusterObserver::new(client, Arc::new(Processes), Arc::clone(spec), MetricSelection::default());
+        let mut observer = ClusterObserver::new(
+            client,
+            Arc::new(Processes),
+            Arc::clone(spec),
+            MetricSelection::default(),
+        );
         releases = in_time(observer.read()).await.map(|observation| PastRelease::all(&observation));
     }
     Ok(CloudHistory {
         account: account.ok().and_then(|account| account.id),
-        droplets: or_nothing(droplets.map(Some), "no current droplets", console)
-            .map(|droplets| droplets.into_iter().map(|droplet| (droplet.id, droplet.name)).collect()),
+        droplets: or_nothing(droplets.map(Some), "no current droplets", console).map(|droplets| {
+            droplets.into_iter().map(|droplet| (droplet.id, droplet.name)).collect()
+        }),
         actions: or_nothing(actions, "no actions on droplets", console),
-        scalings: ScalingRecord::parse_all(&spec.clone_prefix, tags.iter().map(|tag| tag.name.as_str())),
+        scalings: ScalingRecord::parse_all(
+            &spec.clone_prefix,
+            tags.iter().map(|tag| tag.name.as_str()),
+        ),
         releases: or_nothing(releases, "no releases", console),
     })
 }
 
 async fn in_time<T>(read: impl Future<Output = Result<T, CloudError>>) -> Result<T, Failure> {
-    let late = |_| Failure::new(Exit::Failed, format!("no response within {}", format_duration(CLOUD_TIMEOUT)));
+    let late = |_| {
+        Failure::new(Exit::Failed, format!("no response within {}", format_duration(CLOUD_TIMEOUT)))
+    };
     Ok(timeout(CLOUD_TIMEOUT, read).await.map_err(late)??)
 }
 
 /// A part that cannot be read is left out with a warning.
 fn or_nothing<T: Default>(part: Result<T, Failure>, shown: &str, console: Console) -> T {
-    part.map_err(|failure| console.warn(&format!("showing {shown}: {}", failure.message.unwrap_or_default())))
-        .unwrap_or_default()
+    part.map_err(|failure| {
+        console.warn(&format!("showing {shown}: {}", failure.message.unwrap_or_default()))
+    })
+    .unwrap_or_default()
 }
 
 /// Merges records and the actions on the cluster's droplets, oldest first.
@@ -286,8 +340,12 @@ fn merge(
 ) -> Vec<HistoryEntry> {
     let mut names = cloud.droplets.unwrap_or_default();
     // The journal also knows droplets that were deleted.
-    names.extend(records.iter().filter_map(|r| Some((DropletId(r.droplet?), r.droplet_name.clone()?))));
-    names.extend(recording.droplets.values().map(|droplet| (DropletId(droplet.id), droplet.name.clone())));
+    names.extend(
+        records.iter().filter_map(|r| Some((DropletId(r.droplet?), r.droplet_name.clone()?))),
+    );
+    names.extend(
+        recording.droplets.values().map(|droplet| (DropletId(droplet.id), droplet.name.clone())),
+    );
     let action = |action: DropletAction| {
         let name = names.get(&action.droplet?)?.clone();
         Some(HistoryEntry::Action(action, name))
@@ -296,15 +354,21 @@ fn merge(
     let is_recorded = |entry: &ScalingRecord| {
         let started = records.iter().rfind(|record| record.at.as_second() <= entry.at.as_second());
         // An operation can end in the second of its start.
-        let is_running =
-            |record: &Record| record.event != RecordKind::Ended || record.at.as_second() == entry.at.as_second();
+        let is_running = |record: &Record| {
+            record.event != RecordKind::Ended || record.at.as_second() == entry.at.as_second()
+        };
         started.is_some_and(|record| record.operation.is_some() && is_running(record))
     };
-    entries.extend(cloud.scalings.into_iter().filter(|entry| !is_recorded(entry)).map(HistoryEntry::Scaling));
+    entries.extend(
+        cloud.scalings.into_iter().filter(|entry| !is_recorded(entry)).map(HistoryEntry::Scaling),
+    );
     entries.extend(records.into_iter().map(|record| HistoryEntry::Step(Box::new(record))));
     entries.extend(cloud.releases.into_iter().map(Box::new).map(HistoryEntry::Release));
-    for event in recording.events_without("").into_iter().filter(|event| event.level >= Level::Warning) {
-        let name = event.droplet.and_then(|id| names.get(&DropletId(id))).cloned().unwrap_or_default();
+    for event in
+        recording.events_without("").into_iter().filter(|event| event.level >= Level::Warning)
+    {
+        let name =
+            event.droplet.and_then(|id| names.get(&DropletId(id))).cloned().unwrap_or_default();
         entries.push(HistoryEntry::Problem(event, name));
     }
     entries.extend(incidents.into_iter().map(Box::new).map(HistoryEntry::Incident));
@@ -335,7 +399,9 @@ impl HistoryEntry {
         match self {
             Self::Step(record) => {
                 let mut document = json!({ "source": "journal" });
-                if let (Value::Object(all), Ok(Value::Object(own))) = (&mut document, serde_json::to_value(record)) {
+                if let (Value::Object(all), Ok(Value::Object(own))) =
+                    (&mut document, serde_json::to_value(record))
+                {
                     all.extend(own);
                 }
                 document
@@ -359,7 +425,9 @@ impl HistoryEntry {
                 "is_ongoing": incident.is_ongoing,
             }),
             Self::Scaling(entry) => json!({ "source": "log", "at": entry.at, "scaling": entry }),
-            Self::Release(release) => json!({ "source": "release", "at": release.record.at, "release": release }),
+            Self::Release(release) => {
+                json!({ "source": "release", "at": release.record.at, "release": release })
+            }
         }
     }
 }

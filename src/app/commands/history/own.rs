@@ -1,4 +1,5 @@
-//! Chooses what belongs to the reader's cluster. Clusters of different accounts can have the same name, and output can contain secrets.
+//! Chooses what belongs to the reader's cluster. Clusters of different accounts can have the same
+//! name, and output can contain secrets.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -22,11 +23,23 @@ pub struct Identity {
 
 impl Identity {
     /// `records` are those with the cluster's name.
-    pub fn new(cloud: &CloudHistory, records: &[Record], folder: &Path, config: Option<&Config>) -> Self {
-        let (account, is_offline) = (cloud.account.clone(), cloud.droplets.is_none() && cloud.account.is_none());
-        let in_journal = records.iter().filter_map(|record| record.account.as_ref()).collect::<BTreeSet<_>>().len();
-        let in_recording = config.map_or(0, |config| count_accounts(&folders(folder), key(config, None)));
-        let own_records = records.iter().filter(|record| account.is_some() && record.account == account);
+    pub fn new(
+        cloud: &CloudHistory,
+        records: &[Record],
+        folder: &Path,
+        config: Option<&Config>,
+    ) -> Self {
+        let (account, is_offline) =
+            (cloud.account.clone(), cloud.droplets.is_none() && cloud.account.is_none());
+        let in_journal = records
+            .iter()
+            .filter_map(|record| record.account.as_ref())
+            .collect::<BTreeSet<_>>()
+            .len();
+        let in_recording =
+            config.map_or(0, |config| count_accounts(&folders(folder), key(config, None)));
+        let own_records =
+            records.iter().filter(|record| account.is_some() && record.account == account);
         let droplets = (cloud.droplets.iter().flatten().map(|(id, _)| id.0))
             .chain(cloud.actions.iter().filter_map(|action| Some(action.droplet?.0)))
             .chain(own_records.filter_map(|record| record.droplet));
@@ -39,16 +52,28 @@ impl Identity {
                 droplet_records.push(record.clone());
             }
         }
-        Self { droplets: (!is_only_one).then(|| droplets.collect()), account, is_offline, droplet_records }
+        Self {
+            droplets: (!is_only_one).then(|| droplets.collect()),
+            account,
+            is_offline,
+            droplet_records,
+        }
     }
 
     /// Reads this user's recording from a second on, and that of the service if it may be read.
-    pub fn read_recording(&mut self, folder: &Path, config: &Config, start: i64, console: Console) -> RecordedPeriod {
+    pub fn read_recording(
+        &mut self,
+        folder: &Path,
+        config: &Config,
+        start: i64,
+        console: Console,
+    ) -> RecordedPeriod {
         let mut recording = RecordedPeriod::without_charts();
         match &self.droplets {
             Some(_) if self.is_offline => {
                 console.warn(
-                    "leaving out the recording and the output of hooks, because several accounts have this cluster",
+                    "leaving out the recording and the output of hooks, because several accounts \
+                     have this cluster",
                 );
                 return recording;
             }
@@ -66,13 +91,21 @@ impl Identity {
         let hidden = recording.count_hidden_final_logs();
         if hidden > 0 {
             let droplets = plural(hidden, "droplet");
-            let cause =
-                if self.account.is_none() { ". To tell accounts apart, the token needs account:read" } else { "" };
-            console
-                .warn(&format!("leaving out the final logs of {droplets}, which may be from another account{cause}"));
+            let cause = if self.account.is_none() {
+                ". To tell accounts apart, the token needs account:read"
+            } else {
+                ""
+            };
+            console.warn(&format!(
+                "leaving out the final logs of {droplets}, which may be from another \
+                 account{cause}"
+            ));
         }
         for file in &recording.oversized {
-            console.warn(&format!("skipping {}, which is too long and must be damaged", file.display()));
+            console.warn(&format!(
+                "skipping {}, which is too long and must be damaged",
+                file.display()
+            ));
         }
         self.droplets.iter_mut().for_each(|droplets| droplets.extend(recording.droplets.keys()));
         recording
@@ -81,9 +114,14 @@ impl Identity {
     /// Old records have no account, and are shown. The output of a hook needs more than that.
     pub fn may_show(&self, record: &Record) -> bool {
         let Some(droplets) = self.droplets.as_ref().filter(|_| record.has_output()) else {
-            return self.account.as_ref().zip(record.account.as_ref()).is_none_or(|(own, other)| own == other);
+            return self
+                .account
+                .as_ref()
+                .zip(record.account.as_ref())
+                .is_none_or(|(own, other)| own == other);
         };
-        (record.account == self.account && !self.is_offline) || record.droplet.is_some_and(|id| droplets.contains(&id))
+        (record.account == self.account && !self.is_offline)
+            || record.droplet.is_some_and(|id| droplets.contains(&id))
     }
 }
 

@@ -39,20 +39,32 @@ impl RecordedOperation<'_> {
     fn left_to_drain(&self) -> Vec<u64> {
         let kind = self.last.kind.as_deref().and_then(OperationKind::find);
         let is_removal = kind == Some(OperationKind::DOWN) && self.last.event == RecordKind::Ended;
-        self.phases.keys().copied().filter(|id| is_removal && json!(Phase::Mark) == self.phases[id]).collect()
+        self.phases
+            .keys()
+            .copied()
+            .filter(|id| is_removal && json!(Phase::Mark) == self.phases[id])
+            .collect()
     }
 
     fn is_done(&self) -> bool {
         self.last.outcome.as_deref() == Some("done")
     }
 
-    /// The row of a release stands for all of its steps that went well, and for the one that only gave its verdict.
+    /// The row of a release stands for all of its steps that went well, and for the one that only
+    /// gave its verdict.
     fn is_covered_by(&self, releases: &[&PastRelease]) -> bool {
-        let is_step = self.last.kind.as_deref().and_then(OperationKind::find).is_some_and(OperationKind::is_of_release);
+        let is_step = self
+            .last
+            .kind
+            .as_deref()
+            .and_then(OperationKind::find)
+            .is_some_and(OperationKind::is_of_release);
         let mut earlier = releases.iter().take_while(|release| release.record.at <= self.last.at);
         let text = self.last.text.as_deref().unwrap_or_default();
         let gives_verdict = |release: &PastRelease| {
-            self.phases.is_empty() && release.record.has_failed() && text.contains(&release.reason())
+            self.phases.is_empty()
+                && release.record.has_failed()
+                && text.contains(&release.reason())
         };
         is_step && earlier.any(|release| self.is_done() || gives_verdict(release))
     }
@@ -82,12 +94,14 @@ fn operations(entries: &[HistoryEntry]) -> Vec<RecordedOperation<'_>> {
     operations
 }
 
-/// Joins the deletion of workers after their last jobs to the scale-down that started it. Another machine may have deleted them.
+/// Joins the deletion of workers after their last jobs to the scale-down that started it. Another
+/// machine may have deleted them.
 fn join_removals<'a>(
     operations: Vec<RecordedOperation<'a>>,
     existing: Option<&BTreeSet<u64>>,
 ) -> Vec<RecordedOperation<'a>> {
-    let (mut joined, mut started_by) = (Vec::<RecordedOperation>::new(), BTreeMap::<u64, usize>::new());
+    let (mut joined, mut started_by) =
+        (Vec::<RecordedOperation>::new(), BTreeMap::<u64, usize>::new());
     for operation in operations {
         let is_recovery = operation.last.kind.as_deref() == Some(OperationKind::RECOVER.key);
         let deleted = operation.deleted.iter().filter(|_| operation.is_done());
@@ -100,14 +114,21 @@ fn join_removals<'a>(
             joined.push(operation);
         }
     }
-    for (_, start) in started_by.iter().filter(|(id, _)| existing.is_none_or(|existing| existing.contains(id))) {
+    for (_, start) in
+        started_by.iter().filter(|(id, _)| existing.is_none_or(|existing| existing.contains(id)))
+    {
         joined[*start].draining += 1;
     }
     joined
 }
 
-/// One row per operation, and per action that does not belong to one. `existing` are the cluster's droplets, if they are known.
-pub fn summary(entries: &[HistoryEntry], existing: Option<&BTreeSet<u64>>, style: Style) -> Vec<Vec<Cell>> {
+/// One row per operation, and per action that does not belong to one. `existing` are the cluster's
+/// droplets, if they are known.
+pub fn summary(
+    entries: &[HistoryEntry],
+    existing: Option<&BTreeSet<u64>>,
+    style: Style,
+) -> Vec<Vec<Cell>> {
     let operations = join_removals(operations(entries), existing);
     let is_part = |action: &DropletAction| {
         let is_part = |operation: &RecordedOperation| {
@@ -119,15 +140,20 @@ pub fn summary(entries: &[HistoryEntry], existing: Option<&BTreeSet<u64>>, style
     };
     let releases: Vec<&PastRelease> = entries.iter().filter_map(HistoryEntry::release).collect();
     let is_shown = |operation: &&RecordedOperation| !operation.is_covered_by(&releases);
-    let mut rows: Vec<(Timestamp, Vec<Cell>)> =
-        operations.iter().filter(is_shown).map(|it| (it.first.at, operation_row(it, style))).collect();
+    let mut rows: Vec<(Timestamp, Vec<Cell>)> = operations
+        .iter()
+        .filter(is_shown)
+        .map(|it| (it.first.at, operation_row(it, style)))
+        .collect();
     for entry in entries {
         match entry {
             HistoryEntry::Action(action, name) if !is_part(action) => {
                 rows.push((action.started_at, action_row(action, name, style)));
             }
             HistoryEntry::Scaling(entry) => rows.push((entry.at, scaling_row(entry, style))),
-            HistoryEntry::Release(release) => rows.push((release.record.at, release_row(release, style))),
+            HistoryEntry::Release(release) => {
+                rows.push((release.record.at, release_row(release, style)))
+            }
             _ => {}
         }
     }
@@ -141,14 +167,24 @@ pub fn steps(entries: &[HistoryEntry], style: Style) -> Vec<Vec<Cell>> {
         HistoryEntry::Step(record) if record.event == RecordKind::PhaseEnded => Vec::new(),
         // The output of a hook has many lines.
         HistoryEntry::Step(record) if record.event == RecordKind::Note && record.text.is_some() => {
-            let lines = record.text.iter().flat_map(|text| text.lines()).filter(|line| !line.trim().is_empty());
-            lines.map(|line| step(&Record { text: Some(line.to_owned()), ..Record::clone(record) }, style)).collect()
+            let lines = record
+                .text
+                .iter()
+                .flat_map(|text| text.lines())
+                .filter(|line| !line.trim().is_empty());
+            lines
+                .map(|line| {
+                    step(&Record { text: Some(line.to_owned()), ..Record::clone(record) }, style)
+                })
+                .collect()
         }
         HistoryEntry::Step(record) => vec![step(record, style)],
         HistoryEntry::Action(action, name) => vec![action_row(action, name, style)],
         HistoryEntry::Scaling(entry) => vec![scaling_row(entry, style)],
         HistoryEntry::Release(release) => vec![release_row(release, style)],
-        HistoryEntry::Problem(event, name) => vec![recorded_row(entry.at(), ["problem", name, &event.text], style)],
+        HistoryEntry::Problem(event, name) => {
+            vec![recorded_row(entry.at(), ["problem", name, &event.text], style)]
+        }
         HistoryEntry::Incident(_) | HistoryEntry::LastWords(_) => Vec::new(),
     };
     entries.iter().flat_map(rows).collect()
@@ -176,17 +212,26 @@ fn operation_row(operation: &RecordedOperation, style: Style) -> Vec<Cell> {
     row
 }
 
-/// The result is a word or two. Whatever explains it goes into the column of the reason, which can take several lines.
+/// The result is a word or two. Whatever explains it goes into the column of the reason, which can
+/// take several lines.
 fn step(record: &Record, style: Style) -> Vec<Cell> {
     let text = |text: &Option<String>| text.clone().unwrap_or_default();
     let (own, reason) = (text(&record.text), text(&record.reason));
     let (result, ink, reason) = match record.event {
         RecordKind::Evaluation => ("decided".to_owned(), Some(Ink::Strong), own),
-        RecordKind::PhaseBegun | RecordKind::PhaseEnded => (text(&record.phase), None, String::new()),
+        RecordKind::PhaseBegun | RecordKind::PhaseEnded => {
+            (text(&record.phase), None, String::new())
+        }
         RecordKind::Note => (text(&record.phase), Some(Ink::Warning), own),
         RecordKind::Ended => {
-            let length = |seconds: f64| Duration::try_from_secs_f64(seconds.max(1.0)).ok().map(format_duration);
-            let time = record.seconds.and_then(length).map(|time| format!(" after {time}")).unwrap_or_default();
+            let length = |seconds: f64| {
+                Duration::try_from_secs_f64(seconds.max(1.0)).ok().map(format_duration)
+            };
+            let time = record
+                .seconds
+                .and_then(length)
+                .map(|time| format!(" after {time}"))
+                .unwrap_or_default();
             let both = if reason.is_empty() { own } else { format!("{own} ({reason})") };
             match record.outcome.as_deref() {
                 Some("done") => (format!("done{time}"), Some(Ink::Good), reason),
@@ -194,11 +239,14 @@ fn step(record: &Record, style: Style) -> Vec<Cell> {
                 _ => (format!("failed{time}"), Some(Ink::Bad), both),
             }
         }
-        RecordKind::Unknown => (String::new(), Some(Ink::Faint), "written by a newer version".to_owned()),
+        RecordKind::Unknown => {
+            (String::new(), Some(Ink::Faint), "written by a newer version".to_owned())
+        }
     };
     let cell = |text: &str| plain(safe(text, style));
     let names = text(&record.droplet_name);
-    let names = if names.len() > MAX_NAMES_WIDTH { fit_name(&names, MAX_NAMES_WIDTH) } else { names };
+    let names =
+        if names.len() > MAX_NAMES_WIDTH { fit_name(&names, MAX_NAMES_WIDTH) } else { names };
     vec![
         time(record.at),
         cell(&text(&record.kind)),
@@ -210,7 +258,10 @@ fn step(record: &Record, style: Style) -> Vec<Cell> {
 }
 
 fn recorded_row(at: Timestamp, [what, droplet, text]: [&str; 3], style: Style) -> Vec<Cell> {
-    [time(at)].into_iter().chain([what, droplet, "", text, ""].map(|text| plain(safe(text, style)))).collect()
+    [time(at)]
+        .into_iter()
+        .chain([what, droplet, "", text, ""].map(|text| plain(safe(text, style))))
+        .collect()
 }
 
 fn scaling_row(entry: &ScalingRecord, style: Style) -> Vec<Cell> {
@@ -222,7 +273,13 @@ fn scaling_row(entry: &ScalingRecord, style: Style) -> Vec<Cell> {
 
 fn release_row(release: &PastRelease, style: Style) -> Vec<Cell> {
     let (PastRelease { record, snapshot, .. }, result) = (release, release.outcome());
-    let cells = [record.kind.word(), "", result, &format!("{snapshot}: {}", release.reason()), &record.host];
+    let cells = [
+        record.kind.word(),
+        "",
+        result,
+        &format!("{snapshot}: {}", release.reason()),
+        &record.host,
+    ];
     [time(record.at)].into_iter().chain(cells.map(|text| plain(safe(text, style)))).collect()
 }
 
@@ -235,6 +292,7 @@ fn action_row(action: &DropletAction, name: &str, style: Style) -> Vec<Cell> {
             format!("done after {}", format_duration(elapsed(action.started_at, end)))
         }
     };
-    let cells = [&action.kind, name, &result, "", "DigitalOcean"].map(|text| plain(safe(text, style)));
+    let cells =
+        [&action.kind, name, &result, "", "DigitalOcean"].map(|text| plain(safe(text, style)));
     [time(action.started_at)].into_iter().chain(cells).collect()
 }

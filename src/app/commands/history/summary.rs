@@ -1,4 +1,5 @@
-//! What `history --details` prints below the steps, where a reader looks first: the incidents, and the final logs of failed clones.
+//! What `history --details` prints below the steps, where a reader looks first: the incidents, and
+//! the final logs of failed clones.
 
 use std::fmt::Write;
 
@@ -7,7 +8,10 @@ use super::rows::format_time;
 use crate::app::program::console::{Ink, Style, safe};
 use crate::util::text::wrap_words;
 
-pub fn incidents_and_logs<'a>(entries: impl Iterator<Item = &'a HistoryEntry>, style: Style) -> String {
+pub fn incidents_and_logs<'a>(
+    entries: impl Iterator<Item = &'a HistoryEntry>,
+    style: Style,
+) -> String {
     let (mut incidents, mut logs) = (String::new(), String::new());
     let title = |entry: &HistoryEntry, text: &str| {
         format!("\n{}  {}\n", format_time(entry.at()), style.paint(Ink::Strong, &safe(text, style)))
@@ -16,7 +20,9 @@ pub fn incidents_and_logs<'a>(entries: impl Iterator<Item = &'a HistoryEntry>, s
         match entry {
             HistoryEntry::Incident(incident) => {
                 incidents += &title(entry, &incident.title);
-                for line in wrap_words(&incident.story, style.width.unwrap_or(usize::MAX).saturating_sub(2)) {
+                for line in
+                    wrap_words(&incident.story, style.width.unwrap_or(usize::MAX).saturating_sub(2))
+                {
                     let _ = writeln!(incidents, "  {}", safe(&line, style));
                 }
             }

@@ -9,19 +9,23 @@ use crate::control::setup::parse_domain;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "independent flags")]
 pub struct InitArgs {
-    /// Ask nothing, and create what is missing. Without a terminal, `init` alone only writes a template
+    /// Ask nothing, and create what is missing. Without a terminal, `init` alone only writes a
+    /// template
     #[arg(short, long)]
     pub yes: bool,
-    /// The droplet that new droplets will be copies of, by name or ID [default: the only suitable one]
+    /// The droplet that new droplets will be copies of, by name or ID [default: the only suitable
+    /// one]
     #[arg(long, value_name = "NAME|ID")]
     pub droplet: Option<String>,
-    /// The load balancer, by name or ID. It is created if it does not exist [default: the droplet's]
+    /// The load balancer, by name or ID. It is created if it does not exist [default: the
+    /// droplet's]
     #[arg(long, value_name = "NAME|ID")]
     pub load_balancer: Option<String>,
     /// Set up droplets that fetch their own work, such as the workers of a queue
     #[arg(long, conflicts_with_all = ["load_balancer", "port", "health_path", "from_env", "undo"])]
     pub no_load_balancer: bool,
-    /// The snapshot, by name or ID. It is taken if it does not exist [default: the droplet's newest]
+    /// The snapshot, by name or ID. It is taken if it does not exist [default: the droplet's
+    /// newest]
     #[arg(long, value_name = "NAME|ID")]
     pub snapshot: Option<String>,
     /// The tag of the cluster's droplets [default: chosen by the droplet's name]
@@ -36,10 +40,12 @@ pub struct InitArgs {
     /// The port on which the droplet answers HTTP, for a new load balancer [default: 80]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..))]
     pub port: Option<u16>,
-    /// The path that answers with a 2xx status on a healthy droplet, for a new load balancer [default: /]
+    /// The path that answers with a 2xx status on a healthy droplet, for a new load balancer
+    /// [default: /]
     #[arg(long, value_name = "PATH")]
     pub health_path: Option<String>,
-    /// Give a new load balancer HTTPS for this domain, with a certificate from Let's Encrypt. Can be repeated. DNS is never changed
+    /// Give a new load balancer HTTPS for this domain, with a certificate from Let's Encrypt. Can
+    /// be repeated. DNS is never changed
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = parse_domain)]
     #[arg(conflicts_with_all = ["no_load_balancer", "undo", "print"])]
     pub domain: Vec<String>,
@@ -58,7 +64,8 @@ pub struct InitArgs {
     /// Print a configuration with all settings, and do nothing else
     #[arg(long)]
     pub print: bool,
-    /// Remove the tags that dropscale keeps for the cluster. Droplets, snapshots and the load balancer stay
+    /// Remove the tags that dropscale keeps for the cluster. Droplets, snapshots and the load
+    /// balancer stay
     #[arg(long, conflicts_with_all = ["droplet", "load_balancer", "snapshot", "tag", "prefix", "max", "port", "health_path", "power_off", "from_env", "print"])]
     pub undo: bool,
     /// With --undo: keep the clones as ordinary droplets

@@ -1,4 +1,5 @@
-//! Writes the configuration file. An existing one is never overwritten: it gets another cluster at its end.
+//! Writes the configuration file. An existing one is never overwritten: it gets another cluster at
+//! its end.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -16,8 +17,8 @@ pub struct NewFile {
 }
 
 impl NewFile {
-    /// Adds a cluster to the text of the file, and checks the result. Commands without `--cluster` still use the cluster that was the
-    /// only one.
+    /// Adds a cluster to the text of the file, and checks the result. Commands without `--cluster`
+    /// still use the cluster that was the only one.
     pub fn new(path: &Path, cluster: &NewCluster, existing: &Config) -> Result<Self, Failure> {
         let old = match fs::read_to_string(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
@@ -33,19 +34,26 @@ impl NewFile {
     }
 
     pub fn write(&self, path: &Path, cluster: &NewCluster) -> Result<(), Failure> {
-        let written = if self.replaces { replace(path, &self.text) } else { write_new(path, &self.text) };
+        let written =
+            if self.replaces { replace(path, &self.text) } else { write_new(path, &self.text) };
         written.map_err(|error| failed(path, cluster, &error))
     }
 }
 
 fn failed(path: &Path, cluster: &NewCluster, error: &io::Error) -> Failure {
-    let text =
-        format!("cannot write {}: {error}. Add this to your configuration:\n\n{}", path.display(), cluster.table());
+    let text = format!(
+        "cannot write {}: {error}. Add this to your configuration:\n\n{}",
+        path.display(),
+        cluster.table()
+    );
     Failure::new(Exit::Failed, text)
 }
 
 fn has_default(config: &Config) -> bool {
-    config.settings.iter().any(|setting| setting.key == "default_cluster" && setting.origin != Origin::Default)
+    config
+        .settings
+        .iter()
+        .any(|setting| setting.key == "default_cluster" && setting.origin != Origin::Default)
 }
 
 /// Creates a file that only its owner can read.
@@ -60,8 +68,9 @@ fn create_private(path: &Path) -> io::Result<File> {
     OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)
 }
 
-/// Replaces a file in one step, so that it is complete at any time. A link stays a link. If the new file cannot have the same
-/// owner, the old one stays: the service may run as another user, who could not read the new one.
+/// Replaces a file in one step, so that it is complete at any time. A link stays a link. If the new
+/// file cannot have the same owner, the old one stays: the service may run as another user, who
+/// could not read the new one.
 fn replace(path: &Path, text: &str) -> io::Result<()> {
     let path = fs::canonicalize(path)?;
     let old = fs::metadata(&path)?;
@@ -95,7 +104,8 @@ mod tests {
         // Only root can do this. Other users test the mode.
         let _ = chown(&path, Some(1), Some(2));
         fs::set_permissions(&path, fs::Permissions::from_mode(0o640)).unwrap();
-        let access = || fs::metadata(&path).map(|file| (file.uid(), file.gid(), file.mode())).unwrap();
+        let access =
+            || fs::metadata(&path).map(|file| (file.uid(), file.gid(), file.mode())).unwrap();
         let before = access();
         replace(&path, "new").unwrap();
         assert_eq!((access(), fs::read_to_string(&path).unwrap().as_str()), (before, "new"));

@@ -7,8 +7,8 @@ use super::Init;
 use crate::app::program::console::safe;
 use crate::app::program::exit::{Exit, Failure};
 use crate::control::setup::{
-    CertificateError, Proposal, Wanted, WantedCertificate, is_in_zone, named_certificate, parse_domain,
-    propose_certificate,
+    CertificateError, Proposal, Wanted, WantedCertificate, is_in_zone, named_certificate,
+    parse_domain, propose_certificate,
 };
 use crate::io::cloud::{AccountCertificate, Cloud, CloudErrorKind};
 use crate::model::cluster::{LoadBalancer, elapsed};
@@ -31,7 +31,8 @@ pub struct Https {
 impl Https {
     fn with(certificate: AccountCertificate, mut domains: Vec<String>) -> Self {
         if domains.is_empty() {
-            domains = certificate.domains.iter().filter_map(|name| parse_domain(name).ok()).collect();
+            domains =
+                certificate.domains.iter().filter_map(|name| parse_domain(name).ok()).collect();
         }
         Self { domains, certificate: Some(Wanted::Found(certificate)) }
     }
@@ -47,7 +48,8 @@ impl Https {
     pub fn hosts(&self) -> Vec<String> {
         let mut domains = self.domains.clone();
         domains.stable_sort_by_key(|domain| domain.starts_with('*'));
-        let hosts: Vec<String> = domains.iter().map(|domain| domain.replacen('*', "www", 1)).collect();
+        let hosts: Vec<String> =
+            domains.iter().map(|domain| domain.replacen('*', "www", 1)).collect();
         distinct(&hosts)
     }
 }
@@ -55,14 +57,17 @@ impl Https {
 impl From<CertificateError> for Failure {
     fn from(error: CertificateError) -> Self {
         let exit = match &error {
-            CertificateError::Cloud(cause) if matches!(cause.kind, CloudErrorKind::MissingScope { .. }) => {
-                let scopes = "HTTPS needs certificate:read, and certificate:create to order a certificate";
+            CertificateError::Cloud(cause)
+                if matches!(cause.kind, CloudErrorKind::MissingScope { .. }) =>
+            {
+                let scopes =
+                    "HTTPS needs certificate:read, and certificate:create to order a certificate";
                 return Self::new(Exit::Unauthorized, format!("{error}. {scopes}"));
             }
             CertificateError::Cloud(cause) => return cause.clone().into(),
-            CertificateError::Rejected(_) | CertificateError::Failed { .. } | CertificateError::Pending(_) => {
-                Exit::Failed
-            }
+            CertificateError::Rejected(_)
+            | CertificateError::Failed { .. }
+            | CertificateError::Pending(_) => Exit::Failed,
             CertificateError::Unknown { .. }
             | CertificateError::Expired(_)
             | CertificateError::NotCovering { .. }
@@ -81,14 +86,17 @@ impl Init<'_> {
         let domains = distinct(&self.args.domain);
         let new = match &proposal.load_balancer {
             Wanted::Missing(new) => new,
-            Wanted::Found(balancer) if self.args.asks_for_https() || proposal.has_new_load_balancer() => {
+            Wanted::Found(balancer)
+                if self.args.asks_for_https() || proposal.has_new_load_balancer() =>
+            {
                 return Ok(self.existing_https(balancer, domains).await);
             }
             Wanted::Found(_) => return Ok(Https::default()),
         };
         if new.port == 443 {
             self.warn(
-                "the load balancer sends plain HTTP to the droplets, which port 443 usually refuses. Use port 80",
+                "the load balancer sends plain HTTP to the droplets, which port 443 usually \
+                 refuses. Use port 80",
             );
         }
 
@@ -106,10 +114,12 @@ impl Init<'_> {
 
     /// Asks until the answer is "none", or has domains that can get a certificate.
     async fn ask_for_https(&self, proposal: &Proposal) -> Result<Https, Failure> {
-        self.console.note("It can serve HTTPS with a free certificate, if your DNS is at DigitalOcean.");
+        self.console
+            .note("It can serve HTTPS with a free certificate, if your DNS is at DigitalOcean.");
         loop {
             let answer = self.console.ask("Domains for HTTPS, separated by spaces", "none")?;
-            let words: Vec<&str> = answer.split([' ', ',']).filter(|word| !word.is_empty()).collect();
+            let words: Vec<&str> =
+                answer.split([' ', ',']).filter(|word| !word.is_empty()).collect();
             if words.is_empty() || ["none", "no", "n"].contains(&answer.to_lowercase().as_str()) {
                 return Ok(Https::default());
             }
@@ -122,13 +132,19 @@ impl Init<'_> {
                 }
             };
             match self.https_with_lets_encrypt(distinct(&domains), proposal).await {
-                Err(error @ CertificateError::DnsElsewhere(_)) => self.console.note(&format!("{error}.")),
+                Err(error @ CertificateError::DnsElsewhere(_)) => {
+                    self.console.note(&format!("{error}."))
+                }
                 https => return Ok(https?),
             }
         }
     }
 
-    async fn https_with_named(&self, name: &str, domains: Vec<String>) -> Result<Https, CertificateError> {
+    async fn https_with_named(
+        &self,
+        name: &str,
+        domains: Vec<String>,
+    ) -> Result<Https, CertificateError> {
         let all = self.client.certificates().await?;
         let now = self.client.clock().now();
         let certificate = named_certificate(&all, name, &domains, now)?;
@@ -143,7 +159,9 @@ impl Init<'_> {
             && elapsed(now, expires_at) < EXPIRES_SOON
         {
             let date = expires_at.strftime("%Y-%m-%d");
-            self.warn(&format!("the certificate {name:?} expires on {date}, and DigitalOcean does not renew it"));
+            self.warn(&format!(
+                "the certificate {name:?} expires on {date}, and DigitalOcean does not renew it"
+            ));
         }
         Ok(Https::with(certificate, domains))
     }
@@ -154,7 +172,8 @@ impl Init<'_> {
         proposal: &Proposal,
     ) -> Result<Https, CertificateError> {
         let all = self.client.certificates().await?;
-        let certificate = propose_certificate(&all, &domains, &proposal.tag, self.client.clock().now())?;
+        let certificate =
+            propose_certificate(&all, &domains, &proposal.tag, self.client.clock().now())?;
         if matches!(certificate, Wanted::Missing(_)) {
             self.check_dns(&domains).await?;
         }
@@ -183,10 +202,14 @@ impl Init<'_> {
         let name = &balancer.name;
         for id in self.client.balancer_details(&balancer.id).certificate_ids {
             match self.client.account_certificate(&id).await {
-                Ok(certificate) if self.is_wanted(&certificate, &domains) => return Https::with(certificate, domains),
+                Ok(certificate) if self.is_wanted(&certificate, &domains) => {
+                    return Https::with(certificate, domains);
+                }
                 Ok(_) => {}
                 Err(error) => {
-                    self.note_unchecked(&format!("the certificate of {name}, which stays as it is. {error}"));
+                    self.note_unchecked(&format!(
+                        "the certificate of {name}, which stays as it is. {error}"
+                    ));
                     return Https { domains, certificate: None };
                 }
             }
@@ -198,16 +221,19 @@ impl Init<'_> {
                 None => format!("for {}", domains.join(" and ")),
             };
             self.warn(&format!(
-                "{name} has no valid certificate {wanted}, and `init` changes no existing load balancer. Either \
-                 {ADD_BY_HAND}, or create another one with --load-balancer and a new name"
+                "{name} has no valid certificate {wanted}, and `init` changes no existing load \
+                 balancer. Either {ADD_BY_HAND}, or create another one with --load-balancer and a \
+                 new name"
             ));
         }
         Https { domains, certificate: None }
     }
 
     fn is_wanted(&self, certificate: &AccountCertificate, domains: &[String]) -> bool {
-        let is_named = self.args.certificate.as_ref().is_none_or(|name| certificate.is_called(name));
-        let may_cover = certificate.domains.is_empty() || domains.iter().all(|domain| certificate.covers(domain));
+        let is_named =
+            self.args.certificate.as_ref().is_none_or(|name| certificate.is_called(name));
+        let may_cover = certificate.domains.is_empty()
+            || domains.iter().all(|domain| certificate.covers(domain));
         is_named && may_cover && certificate.is_usable(self.client.clock().now())
     }
 

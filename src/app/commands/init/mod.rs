@@ -1,5 +1,6 @@
-//! `init`: sets up a cluster, starting from one droplet. It reads the account, proposes a cluster, creates what is missing after
-//! confirmation, and writes the configuration. `questions` asks for what cannot be read from the account, and `file` writes.
+//! `init`: sets up a cluster, starting from one droplet. It reads the account, proposes a cluster,
+//! creates what is missing after confirmation, and writes the configuration. `questions` asks for
+//! what cannot be read from the account, and `file` writes.
 
 mod args;
 mod file;
@@ -34,8 +35,8 @@ use crate::app::program::signals::Signals;
 use crate::config::{self, Config, Environment, Flags, NewCluster, Token, example_file};
 use crate::control::doctor::{Diagnosis, MissingScopes, SCOPES, Survey, clone_differences};
 use crate::control::setup::{
-    Ceiling, Cluster, ClusterBuilder, Configured, Inventory, Proposal, ProposalError, SetupError, SetupStep, Wanted,
-    WantedCertificate, obtain_certificate,
+    Ceiling, Cluster, ClusterBuilder, Configured, Inventory, Proposal, ProposalError, SetupError,
+    SetupStep, Wanted, WantedCertificate, obtain_certificate,
 };
 use crate::io::cloud::digitalocean::{Client, ClientOptions};
 use crate::io::cloud::{ApiRequest, CloudError, ConsistentCloud, DynCloud, Window};
@@ -136,7 +137,8 @@ impl SetupPlan {
         confirm(yes, "Continue?", console)?;
         if self.power_off {
             let name = &self.proposal.base.name;
-            let question = format!("{name} will be offline for {}. Shut it down?", self.snapshot_time());
+            let question =
+                format!("{name} will be offline for {}. Shut it down?", self.snapshot_time());
             confirm(yes, &question, console)?;
         }
         Ok(())
@@ -153,8 +155,12 @@ pub async fn run(
         console.print(&example_file())?;
         return Ok(Exit::Done);
     }
-    let Some(path) = global.flags.config.clone().or_else(|| environment.default_config_path()) else {
-        return Err(Failure::new(Exit::Usage, "there is no home folder. Choose a path with --config"));
+    let Some(path) = global.flags.config.clone().or_else(|| environment.default_config_path())
+    else {
+        return Err(Failure::new(
+            Exit::Usage,
+            "there is no home folder. Choose a path with --config",
+        ));
     };
     if *args == InitArgs::default() && !global.dry_run && !console.can_ask && !path.exists() {
         return write_template(&path, console);
@@ -164,7 +170,9 @@ pub async fn run(
     init.power_on_droplets_left_off().await?;
 
     let (inventory, global_balancers) = Inventory::read_with_global(&init.cloud).await?;
-    let Some(mut proposal) = init.choices.propose(&inventory, &configured(&init.existing), console)? else {
+    let Some(mut proposal) =
+        init.choices.propose(&inventory, &configured(&init.existing), console)?
+    else {
         return init.show_configured();
     };
     global_balancer::check(&global_balancers, &proposal, &inventory, args, console)?;
@@ -223,7 +231,8 @@ impl<'a> Init<'a> {
             console.warn(warning);
         }
 
-        let client = patient_client(ClientOptions::new(existing.api_url.clone(), token.secret), console)?;
+        let client =
+            patient_client(ClientOptions::new(existing.api_url.clone(), token.secret), console)?;
         let cloud = ConsistentCloud::new(Arc::new(client.clone()), &Timing::default()).strict();
         Ok(Self { args, global, console, path, existing, choices, client, cloud, needs_token })
     }
@@ -252,24 +261,38 @@ impl<'a> Init<'a> {
                 https::ADD_BY_HAND
             ));
         }
-        let names: Vec<&str> = self.existing.clusters.iter().map(|cluster| cluster.spec.name.as_str()).collect();
+        let names: Vec<&str> =
+            self.existing.clusters.iter().map(|cluster| cluster.spec.name.as_str()).collect();
         let clusters = format!("{} already configures {}", self.path.display(), names.join(", "));
         let text = format!("{clusters}. To add another cluster, choose its droplet with --droplet");
-        self.console.show(|| json!({ "success": true, "msg": text, "file": self.path }), || format!("{text}\n"))?;
+        self.console.show(
+            || json!({ "success": true, "msg": text, "file": self.path }),
+            || format!("{text}\n"),
+        )?;
         Ok(Exit::Done)
     }
 
     /// Asks for the maximum and the SSH key. Returns the cluster's part of the configuration.
-    async fn choose_settings(&self, proposal: &Proposal, inventory: &Inventory) -> Result<NewCluster, Failure> {
+    async fn choose_settings(
+        &self,
+        proposal: &Proposal,
+        inventory: &Inventory,
+    ) -> Result<NewCluster, Failure> {
         // The token may not read the account.
-        let droplet_limit = self.client.account().await.ok().and_then(|account| account.droplet_limit);
-        let max = self.choices.max(proposal, Ceiling::find(proposal, inventory, droplet_limit), self.console)?;
+        let droplet_limit =
+            self.client.account().await.ok().and_then(|account| account.droplet_limit);
+        let max = self.choices.max(
+            proposal,
+            Ceiling::find(proposal, inventory, droplet_limit),
+            self.console,
+        )?;
 
         let mut cluster = self.choices.new_cluster(proposal, inventory, max);
         let keys = match self.client.ssh_keys().await {
             Ok(keys) => keys,
             Err(error) => {
-                let text = format!("cannot list your SSH keys, so set `clone.ssh_keys` yourself. {error}");
+                let text =
+                    format!("cannot list your SSH keys, so set `clone.ssh_keys` yourself. {error}");
                 self.console.warn(&safe(&text, self.console.style));
                 Vec::new()
             }
@@ -321,7 +344,8 @@ impl<'a> Init<'a> {
         if let Some(wanted) = plan.new_certificate() {
             // The wait can take minutes, so the logs of scripts show it, too.
             let note = |text: &str| self.console.note(&safe(text, self.console.style));
-            builder.certificate_id = Some(obtain_certificate(&self.client, wanted, &note).await?.id);
+            builder.certificate_id =
+                Some(obtain_certificate(&self.client, wanted, &note).await?.id);
         }
         build(&builder, &plan.proposal, plan.power_off, self.console).await
     }
@@ -339,19 +363,27 @@ impl<'a> Init<'a> {
         cluster.snapshot = questions::image_name(&built.snapshot, inventory);
         NewFile::new(&self.path, &cluster, &self.existing)?.write(&self.path, &cluster)?;
 
-        let written =
-            Flags { config: Some(self.path.clone()), cluster: Some(cluster.name.clone()), ..Flags::default() };
+        let written = Flags {
+            config: Some(self.path.clone()),
+            cluster: Some(cluster.name.clone()),
+            ..Flags::default()
+        };
         let config = config::load_ignoring_hooks(&written, &Environment::default())?;
         settle(&self.cloud, &config.cluster().spec, console).await;
         plan.show_result(&cluster, built, &ClusterFlags::new(self.global, &config), console)
     }
 }
 
-/// Writes a configuration to complete by hand, for scripts that set up machines. It needs no account.
+/// Writes a configuration to complete by hand, for scripts that set up machines. It needs no
+/// account.
 fn write_template(path: &Path, console: Console) -> Result<Exit, Failure> {
-    file::write_new(path, &example_file())
-        .map_err(|error| Failure::new(Exit::Failed, format!("cannot write {}: {error}", path.display())))?;
-    let msg = format!("Wrote {}. Enter the names of your droplet, snapshot and load balancer in it", path.display());
+    file::write_new(path, &example_file()).map_err(|error| {
+        Failure::new(Exit::Failed, format!("cannot write {}: {error}", path.display()))
+    })?;
+    let msg = format!(
+        "Wrote {}. Enter the names of your droplet, snapshot and load balancer in it",
+        path.display()
+    );
     console.show(|| json!({ "success": true, "msg": msg, "file": path }), || format!("{msg}\n"))?;
     Ok(Exit::Done)
 }
@@ -362,11 +394,14 @@ fn check_power(base: &Droplet) -> Result<(), Failure> {
         return Ok(());
     }
     let (name, id, status) = (&base.name, base.id, base.status);
-    let text = format!("{name} is {status}. Power it on first: `doctl compute droplet-action power-on {id}`");
+    let text = format!(
+        "{name} is {status}. Power it on first: `doctl compute droplet-action power-on {id}`"
+    );
     Err(Failure::new(Exit::Refused, text))
 }
 
-/// Fails before anything is created if the token lacks a scope for a step, or for scaling the cluster afterwards.
+/// Fails before anything is created if the token lacks a scope for a step, or for scaling the
+/// cluster afterwards.
 async fn check_scopes(client: &Client, steps: &[SetupStep<'_>]) -> Result<(), Failure> {
     let check = client.check_write_scopes().await;
     if let Some(refusal) = check.refusal {
@@ -376,7 +411,9 @@ async fn check_scopes(client: &Client, steps: &[SetupStep<'_>]) -> Result<(), Fa
     }
 
     let mut missing = check.missing;
-    missing.retain(|scope| SCOPES.contains(scope) || steps.iter().any(|step| step.scope() == Some(scope)));
+    missing.retain(|scope| {
+        SCOPES.contains(scope) || steps.iter().any(|step| step.scope() == Some(scope))
+    });
     if missing.is_empty() {
         return Ok(());
     }
@@ -384,7 +421,8 @@ async fn check_scopes(client: &Client, steps: &[SetupStep<'_>]) -> Result<(), Fa
     Err(Failure::new(Exit::Unauthorized, format!("{problem}. {solution}")))
 }
 
-/// Creates what is missing. Only while a droplet is off, signals do not end the program immediately.
+/// Creates what is missing. Only while a droplet is off, signals do not end the program
+/// immediately.
 async fn build(
     builder: &ClusterBuilder<'_>,
     proposal: &Proposal,
@@ -397,7 +435,8 @@ async fn build(
             let snapshot = builder.build_for_jobs(proposal, power_off, &stop).await?;
             return Ok(Built { snapshot, load_balancer: None, is_healthy: true });
         }
-        let Cluster { snapshot, load_balancer, is_healthy } = builder.build(proposal, power_off, &stop).await?;
+        let Cluster { snapshot, load_balancer, is_healthy } =
+            builder.build(proposal, power_off, &stop).await?;
         Ok::<_, SetupError>(Built { snapshot, load_balancer: Some(load_balancer), is_healthy })
     };
     if !power_off {
@@ -406,21 +445,32 @@ async fn build(
     let built = Signals::listen()?.guard(work, &stop, console).await.map_err(|_| {
         let (name, id) = (&proposal.base.name, proposal.base.id);
         let power_on = format!("`doctl compute droplet-action power-on {id}`");
-        Failure::new(Exit::Failed, format!("{name} may be off. Run `dropscale init` again, or {power_on}"))
+        Failure::new(
+            Exit::Failed,
+            format!("{name} may be off. Run `dropscale init` again, or {power_on}"),
+        )
     })?;
     Ok(built?)
 }
 
 /// Finds the token as all commands do, or else in the `.env` file. Returns true for the latter.
-fn find_token(choices: &Choices, global: &Global, environment: &Environment) -> Result<(Token, bool), Failure> {
+fn find_token(
+    choices: &Choices,
+    global: &Global,
+    environment: &Environment,
+) -> Result<(Token, bool), Failure> {
     match (config::token(&global.flags, environment), &choices.env_file) {
-        (Err(config::TokenError::Missing { .. }), Some(file)) => Ok((config::token(&global.flags, file)?, true)),
+        (Err(config::TokenError::Missing { .. }), Some(file)) => {
+            Ok((config::token(&global.flags, file)?, true))
+        }
         (token, _) => Ok((token?, false)),
     }
 }
 
 fn configured(existing: &Config) -> Configured {
-    let of_each = |value: fn(&config::ClusterConfig) -> &String| existing.clusters.iter().map(value).cloned().collect();
+    let of_each = |value: fn(&config::ClusterConfig) -> &String| {
+        existing.clusters.iter().map(value).cloned().collect()
+    };
     Configured {
         names: of_each(|cluster| &cluster.spec.name),
         tags: of_each(|cluster| &cluster.spec.tag),
@@ -430,29 +480,40 @@ fn configured(existing: &Config) -> Configured {
 
 /// Says what clones will lack or repeat, before a snapshot is taken.
 fn warn_about_clones(base: &Droplet, cluster: &NewCluster, console: Console) {
-    for Diagnosis { problem, consequence, solution, .. } in clone_differences(base, |tag| *tag == cluster.tag) {
+    for Diagnosis { problem, consequence, solution, .. } in
+        clone_differences(base, |tag| *tag == cluster.tag)
+    {
         console.warn(&safe(&format!("{problem}. {consequence} {solution}"), console.style));
     }
     if cluster.ssh_key.is_none() {
-        console
-            .warn("without `clone.ssh_keys`, clones get an expired root password, and `run` and `logs` can fail there");
+        console.warn(
+            "without `clone.ssh_keys`, clones get an expired root password, and `run` and `logs` \
+             can fail there",
+        );
     }
 }
 
 /// Returns true if the droplet's metrics agent has sent something recently.
 async fn has_metrics(client: &Client, droplet: &Droplet) -> Result<bool, CloudError> {
-    let series = client.droplet_series(droplet.id, DropletSeries::MemoryAvailable, recently(client)).await?;
+    let series =
+        client.droplet_series(droplet.id, DropletSeries::MemoryAvailable, recently(client)).await?;
     Ok(series.iter().any(|series| !series.samples.is_empty()))
 }
 
-/// Returns how many GB are used on a droplet's disk. Volumes do not count, since snapshots do not contain them.
+/// Returns how many GB are used on a droplet's disk. Volumes do not count, since snapshots do not
+/// contain them.
 async fn used_disk(client: &Client, droplet: &Droplet) -> Option<f64> {
     let newest = async |series| {
         let all = client.droplet_series(droplet.id, series, recently(client)).await.ok()?;
-        let root = all.iter().find(|series| series.labels.get("mountpoint").is_some_and(|path| path == "/"))?;
+        let root = all
+            .iter()
+            .find(|series| series.labels.get("mountpoint").is_some_and(|path| path == "/"))?;
         Some(root.samples.last()?.value / f64::from(1 << 30))
     };
-    Some(newest(DropletSeries::FilesystemSize).await? - newest(DropletSeries::FilesystemFree).await?)
+    Some(
+        newest(DropletSeries::FilesystemSize).await?
+            - newest(DropletSeries::FilesystemFree).await?,
+    )
 }
 
 fn recently(client: &Client) -> Window {

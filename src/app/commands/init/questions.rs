@@ -1,4 +1,5 @@
-//! What the user decides: by flags, by the `.env` file of `scale.go`, or by answers. Everything else is proposed.
+//! What the user decides: by flags, by the `.env` file of `scale.go`, or by answers. Everything
+//! else is proposed.
 
 use std::fmt::Display;
 
@@ -33,11 +34,14 @@ impl Choices {
         let env_file = args.from_env.as_deref().map(Environment::from_env_file).transpose();
         let env_file = env_file.map_err(|error| Failure::new(Exit::Usage, error))?;
         let from_env = match &env_file {
-            Some(variables) => config::load_ignoring_hooks(&Flags::default(), variables)?.clusters.pop(),
+            Some(variables) => {
+                config::load_ignoring_hooks(&Flags::default(), variables)?.clusters.pop()
+            }
             None => None,
         };
         let spec = from_env.as_ref().map(|cluster| &cluster.spec);
-        let choose = |flag: &Option<String>, value: Option<&String>| flag.as_ref().or(value).cloned();
+        let choose =
+            |flag: &Option<String>, value: Option<&String>| flag.as_ref().or(value).cloned();
         let wishes = Wishes {
             name: global.flags.cluster.clone(),
             base: choose(&args.droplet, spec.map(|spec| &spec.base_droplet)),
@@ -53,8 +57,8 @@ impl Choices {
         Ok(Self { args: args.clone(), wishes, max, env_file, from_env })
     }
 
-    /// Returns the proposed cluster, or `None` if there is only what is configured already. Asks which droplet to start from if that
-    /// is unclear.
+    /// Returns the proposed cluster, or `None` if there is only what is configured already. Asks
+    /// which droplet to start from if that is unclear.
     pub fn propose(
         &self,
         inventory: &Inventory,
@@ -77,27 +81,42 @@ impl Choices {
         }
     }
 
-    /// Fails if the `.env` file names something that does not exist. Such a file describes a complete cluster, so the name is a
-    /// mistake, and nothing must be created with it.
+    /// Fails if the `.env` file names something that does not exist. Such a file describes a
+    /// complete cluster, so the name is a mistake, and nothing must be created with it.
     fn check_env_file(&self, inventory: &Inventory) -> Result<(), Failure> {
         let Some(ClusterConfig { spec, .. }) = &self.from_env else { return Ok(()) };
-        let (droplets, snapshots, balancers) = (&inventory.droplets, &inventory.snapshots, &inventory.load_balancers);
+        let (droplets, snapshots, balancers) =
+            (&inventory.droplets, &inventory.snapshots, &inventory.load_balancers);
         let tags = droplets.iter().flat_map(|droplet| droplet.tags.clone()).collect();
-        let snapshots = snapshots.iter().flat_map(|image| [image.name.clone(), image.id.to_string()]).collect();
-        let balancers =
-            balancers.iter().flat_map(|balancer| [balancer.name.clone(), balancer.id.to_string()]).collect();
+        let snapshots =
+            snapshots.iter().flat_map(|image| [image.name.clone(), image.id.to_string()]).collect();
+        let balancers = balancers
+            .iter()
+            .flat_map(|balancer| [balancer.name.clone(), balancer.id.to_string()])
+            .collect();
         let checks: [(_, _, _, _, Vec<String>); 3] = [
             (&self.args.tag, "CLUSTER_TAG", "tag", &spec.tag, tags),
             (&self.args.snapshot, "SNAPSHOT", "snapshot", &spec.snapshot, snapshots),
-            (&self.args.load_balancer, "LOAD_BALANCER", "load balancer", &spec.load_balancer, balancers),
+            (
+                &self.args.load_balancer,
+                "LOAD_BALANCER",
+                "load balancer",
+                &spec.load_balancer,
+                balancers,
+            ),
         ];
         for (flag, variable, kind, name, known) in checks {
             if flag.is_none() && !known.contains(name) {
                 let flag_name = kind.replace(' ', "-");
                 let near = nearest(name, known.iter().map(String::as_str));
-                let near = near.map_or_else(String::new, |near| format!(" (did you mean {near:?}?)"));
-                let advice = format!("Correct {variable}, or pass --{flag_name} NAME to create one");
-                return Err(Failure::new(Exit::Usage, format!("there is no {kind} {name:?}{near}. {advice}")));
+                let near =
+                    near.map_or_else(String::new, |near| format!(" (did you mean {near:?}?)"));
+                let advice =
+                    format!("Correct {variable}, or pass --{flag_name} NAME to create one");
+                return Err(Failure::new(
+                    Exit::Usage,
+                    format!("there is no {kind} {name:?}{near}. {advice}"),
+                ));
             }
         }
         Ok(())
@@ -107,12 +126,15 @@ impl Choices {
         console.can_ask && !self.args.yes
     }
 
-    /// Returns the ID of the key for new droplets. It gives access to all of them, so only a person can choose between several.
+    /// Returns the ID of the key for new droplets. It gives access to all of them, so only a person
+    /// can choose between several.
     pub fn ssh_key(&self, keys: &[SshKey], console: Console) -> Result<Option<String>, Failure> {
         let mut number = usize::from(keys.len() == 1);
         if keys.len() > 1 && self.can_ask(console) {
             console.note("Which SSH key may log in to new droplets as root?");
-            for (number, name) in std::iter::once("none").chain(keys.iter().map(|key| key.name.as_str())).enumerate() {
+            for (number, name) in
+                std::iter::once("none").chain(keys.iter().map(|key| key.name.as_str())).enumerate()
+            {
                 console.note(&safe(&format!("  {number}) {name}"), console.style));
             }
             number = ask_number("Number", 0, 0..=keys.len(), console)?;
@@ -136,9 +158,14 @@ impl Choices {
         );
 
         // Another machine scales this cluster already, and both need the same snapshot.
-        let has_clones = proposal.others.iter().flat_map(|other| &other.tags).any(|tag| owning_cluster(tag).is_some());
+        let has_clones = proposal
+            .others
+            .iter()
+            .flat_map(|other| &other.tags)
+            .any(|tag| owning_cluster(tag).is_some());
         if has_clones || self.wishes.snapshot.is_some() || !self.can_ask(console) {
-            let advice = "For a fresh one, pass --snapshot with a new name, or run `dropscale deploy` afterwards";
+            let advice = "For a fresh one, pass --snapshot with a new name, or run `dropscale \
+                          deploy` afterwards";
             console.warn(&safe(&format!("the {problem}. {advice}"), console.style));
             return Ok(());
         }
@@ -158,43 +185,78 @@ impl Choices {
             && self.can_ask(console)
         {
             console.note("A new load balancer will send HTTP requests to your droplets.");
-            let port = ask_number(&format!("Port on which {} answers", proposal.base.name), 80, 1..=65535, console)?;
+            let port = ask_number(
+                &format!("Port on which {} answers", proposal.base.name),
+                80,
+                1..=65535,
+                console,
+            )?;
             new.port = port.try_into().unwrap_or(new.port);
         }
         Ok(())
     }
 
-    /// Returns the maximum number of droplets. The proposed one is within the ceiling, and a larger choice gets a warning.
-    pub fn max(&self, proposal: &Proposal, ceiling: Option<Ceiling>, console: Console) -> Result<usize, Failure> {
+    /// Returns the maximum number of droplets. The proposed one is within the ceiling, and a larger
+    /// choice gets a warning.
+    pub fn max(
+        &self,
+        proposal: &Proposal,
+        ceiling: Option<Ceiling>,
+        console: Console,
+    ) -> Result<usize, Failure> {
         let mut default = Policy::default().max.max((proposal.others.len() + 1) * 2);
-        if let Some(ceiling) = ceiling.filter(|ceiling| self.max.is_none() && ceiling.droplets < default) {
+        if let Some(ceiling) =
+            ceiling.filter(|ceiling| self.max.is_none() && ceiling.droplets < default)
+        {
             default = ceiling.droplets;
-            console.warn(&format!("the proposed maximum is only {default}, because {}", ceiling.cause));
+            console.warn(&format!(
+                "the proposed maximum is only {default}, because {}",
+                ceiling.cause
+            ));
         }
         let max = match self.max {
             Some(max) => max,
             None if self.can_ask(console) => {
-                let price =
-                    proposal.base.size.price.map_or_else(String::new, |p| format!(", at ${:.2}/mo each", p.monthly));
-                console.note(&format!("Autoscaling never runs more droplets than the maximum{price}."));
+                let price = proposal
+                    .base
+                    .size
+                    .price
+                    .map_or_else(String::new, |p| format!(", at ${:.2}/mo each", p.monthly));
+                console.note(&format!(
+                    "Autoscaling never runs more droplets than the maximum{price}."
+                ));
                 ask_number("Maximum number of droplets", default, 1..=1000, console)?
             }
             None => default,
         };
-        if let Some(Ceiling { droplets, cause }) = ceiling.filter(|ceiling| ceiling.droplets < max) {
-            console.warn(&format!("the cluster cannot grow beyond {}, because {cause}", plural(droplets, "droplet")));
+        if let Some(Ceiling { droplets, cause }) = ceiling.filter(|ceiling| ceiling.droplets < max)
+        {
+            console.warn(&format!(
+                "the cluster cannot grow beyond {}, because {cause}",
+                plural(droplets, "droplet")
+            ));
         }
         Ok(max)
     }
 
-    /// Returns the configuration of the cluster. One that `scale.go` managed keeps its thresholds and its cooldown.
-    pub fn new_cluster(&self, proposal: &Proposal, inventory: &Inventory, max: usize) -> NewCluster {
+    /// Returns the configuration of the cluster. One that `scale.go` managed keeps its thresholds
+    /// and its cooldown.
+    pub fn new_cluster(
+        &self,
+        proposal: &Proposal,
+        inventory: &Inventory,
+        max: usize,
+    ) -> NewCluster {
         let policy = self.from_env.as_ref().map(|cluster| &cluster.policy);
         let base = &proposal.base;
         NewCluster {
             name: proposal.name.clone(),
             tag: proposal.tag.clone(),
-            base_droplet: name_or_id(&base.name, &base.id, inventory.droplets.iter().map(|droplet| &droplet.name)),
+            base_droplet: name_or_id(
+                &base.name,
+                &base.id,
+                inventory.droplets.iter().map(|droplet| &droplet.name),
+            ),
             snapshot: match &proposal.snapshot {
                 Wanted::Found(image) => image_name(image, inventory),
                 Wanted::Missing(name) => name.clone(),
@@ -202,14 +264,17 @@ impl Choices {
             clone_prefix: proposal.clone_prefix.clone(),
             load_balancer: match &proposal.load_balancer {
                 _ if !proposal.needs_load_balancer => String::new(),
-                Wanted::Found(lb) => {
-                    name_or_id(&lb.name, &lb.id, inventory.load_balancers.iter().map(|other| &other.name))
-                }
+                Wanted::Found(lb) => name_or_id(
+                    &lb.name,
+                    &lb.id,
+                    inventory.load_balancers.iter().map(|other| &other.name),
+                ),
                 Wanted::Missing(new) => new.name.clone(),
             },
             ssh_key: None,
             max,
-            scaling_interval: policy.map_or(Policy::default().scaling_interval, |policy| policy.scaling_interval),
+            scaling_interval: policy
+                .map_or(Policy::default().scaling_interval, |policy| policy.scaling_interval),
             thresholds: policy.map(|policy| (policy.scale_up.clone(), policy.scale_down.clone())),
         }
     }
@@ -221,13 +286,18 @@ pub fn image_name(image: &Image, inventory: &Inventory) -> String {
 }
 
 /// Returns the name, or the id if several resources have the name.
-fn name_or_id<'a>(name: &String, id: &impl Display, names: impl Iterator<Item = &'a String>) -> String {
+fn name_or_id<'a>(
+    name: &String,
+    id: &impl Display,
+    names: impl Iterator<Item = &'a String>,
+) -> String {
     if names.filter(|other| *other == name).count() > 1 { id.to_string() } else { name.clone() }
 }
 
 /// Asks which droplet to start from. Returns its id.
 fn ask_droplet(candidates: &[Candidate], console: Console) -> Result<String, Failure> {
-    console.note("New droplets will be copies of an existing one. Which one runs your application?");
+    console
+        .note("New droplets will be copies of an existing one. Which one runs your application?");
     for (number, Candidate { droplet, balancer }) in (1..).zip(candidates) {
         let balancer = balancer.as_ref().map_or_else(String::new, |(name, count)| match count {
             1 => format!(", behind load balancer {name}"),
@@ -263,7 +333,9 @@ fn ask_number(
         let answer = console.ask(&safe(question, console.style), &default.to_string())?;
         match answer.parse() {
             Ok(number) if range.contains(&number) => return Ok(number),
-            _ => console.note(&format!("Enter a number from {} to {}.", range.start(), range.end())),
+            _ => {
+                console.note(&format!("Enter a number from {} to {}.", range.start(), range.end()))
+            }
         }
     }
 }

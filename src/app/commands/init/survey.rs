@@ -13,7 +13,11 @@ use crate::model::survey::{Endpoint, Finding, Forwarding, REMEDIES_PAGE, Report,
 
 impl Init<'_> {
     /// Surveys the base droplet and shows the result. Only a person can stop because of it.
-    pub(super) async fn survey(&self, proposal: &Proposal, https: &Https) -> Result<Survey, Failure> {
+    pub(super) async fn survey(
+        &self,
+        proposal: &Proposal,
+        https: &Https,
+    ) -> Result<Survey, Failure> {
         let base = &proposal.base;
         let mut survey = if self.may_log_in(&base.name)? {
             self.console.progress(&safe(&format!("Surveying {} …", base.name), self.console.style));
@@ -36,7 +40,10 @@ impl Init<'_> {
         } else {
             print_lines(&survey, self.console);
         }
-        if !survey.report.findings.is_empty() && self.choices.can_ask(self.console) && !self.global.dry_run {
+        if !survey.report.findings.is_empty()
+            && self.choices.can_ask(self.console)
+            && !self.global.dry_run
+        {
             self.console.confirm("Continue anyway?")?;
         }
         Ok(survey)
@@ -50,13 +57,15 @@ impl Init<'_> {
         if !self.choices.can_ask(self.console) || self.existing.api_url.is_loopback() {
             return Ok(false);
         }
-        let question = format!("Log in to {name} to see whether it can be cloned? This only reads.");
+        let question =
+            format!("Log in to {name} to see whether it can be cloned? This only reads.");
         ask_yes(&safe(&question, self.console.style), self.console)
     }
 
     /// Adds what admits the base droplet, but would not admit its clones.
     async fn check_account(&self, proposal: &Proposal, report: &mut Report) {
-        let access = check_access(&self.client, &proposal.base, &clone_identity(proposal), &[]).await;
+        let access =
+            check_access(&self.client, &proposal.base, &clone_identity(proposal), &[]).await;
         if let Some(unchecked) = &access.unchecked_addresses {
             add_unchecked(Topic::Firewalls, unchecked, report);
         }
@@ -90,8 +99,9 @@ impl Init<'_> {
 
         let verdict = safe(&format!("{} is not ready to be cloned.", survey.droplet.name), style);
         let verdict = style.paint(Ink::Bad, &verdict);
-        self.console
-            .print(&format!("{verdict} This run has created nothing yet.\nHow to fix each point: {REMEDIES_PAGE}\n"))
+        self.console.print(&format!(
+            "{verdict} This run has created nothing yet.\nHow to fix each point: {REMEDIES_PAGE}\n"
+        ))
     }
 }
 

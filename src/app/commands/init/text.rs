@@ -26,13 +26,17 @@ pub fn found(proposal: &Proposal, style: Style) -> String {
         }
         Wanted::Found(balancer) => {
             let count = proposal.others.len() + 1;
-            format!("Found {count} droplets behind load balancer {}. The base droplet is {droplet}.", balancer.name)
+            format!(
+                "Found {count} droplets behind load balancer {}. The base droplet is {droplet}.",
+                balancer.name
+            )
         }
     };
     let snapshot = match &proposal.snapshot {
         Wanted::Found(image) => {
-            let taken =
-                image.created_at.map_or_else(String::new, |at| format!(", taken on {}", at.strftime("%Y-%m-%d")));
+            let taken = image
+                .created_at
+                .map_or_else(String::new, |at| format!(", taken on {}", at.strftime("%Y-%m-%d")));
             format!(" New droplets will be created from the snapshot {}{taken}.", image.name)
         }
         Wanted::Missing(_) => String::new(),
@@ -51,14 +55,18 @@ impl SetupPlan {
         for step in self.steps() {
             let price = match step.monthly() {
                 0.0 => String::new(),
-                monthly if matches!(step, SetupStep::TakeSnapshot { .. }) => format!(" (at most ${monthly:.2}/mo)"),
+                monthly if matches!(step, SetupStep::TakeSnapshot { .. }) => {
+                    format!(" (at most ${monthly:.2}/mo)")
+                }
                 monthly => format!(" (${monthly:.2}/mo)"),
             };
             let _ = writeln!(text, "  - {}{price}", step.describe());
         }
         let _ = writeln!(text, "  - Write the configuration to {}", self.path.display());
         if self.new_certificate().is_some() {
-            text.push_str("The load balancer redirects HTTP to HTTPS. Your domain stays where it points.\n");
+            text.push_str(
+                "The load balancer redirects HTTP to HTTPS. Your domain stays where it points.\n",
+            );
         }
         if let Wanted::Missing(_) = &self.proposal.snapshot {
             let _ = writeln!(text, "The snapshot takes {}.", self.snapshot_time());
@@ -67,7 +75,8 @@ impl SetupPlan {
             let max = f64::from(u32::try_from(self.max).unwrap_or(u32::MAX));
             format!(", for ${:.2} to ${:.2} a month", price.monthly, price.monthly * max)
         });
-        let _ = writeln!(text, "Autoscaling can then run 1 to {}{price}.", plural(self.max, "droplet"));
+        let _ =
+            writeln!(text, "Autoscaling can then run 1 to {}{price}.", plural(self.max, "droplet"));
         let mut text: String = text.lines().map(|line| safe(line, style) + "\n").collect();
         if !self.has_agent {
             let warning = safe(&self.agent_warning(), style);
@@ -80,7 +89,11 @@ impl SetupPlan {
         Some(match self.new_certificate()? {
             Wanted::Found(certificate) => format!("Use certificate {} for HTTPS", certificate.name),
             Wanted::Missing(new) => {
-                format!("Order a free certificate {} for {} from Let's Encrypt", new.name, new.domains.join(", "))
+                format!(
+                    "Order a free certificate {} for {} from Let's Encrypt",
+                    new.name,
+                    new.domains.join(", ")
+                )
             }
         })
     }
@@ -100,13 +113,21 @@ impl SetupPlan {
     fn agent_warning(&self) -> String {
         let base = &self.proposal.base;
         let install = base.install_agent_command();
-        format!("{} sends no metrics, so it cannot be autoscaled. Install the metrics agent: `{install}`", base.name)
+        format!(
+            "{} sends no metrics, so it cannot be autoscaled. Install the metrics agent: \
+             `{install}`",
+            base.name
+        )
     }
 
     fn health_warning(&self, balancer: &LoadBalancer) -> String {
         let base = &self.proposal.base;
         let command = balancer.health_check_command(base);
-        format!("{} is not reported as healthy. It gets requests only if `{command}` shows a 2xx status", base.name)
+        format!(
+            "{} is not reported as healthy. It gets requests only if `{command}` shows a 2xx \
+             status",
+            base.name
+        )
     }
 
     /// Returns a command that reaches the site through the load balancer, whatever DNS says.
@@ -134,7 +155,9 @@ impl SetupPlan {
         }
         advice.push(format!("Test the load balancer: `{}`", self.test_command(ip)));
         if !is_healthy {
-            advice.push(format!("Leave your DNS as it is until {base} is healthy and the test shows your site"));
+            advice.push(format!(
+                "Leave your DNS as it is until {base} is healthy and the test shows your site"
+            ));
             return advice;
         }
 
@@ -142,9 +165,12 @@ impl SetupPlan {
             [] => "your domain".to_owned(),
             domains => domains.join(", "),
         };
-        advice.push(format!("If the test shows your site, point {domains} to {ip} with an A record"));
+        advice
+            .push(format!("If the test shows your site, point {domains} to {ip} with an A record"));
         advice.push(
-            "Then delete any AAAA record, and any A record of a reserved IP: they bypass the load balancer".to_owned(),
+            "Then delete any AAAA record, and any A record of a reserved IP: they bypass the load \
+             balancer"
+                .to_owned(),
         );
         advice
     }
@@ -167,7 +193,8 @@ impl SetupPlan {
         }
         if self.needs_token {
             next.push(
-                "Pass the API token to other commands: `export API_TOKEN=…`. The configuration does not contain it"
+                "Pass the API token to other commands: `export API_TOKEN=…`. The configuration \
+                 does not contain it"
                     .to_owned(),
             );
         }
@@ -177,11 +204,17 @@ impl SetupPlan {
             next.extend(self.domain_advice(ip, built.is_healthy));
         }
 
-        let others: Vec<&str> = self.others_in(&new.tag).map(|droplet| droplet.name.as_str()).collect();
+        let others: Vec<&str> =
+            self.others_in(&new.tag).map(|droplet| droplet.name.as_str()).collect();
         if !others.is_empty() {
-            let arguments = self.others_in(&new.tag).map(|droplet| droplet.argument_among(self.others_in(&new.tag)));
+            let arguments = self
+                .others_in(&new.tag)
+                .map(|droplet| droplet.argument_among(self.others_in(&new.tag)));
             let command = flags.command(&format!("adopt {}", shell_words::join(arguments)));
-            next.push(format!("Let autoscaling also remove {}: `{command}`", short_list(&others, |name| *name)));
+            next.push(format!(
+                "Let autoscaling also remove {}: `{command}`",
+                short_list(&others, |name| *name)
+            ));
         }
         next.push(format!("Check the cluster: `{}`", flags.command("doctor")));
         next.push(format!("Start autoscaling: `{}`", flags.command("auto --watch")));
@@ -218,7 +251,10 @@ impl SetupPlan {
             Some(ip) => format!(" at http://{ip}"),
             None => String::new(),
         };
-        let mut text = format!("\n{}{place}. Next:\n", console.style.paint(Ink::Good, &safe(&msg, console.style)));
+        let mut text = format!(
+            "\n{}{place}. Next:\n",
+            console.style.paint(Ink::Good, &safe(&msg, console.style))
+        );
         for line in next {
             let _ = writeln!(text, "  - {}", safe(&line, console.style));
         }

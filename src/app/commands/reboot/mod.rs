@@ -1,4 +1,5 @@
-//! `reboot`: reboots a droplet while it is out of service. `series` does that for one after another.
+//! `reboot`: reboots a droplet while it is out of service. `series` does that for one after
+//! another.
 
 mod series;
 
@@ -52,10 +53,16 @@ impl RebootArgs {
         advice::command(arguments)
     }
 
-    fn confirm_interruption(&self, change: &Change, session: &Session, console: Console) -> Result<(), Failure> {
+    fn confirm_interruption(
+        &self,
+        change: &Change,
+        session: &Session,
+        console: Console,
+    ) -> Result<(), Failure> {
         match change.question_about_jobs(session.spec()).filter(|_| !self.interrupt_jobs) {
             Some(_) if self.yes => {
-                let text = "the queue worker may have jobs. Pass --interrupt-jobs to reboot it all the same";
+                let text = "the queue worker may have jobs. Pass --interrupt-jobs to reboot it \
+                            all the same";
                 Err(Failure::new(Exit::Refused, text))
             }
             Some(question) => console.confirm(question),
@@ -72,7 +79,9 @@ pub async fn run(args: &RebootArgs, session: &Session, console: Console) -> Resu
     };
     let id = find_member(&evaluation.observation, name, Role::Clone)?.droplet.id;
     let change = Change::Reboot(id, args.method());
-    let Some(plan) = scale::ask(&change, args.yes, &evaluation, session, console)? else { return Ok(Exit::Done) };
+    let Some(plan) = scale::ask(&change, args.yes, &evaluation, session, console)? else {
+        return Ok(Exit::Done);
+    };
     args.confirm_interruption(&change, session, console)?;
     scale::execute(&plan, &evaluation, controller, session, console).await
 }

@@ -26,18 +26,30 @@ pub async fn run(
     let mut series = choose(args, &evaluation.observation)?;
     let plan = plan(&series, args, evaluation, session)?;
     let question = format!("Reboot {}?", plural(series.waiting.len(), "droplet"));
-    if !Preview::new(&plan, console.style).confirm(args.yes, &question, Stream::Out, session, console)? {
+    if !Preview::new(&plan, console.style).confirm(
+        args.yes,
+        &question,
+        Stream::Out,
+        session,
+        console,
+    )? {
         return Ok(Exit::Done);
     }
     args.confirm_interruption(&plan.change, session, console)?;
 
     let mut operator = Operator::new(controller, session, console)?;
-    let reboot = async |driver: &mut Driver<'_>| driver.reboot_series(&mut series, args.method()).await;
-    let failure = operator.drive(None, "interrupted", reboot).await.err().or_else(|| failed_operation(&series));
+    let reboot =
+        async |driver: &mut Driver<'_>| driver.reboot_series(&mut series, args.method()).await;
+    let failure = operator
+        .drive(None, "interrupted", reboot)
+        .await
+        .err()
+        .or_else(|| failed_operation(&series));
 
     let observation = operator.observation();
     let observation = observation.as_ref().unwrap_or(&evaluation.observation);
-    let continuation = args.command_for(series.waiting.iter().map(|droplet| observation.argument_for(droplet)));
+    let continuation =
+        args.command_for(series.waiting.iter().map(|droplet| observation.argument_for(droplet)));
     report(&series, failure, &continuation, session, console)
 }
 
@@ -64,7 +76,12 @@ fn choose(args: &RebootArgs, observation: &Observation) -> Result<RebootSeries, 
 }
 
 /// Joins the plans of all droplets. If one of them would be refused, none starts.
-fn plan(series: &RebootSeries, args: &RebootArgs, evaluation: &Evaluation, session: &Session) -> Result<Plan, Failure> {
+fn plan(
+    series: &RebootSeries,
+    args: &RebootArgs,
+    evaluation: &Evaluation,
+    session: &Session,
+) -> Result<Plan, Failure> {
     let spec = session.spec();
     let mut plans = Vec::new();
     for droplet in &series.waiting {
@@ -73,14 +90,18 @@ fn plan(series: &RebootSeries, args: &RebootArgs, evaluation: &Evaluation, sessi
         plans.push(plan.map_err(|refusal| scale::refuse(refusal, evaluation))?);
     }
     let Some(mut plan) = plans.into_iter().reduce(Plan::followed_by) else {
-        let text = ["there is no droplet to reboot".to_owned()].into_iter().chain(describe_skipped(series));
+        let text = ["there is no droplet to reboot".to_owned()]
+            .into_iter()
+            .chain(describe_skipped(series));
         return Err(Failure::new(Exit::Refused, text.collect::<Vec<_>>().join(". ")));
     };
 
     let is_checked = spec.has_load_balancer() || spec.has_own_checks();
     let promise = if is_checked { ", each healthy again before the next" } else { "" };
     plan.text = format!("One at a time{promise}:\n{}", plan.text);
-    plan.warnings.extend(series.skipped.iter().map(|it| format!("{} is skipped: it {}", it.name, it.reason)));
+    plan.warnings.extend(
+        series.skipped.iter().map(|it| format!("{} is skipped: it {}", it.name, it.reason)),
+    );
     Ok(plan)
 }
 
@@ -96,7 +117,8 @@ fn failed_operation(series: &RebootSeries) -> Option<Failure> {
 }
 
 fn describe_skipped(series: &RebootSeries) -> Option<String> {
-    let skipped: Vec<String> = series.skipped.iter().map(|it| format!("{} {}", it.name, it.reason)).collect();
+    let skipped: Vec<String> =
+        series.skipped.iter().map(|it| format!("{} {}", it.name, it.reason)).collect();
     (!skipped.is_empty()).then(|| format!("Skipped: {}", skipped.join(", ")))
 }
 
@@ -119,7 +141,8 @@ fn report(
         lines.push(format!("Not done. To go on, run `{continuation}`"));
     }
 
-    let lines: Vec<String> = lines.iter().map(|line| session.command_flags.complete(line)).collect();
+    let lines: Vec<String> =
+        lines.iter().map(|line| session.command_flags.complete(line)).collect();
     let document = || {
         json!({
             "success": exit == Exit::Done,
@@ -130,6 +153,7 @@ fn report(
             "operations": series.operations.iter().map(documents::progress).collect::<Vec<_>>(),
         })
     };
-    console.show(document, || lines.iter().map(|line| safe(line, console.style) + "\n").collect())?;
+    console
+        .show(document, || lines.iter().map(|line| safe(line, console.style) + "\n").collect())?;
     Ok(exit)
 }

@@ -24,7 +24,11 @@ const METRICS: [Metric; 4] = [Metric::Errors, Metric::Cpu, Metric::Memory, Metri
 pub struct Certificates(BTreeMap<LoadBalancerId, CertificateWatch>);
 
 impl Certificates {
-    async fn check(&mut self, client: &Client, observation: &Observation) -> Vec<CertificateProblem> {
+    async fn check(
+        &mut self,
+        client: &Client,
+        observation: &Observation,
+    ) -> Vec<CertificateProblem> {
         let Some(balancer) = &observation.load_balancer else { return Vec::new() };
         let watch = self.0.entry(balancer.id.clone()).or_default();
         let mut problems = watch.check(client, observation).await;
@@ -45,13 +49,16 @@ pub async fn status(
     style: Style,
 ) -> Result<StatusOutput, CloudError> {
     let observation = watched.read(Some(&METRICS)).await?;
-    let (mut document, mut text) = describe(&watched.group, &observation, watched, certificates, style).await;
+    let (mut document, mut text) =
+        describe(&watched.group, &observation, watched, certificates, style).await;
     let init = watched.init_command().await.filter(|_| watched.group.manager.is_none());
     document["init"] = json!(init);
     if watched.is_account() {
-        (document["groups"], text) = describe_account(&observation, watched, certificates, style).await;
+        (document["groups"], text) =
+            describe_account(&observation, watched, certificates, style).await;
     } else {
-        let advice = init.map(|command| format!(" To autoscale it, run `{command}`.")).unwrap_or_default();
+        let advice =
+            init.map(|command| format!(" To autoscale it, run `{command}`.")).unwrap_or_default();
         let _ = writeln!(text, "It is only watched here.{}", safe(&advice, style));
     }
     Ok((document, text, Arc::new(observation)))
@@ -73,13 +80,19 @@ async fn describe_account(
     }
 
     let (count, cost) = (plural(all.count(), "droplet"), text::cost(all.cost()));
-    let advice =
-        if watched.account.hides_clusters { "" } else { " No cluster is configured: `dropscale init` sets one up." };
+    let advice = if watched.account.hides_clusters {
+        ""
+    } else {
+        " No cluster is configured: `dropscale init` sets one up."
+    };
     let _ = writeln!(text, "The account has {count}, {cost}.{advice}");
     let unread = all.members.iter().filter(|member| !member.is_sampled && !member.is_off()).count();
     if unread > 0 && !watched.is_yielding().await {
-        let _ =
-            writeln!(text, "The metrics of {} were not read. --cluster shows one group.", plural(unread, "droplet"));
+        let _ = writeln!(
+            text,
+            "The metrics of {} were not read. --cluster shows one group.",
+            plural(unread, "droplet")
+        );
     }
     (documents.into(), text)
 }
@@ -106,13 +119,20 @@ async fn describe(
         "at": observation.at,
     });
     let (count, cost) = (plural(observation.count(), "droplet"), text::cost(observation.cost()));
-    let (name, kind) = (style.paint(Ink::Strong, &safe(&group.name, style)), safe(&group.describe(), style));
+    let (name, kind) =
+        (style.paint(Ink::Strong, &safe(&group.name, style)), safe(&group.describe(), style));
     let mut text = format!("{name}  {count}, {cost}, {kind}\n\n");
     if !observation.members.is_empty() {
-        let _ = writeln!(text, "{}", text::members(observation, &[], style).without("ROLE").render(style));
+        let _ = writeln!(
+            text,
+            "{}",
+            text::members(observation, &[], style).without("ROLE").render(style)
+        );
     }
     let groups = group_findings(&findings).into_iter().map(|group| (group.level(), group.text()));
-    for (level, found) in certificates.iter().map(|problem| (problem.level, problem.text())).chain(groups) {
+    for (level, found) in
+        certificates.iter().map(|problem| (problem.level, problem.text())).chain(groups)
+    {
         let (word, ink) = text::level(level);
         let _ = writeln!(text, "{}: {}", style.paint(ink, word), safe(&found, style));
     }
@@ -121,8 +141,10 @@ async fn describe(
 
 fn droplet_document(member: &Member) -> Value {
     let readings = member.readings.iter();
-    let metrics: Map<String, Value> =
-        readings.map(|(metric, it)| (metric.key().to_owned(), json!({ "value": it.value, "at": it.at }))).collect();
-    let (droplet, monthly) = (&member.droplet, member.droplet.size.price.map(|price| price.monthly));
+    let metrics: Map<String, Value> = readings
+        .map(|(metric, it)| (metric.key().to_owned(), json!({ "value": it.value, "at": it.at })))
+        .collect();
+    let (droplet, monthly) =
+        (&member.droplet, member.droplet.size.price.map(|price| price.monthly));
     json!({ "name": droplet.name, "id": droplet.id, "status": droplet.status, "health": member.health_now(), "monthly": monthly, "metrics": metrics })
 }

@@ -1,4 +1,5 @@
-//! `status`: shows the metrics and the recommended action, once or with `--watch` until a signal ends it. Changes nothing.
+//! `status`: shows the metrics and the recommended action, once or with `--watch` until a signal
+//! ends it. Changes nothing.
 
 mod group;
 
@@ -31,21 +32,34 @@ pub struct StatusArgs {
     pub all: bool,
 }
 
-pub async fn run(args: &StatusArgs, subject: Subject<'_>, console: Console) -> Result<Exit, Failure> {
+pub async fn run(
+    args: &StatusArgs,
+    subject: Subject<'_>,
+    console: Console,
+) -> Result<Exit, Failure> {
     match subject {
         Subject::Cluster(session) => {
-            let (mut controller, mut certificates) = (session.status_controller(), CertificateWatch::default());
+            let (mut controller, mut certificates) =
+                (session.status_controller(), CertificateWatch::default());
             let read = async || {
                 let evaluation = controller.evaluate().await?;
-                let certificates = &certificates.check(&session.client, &evaluation.observation).await;
+                let certificates =
+                    &certificates.check(&session.client, &evaluation.observation).await;
                 let status = StatusValues { certificates, ..status(&evaluation, session) };
-                Ok((json::status(status), text::status(status, console.style), Arc::clone(&evaluation.observation)))
+                Ok((
+                    json::status(status),
+                    text::status(status, console.style),
+                    Arc::clone(&evaluation.observation),
+                ))
             };
             show(args, subject, console, read).await
         }
         Subject::Group(watched) => {
             let mut certificates = group::Certificates::default();
-            show(args, subject, console, async || group::status(watched, &mut certificates, console.style).await).await
+            show(args, subject, console, async || {
+                group::status(watched, &mut certificates, console.style).await
+            })
+            .await
         }
     }
 }
@@ -65,7 +79,8 @@ async fn show(
         console.show(|| document, || text)?;
         return Ok(exit_code(&observation));
     }
-    let (interval, client, mut outage) = (subject.spec().timing.poll, subject.client(), Outage::default());
+    let (interval, client, mut outage) =
+        (subject.spec().timing.poll, subject.client(), Outage::default());
     loop {
         let delay = match read().await {
             Ok((document, text, observation)) => {
@@ -100,7 +115,12 @@ pub fn status<'a>(evaluation: &'a Evaluation, session: &'a Session) -> StatusVal
     }
 }
 
-/// The exit code if nothing else was done: 2 if the configuration names something that does not exist.
+/// The exit code if nothing else was done: 2 if the configuration names something that does not
+/// exist.
 pub fn exit_code(observation: &Observation) -> Exit {
-    if observation.problems.iter().any(Problem::is_misconfiguration) { Exit::Usage } else { Exit::Done }
+    if observation.problems.iter().any(Problem::is_misconfiguration) {
+        Exit::Usage
+    } else {
+        Exit::Done
+    }
 }

@@ -35,7 +35,8 @@ const MIN_WRAPPED_WIDTH: usize = 40;
 /// The space after a column.
 const SPACING: usize = 2;
 
-/// A table whose columns are as wide as their widest cell. In a narrow terminal, columns are left out or shortened.
+/// A table whose columns are as wide as their widest cell. In a narrow terminal, columns are left
+/// out or shortened.
 pub struct TextTable {
     rows: Vec<Vec<Cell>>,
     /// The title of the column that is shortened. Times and numbers never are.
@@ -51,7 +52,9 @@ pub struct TextTable {
 impl TextTable {
     pub fn new(titles: &[&str]) -> Self {
         Self {
-            rows: vec![titles.iter().map(|title| ((*title).to_owned(), Some(Ink::Faint))).collect()],
+            rows: vec![
+                titles.iter().map(|title| ((*title).to_owned(), Some(Ink::Faint))).collect(),
+            ],
             rendered: 0,
             flexible: "",
             optional: &[],
@@ -59,7 +62,8 @@ impl TextTable {
         }
     }
 
-    /// In a narrow terminal, leaves out the optional columns, the first one first, and then shortens another one.
+    /// In a narrow terminal, leaves out the optional columns, the first one first, and then
+    /// shortens another one.
     #[must_use]
     pub fn fitted(self, flexible: &'static str, optional: &'static [&'static str]) -> Self {
         Self { flexible, optional, ..self }
@@ -97,7 +101,9 @@ impl TextTable {
     }
 
     fn render_from(&self, first: usize, style: Style) -> String {
-        let width = |column: usize| self.rows.iter().filter_map(|row| Some(row.get(column)?.0.width())).max();
+        let width = |column: usize| {
+            self.rows.iter().filter_map(|row| Some(row.get(column)?.0.width())).max()
+        };
         let mut widths: Vec<usize> = (0..).map_while(width).collect();
         if let Some(limit) = style.width {
             self.fit(&mut widths, limit);
@@ -106,7 +112,8 @@ impl TextTable {
         for row in self.rows[first..].iter().flat_map(|row| self.lines_of(row, &widths)) {
             let mut line = String::new();
             for ((cell, ink), width) in row.iter().zip(&widths).filter(|(_, width)| **width > 0) {
-                let cell = if cell.width() > *width { shorten(cell, *width, style) } else { cell.clone() };
+                let cell =
+                    if cell.width() > *width { shorten(cell, *width, style) } else { cell.clone() };
                 let padding = " ".repeat(width.saturating_sub(cell.width()) + SPACING);
                 let cell = ink.map_or_else(|| cell.clone(), |ink| style.paint(ink, &cell));
                 line = line + &cell + &padding;
@@ -119,8 +126,11 @@ impl TextTable {
 
 impl TextTable {
     fn lines_of(&self, row: &[Cell], widths: &[usize]) -> Vec<Vec<Cell>> {
-        let column = self.rows[0].iter().position(|(name, _)| name == self.flexible).filter(|_| self.wraps);
-        let Some((column, (text, ink))) = column.and_then(|column| Some((column, row.get(column)?))) else {
+        let column =
+            self.rows[0].iter().position(|(name, _)| name == self.flexible).filter(|_| self.wraps);
+        let Some((column, (text, ink))) =
+            column.and_then(|column| Some((column, row.get(column)?)))
+        else {
             return vec![row.to_vec()];
         };
         let line = |(index, part)| {
@@ -134,7 +144,8 @@ impl TextTable {
     /// Makes the columns fit. The width of those that are left out becomes 0.
     fn fit(&self, widths: &mut [usize], limit: usize) {
         let excess = |widths: &[usize]| {
-            let used: usize = widths.iter().filter(|width| **width > 0).map(|width| width + SPACING).sum();
+            let used: usize =
+                widths.iter().filter(|width| **width > 0).map(|width| width + SPACING).sum();
             used.saturating_sub(limit + SPACING)
         };
         let column = |title: &str| self.rows[0].iter().position(|(name, _)| name == title);
@@ -149,7 +160,8 @@ impl TextTable {
         }
         let excess = excess(widths);
         if let Some(column) = column(self.flexible) {
-            widths[column] = widths[column].saturating_sub(excess).max(MIN_WIDTH.min(widths[column]));
+            widths[column] =
+                widths[column].saturating_sub(excess).max(MIN_WIDTH.min(widths[column]));
         }
     }
 }
@@ -186,8 +198,12 @@ pub fn status(
 ) -> String {
     let Evaluation { observation, decision, findings, policy: in_force } = evaluation;
     let dot = if style.ascii { "-" } else { "·" };
-    let balancer = observation.load_balancer.as_ref().map_or("no load balancer", |balancer| balancer.name.as_str());
-    let region = observation.base_member().map_or("no base droplet", |base| base.droplet.region.as_str());
+    let balancer = observation
+        .load_balancer
+        .as_ref()
+        .map_or("no load balancer", |balancer| balancer.name.as_str());
+    let region =
+        observation.base_member().map_or("no base droplet", |base| base.droplet.region.as_str());
     let mut text = format!(
         "{}  {region} {dot} {}, {} serving (min {}, max {}) {dot} {} {dot} {}\n",
         style.paint(Ink::Strong, &safe(&spec.name, style)),
@@ -216,23 +232,33 @@ pub fn status(
         let _ = writeln!(text, "Forecast: {forecast}");
     }
     if let Some((errors, _)) = observation.cluster_reading(Metric::Errors) {
-        let _ = writeln!(text, "{}: {} of all responses", Metric::Errors.title(), Metric::Errors.format(errors.value));
+        let _ = writeln!(
+            text,
+            "{}: {} of all responses",
+            Metric::Errors.title(),
+            Metric::Errors.format(errors.value)
+        );
     }
     if observation.release.is_some() {
         let release = ReleaseProgress::new(observation, spec, in_force);
         // A finding says why it is blocked.
-        let step = (!matches!(release.step, NextStep::Blocked(_))).then(|| format!("Release: {}", release.text));
+        let step = (!matches!(release.step, NextStep::Blocked(_)))
+            .then(|| format!("Release: {}", release.text));
         for line in step.into_iter().chain([release.serving()]) {
             let _ = writeln!(text, "{}", safe(&command_flags.complete(&line), style));
         }
     }
-    let groups = group_findings(findings.iter()).into_iter().map(|group| (group.level(), group.text()));
+    let groups =
+        group_findings(findings.iter()).into_iter().map(|group| (group.level(), group.text()));
     let mistake = evaluation.mistake().map(|mistake| (SetupMistake::LEVEL, mistake.text()));
-    for (importance, found) in certificates.iter().map(|it| (it.level, it.text())).chain(groups).chain(mistake) {
+    for (importance, found) in
+        certificates.iter().map(|it| (it.level, it.text())).chain(groups).chain(mistake)
+    {
         let ((word, ink), found) = (level(importance), command_flags.complete(&found));
         let _ = writeln!(text, "{}: {}", style.paint(ink, word), safe(&found, style));
     }
-    let requests = format!("{} of {} API requests left this hour", usage.hour_left, usage.hour_limit);
+    let requests =
+        format!("{} of {} API requests left this hour", usage.hour_left, usage.hour_limit);
     let _ = writeln!(text, "{}", style.paint(Ink::Faint, &requests));
     text
 }
@@ -240,7 +266,10 @@ pub fn status(
 pub fn next_limits(policy: &Policy, observation: &Observation) -> Option<String> {
     let (at, limits) = policy.next_limits(observation)?;
     let is_soon = elapsed(observation.at, at.timestamp()) < Duration::from_secs(6 * 86_400);
-    Some(format!("{limits} from {}", at.strftime(if is_soon { "%a %H:%M %Z" } else { "%a %Y-%m-%d %H:%M %Z" })))
+    Some(format!(
+        "{limits} from {}",
+        at.strftime(if is_soon { "%a %H:%M %Z" } else { "%a %Y-%m-%d %H:%M %Z" })
+    ))
 }
 
 /// The word and the colour for a level.
@@ -256,8 +285,10 @@ pub fn level(level: Level) -> (&'static str, Ink) {
 /// Returns the table of droplets, with the metrics that are known or have a rule.
 pub fn members(observation: &Observation, rules: &[Rule], style: Style) -> TextTable {
     let is_shown = |metric: &Metric| {
-        let has_data = observation.members.iter().any(|member| member.readings.contains_key(metric));
-        metric.scope() == Scope::Droplet && (has_data || rules.iter().any(|rule| rule.metric == *metric))
+        let has_data =
+            observation.members.iter().any(|member| member.readings.contains_key(metric));
+        metric.scope() == Scope::Droplet
+            && (has_data || rules.iter().any(|rule| rule.metric == *metric))
     };
     let metrics: Vec<Metric> = Metric::ALL.into_iter().filter(is_shown).collect();
     let mut titles = vec!["DROPLET", "ID", "ROLE", "STATUS", "HEALTH"];
@@ -269,8 +300,11 @@ pub fn members(observation: &Observation, rules: &[Rule], style: Style) -> TextT
     for member in &observation.members {
         let droplet = &member.droplet;
         let (missing, no_data) = if member.is_sampled { ("?", "no data") } else { ("-", "-") };
-        let age = member.last_sample.map_or_else(|| no_data.to_owned(), |at| age(at, observation.at));
-        let reading = |metric: &Metric| member.readings.get(metric).map(|reading| metric.format(reading.value));
+        let age =
+            member.last_sample.map_or_else(|| no_data.to_owned(), |at| age(at, observation.at));
+        let reading = |metric: &Metric| {
+            member.readings.get(metric).map(|reading| metric.format(reading.value))
+        };
         let mut cells = vec![
             plain(safe(&droplet.name, style)),
             plain(droplet.id.to_string()),
@@ -278,12 +312,20 @@ pub fn members(observation: &Observation, rules: &[Rule], style: Style) -> TextT
             plain(member.stage_word()),
             health(member),
         ];
-        cells.extend(metrics.iter().map(|metric| plain(reading(metric).unwrap_or_else(|| missing.to_owned()))));
+        cells.extend(
+            metrics
+                .iter()
+                .map(|metric| plain(reading(metric).unwrap_or_else(|| missing.to_owned()))),
+        );
         cells.extend([plain(age), plain(price(droplet.size.price))]);
         if style.wide {
-            let addresses: Vec<&str> = droplet.addresses.iter().map(|address| address.ip.as_str()).collect();
+            let addresses: Vec<&str> =
+                droplet.addresses.iter().map(|address| address.ip.as_str()).collect();
             let created_at = droplet.created_at.strftime("%Y-%m-%d %H:%MZ").to_string();
-            cells.extend([&droplet.size.slug, &created_at, &addresses.join(", ")].map(|text| plain(safe(text, style))));
+            cells.extend(
+                [&droplet.size.slug, &created_at, &addresses.join(", ")]
+                    .map(|text| plain(safe(text, style))),
+            );
         }
         table.row(cells);
     }
@@ -299,22 +341,45 @@ fn health(member: &Member) -> Cell {
     }
 }
 
-pub fn info(config: &Config, token_origin: &str, observation: &Observation, style: Style) -> String {
+pub fn info(
+    config: &Config,
+    token_origin: &str,
+    observation: &Observation,
+    style: Style,
+) -> String {
     let missing = || "not found".to_owned();
     let base = observation.base_member().map(|member| &member.droplet);
     let balancer = observation.load_balancer.as_ref();
-    let no_balancer = || if config.cluster().spec.has_load_balancer() { missing() } else { "none".to_owned() };
-    let mut text = format!("{}\n", style.paint(Ink::Strong, &safe(&config.cluster().spec.name, style)));
+    let no_balancer =
+        || if config.cluster().spec.has_load_balancer() { missing() } else { "none".to_owned() };
+    let mut text =
+        format!("{}\n", style.paint(Ink::Strong, &safe(&config.cluster().spec.name, style)));
     let lines = [
-        ("droplets", format!("{} ({} serving)", observation.count(), observation.serving().count())),
+        (
+            "droplets",
+            format!("{} ({} serving)", observation.count(), observation.serving().count()),
+        ),
         ("base droplet", base.map_or_else(missing, |base| format!("{} ({})", base.name, base.id))),
         ("region", base.map_or_else(missing, |base| base.region.clone())),
-        ("size", base.map_or_else(missing, |base| format!("{}, {}", base.size.slug, price(base.size.price)))),
+        (
+            "size",
+            base.map_or_else(missing, |base| {
+                format!("{}, {}", base.size.slug, price(base.size.price))
+            }),
+        ),
         (
             "snapshot",
-            observation.snapshot.as_ref().map_or_else(missing, |image| format!("{} ({})", image.name, image.id)),
+            observation
+                .snapshot
+                .as_ref()
+                .map_or_else(missing, |image| format!("{} ({})", image.name, image.id)),
         ),
-        ("load balancer", balancer.map_or_else(no_balancer, |balancer| format!("{} ({})", balancer.name, balancer.id))),
+        (
+            "load balancer",
+            balancer.map_or_else(no_balancer, |balancer| {
+                format!("{} ({})", balancer.name, balancer.id)
+            }),
+        ),
         ("cost", cost(observation.cost())),
     ];
     let next = next_limits(&config.cluster().policy, observation).map(|next| ("next limits", next));
@@ -322,14 +387,20 @@ pub fn info(config: &Config, token_origin: &str, observation: &Observation, styl
         let _ = writeln!(text, "  {title:<14} {}", safe(&value, style));
     }
     for problem in &observation.problems {
-        let _ = writeln!(text, "{}: {}", style.paint(Ink::Warning, "warning"), safe(&problem.to_string(), style));
+        let _ = writeln!(
+            text,
+            "{}: {}",
+            style.paint(Ink::Warning, "warning"),
+            safe(&problem.to_string(), style)
+        );
     }
     format!("{text}\n{}", configuration(config, token_origin, style))
 }
 
 /// Returns the configuration with the origin of each value.
 pub fn configuration(config: &Config, token_origin: &str, style: Style) -> String {
-    let file = config.file.as_ref().map_or_else(|| "none".to_owned(), |file| file.display().to_string());
+    let file =
+        config.file.as_ref().map_or_else(|| "none".to_owned(), |file| file.display().to_string());
     let mut text = String::new();
     for (title, value) in [("configuration", file.as_str()), ("token", token_origin)] {
         let _ = writeln!(text, "  {title:<14} {}", safe(value, style));
@@ -337,10 +408,15 @@ pub fn configuration(config: &Config, token_origin: &str, style: Style) -> Strin
     let mut table = TextTable::new(&["KEY", "VALUE", "FROM"]).fitted("VALUE", &[]);
     let row = |setting: &Setting| {
         let ink = (setting.origin == Origin::Default).then_some(Ink::Faint);
-        let (value, origin) = (safe(&setting.value, style), safe(&setting.origin.to_string(), style));
+        let (value, origin) =
+            (safe(&setting.value, style), safe(&setting.origin.to_string(), style));
         vec![plain(setting.key.clone()), plain(value), (origin, ink)]
     };
-    config.settings.iter().chain(&config.cluster().settings).for_each(|setting| table.row(row(setting)));
+    config
+        .settings
+        .iter()
+        .chain(&config.cluster().settings)
+        .for_each(|setting| table.row(row(setting)));
     format!("{text}\n{}", table.render(style))
 }
 
@@ -348,7 +424,8 @@ pub fn configuration(config: &Config, token_origin: &str, style: Style) -> Strin
 pub fn plan(plan: &Plan, style: Style) -> String {
     let mut text: String = plan.text.lines().map(|line| safe(line, style) + "\n").collect();
     for warning in &plan.warnings {
-        let _ = writeln!(text, "{}: {}", style.paint(Ink::Warning, "warning"), safe(warning, style));
+        let _ =
+            writeln!(text, "{}: {}", style.paint(Ink::Warning, "warning"), safe(warning, style));
     }
     text
 }
@@ -372,7 +449,10 @@ mod tests {
         let mut table = TextTable::new(&["DROPLET", "ID", "REASON"]).fitted("REASON", &["ID"]);
         table.row(["web-001", "123456789", "CPU 81%, target 60%"].map(plain).to_vec());
         let render = |width| table.render(Style { width, ..Style::default() });
-        assert_eq!(render(None), "DROPLET  ID         REASON\nweb-001  123456789  CPU 81%, target 60%\n");
+        assert_eq!(
+            render(None),
+            "DROPLET  ID         REASON\nweb-001  123456789  CPU 81%, target 60%\n"
+        );
         assert_eq!(render(Some(39)), render(None), "everything fits");
         assert_eq!(render(Some(37)), "DROPLET  REASON\nweb-001  CPU 81%, target 60%\n");
         assert_eq!(render(Some(20)), "DROPLET  REASON\nweb-001  CPU 81%, t…\n");

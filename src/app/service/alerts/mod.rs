@@ -1,4 +1,5 @@
-//! Finds out what users are notified of. Each event is reported once, and a state that comes and goes at most once an hour.
+//! Finds out what users are notified of. Each event is reported once, and a state that comes and
+//! goes at most once an hour.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -46,8 +47,19 @@ pub struct Notification {
 }
 
 impl Notification {
-    pub fn new(cluster: &str, event: AlertEvent, resolved: Option<AlertEvent>, text: &str, at: Timestamp) -> Self {
-        let id = format!("{cluster}-{}-{}-{}", event.key(), resolved.unwrap_or(event).key(), at.as_second());
+    pub fn new(
+        cluster: &str,
+        event: AlertEvent,
+        resolved: Option<AlertEvent>,
+        text: &str,
+        at: Timestamp,
+    ) -> Self {
+        let id = format!(
+            "{cluster}-{}-{}-{}",
+            event.key(),
+            resolved.unwrap_or(event).key(),
+            at.as_second()
+        );
         Self {
             id,
             at,
@@ -95,12 +107,18 @@ impl Alerts {
         self.certificates = problems;
     }
 
-    /// A certificate is a problem for weeks, and one message is easily forgotten. So it is repeated each week, and in the end each day.
+    /// A certificate is a problem for weeks, and one message is easily forgotten. So it is repeated
+    /// each week, and in the end each day.
     fn reopen_for_reminder(&mut self, now: Timestamp) {
         let is_urgent = self.certificates.iter().any(|problem| problem.level == Level::Error);
         let interval = if is_urgent { DAY } else { DAY * 7 };
-        let is_due = |alert: &&mut Alert| alert.notified_at.is_some_and(|at| elapsed(at, now) >= interval);
-        if let Some(alert) = self.known.get_mut(&CERTIFICATES).filter(is_due).filter(|_| !self.certificates.is_empty())
+        let is_due =
+            |alert: &&mut Alert| alert.notified_at.is_some_and(|at| elapsed(at, now) >= interval);
+        if let Some(alert) = self
+            .known
+            .get_mut(&CERTIFICATES)
+            .filter(is_due)
+            .filter(|_| !self.certificates.is_empty())
         {
             alert.is_open = false;
         }
@@ -115,17 +133,29 @@ impl Alerts {
             }
         }
         self.reopen_for_reminder(now);
-        let certificates =
-            self.certificates.iter().map(CertificateProblem::text).reduce(|all, next| format!("{all}; {next}"));
-        for (key, text) in current(cluster).into_iter().chain(certificates.map(|text| (CERTIFICATES, text))) {
-            let new = Alert { since: now, last_seen: now, text: String::new(), notified_at: None, is_open: false };
+        let certificates = self
+            .certificates
+            .iter()
+            .map(CertificateProblem::text)
+            .reduce(|all, next| format!("{all}; {next}"));
+        for (key, text) in
+            current(cluster).into_iter().chain(certificates.map(|text| (CERTIFICATES, text)))
+        {
+            let new = Alert {
+                since: now,
+                last_seen: now,
+                text: String::new(),
+                notified_at: None,
+                is_open: false,
+            };
             let alert = self.known.entry(key).or_insert(new);
             if elapsed(alert.last_seen, now) >= CALM {
                 alert.since = now;
             }
             (alert.last_seen, alert.text) = (now, text);
         }
-        let (mut started, mut ended) = (BTreeMap::<_, Vec<String>>::new(), BTreeMap::<_, Vec<(&str, String)>>::new());
+        let (mut started, mut ended) =
+            (BTreeMap::<_, Vec<String>>::new(), BTreeMap::<_, Vec<(&str, String)>>::new());
         for ((event, droplet), alert) in &mut self.known {
             if alert.is_new(*event, now) {
                 (alert.notified_at, alert.is_open) = (Some(now), true);
@@ -143,22 +173,32 @@ impl Alerts {
             }
         }
         self.known.retain(|_, alert| alert.is_open || elapsed(alert.last_seen, now) < MIN_INTERVAL);
-        let notification =
-            |event, resolved, text: String| Notification::new(&cluster.spec.name, event, resolved, &text, now);
-        let started = started.iter().map(|(event, texts)| notification(*event, None, short_list(texts, String::clone)));
-        let ended =
-            ended.iter().map(|(event, ends)| notification(AlertEvent::Recovered, Some(*event), describe_ends(ends)));
+        let notification = |event, resolved, text: String| {
+            Notification::new(&cluster.spec.name, event, resolved, &text, now)
+        };
+        let started = started
+            .iter()
+            .map(|(event, texts)| notification(*event, None, short_list(texts, String::clone)));
+        let ended = ended.iter().map(|(event, ends)| {
+            notification(AlertEvent::Recovered, Some(*event), describe_ends(ends))
+        });
         let mut all: Vec<Notification> = started.chain(ended).collect();
         self.mark_end_of_incident(&mut all, now);
         all
     }
 
     fn mark_end_of_incident(&mut self, notifications: &mut [Notification], now: Timestamp) {
-        let is_of_incident =
-            |event| matches!(event, AlertEvent::ServerErrors | AlertEvent::DropletFailing | AlertEvent::AtMaximum);
+        let is_of_incident = |event| {
+            matches!(
+                event,
+                AlertEvent::ServerErrors | AlertEvent::DropletFailing | AlertEvent::AtMaximum
+            )
+        };
         if self.known.iter().any(|((event, _), alert)| alert.is_open && is_of_incident(*event)) {
             self.incident_since.get_or_insert(now);
-        } else if let Some(last) = notifications.iter_mut().rfind(|it| it.resolved.is_some_and(is_of_incident)) {
+        } else if let Some(last) =
+            notifications.iter_mut().rfind(|it| it.resolved.is_some_and(is_of_incident))
+        {
             last.ends_incident = self.incident_since.take();
         }
     }
@@ -167,7 +207,8 @@ impl Alerts {
 /// Lists the problems that have ended, after the words for how they did.
 fn describe_ends(ends: &[(&str, String)]) -> String {
     let describe = |how| {
-        let texts: Vec<&String> = ends.iter().filter(|(other, _)| *other == how).map(|(_, text)| text).collect();
+        let texts: Vec<&String> =
+            ends.iter().filter(|(other, _)| *other == how).map(|(_, text)| text).collect();
         (!texts.is_empty()).then(|| format!("{how}: {}", short_list(&texts, |text| *text)))
     };
     [RESOLVED, GONE].into_iter().filter_map(describe).collect::<Vec<_>>().join(". ")
@@ -176,8 +217,11 @@ fn describe_ends(ends: &[(&str, String)]) -> String {
 impl Alert {
     fn is_new(&self, event: AlertEvent, now: Timestamp) -> bool {
         // The API is unavailable for a moment now and then, and new droplets have no metrics yet.
-        let delay =
-            if matches!(event, AlertEvent::CannotScale | AlertEvent::ReleaseProblem) { CALM } else { Duration::ZERO };
+        let delay = if matches!(event, AlertEvent::CannotScale | AlertEvent::ReleaseProblem) {
+            CALM
+        } else {
+            Duration::ZERO
+        };
         let is_recent = self.notified_at.is_some_and(|at| elapsed(at, now) < MIN_INTERVAL);
         !self.is_open && !is_recent && self.last_seen == now && elapsed(self.since, now) >= delay
     }
@@ -188,8 +232,12 @@ fn may_continue((event, droplet): AlertKey, cluster: &ClusterState) -> bool {
     // A droplet that leaves is no longer checked.
     let member = droplet.and_then(|id| cluster.observation.as_ref()?.member(DropletId(id)));
     let is_checked = matches!(event, AlertEvent::DiskFull | AlertEvent::DropletFailing);
-    let errors = cluster.observation.as_ref().and_then(|seen| seen.cluster_readings.get(&Metric::Errors));
-    let may_fail = cluster.policy.warn_errors.is_some_and(|limit| errors.is_none_or(|errors| errors.value > limit));
+    let errors =
+        cluster.observation.as_ref().and_then(|seen| seen.cluster_readings.get(&Metric::Errors));
+    let may_fail = cluster
+        .policy
+        .warn_errors
+        .is_some_and(|limit| errors.is_none_or(|errors| errors.value > limit));
     cluster.connection != ConnectionState::Live
         || cluster.is_operating()
         || (is_checked && member.is_some_and(Member::is_draining))
@@ -205,7 +253,8 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
     match &cluster.connection {
         ConnectionState::Starting => return found,
         ConnectionState::Failing { error, kind, .. } => {
-            let is_refused = matches!(kind, CloudErrorKind::InvalidToken | CloudErrorKind::MissingScope { .. });
+            let is_refused =
+                matches!(kind, CloudErrorKind::InvalidToken | CloudErrorKind::MissingScope { .. });
             let event = if is_refused { AlertEvent::TokenRefused } else { AlertEvent::CannotScale };
             add(event, None, error.clone());
             return found;
@@ -216,13 +265,20 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
         match &finding.kind {
             FindingKind::Problem(problem)
                 if problem.is_misconfiguration()
-                    || matches!(problem, Problem::SnapshotDeleted { .. } | Problem::CheckCannotRun { .. }) =>
+                    || matches!(
+                        problem,
+                        Problem::SnapshotDeleted { .. } | Problem::CheckCannotRun { .. }
+                    ) =>
             {
                 add(AlertEvent::CannotScale, None, finding.text());
             }
             FindingKind::ServerErrors { .. } => add(AlertEvent::ServerErrors, None, finding.text()),
-            FindingKind::DiskFull { .. } => add(AlertEvent::DiskFull, finding.droplet.map(|id| id.0), finding.text()),
-            FindingKind::NotDrained(_) => add(AlertEvent::CannotScale, finding.droplet.map(|id| id.0), finding.text()),
+            FindingKind::DiskFull { .. } => {
+                add(AlertEvent::DiskFull, finding.droplet.map(|id| id.0), finding.text())
+            }
+            FindingKind::NotDrained(_) => {
+                add(AlertEvent::CannotScale, finding.droplet.map(|id| id.0), finding.text())
+            }
             FindingKind::Release(_) => add(AlertEvent::ReleaseProblem, None, finding.text()),
             FindingKind::DetachedTogether
             | FindingKind::MassFailure(_)
@@ -235,20 +291,31 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
             _ => {}
         }
     }
-    if let Some(observation) = cluster.observation.as_deref().filter(|observation| observation.releasing.is_some())
+    if let Some(observation) =
+        cluster.observation.as_deref().filter(|observation| observation.releasing.is_some())
         && let Some(release) = &observation.release
-        && let Some(record) = observation.release_record().filter(|record| record.kind != ReleaseKind::Repair)
+        && let Some(record) =
+            observation.release_record().filter(|record| record.kind != ReleaseKind::Repair)
     {
-        let (number, in_use) = (Some(record.id.into()), observation.image_name(release.in_use.image));
-        let result = if matches!(record.verdict, Some(Verdict::NotChecked(_))) { "is not checked" } else { "works" };
-        let why = record.verdict.map(|verdict| format!(" ({})", verdict.reason())).unwrap_or_default();
+        let (number, in_use) =
+            (Some(record.id.into()), observation.image_name(release.in_use.image));
+        let result = if matches!(record.verdict, Some(Verdict::NotChecked(_))) {
+            "is not checked"
+        } else {
+            "works"
+        };
+        let why =
+            record.verdict.map(|verdict| format!(" ({})", verdict.reason())).unwrap_or_default();
         match release.state {
             ReleaseState::Trial => {}
             ReleaseState::Accepted => {
                 add(
                     AlertEvent::ReleaseAccepted,
                     number,
-                    format!("{in_use} {result} and replaces the other clones{why}{}", remark_on_times(observation)),
+                    format!(
+                        "{in_use} {result} and replaces the other clones{why}{}",
+                        remark_on_times(observation)
+                    ),
                 );
             }
             ReleaseState::Rejected if observation.renewal().is_some() => {
@@ -275,12 +342,19 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
     for refusal in &decision.blocked_by {
         match refusal {
             Refusal::AtMaximum { .. } | Refusal::SpendingLimit { .. } => {
-                let leavers = cluster.observation.as_ref().and_then(|seen| refusal.describe_leavers(seen));
+                let leavers =
+                    cluster.observation.as_ref().and_then(|seen| refusal.describe_leavers(seen));
                 let leavers = leavers.map(|text| format!("; {text}")).unwrap_or_default();
-                add(AlertEvent::AtMaximum, None, format!("{refusal}: {}{leavers}", cluster.why(decision)));
+                add(
+                    AlertEvent::AtMaximum,
+                    None,
+                    format!("{refusal}: {}{leavers}", cluster.why(decision)),
+                );
             }
             Refusal::BackingOff { .. } => add(AlertEvent::CannotScale, None, refusal.to_string()),
-            _ if refusal.needs_attention() => add(AlertEvent::CannotScale, None, cluster.explain(refusal)),
+            _ if refusal.needs_attention() => {
+                add(AlertEvent::CannotScale, None, cluster.explain(refusal))
+            }
             _ => {}
         }
     }

@@ -10,7 +10,9 @@ fn sent(states: impl Fn(u64) -> ClusterState) -> Vec<(u64, &'static str)> {
     let mut alerts = Alerts::default();
     let at = |minute: u64| now() + Duration::from_secs(minute * 60);
     let mut update = |minute| alerts.update(&states(minute), at(minute));
-    (0..60).flat_map(|minute| update(minute).into_iter().map(move |new| (minute, new.event.key()))).collect()
+    (0..60)
+        .flat_map(|minute| update(minute).into_iter().map(move |new| (minute, new.event.key())))
+        .collect()
 }
 
 fn cluster(fixture: Fixture) -> ClusterState {
@@ -26,18 +28,28 @@ fn failing(kind: CloudErrorKind) -> ClusterState {
 #[test]
 fn the_problem_of_a_deleted_droplet_is_gone_and_not_resolved() {
     let (mut alerts, mut state) = (Alerts::default(), cluster(Fixture::new(3)));
-    let full = Finding::for_droplet(FindingKind::DiskFull { percent: 95.0 }, &Droplet::example(7, "web007"), true);
+    let full = Finding::for_droplet(
+        FindingKind::DiskFull { percent: 95.0 },
+        &Droplet::example(7, "web007"),
+        true,
+    );
     state.findings = vec![full].into();
     alerts.update(&state, now());
     let ended = alerts.update(&cluster(Fixture::new(3)), now() + CALM);
-    assert_eq!(ended[0].text, "Gone with the droplet: the disk of web007 is 95% full: free some space");
+    assert_eq!(
+        ended[0].text,
+        "Gone with the droplet: the disk of web007 is 95% full: free some space"
+    );
 }
 
 #[test]
 fn an_event_is_reported_once_and_once_when_it_is_over() {
     let busy = || cluster(Fixture::new(3).max(3).load(0.95));
     let calm = || cluster(Fixture::new(3));
-    assert_eq!(sent(|minute| if minute < 20 { busy() } else { calm() }), [(0, "at_maximum"), (24, "recovered")]);
+    assert_eq!(
+        sent(|minute| if minute < 20 { busy() } else { calm() }),
+        [(0, "at_maximum"), (24, "recovered")]
+    );
     assert_eq!(sent(|_| calm()), []);
 }
 
@@ -46,8 +58,10 @@ fn the_droplet_limit_of_the_account_is_reported_until_there_is_room() {
     let state = |minute| {
         let mut state = cluster(Fixture::new(3).load(0.95));
         let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
-        (observation.droplet_limit, observation.other_droplets) = (Some(5), Some(if minute < 20 { 2 } else { 1 }));
-        state.decision = Some(crate::model::policy::decide(observation, &state.spec, &state.policy).into());
+        (observation.droplet_limit, observation.other_droplets) =
+            (Some(5), Some(if minute < 20 { 2 } else { 1 }));
+        state.decision =
+            Some(crate::model::policy::decide(observation, &state.spec, &state.policy).into());
         state
     };
     assert_eq!(sent(state), [(5, "cannot_scale"), (24, "recovered")]);
@@ -64,9 +78,14 @@ fn what_only_the_plan_refuses_is_reported_too() {
 #[test]
 fn the_notification_of_the_maximum_names_the_workers_that_fill_it() {
     let mut state = cluster(Fixture::new(3).max(3).load(0.95));
-    let clone = std::sync::Arc::make_mut(state.observation.as_mut().unwrap()).members.last_mut().unwrap();
+    let clone =
+        std::sync::Arc::make_mut(state.observation.as_mut().unwrap()).members.last_mut().unwrap();
     clone.droplet.tags.push(
-        crate::model::cluster::OperationTag { at: now(), nonce: crate::model::cluster::Nonce::new(1) }.finishing(),
+        crate::model::cluster::OperationTag {
+            at: now(),
+            nonce: crate::model::cluster::Nonce::new(1),
+        }
+        .finishing(),
     );
     let ending = format!("; {} takes up room until it has finished its jobs", clone.droplet.name);
     let text = &Alerts::default().update(&state, now())[0].text;
@@ -75,9 +94,11 @@ fn the_notification_of_the_maximum_names_the_workers_that_fill_it() {
 
 #[test]
 fn a_state_that_comes_and_goes_is_reported_once_an_hour() {
-    let state = |minute| cluster(Fixture::new(3).max(3).load(if minute % 16 < 8 { 0.95 } else { 0.46 }));
+    let state =
+        |minute| cluster(Fixture::new(3).max(3).load(if minute % 16 < 8 { 0.95 } else { 0.46 }));
     assert_eq!(sent(state), [(0, "at_maximum"), (12, "recovered")]);
-    let state = |minute| cluster(Fixture::new(3).max(3).load(if minute % 2 == 0 { 0.95 } else { 0.46 }));
+    let state =
+        |minute| cluster(Fixture::new(3).max(3).load(if minute % 2 == 0 { 0.95 } else { 0.46 }));
     assert_eq!(sent(state), [(0, "at_maximum")]);
 }
 
@@ -95,7 +116,8 @@ fn the_verdict_about_a_release_is_reported_once_and_has_no_end() {
         let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
         let (in_use, other) = (version(1), version(2));
         let number = if minute < 20 { 1 } else { 2 };
-        observation.release = Some(Release { number, state: verdict, in_use, other, has_extra: false });
+        observation.release =
+            Some(Release { number, state: verdict, in_use, other, has_extra: false });
         observation.releasing = (minute < 40).then_some(1);
         state
     };
@@ -106,24 +128,32 @@ fn the_verdict_about_a_release_is_reported_once_and_has_no_end() {
 fn errors_and_full_disks_are_reported_until_they_are_known_to_be_over() {
     let state = |minute| {
         let mut state = cluster(Fixture::new(3));
-        let kinds =
-            [FindingKind::ServerErrors { percent: 66.0, released: None }, FindingKind::DiskFull { percent: 95.0 }];
+        let kinds = [
+            FindingKind::ServerErrors { percent: 66.0, released: None },
+            FindingKind::DiskFull { percent: 95.0 },
+        ];
         state.findings = kinds
             .into_iter()
             .filter(|_| minute < 10)
             .map(crate::model::findings::Finding::for_cluster)
             .collect::<Vec<_>>()
             .into();
-        let known = (minute >= 30).then(|| (Metric::Errors, crate::model::cluster::Reading { value: 0.1, at: now() }));
-        std::sync::Arc::make_mut(state.observation.as_mut().unwrap()).cluster_readings = known.into_iter().collect();
+        let known = (minute >= 30)
+            .then(|| (Metric::Errors, crate::model::cluster::Reading { value: 0.1, at: now() }));
+        std::sync::Arc::make_mut(state.observation.as_mut().unwrap()).cluster_readings =
+            known.into_iter().collect();
         state
     };
-    assert_eq!(sent(state), [(0, "server_errors"), (0, "disk_full"), (14, "recovered"), (34, "recovered")]);
+    assert_eq!(
+        sent(state),
+        [(0, "server_errors"), (0, "disk_full"), (14, "recovered"), (34, "recovered")]
+    );
 }
 
 #[test]
 fn only_the_end_of_the_last_problem_ends_an_incident() {
-    let (mut alerts, at) = (Alerts::default(), |minute: u64| now() + Duration::from_secs(minute * 60));
+    let (mut alerts, at) =
+        (Alerts::default(), |minute: u64| now() + Duration::from_secs(minute * 60));
     let state = |minute| {
         let mut state = cluster(Fixture::new(3).max(3).load(if minute < 20 { 0.95 } else { 0.46 }));
         let off = Finding::for_droplet(FindingKind::Off, &Droplet::example(7, "web007"), true);
@@ -147,7 +177,9 @@ fn text_has_no_control_characters() {
 fn a_rejected_token_is_reported_at_once_and_an_outage_after_five_minutes() {
     assert_eq!(sent(|_| failing(CloudErrorKind::InvalidToken)), [(0, "token_refused")]);
     assert_eq!(sent(|_| failing(CloudErrorKind::Temporary)), [(5, "cannot_scale")]);
-    let short = |minute| if minute < 4 { failing(CloudErrorKind::Temporary) } else { cluster(Fixture::new(3)) };
+    let short = |minute| {
+        if minute < 4 { failing(CloudErrorKind::Temporary) } else { cluster(Fixture::new(3)) }
+    };
     assert_eq!(sent(short), []);
     let then_busy = |minute| match minute {
         0 => failing(CloudErrorKind::Temporary),
@@ -161,8 +193,12 @@ fn a_rejected_token_is_reported_at_once_and_an_outage_after_five_minutes() {
 fn a_certificate_is_reported_each_week_then_each_day_and_once_when_it_is_replaced() {
     let (mut alerts, state, mut days) = (Alerts::default(), cluster(Fixture::new(3)), Vec::new());
     let expires_at = Some(now() + DAY * 20);
-    let certificate =
-        crate::model::cluster::Certificate { name: "a".to_owned(), expires_at, is_managed: false, has_failed: false };
+    let certificate = crate::model::cluster::Certificate {
+        name: "a".to_owned(),
+        expires_at,
+        is_managed: false,
+        has_failed: false,
+    };
     for minute in (0..17 * 1440).step_by(4) {
         let at = now() + Duration::from_secs(minute * 60);
         alerts.set_certificates(Vec::from_iter(

@@ -1,4 +1,5 @@
-//! Checks the fields that dropscale reads. The tables are also the only field names and values that a report can contain.
+//! Checks the fields that dropscale reads. The tables are also the only field names and values that
+//! a report can contain.
 
 use std::collections::BTreeMap;
 
@@ -87,7 +88,8 @@ const TAG: FieldTypes = &[("name", "string"), ("resources.droplets.count", "inte
 const FIREWALL: FieldTypes =
     &[("id", "string"), ("droplet_ids", "list ?"), ("tags", "list ?"), ("inbound_rules", "list ?")];
 const SSH_KEY: FieldTypes = &[("id", "integer"), ("name", "string"), ("fingerprint", "string")];
-const ACCOUNT: FieldTypes = &[("uuid", "string"), ("team.uuid", "string ?"), ("droplet_limit", "integer")];
+const ACCOUNT: FieldTypes =
+    &[("uuid", "string"), ("team.uuid", "string ?"), ("droplet_limit", "integer")];
 const POOL: FieldTypes = &[
     ("id", "string"),
     ("name", "string"),
@@ -96,11 +98,16 @@ const POOL: FieldTypes = &[
     ("config.target_number_instances", "integer ?"),
     ("config.target_cpu_utilization", "number ?"),
 ];
-const POOL_MEMBER: FieldTypes = &[("droplet_id", "integer"), ("health_status", "healthy unhealthy empty ?")];
-const POOL_EVENT: FieldTypes =
-    &[("created_at", "time"), ("current_instance_count", "integer"), ("desired_instance_count", "integer")];
+const POOL_MEMBER: FieldTypes =
+    &[("droplet_id", "integer"), ("health_status", "healthy unhealthy empty ?")];
+const POOL_EVENT: FieldTypes = &[
+    ("created_at", "time"),
+    ("current_instance_count", "integer"),
+    ("desired_instance_count", "integer"),
+];
 
-/// The lists: name, path and query, scope, key and fields. In a path, `<name>` is the ID of the first item of that list.
+/// The lists: name, path and query, scope, key and fields. In a path, `<name>` is the ID of the
+/// first item of that list.
 const LISTS: [(Word, Word, Word, Word, FieldTypes); 14] = [
     ("droplets", "droplets", "droplet:read", "droplets", DROPLET),
     ("gpu_droplets", "droplets?type=gpus", "droplet:read", "droplets", DROPLET),
@@ -152,7 +159,8 @@ impl Listed {
             None => Some(segment.to_owned()),
         };
         let segments = path.split('/').map(segment).collect::<Option<_>>()?;
-        let query = query.split_once('=').map(|(key, value)| (key, value.to_owned())).into_iter().collect();
+        let query =
+            query.split_once('=').map(|(key, value)| (key, value.to_owned())).into_iter().collect();
         Some(ApiRequest { segments, query, ..ApiRequest::get(&[], scope) })
     }
 }
@@ -161,7 +169,8 @@ impl Listed {
 pub async fn check(survey: &mut Survey<'_>) -> (Listed, Vec<Assumption>) {
     let account = survey.get("account", ApiRequest::get(&["account"], "account:read")).await;
     let account = account.map(|body| body["account"].clone());
-    let (mut listed, mut all) = (Listed::default(), vec![check_items("account", ACCOUNT, account.as_slice())]);
+    let (mut listed, mut all) =
+        (Listed::default(), vec![check_items("account", ACCOUNT, account.as_slice())]);
     for (name, target, scope, key, fields) in LISTS {
         if let Some(request) = listed.request(target, scope) {
             listed.0.extend(survey.list(name, request, key).await.map(|page| (name, page)));
@@ -175,7 +184,8 @@ fn check_items(id: Word, fields: FieldTypes, items: &[Value]) -> Assumption {
     let (mut types, mut unexpected) = (BTreeMap::new(), Vec::new());
     for (path, expected) in fields.iter().filter(|_| !items.is_empty()) {
         let field = |item| path.split('.').try_fold(item, |value: &Value, key| value.get(key));
-        let seen: Vec<Result<Word, Word>> = items.iter().map(|item| classify(field(item), expected)).collect();
+        let seen: Vec<Result<Word, Word>> =
+            items.iter().map(|item| classify(field(item), expected)).collect();
         unexpected.extend(seen.iter().any(Result::is_err).then_some(*path));
         types.insert(*path, Detail::words(seen.into_iter().map(|(Ok(word) | Err(word))| word)));
     }
@@ -205,5 +215,9 @@ fn classify(value: Option<&Value>, expected: Word) -> Result<Word, Word> {
         ("empty", Some(text)) => text.is_empty(),
         (word, text) => word == json_type || text == Some(word),
     };
-    expected.split(' ').find(is_match).map(|word| if word == "?" { json_type } else { word }).ok_or(json_type)
+    expected
+        .split(' ')
+        .find(is_match)
+        .map(|word| if word == "?" { json_type } else { word })
+        .ok_or(json_type)
 }

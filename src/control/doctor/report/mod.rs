@@ -1,7 +1,9 @@
-//! Compares what dropscale assumes about the API with a real account, for a report that people can publish.
+//! Compares what dropscale assumes about the API with a real account, for a report that people can
+//! publish.
 //!
-//! A report can only hold numbers and `&'static str`, so no text of a response can get into it: not even a field name, unless it is
-//! listed here. `survey` sends the requests. `fields`, `lists`, `metrics` and `insights` check the responses, and `lateness` measures a rehearsal.
+//! A report can only hold numbers and `&'static str`, so no text of a response can get into it: not
+//! even a field name, unless it is listed here. `survey` sends the requests. `fields`, `lists`,
+//! `metrics` and `insights` check the responses, and `lateness` measures a rehearsal.
 
 mod fields;
 mod insights;
@@ -66,12 +68,15 @@ impl Assumption {
     /// It holds if all cases do. Without any case, it was not seen.
     fn new(id: Word, text: Word, cases: impl IntoIterator<Item = bool>) -> Self {
         let holds = cases.into_iter().reduce(|all, holds| all && holds);
-        let result = holds.map_or(Self::NOT_SEEN, |holds| if holds { Self::HOLDS } else { Self::FAILS });
+        let result =
+            holds.map_or(Self::NOT_SEEN, |holds| if holds { Self::HOLDS } else { Self::FAILS });
         Self { id, result, text, seen: BTreeMap::new() }
     }
 
     fn with(mut self, name: Word, detail: Detail) -> Self {
-        if !matches!(&detail, Detail::Words(words) if words.is_empty()) && !matches!(detail, Detail::Unknown) {
+        if !matches!(&detail, Detail::Words(words) if words.is_empty())
+            && !matches!(detail, Detail::Unknown)
+        {
             self.seen.insert(name, detail);
         }
         self
@@ -92,7 +97,8 @@ pub struct ApiReport {
 }
 
 impl ApiReport {
-    /// Reads the account with GET requests. Fails if the API cannot be reached or rejects the token.
+    /// Reads the account with GET requests. Fails if the API cannot be reached or rejects the
+    /// token.
     pub async fn read(client: &Client) -> Result<Self, CloudError> {
         let mut survey = Survey::start(client).await?;
         let (account, mut assumptions) = fields::check(&mut survey).await;

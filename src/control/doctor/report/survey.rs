@@ -18,7 +18,8 @@ pub struct Survey<'a> {
     pub client: &'a Client,
     exchanges: Vec<Exchange>,
     headers: Vec<Headers>,
-    /// For each list: whether it has its items or is known to be empty, and whether its total fits them.
+    /// For each list: whether it has its items or is known to be empty, and whether its total fits
+    /// them.
     lists: Vec<(Word, bool, bool)>,
 }
 
@@ -40,10 +41,21 @@ impl<'a> Survey<'a> {
     /// Fails if no request can succeed.
     pub async fn start(client: &'a Client) -> Result<Self, CloudError> {
         use CloudErrorKind::{InvalidToken, LoginPage, RateLimited, Unreachable};
-        let mut survey = Self { client, exchanges: Vec::new(), headers: Vec::new(), lists: Vec::new() };
-        survey.get("first_request", ApiRequest::get(&["droplets"], "droplet:read").with("per_page", 1)).await;
+        let mut survey =
+            Self { client, exchanges: Vec::new(), headers: Vec::new(), lists: Vec::new() };
+        survey
+            .get(
+                "first_request",
+                ApiRequest::get(&["droplets"], "droplet:read").with("per_page", 1),
+            )
+            .await;
         match survey.last_error() {
-            Some(error) if matches!(error.kind, InvalidToken | LoginPage | Unreachable | RateLimited { .. }) => {
+            Some(error)
+                if matches!(
+                    error.kind,
+                    InvalidToken | LoginPage | Unreachable | RateLimited { .. }
+                ) =>
+            {
                 Err(error.clone())
             }
             _ => Ok(survey),
@@ -63,7 +75,11 @@ impl<'a> Survey<'a> {
     }
 
     /// Makes a call of one request, and records how it went.
-    pub async fn call<T>(&mut self, name: Word, call: impl Future<Output = Result<T, CloudError>>) -> Option<T> {
+    pub async fn call<T>(
+        &mut self,
+        name: Word,
+        call: impl Future<Output = Result<T, CloudError>>,
+    ) -> Option<T> {
         if self.has_given_up() {
             return None;
         }
@@ -89,7 +105,8 @@ impl<'a> Survey<'a> {
         let is_found = self.get(name, request).await.is_some();
         let exchange = self.exchanges.last_mut().filter(|exchange| exchange.name == name)?;
         exchange.may_be_missing = true;
-        (is_found || exchange.error.as_ref().is_some_and(CloudError::is_not_found)).then_some(!is_found)
+        (is_found || exchange.error.as_ref().is_some_and(CloudError::is_not_found))
+            .then_some(!is_found)
     }
 
     pub async fn list(&mut self, name: Word, request: ApiRequest, key: &str) -> Option<FirstPage> {
@@ -99,8 +116,15 @@ impl<'a> Survey<'a> {
         let items = take_items(&mut body, key, 0);
         let count = items.as_ref().map_or(0, |items| items.len() as u64);
         let total = body["meta"]["total"].as_u64();
-        self.lists.push((name, items.is_some(), total.is_some_and(|total| total.min(per_page) == count)));
-        Some(FirstPage { items: items?, is_complete: total.map_or(count < per_page, |total| total <= count) })
+        self.lists.push((
+            name,
+            items.is_some(),
+            total.is_some_and(|total| total.min(per_page) == count),
+        ));
+        Some(FirstPage {
+            items: items?,
+            is_complete: total.map_or(count < per_page, |total| total <= count),
+        })
     }
 
     pub fn missing_scopes(&self) -> BTreeSet<Word> {
@@ -118,7 +142,10 @@ impl<'a> Survey<'a> {
                 ("attempts", Some(*attempts as f64)),
                 ("seconds", Some(duration.as_secs_f64())),
             ];
-            (*name, Detail::Table(numbers.map(|(name, number)| (name, Detail::number(number))).into()))
+            (
+                *name,
+                Detail::Table(numbers.map(|(name, number)| (name, Detail::number(number))).into()),
+            )
         };
         self.exchanges.iter().map(describe).collect()
     }
@@ -127,13 +154,21 @@ impl<'a> Survey<'a> {
     pub fn check(&self) -> Vec<Assumption> {
         let each = |id, text, cases: Vec<(Word, bool)>| {
             let failed = cases.iter().filter(|(_, holds)| !holds).map(|(name, _)| *name);
-            Assumption::new(id, text, cases.iter().map(|(_, holds)| *holds)).with("failed", Detail::words(failed))
+            Assumption::new(id, text, cases.iter().map(|(_, holds)| *holds))
+                .with("failed", Detail::words(failed))
         };
-        let requests = self.exchanges.iter().filter_map(|exchange| Some((exchange.name, exchange.has_succeeded()?)));
+        let requests = self
+            .exchanges
+            .iter()
+            .filter_map(|exchange| Some((exchange.name, exchange.has_succeeded()?)));
         let keys = self.lists.iter().map(|(name, has_items, _)| (*name, *has_items));
         let totals = self.lists.iter().map(|(name, _, has_total)| (*name, *has_total));
         let mut all = vec![
-            each("requests", "Each request gets a valid response at the first attempt", requests.collect()),
+            each(
+                "requests",
+                "Each request gets a valid response at the first attempt",
+                requests.collect(),
+            ),
             each("list_keys", "A list has its key, or a total of 0", keys.collect()),
             each("list_totals", "`meta.total` counts the items of a list", totals.collect()),
         ];
@@ -143,9 +178,13 @@ impl<'a> Survey<'a> {
 
     fn check_headers(&self) -> [Assumption; 3] {
         let (all, last, clock) = (self.headers.iter(), self.headers.last(), self.client.clock());
-        let number = |read: fn(&Headers) -> Option<u32>| Detail::number(last.and_then(read).map(f64::from));
-        let reset = last.and_then(|last| last.reset).map(|at| at.duration_since(clock.now()).as_secs_f64().round());
-        let has_limits = |it: &Headers| it.hour_limit.is_some() && it.hour_left.is_some() && it.reset.is_some();
+        let number =
+            |read: fn(&Headers) -> Option<u32>| Detail::number(last.and_then(read).map(f64::from));
+        let reset = last
+            .and_then(|last| last.reset)
+            .map(|at| at.duration_since(clock.now()).as_secs_f64().round());
+        let has_limits =
+            |it: &Headers| it.hour_limit.is_some() && it.hour_left.is_some() && it.reset.is_some();
         let limits = all.clone().filter_map(|headers| headers.hour_limit);
         [
             Assumption::new(
@@ -161,8 +200,15 @@ impl<'a> Survey<'a> {
                 "A token may send 5,000 requests an hour",
                 limits.map(|limit| limit >= Usage::default().hour_limit),
             ),
-            Assumption::new("date_header", "Responses have a `date` header", all.map(|headers| headers.date.is_some()))
-                .with("seconds_ahead", Detail::number(clock.offset().map(|offset| offset.as_secs_f64().round()))),
+            Assumption::new(
+                "date_header",
+                "Responses have a `date` header",
+                all.map(|headers| headers.date.is_some()),
+            )
+            .with(
+                "seconds_ahead",
+                Detail::number(clock.offset().map(|offset| offset.as_secs_f64().round())),
+            ),
         ]
     }
 }
@@ -172,7 +218,9 @@ impl Exchange {
     fn has_succeeded(&self) -> Option<bool> {
         match self.error.as_ref().map(|error| &error.kind) {
             Some(CloudErrorKind::MissingScope { .. }) => None,
-            Some(kind) => Some(*kind == CloudErrorKind::NotFound && self.may_be_missing && self.attempts == 1),
+            Some(kind) => {
+                Some(*kind == CloudErrorKind::NotFound && self.may_be_missing && self.attempts == 1)
+            }
             None => Some(self.attempts == 1),
         }
     }

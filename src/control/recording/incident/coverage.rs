@@ -1,4 +1,5 @@
-//! What a recording has measured, and what it has missed. Nothing may be denied without asking here.
+//! What a recording has measured, and what it has missed. Nothing may be denied without asking
+//! here.
 
 use std::collections::BTreeSet;
 
@@ -54,7 +55,8 @@ impl<'a> Coverage<'a> {
     pub fn unmeasured_s(&self, metric: Metric, [from, to]: [i64; 2]) -> i64 {
         let around = [from - self.step_s, to];
         // Without requests, there is nothing to measure.
-        let idle = self.samples_within(Metric::Requests, around).iter().filter(|it| it.value <= 0.0);
+        let idle =
+            self.samples_within(Metric::Requests, around).iter().filter(|it| it.value <= 0.0);
         let samples = self.samples_within(metric, around).iter().chain(idle);
         let times: BTreeSet<i64> = samples.map(|it| it.at.as_second()).collect();
 
@@ -75,7 +77,11 @@ impl<'a> Coverage<'a> {
     /// Returns for how many recorded seconds of a period the health of some droplet was unknown.
     pub fn unchecked_s(&self, [from, to]: [i64; 2]) -> i64 {
         // No result is missed within a step.
-        let lasting = self.playback.unchecked.iter().filter(|[start, end]| self.now.min(*end) - start > self.step_s);
+        let lasting = self
+            .playback
+            .unchecked
+            .iter()
+            .filter(|[start, end]| self.now.min(*end) - start > self.step_s);
         lasting.map(|[start, end]| (to.min(*end) - from.max(*start)).max(0)).sum()
     }
 }

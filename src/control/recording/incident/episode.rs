@@ -1,10 +1,13 @@
-//! Turns a recording into episodes: single things that were wrong or unusual, each with its start and its end.
+//! Turns a recording into episodes: single things that were wrong or unusual, each with its start
+//! and its end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::coverage::LAG_STEPS;
 use super::{Evidence, harm};
-use crate::control::recording::entry::{LaneState, RecordedRefresh, RecordedRelease, ReleaseResult};
+use crate::control::recording::entry::{
+    LaneState, RecordedRefresh, RecordedRelease, ReleaseResult,
+};
 use crate::control::recording::symptom::{Sighting, Symptom};
 use crate::control::scaling::OperationKind;
 use crate::model::cluster::{Metric, Sample};
@@ -78,7 +81,9 @@ impl Episode {
             EpisodeKind::Harm { is_serious, .. } => *is_serious,
             EpisodeKind::Release(release) => release.result == ReleaseResult::Rejected,
             EpisodeKind::FailedOperation(_) | EpisodeKind::Symptom(Symptom::OutOfMemory) => true,
-            EpisodeKind::Symptom(_) if self.is_limit() => self.end - self.start >= LIMIT_STEPS * step_s,
+            EpisodeKind::Symptom(_) if self.is_limit() => {
+                self.end - self.start >= LIMIT_STEPS * step_s
+            }
             EpisodeKind::Symptom(_) => self.is_failed_droplet(),
         }
     }
@@ -87,13 +92,16 @@ impl Episode {
 /// Returns all episodes, the earliest first.
 pub fn find_episodes(evidence: &Evidence) -> Vec<Episode> {
     let mut all = symptoms(evidence);
-    let warnings: Vec<&Episode> = all.iter().filter(|it| it.symptom() == Some(&Symptom::ErrorWarning)).collect();
+    let warnings: Vec<&Episode> =
+        all.iter().filter(|it| it.symptom() == Some(&Symptom::ErrorWarning)).collect();
     let errors = harm::errors(evidence, &warnings);
     all.extend(errors);
     all.extend(harm::slowness(evidence));
     all.extend(evidence.events.iter().filter_map(|event| {
         let failed = event.ended.as_ref().filter(|_| event.level == Level::Error);
-        let failed = failed.and_then(|(key, _)| OperationKind::find_any(key)).map(EpisodeKind::FailedOperation);
+        let failed = failed
+            .and_then(|(key, _)| OperationKind::find_any(key))
+            .map(EpisodeKind::FailedOperation);
         let kind = failed.or_else(|| event.symptom.clone().map(EpisodeKind::Symptom))?;
         Some(Episode {
             start: event.at,
@@ -135,14 +143,17 @@ fn is_off(refresh: &RecordedRefresh, droplet: Option<u64>) -> bool {
 /// Returns true if a refresh cannot tell whether a symptom is there.
 fn is_hidden(refresh: &RecordedRefresh, sighting: &Sighting) -> bool {
     match (&sighting.symptom, sighting.droplet) {
-        (Symptom::Unhealthy, Some(id)) => refresh.unchecked.contains(&id) || is_off(refresh, Some(id)),
+        (Symptom::Unhealthy, Some(id)) => {
+            refresh.unchecked.contains(&id) || is_off(refresh, Some(id))
+        }
         _ => refresh.symptoms.is_none(),
     }
 }
 
 /// Returns true if a refresh shows that a symptom had not started yet.
 fn rules_out(refresh: &RecordedRefresh, sighting: &Sighting) -> bool {
-    let is_outside = |id| refresh.droplets.get(&LaneState::Outside).is_some_and(|ids| ids.contains(&id));
+    let is_outside =
+        |id| refresh.droplets.get(&LaneState::Outside).is_some_and(|ids| ids.contains(&id));
     match sighting.symptom {
         // Disks are read rarely.
         Symptom::DiskFull => false,
@@ -160,21 +171,26 @@ fn symptoms(evidence: &Evidence) -> Vec<Episode> {
         for sighting in sightings(refresh) {
             let is_stale = is_hidden(refresh, &sighting);
             if is_stale
-                && refreshes[..index]
-                    .last()
-                    .is_some_and(|it| sightings(it).contains(&sighting) || is_off(it, sighting.droplet))
+                && refreshes[..index].last().is_some_and(|it| {
+                    sightings(it).contains(&sighting) || is_off(it, sighting.droplet)
+                })
             {
                 continue;
             }
             let (end, ending) = match refreshes.get(index + 1) {
                 _ if is_stale => (refresh.at, Ending::Unknown),
-                Some(next) if next.at <= refresh.until && is_hidden(next, &sighting) => (next.at, Ending::Unknown),
+                Some(next) if next.at <= refresh.until && is_hidden(next, &sighting) => {
+                    (next.at, Ending::Unknown)
+                }
                 Some(next) if next.at <= refresh.until => (next.at, Ending::Seen),
-                None if evidence.now <= refresh.until => (evidence.now.max(refresh.at), Ending::Ongoing),
+                None if evidence.now <= refresh.until => {
+                    (evidence.now.max(refresh.at), Ending::Ongoing)
+                }
                 _ => (refresh.at, Ending::Unknown),
             };
 
-            // Two processes notice a change at different times, and neither can see one within a step.
+            // Two processes notice a change at different times, and neither can see one within a
+            // step.
             let same = latest.get(&sighting).map(|index| &mut all[*index]);
             if let Some(episode) = same.filter(|it| refresh.at - it.end < evidence.step_s) {
                 episode.end = end;

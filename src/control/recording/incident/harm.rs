@@ -27,7 +27,8 @@ const MAX_STEPS_APART: i64 = 3;
 
 pub fn errors(evidence: &Evidence, warnings: &[&Episode]) -> Vec<Episode> {
     let samples = evidence.coverage.samples(Metric::Errors);
-    let are_bad: Vec<bool> = samples.iter().map(|it| it.value > evidence.coverage.error_limit).collect();
+    let are_bad: Vec<bool> =
+        samples.iter().map(|it| it.value > evidence.coverage.error_limit).collect();
     episodes(evidence, Metric::Errors, &are_bad, |run, [start, end]| {
         // The warning comes some samples late.
         let warning = warnings.get(warnings.partition_point(|it| it.end < start));
@@ -51,7 +52,8 @@ pub fn slowness(evidence: &Evidence) -> Vec<Episode> {
     let mut usual = Vec::<Sample>::new();
     for sample in evidence.coverage.samples(Metric::ResponseTime) {
         let recent = &usual[usual.len().saturating_sub(window)..];
-        let is_slower = sample.value >= SLOW_MS && median(recent).is_some_and(|ms| sample.value >= ms * SLOWDOWN);
+        let is_slower = sample.value >= SLOW_MS
+            && median(recent).is_some_and(|ms| sample.value >= ms * SLOWDOWN);
         let is_slow = is_slower || sample.value >= SEVERE_MS;
         are_bad.push(is_slow);
         // Zero stands for a time without requests.
@@ -69,7 +71,8 @@ pub fn slowness(evidence: &Evidence) -> Vec<Episode> {
 /// Returns true if it is known that only a few requests were harmed.
 fn are_few(evidence: &Evidence, run: &[Sample], share: impl Fn(&Sample) -> f64) -> bool {
     let Some(requests) = evidence.playback.traffic.get(&Metric::Requests) else { return false };
-    let counts = run.iter().map(|it| Some(requests.at(it.at)? * evidence.step_s as f64 * share(it)));
+    let counts =
+        run.iter().map(|it| Some(requests.at(it.at)? * evidence.step_s as f64 * share(it)));
     counts.sum::<Option<f64>>().is_some_and(|count| count < FEW_REQUESTS)
 }
 
@@ -83,8 +86,9 @@ fn episodes(
     let samples = evidence.coverage.samples(metric);
     let step_s = evidence.step_s;
     let at = |index: usize| samples[index].at.as_second();
-    let follows_within =
-        |index: usize, seconds| (1..samples.len()).contains(&index) && at(index) - at(index - 1) <= seconds;
+    let follows_within = |index: usize, seconds| {
+        (1..samples.len()).contains(&index) && at(index) - at(index - 1) <= seconds
+    };
     let follows_directly = |index| follows_within(index, step_s * 3 / 2);
 
     let mut all = Vec::new();
@@ -107,7 +111,14 @@ fn episodes(
             Ending::Unknown
         };
         let kind = EpisodeKind::Harm { metric, peak, is_serious: is_serious(run, [start, end]) };
-        all.push(Episode { start, is_start_seen: follows_directly(first), end, ending, droplet: None, kind });
+        all.push(Episode {
+            start,
+            is_start_seen: follows_directly(first),
+            end,
+            ending,
+            droplet: None,
+            kind,
+        });
     }
     all
 }

@@ -1,4 +1,5 @@
-//! The story below a title: what stood out before and after, what dropscale did, and what is unknown.
+//! The story below a title: what stood out before and after, what dropscale did, and what is
+//! unknown.
 
 use std::collections::BTreeMap;
 
@@ -45,7 +46,8 @@ pub struct Story<'a> {
 impl Story<'_> {
     pub fn tell(&self) -> String {
         let [start, end] = self.title.period;
-        let unrecorded_s = self.evidence.playback.unrecorded_s([start, end.min(self.evidence.now).max(start)]);
+        let unrecorded_s =
+            self.evidence.playback.unrecorded_s([start, end.min(self.evidence.now).max(start)]);
         let (early, late): (Vec<&Departure>, Vec<&Departure>) =
             self.response.departures.iter().partition(|it| self.came_first(it));
 
@@ -97,7 +99,10 @@ impl Story<'_> {
             clauses.push(Clause {
                 order: rise.start.map_or(Order::Unknown, |at| self.order(at, true, false)),
                 at: rise.start.unwrap_or_default(),
-                phrase: Phrase::plain(format!("requests rose from {:.0}/s to {:.0}/s", rise.from_per_s, rise.to_per_s)),
+                phrase: Phrase::plain(format!(
+                    "requests rose from {:.0}/s to {:.0}/s",
+                    rise.from_per_s, rise.to_per_s
+                )),
             });
         }
 
@@ -124,7 +129,8 @@ impl Story<'_> {
                 told.push(subject);
             }
             if !is_again || (is_counted(episode) && episode.is_start_seen) {
-                let order = self.order(episode.start, episode.is_start_seen, episode.is_seen_late());
+                let order =
+                    self.order(episode.start, episode.is_start_seen, episode.is_seen_late());
                 by_order.entry(order).or_default().push(episode);
             }
         }
@@ -133,7 +139,11 @@ impl Story<'_> {
         for (order, episodes) in by_order {
             for alike in phrase::by_kind(episodes) {
                 if let Some(what) = phrase::what_happened(self.evidence, &alike) {
-                    clauses.push(Clause { order, at: alike[0].start, phrase: repeated(what, &alike) });
+                    clauses.push(Clause {
+                        order,
+                        at: alike[0].start,
+                        phrase: repeated(what, &alike),
+                    });
                 }
             }
         }
@@ -146,16 +156,26 @@ impl Story<'_> {
         let [start, end] = self.title.period;
         let lag_s = LAG_STEPS * evidence.step_s;
         let around = [start - lag_s, evidence.now.min(end + lag_s).max(start)];
-        let mut near = self.episodes.iter().filter(|it| it.start <= around[1] && it.end >= around[0]);
-        let is_unremarkable =
-            |it: &Episode| matches!(it.kind, EpisodeKind::Harm { .. } | EpisodeKind::Symptom(Symptom::ErrorWarning));
+        let mut near =
+            self.episodes.iter().filter(|it| it.start <= around[1] && it.end >= around[0]);
+        let is_unremarkable = |it: &Episode| {
+            matches!(
+                it.kind,
+                EpisodeKind::Harm { .. } | EpisodeKind::Symptom(Symptom::ErrorWarning)
+            )
+        };
         if !near.all(is_unremarkable) || evidence.playback.unrecorded_s(around) > 0 {
             return None;
         }
 
         let is_checked = evidence.coverage.unchecked_s(around) == 0;
         // 0.3.0 only recorded the health checks.
-        if evidence.recording.refreshes.range(around[0]..=around[1]).any(|(_, it)| it.symptoms.is_none()) {
+        if evidence
+            .recording
+            .refreshes
+            .range(around[0]..=around[1])
+            .any(|(_, it)| it.symptoms.is_none())
+        {
             return is_checked.then(|| "No droplet failed its health check".to_owned());
         }
 
@@ -170,7 +190,8 @@ impl Story<'_> {
         if rise::is_ruled_out(evidence, self.title.period) {
             denials.push("no rise in traffic");
         }
-        let lead = if self.response.departures.is_empty() { "Nothing stands out:" } else { "There was" };
+        let lead =
+            if self.response.departures.is_empty() { "Nothing stands out:" } else { "There was" };
         match denials[..] {
             [] => None,
             [first, second, third] => Some(format!("{lead} {first}, {second} and {third}")),
@@ -179,17 +200,24 @@ impl Story<'_> {
     }
 
     fn changes(&self, departures: &[&Departure]) -> Vec<String> {
-        let lanes = |fate| departures.iter().filter(|it| it.fate == fate).map(|it| it.lane).collect::<Vec<_>>();
+        let lanes = |fate| {
+            departures.iter().filter(|it| it.fate == fate).map(|it| it.lane).collect::<Vec<_>>()
+        };
         let mut actions = Vec::new();
         for release in self.group.rejected_releases() {
             if release.version == release.in_use {
                 actions.push("stopped the release".to_owned());
             } else {
-                actions.push(format!("rejected {} and rolled back to {}", release.version, release.in_use));
+                actions.push(format!(
+                    "rejected {} and rolled back to {}",
+                    release.version, release.in_use
+                ));
             }
         }
         if actions.is_empty() {
-            for (verb, lanes) in [("added", &self.response.added), ("removed", &lanes(Fate::Removed))] {
+            for (verb, lanes) in
+                [("added", &self.response.added), ("removed", &lanes(Fate::Removed))]
+            {
                 if !lanes.is_empty() {
                     actions.push(format!("{verb} {}", names(lanes).text));
                 }
@@ -232,7 +260,11 @@ impl Story<'_> {
             sentences.push(format!("Errors were not measured for {} of it", length(unmeasured_s)));
         }
         if !is_told && sentences.is_empty() && coverage.unmeasured_s(Metric::Errors, period) == 0 {
-            let until = if coverage.awaits_samples(Metric::Errors, end) { " up to the last sample" } else { "" };
+            let until = if coverage.awaits_samples(Metric::Errors, end) {
+                " up to the last sample"
+            } else {
+                ""
+            };
             sentences.push(format!("Errors stayed below {}{until}", percent(coverage.error_limit)));
         }
         sentences
@@ -240,14 +272,18 @@ impl Story<'_> {
 
     fn response_times(&self) -> Option<String> {
         // They can last much longer than the errors in the title.
-        if self.title.is_about(Metric::Errors) && self.title.slow.iter().any(|it| it.is_problem(self.evidence.step_s)) {
+        if self.title.is_about(Metric::Errors)
+            && self.title.slow.iter().any(|it| it.is_problem(self.evidence.step_s))
+        {
             let peak = title::worst(Metric::ResponseTime, &self.title.slow)?;
             return Some(title::harm(Metric::ResponseTime, peak.value, &self.title.slow));
         }
 
         let peak = self.evidence.coverage.peak(Metric::ResponseTime, self.title.period)?;
-        let is_told =
-            self.title.harm.is_some_and(|(metric, told)| metric == Metric::ResponseTime && told.value >= peak);
+        let is_told = self
+            .title
+            .harm
+            .is_some_and(|(metric, told)| metric == Metric::ResponseTime && told.value >= peak);
         if is_told || peak < NOTICED_MS {
             return None;
         }
@@ -262,7 +298,8 @@ fn is_counted(episode: &Episode) -> bool {
 
 /// Adds how often it happened, if that is the same for each droplet.
 fn repeated(what: Phrase, episodes: &[&Episode]) -> Phrase {
-    let counts: Vec<usize> = phrase::by_droplet(episodes).iter().map(|it| repetitions(it)).collect();
+    let counts: Vec<usize> =
+        phrase::by_droplet(episodes).iter().map(|it| repetitions(it)).collect();
     if is_counted(episodes[0]) && counts[0] > 1 && counts.iter().all(|count| *count == counts[0]) {
         return what.with(&format!("{} times", counts[0]));
     }

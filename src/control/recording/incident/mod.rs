@@ -1,5 +1,5 @@
-//! Incidents: problems that are close in time, told in the order in which they happened. A recording cannot prove a cause, so none
-//! is claimed.
+//! Incidents: problems that are close in time, told in the order in which they happened. A
+//! recording cannot prove a cause, so none is claimed.
 //!
 //! `episode` and `harm` find the single problems, and this file groups them. `response` and `rise`
 //! find what changed meanwhile, and `coverage` what was not measured. `phrase`, `title`, `headline`
@@ -40,9 +40,11 @@ pub(crate) const STORY_BEFORE_S: i64 = 2 * 3600;
 
 /// Problems belong together if at most this many steps lie between them.
 const JOIN_STEPS: i64 = 5;
-/// The same for one droplet. A problem that lasts longer attracts no others, since a droplet can be off for a week.
+/// The same for one droplet. A problem that lasts longer attracts no others, since a droplet can be
+/// off for a week.
 const LONG_STEPS: i64 = 15;
-/// An anomaly is mentioned if it was found this long before, and a release if it was accepted this long before.
+/// An anomaly is mentioned if it was found this long before, and a release if it was accepted this
+/// long before.
 const ANOMALY_STEPS: i64 = 8;
 const RELEASE_STEPS: i64 = 30;
 
@@ -91,7 +93,8 @@ impl Incident {
     /// Returns true if a finding of this moment only repeats one of the steps.
     pub fn tells_of(&self, at: Timestamp, droplet: Option<DropletId>) -> bool {
         let (at, id) = (at.as_second(), droplet.map(|id| id.0));
-        let mut near = self.changes.range((at - self.tolerance_s, None)..(at + self.tolerance_s + 1, None));
+        let mut near =
+            self.changes.range((at - self.tolerance_s, None)..(at + self.tolerance_s + 1, None));
         near.any(|(_, other)| id.is_none() || id == *other)
     }
 }
@@ -136,7 +139,8 @@ pub fn find_incidents(
 pub fn closing_headline(incidents: &[Incident], since: Timestamp) -> Option<String> {
     let errors = |it: &Incident| it.error_percent.unwrap_or_default();
     let spanned = incidents.iter().filter(|it| it.period[1].max(it.examined[1]) >= since);
-    let worst = spanned.max_by(|a, b| a.level.cmp(&b.level).then(errors(a).total_cmp(&errors(b))))?;
+    let worst =
+        spanned.max_by(|a, b| a.level.cmp(&b.level).then(errors(a).total_cmp(&errors(b))))?;
     if worst.is_ongoing || incidents.last()?.is_ongoing {
         return None;
     }
@@ -168,7 +172,9 @@ impl Evidence<'_> {
     }
 
     fn name(&self, id: u64) -> String {
-        self.lanes.get(&id).map_or_else(|| format!("droplet {id}"), |lane| lane.droplet.name.clone())
+        self.lanes
+            .get(&id)
+            .map_or_else(|| format!("droplet {id}"), |lane| lane.droplet.name.clone())
     }
 }
 
@@ -185,7 +191,9 @@ struct Group<'a> {
 impl Group<'_> {
     fn rejected_releases(&self) -> impl Iterator<Item = &RecordedRelease> {
         self.episodes.iter().filter_map(|episode| match &episode.kind {
-            EpisodeKind::Release(release) if release.result == ReleaseResult::Rejected => Some(release),
+            EpisodeKind::Release(release) if release.result == ReleaseResult::Rejected => {
+                Some(release)
+            }
             _ => None,
         })
     }
@@ -200,7 +208,9 @@ fn group<'a>(episodes: &'a [Episode], evidence: &Evidence) -> Vec<Group<'a>> {
         let last_end = problem.droplet.and_then(|id| last_ends.insert(id, end));
         let is_again = last_end.is_some_and(|last| problem.start <= last + long_s);
         match groups.last_mut() {
-            Some(group) if problem.start <= group.end + evidence.join_s() || is_again => group.end = group.end.max(end),
+            Some(group) if problem.start <= group.end + evidence.join_s() || is_again => {
+                group.end = group.end.max(end)
+            }
             _ => groups.push(Group { first: problem, episodes: Vec::new(), end }),
         }
     }
@@ -228,15 +238,24 @@ fn relevance_steps(episode: &Episode) -> i64 {
 fn describe(story: &Story) -> Incident {
     let Story { evidence, group, title, response, .. } = *story;
     let earliest = group.first.start - ANOMALY_STEPS * evidence.step_s;
-    let start = group.episodes.iter().map(|it| it.start).find(|at| *at >= earliest).unwrap_or(group.first.start);
+    let start = group
+        .episodes
+        .iter()
+        .map(|it| it.start)
+        .find(|at| *at >= earliest)
+        .unwrap_or(group.first.start);
     let steps = steps::steps(evidence, group, [start, group.end + evidence.join_s()]);
     let symptoms = || group.episodes.iter().filter(|it| it.symptom().is_some());
     let changes = symptoms().flat_map(|it| [(it.start, it.droplet), (it.end, it.droplet)]);
     let changes = changes.chain(response.deletions()).collect();
-    let ends = steps.iter().map(|step| step.at.as_second()).chain(response.deletions().map(|(at, _)| at));
-    let ends = ends.chain(symptoms().map(|it| it.end).filter(|at| *at <= group.end + evidence.join_s()));
-    let mut problems =
-        group.episodes.iter().filter(|it| it.is_problem(evidence.step_s) && it.start >= group.first.start);
+    let ends =
+        steps.iter().map(|step| step.at.as_second()).chain(response.deletions().map(|(at, _)| at));
+    let ends =
+        ends.chain(symptoms().map(|it| it.end).filter(|at| *at <= group.end + evidence.join_s()));
+    let mut problems = group
+        .episodes
+        .iter()
+        .filter(|it| it.is_problem(evidence.step_s) && it.start >= group.first.start);
     Incident {
         period: [start, ends.fold(group.end, i64::max)].map(time),
         at: time(group.first.start),
@@ -245,7 +264,10 @@ fn describe(story: &Story) -> Incident {
         level: if title.harm.is_some() { Level::Error } else { Level::Warning },
         title: title.text.clone(),
         story: story.tell(),
-        error_percent: title.harm.filter(|(metric, _)| *metric == Metric::Errors).map(|(_, peak)| peak.value),
+        error_percent: title
+            .harm
+            .filter(|(metric, _)| *metric == Metric::Errors)
+            .map(|(_, peak)| peak.value),
         droplets: response.suspects.iter().copied().map(DropletId).collect(),
         steps,
         is_ongoing: problems.any(|it| it.ending == Ending::Ongoing),

@@ -33,7 +33,8 @@ impl Phrase {
 
     /// Returns it as the start of a sentence.
     pub fn sentence(&self) -> String {
-        clean(&if self.starts_with_name { self.text.clone() } else { capitalize(&self.text) }).into_owned()
+        clean(&if self.starts_with_name { self.text.clone() } else { capitalize(&self.text) })
+            .into_owned()
     }
 
     pub fn with(self, rest: &str) -> Self {
@@ -58,7 +59,8 @@ pub fn total_s(episodes: &[&Episode]) -> i64 {
 pub fn for_how_long(episodes: &[&Episode]) -> String {
     let is_exact = episodes.iter().all(|it| it.is_start_seen && it.ending != Ending::Unknown);
     let bound = if is_exact { "" } else { "at least " };
-    let so_far = if episodes.iter().any(|it| it.ending == Ending::Ongoing) { " so far" } else { "" };
+    let so_far =
+        if episodes.iter().any(|it| it.ending == Ending::Ongoing) { " so far" } else { "" };
     match total_s(episodes) {
         0 if !is_exact => "for an unknown time".to_owned(),
         seconds => format!("for {bound}{}{so_far}", length(seconds)),
@@ -67,7 +69,10 @@ pub fn for_how_long(episodes: &[&Episode]) -> String {
 
 /// Returns how often something happened. The episodes on both sides of a gap may be one.
 pub fn repetitions(episodes: &[&Episode]) -> usize {
-    1 + episodes.windows(2).filter(|pair| pair[0].ending == Ending::Seen || pair[1].is_start_seen).count()
+    1 + episodes
+        .windows(2)
+        .filter(|pair| pair[0].ending == Ending::Seen || pair[1].is_start_seen)
+        .count()
 }
 
 /// Groups episodes of one kind by their droplet, in the order of the first one.
@@ -83,7 +88,11 @@ pub fn by_droplet<'a>(episodes: &[&'a Episode]) -> Vec<Vec<&'a Episode>> {
 }
 
 pub fn percent(value: f64) -> String {
-    if value < 9.95 && (value - value.round()).abs() >= 0.05 { format!("{value:.1}%") } else { format!("{value:.0}%") }
+    if value < 9.95 && (value - value.round()).abs() >= 0.05 {
+        format!("{value:.1}%")
+    } else {
+        format!("{value:.0}%")
+    }
 }
 
 /// Names a few droplets, and counts more.
@@ -103,10 +112,9 @@ pub fn droplets(evidence: &Evidence, episodes: &[&Episode]) -> (Phrase, usize) {
     let ids: BTreeSet<u64> = episodes.iter().filter_map(|it| it.droplet).collect();
     let at = time(episodes.first().map_or(0, |it| it.start));
     let is_all = || {
-        let lanes = evidence
-            .lanes
-            .values()
-            .filter(|it| time(it.droplet.created_at) <= at && it.gone_by.is_none_or(|gone| gone > at));
+        let lanes = evidence.lanes.values().filter(|it| {
+            time(it.droplet.created_at) <= at && it.gone_by.is_none_or(|gone| gone > at)
+        });
         lanes.map(|lane| lane.droplet.id).eq(ids.iter().copied())
     };
     let phrase = if ids.len() > 2 && is_all() {
@@ -134,18 +142,25 @@ pub fn what_happened(evidence: &Evidence, episodes: &[&Episode]) -> Option<Phras
         }
     };
     Some(match symptom {
-        Symptom::Unhealthy => {
-            who.with(if count > 1 { "failed their health checks" } else { "failed its health check" })
-        }
+        Symptom::Unhealthy => who.with(if count > 1 {
+            "failed their health checks"
+        } else {
+            "failed its health check"
+        }),
         Symptom::Off => who.with("went off"),
         Symptom::DiskFull => who.with("had a nearly full disk"),
         Symptom::OutOfMemory => who.with("ran out of memory"),
         Symptom::StolenCpu => who.with("lost CPU time to the host"),
-        Symptom::Runaway { program } => Phrase::named(format!("{program} ran away with the CPU on {}", who.text)),
-        Symptom::LowMemory { program } => who.with(&format!("ran low on memory, with {program} using the most")),
-        Symptom::AtMaximum { droplets } => {
-            Phrase::plain(format!("autoscaling hit the maximum of {}", plural(*droplets, "droplet")))
+        Symptom::Runaway { program } => {
+            Phrase::named(format!("{program} ran away with the CPU on {}", who.text))
         }
+        Symptom::LowMemory { program } => {
+            who.with(&format!("ran low on memory, with {program} using the most"))
+        }
+        Symptom::AtMaximum { droplets } => Phrase::plain(format!(
+            "autoscaling hit the maximum of {}",
+            plural(*droplets, "droplet")
+        )),
         Symptom::AtSpendingLimit => Phrase::plain("autoscaling hit the spending limit".to_owned()),
         Symptom::ErrorWarning | Symptom::Unknown => return None,
     })

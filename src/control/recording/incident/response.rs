@@ -1,4 +1,5 @@
-//! What was done during an incident. dropscale only gets the credit if one of its operations was recorded at that time.
+//! What was done during an incident. dropscale only gets the credit if one of its operations was
+//! recorded at that time.
 
 use super::coverage::LAG_STEPS;
 use super::{ANOMALY_STEPS, Evidence, Group, LONG_STEPS};
@@ -42,12 +43,17 @@ impl Periods {
     }
 
     fn contain(&self, at: i64) -> bool {
-        // An operation can follow so closely that it starts before the result of the previous one is seen.
-        self.0[..self.0.partition_point(|[start, _]| *start <= at + 1)].last().is_some_and(|[_, end]| at <= *end)
+        // An operation can follow so closely that it starts before the result of the previous one
+        // is seen.
+        self.0[..self.0.partition_point(|[start, _]| *start <= at + 1)]
+            .last()
+            .is_some_and(|[_, end]| at <= *end)
     }
 
     fn overlap(&self, [from, to]: [i64; 2]) -> bool {
-        self.0[..self.0.partition_point(|[start, _]| *start <= to)].last().is_some_and(|[_, end]| from <= *end)
+        self.0[..self.0.partition_point(|[start, _]| *start <= to)]
+            .last()
+            .is_some_and(|[_, end]| from <= *end)
     }
 }
 
@@ -80,14 +86,20 @@ pub struct Response<'a> {
 }
 
 impl<'a> Response<'a> {
-    pub fn new(evidence: &Evidence<'a>, operations: &Operations, group: &Group, [start, end]: [i64; 2]) -> Self {
+    pub fn new(
+        evidence: &Evidence<'a>,
+        operations: &Operations,
+        group: &Group,
+        [start, end]: [i64; 2],
+    ) -> Self {
         let suspects = suspects(evidence, group);
         let earliest = start - ANOMALY_STEPS * evidence.step_s;
         let is_rolled_back = group.rejected_releases().next().is_some();
 
         let mut added = Vec::new();
         let mut departures = Vec::new();
-        let mut has_changed = operations.adding.overlap([start, end]) || operations.removing.overlap([start, end]);
+        let mut has_changed =
+            operations.adding.overlap([start, end]) || operations.removing.overlap([start, end]);
         for lane in &evidence.playback.lanes {
             let created_at = lane.droplet.created_at;
             if (start - LAG_STEPS * evidence.step_s..=end).contains(&created_at) {
@@ -107,16 +119,21 @@ impl<'a> Response<'a> {
         }
 
         // A change in the last moments is only seen afterwards.
-        let is_recorded =
-            evidence.playback.unrecorded_s([start, evidence.now.min(end + LAG_STEPS * evidence.step_s).max(start)])
-                == 0;
+        let is_recorded = evidence
+            .playback
+            .unrecorded_s([start, evidence.now.min(end + LAG_STEPS * evidence.step_s).max(start)])
+            == 0;
         let is_idle = is_recorded && !has_changed && !is_rolled_back && departures.is_empty();
         Self { suspects, added, departures, is_idle }
     }
 
     /// Returns when each deleted suspect was first missed.
     pub fn deletions(&self) -> impl Iterator<Item = (i64, Option<u64>)> {
-        let lanes = self.departures.iter().map(|it| it.lane).filter(|it| self.suspects.contains(&it.droplet.id));
+        let lanes = self
+            .departures
+            .iter()
+            .map(|it| it.lane)
+            .filter(|it| self.suspects.contains(&it.droplet.id));
         lanes.filter_map(|it| Some((it.gone_by?.as_second(), Some(it.droplet.id))))
     }
 }
@@ -126,10 +143,13 @@ fn suspects(evidence: &Evidence, group: &Group) -> Vec<u64> {
     let words = &evidence.playback.last_words;
     let later = &words[words.partition_point(|it| it.at < start)..];
     let kept = later.iter().take_while(|it| it.at <= group.end + evidence.join_s());
-    let failed = group.episodes.iter().filter(|it| it.is_problem(evidence.step_s) && it.start >= start);
+    let failed =
+        group.episodes.iter().filter(|it| it.is_problem(evidence.step_s) && it.start >= start);
 
     let mut suspects = Vec::new();
-    for id in kept.map(|it| it.droplet).chain(failed.chain(&group.episodes).filter_map(|it| it.droplet)) {
+    for id in
+        kept.map(|it| it.droplet).chain(failed.chain(&group.episodes).filter_map(|it| it.droplet))
+    {
         if !suspects.contains(&id) {
             suspects.push(id);
         }
@@ -148,7 +168,8 @@ fn deletion<'a>(
     // A removal takes a droplet out of service some time before it deletes it.
     let at = match lane.spans[..] {
         [.., ([_, served_until], _), ([left, _], LaneState::Outside)]
-            if served_until == left && gone_at - left.as_second() <= LAG_STEPS * evidence.step_s =>
+            if served_until == left
+                && gone_at - left.as_second() <= LAG_STEPS * evidence.step_s =>
         {
             left.as_second()
         }
@@ -164,7 +185,12 @@ fn deletion<'a>(
         None => operations.removing.contain(gone_at),
     };
     if is_removed {
-        return Some(Departure { lane, at, is_time_known: seen_until == gone_at, fate: Fate::Removed });
+        return Some(Departure {
+            lane,
+            at,
+            is_time_known: seen_until == gone_at,
+            fate: Fate::Removed,
+        });
     }
     Some(Departure { lane, at: gone_at, is_time_known: seen_until == gone_at, fate: Fate::Deleted })
 }
@@ -172,10 +198,18 @@ fn deletion<'a>(
 /// Returns when a droplet stopped serving within a period, as after `detach` or for a reboot.
 fn absence(lane: &Lane, [from, to]: [i64; 2]) -> Option<Departure<'_>> {
     lane.spans.windows(2).rev().find_map(|pair| {
-        let [([_, served_until], LaneState::Serving), ([left, _], LaneState::Outside)] = pair else { return None };
+        let [([_, served_until], LaneState::Serving), ([left, _], LaneState::Outside)] = pair
+        else {
+            return None;
+        };
         if served_until.as_second() < from || left.as_second() > to {
             return None;
         }
-        Some(Departure { lane, at: left.as_second(), is_time_known: served_until == left, fate: Fate::OutOfService })
+        Some(Departure {
+            lane,
+            at: left.as_second(),
+            is_time_known: served_until == left,
+            fate: Fate::OutOfService,
+        })
     })
 }

@@ -24,9 +24,14 @@ fn with_hour_before(evidence: &Evidence, [start, end]: [i64; 2]) -> [i64; 2] {
 /// Returns a clear rise to the peak of a period.
 pub fn find(evidence: &Evidence, period: [i64; 2]) -> Option<Rise> {
     let coverage = evidence.coverage;
-    let peak = coverage.samples_within(Metric::Requests, period).iter().max_by(|a, b| a.value.total_cmp(&b.value))?;
-    let samples =
-        coverage.samples_within(Metric::Requests, with_hour_before(evidence, [period[0], peak.at.as_second()]));
+    let peak = coverage
+        .samples_within(Metric::Requests, period)
+        .iter()
+        .max_by(|a, b| a.value.total_cmp(&b.value))?;
+    let samples = coverage.samples_within(
+        Metric::Requests,
+        with_hour_before(evidence, [period[0], peak.at.as_second()]),
+    );
     let low = samples.windows(LEVEL_SAMPLES).filter_map(median).reduce(f64::min)?;
     if peak.value < low.max(1.0) * RISE {
         return None;
@@ -34,7 +39,8 @@ pub fn find(evidence: &Evidence, period: [i64; 2]) -> Option<Rise> {
 
     let last_low = samples.iter().rposition(|it| it.value <= low * STEADY)?;
     let start = samples.get(last_low + 1)?.at.as_second();
-    let is_seen = coverage.unmeasured_s(Metric::Requests, [samples[last_low].at.as_second(), start]) == 0;
+    let is_seen =
+        coverage.unmeasured_s(Metric::Requests, [samples[last_low].at.as_second(), start]) == 0;
     Some(Rise { start: is_seen.then_some(start), from_per_s: low, to_per_s: peak.value })
 }
 

@@ -14,10 +14,17 @@ use crate::util::text::clean;
 /// Returns the steps within a period, the earliest first.
 pub fn steps(evidence: &Evidence, group: &Group, [from, to]: [i64; 2]) -> Vec<IncidentStep> {
     // A failed operation has an event that says more.
-    let own: Vec<&Episode> =
-        group.episodes.iter().copied().filter(|it| !matches!(it.kind, EpisodeKind::FailedOperation(_))).collect();
-    let mut all: Vec<IncidentStep> = own.iter().flat_map(|episode| of_cluster(evidence, episode)).collect();
-    for episodes in own.chunk_by(|a, b| a.start == b.start).flat_map(|all| phrase::by_kind(all.iter().copied())) {
+    let own: Vec<&Episode> = group
+        .episodes
+        .iter()
+        .copied()
+        .filter(|it| !matches!(it.kind, EpisodeKind::FailedOperation(_)))
+        .collect();
+    let mut all: Vec<IncidentStep> =
+        own.iter().flat_map(|episode| of_cluster(evidence, episode)).collect();
+    for episodes in
+        own.chunk_by(|a, b| a.start == b.start).flat_map(|all| phrase::by_kind(all.iter().copied()))
+    {
         let level = match &episodes[0].kind {
             EpisodeKind::Release(_) => Level::Info,
             _ if episodes[0].is_problem(evidence.step_s) && !episodes[0].is_limit() => Level::Error,
@@ -32,7 +39,8 @@ pub fn steps(evidence: &Evidence, group: &Group, [from, to]: [i64; 2]) -> Vec<In
     }
     for (at, episodes) in recoveries {
         let (who, count) = phrase::droplets(evidence, &episodes);
-        let text = who.with(if count > 1 { "were healthy again" } else { "was healthy again" }).sentence();
+        let text =
+            who.with(if count > 1 { "were healthy again" } else { "was healthy again" }).sentence();
         all.push(step(at, Level::Done, &episodes, &text));
     }
     all.retain(|step| (from..=to).contains(&step.at.as_second()));
@@ -47,7 +55,9 @@ fn step(at: i64, level: Level, episodes: &[&Episode], text: &str) -> IncidentSte
 }
 
 fn of_cluster(evidence: &Evidence, episode: &Episode) -> Vec<IncidentStep> {
-    let end = |level, text: &str| (episode.ending == Ending::Seen).then(|| step(episode.end, level, &[], text));
+    let end = |level, text: &str| {
+        (episode.ending == Ending::Seen).then(|| step(episode.end, level, &[], text))
+    };
     let started = if episode.is_start_seen { "started" } else { "were first seen" };
     match &episode.kind {
         EpisodeKind::Harm { metric: Metric::Errors, peak, .. } => {
@@ -57,7 +67,8 @@ fn of_cluster(evidence: &Evidence, episode: &Episode) -> Vec<IncidentStep> {
             [start].into_iter().chain(end(Level::Done, &text)).collect()
         }
         EpisodeKind::Harm { metric, peak, is_serious: true } => {
-            let text = format!("Slow responses {started}, and peaked at {}", metric.format(peak.value));
+            let text =
+                format!("Slow responses {started}, and peaked at {}", metric.format(peak.value));
             let start = step(episode.start, Level::Error, &[], &text);
             [start].into_iter().chain(end(Level::Done, "Responses were faster again")).collect()
         }
@@ -68,14 +79,18 @@ fn of_cluster(evidence: &Evidence, episode: &Episode) -> Vec<IncidentStep> {
     }
 }
 
-/// Returns when a failed droplet served again. Its failure also ends if it only leaves the load balancer.
+/// Returns when a failed droplet served again. Its failure also ends if it only leaves the load
+/// balancer.
 fn recovered_at(evidence: &Evidence, episode: &Episode) -> Option<i64> {
     if !episode.is_failed_droplet() {
         return None;
     }
     let id = episode.droplet?;
-    let refreshes = evidence.recording.refreshes.range(episode.end..=episode.end + evidence.join_s());
+    let refreshes =
+        evidence.recording.refreshes.range(episode.end..=episode.end + evidence.join_s());
     let mut checked = refreshes.filter(|(_, refresh)| !refresh.unchecked.contains(&id));
-    let (at, _) = checked.find(|(_, it)| it.droplets.get(&LaneState::Serving).is_some_and(|ids| ids.contains(&id)))?;
+    let (at, _) = checked.find(|(_, it)| {
+        it.droplets.get(&LaneState::Serving).is_some_and(|ids| ids.contains(&id))
+    })?;
     Some(*at)
 }

@@ -26,15 +26,24 @@ impl<'a> Title<'a> {
             .iter()
             .copied()
             .filter(|it| it.start >= group.first.start || !it.is_problem(evidence.step_s));
-        let errors: Vec<&Episode> = own.clone().filter(|it| it.peak(Metric::Errors).is_some()).collect();
-        let slow: Vec<&Episode> = own.clone().filter(|it| it.peak(Metric::ResponseTime).is_some()).collect();
+        let errors: Vec<&Episode> =
+            own.clone().filter(|it| it.peak(Metric::Errors).is_some()).collect();
+        let slow: Vec<&Episode> =
+            own.clone().filter(|it| it.peak(Metric::ResponseTime).is_some()).collect();
         let is_serious = |all: &[&Episode]| all.iter().any(|it| it.is_problem(evidence.step_s));
 
         let is_mainly_slow = errors.is_empty() || (is_serious(&slow) && !is_serious(&errors));
-        let (metric, harmful) =
-            if is_mainly_slow { (Metric::ResponseTime, slow.clone()) } else { (Metric::Errors, errors) };
+        let (metric, harmful) = if is_mainly_slow {
+            (Metric::ResponseTime, slow.clone())
+        } else {
+            (Metric::Errors, errors)
+        };
         let peak = worst(metric, &harmful);
-        let episodes = if peak.is_some() { harmful } else { own.filter(|it| it.kind == group.first.kind).collect() };
+        let episodes = if peak.is_some() {
+            harmful
+        } else {
+            own.filter(|it| it.kind == group.first.kind).collect()
+        };
         let text = match peak {
             Some(peak) => harm(metric, peak.value, &episodes),
             None => failure(evidence, &episodes),
@@ -74,12 +83,17 @@ pub fn harm(metric: Metric, peak: f64, episodes: &[&Episode]) -> String {
 }
 
 fn failure(evidence: &Evidence, episodes: &[&Episode]) -> String {
-    let (Some(first), Some(what)) = (episodes.first(), phrase::what_happened(evidence, episodes)) else {
+    let (Some(first), Some(what)) = (episodes.first(), phrase::what_happened(evidence, episodes))
+    else {
         return "A problem".to_owned();
     };
     match &first.kind {
-        EpisodeKind::Release(release) => Phrase::plain(format!("the release of {} failed", release.version)).sentence(),
-        EpisodeKind::FailedOperation(_) if episodes.len() > 1 => what.with(&extent(episodes)).sentence(),
+        EpisodeKind::Release(release) => {
+            Phrase::plain(format!("the release of {} failed", release.version)).sentence()
+        }
+        EpisodeKind::FailedOperation(_) if episodes.len() > 1 => {
+            what.with(&extent(episodes)).sentence()
+        }
         _ if first.is_failed_droplet() => failed_droplets(evidence, what, episodes),
         _ if first.is_limit() => what.with(&for_how_long(episodes)).sentence(),
         _ => what.sentence(),
@@ -95,7 +109,8 @@ fn failed_droplets(evidence: &Evidence, together: Phrase, episodes: &[&Episode])
         return together.with(&first_extent).sentence();
     }
 
-    let describe = |own: &[&Episode]| phrase::droplets(evidence, own).0.with(&extent(own)).sentence();
+    let describe =
+        |own: &[&Episode]| phrase::droplets(evidence, own).0.with(&extent(own)).sentence();
     if droplets.len() > MAX_NAMES {
         let longest = droplets.iter().max_by_key(|it| total_s(it)).unwrap_or(first);
         return format!("{}, among them {}", together.sentence(), describe(longest));
@@ -110,7 +125,9 @@ fn failed_droplets(evidence: &Evidence, together: Phrase, episodes: &[&Episode])
 /// Says how long or how often one thing failed.
 fn extent(episodes: &[&Episode]) -> String {
     match (episodes, repetitions(episodes)) {
-        ([first, .., last], count @ 2..) => format!("{count} times in {}", length(last.end - first.start)),
+        ([first, .., last], count @ 2..) => {
+            format!("{count} times in {}", length(last.end - first.start))
+        }
         _ => for_how_long(episodes),
     }
 }

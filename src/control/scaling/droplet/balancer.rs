@@ -1,4 +1,5 @@
-//! The form of joining and leaving with a load balancer: attach and wait for its health check, detach and let connections end.
+//! The form of joining and leaving with a load balancer: attach and wait for its health check,
+//! detach and let connections end.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,23 +16,24 @@ use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, batch};
 use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{
-    Droplet, DropletId, FailureClass, Health, LoadBalancer, LoadBalancerId, Member, Membership, Observation, elapsed,
-    format_duration,
+    Droplet, DropletId, FailureClass, Health, LoadBalancer, LoadBalancerId, Member, Membership,
+    Observation, elapsed, format_duration,
 };
 use crate::model::policy::{NotRemovable, Refusal};
 
 /// After this many responses without any health, the load balancer is assumed not to report it.
 const MAX_RESPONSES_WITHOUT_HEALTH: u32 = 3;
 
-/// The operation gives up after detaching a clone this often, because something attaches it repeatedly.
+/// The operation gives up after detaching a clone this often, because something attaches it
+/// repeatedly.
 const MAX_REATTACHED: u32 = 3;
 
 /// The results of the health check that count.
 #[derive(Debug, Clone, Copy)]
 pub enum HealthResults {
     Any,
-    /// Something was done to the droplet, so earlier ones say nothing. This also waits through an outage, since no later operation
-    /// knows the time.
+    /// Something was done to the droplet, so earlier ones say nothing. This also waits through an
+    /// outage, since no later operation knows the time.
     FromNow,
     /// Like `FromNow`, but the same is done to other droplets next, so unknown health is a failure.
     Proof,
@@ -56,8 +58,8 @@ pub async fn join(
     wait_for_health(work, balancer, droplet, observation, HealthResults::Any).await
 }
 
-/// Detaches a clone that is not listed, but may have joined: a request can succeed in spite of an error, and show late. If this fails
-/// too, waits until the next read is sure to tell.
+/// Detaches a clone that is not listed, but may have joined: a request can succeed in spite of an
+/// error, and show late. If this fails too, waits until the next read is sure to tell.
 async fn ensure_detached(
     work: &DropletWork<'_>,
     balancer: &LoadBalancerId,
@@ -74,8 +76,11 @@ pub async fn resume(
     droplet: &Droplet,
     observation: &Observation,
 ) -> Result<Option<String>, OperationError> {
-    let Some(balancer) = observation.load_balancer.as_ref().filter(|balancer| balancer.sends_to(droplet)) else {
-        if observation.member(droplet.id).is_some_and(|member| observation.may_run_rejected(member)) {
+    let Some(balancer) =
+        observation.load_balancer.as_ref().filter(|balancer| balancer.sends_to(droplet))
+    else {
+        if observation.member(droplet.id).is_some_and(|member| observation.may_run_rejected(member))
+        {
             return Ok(Some("it stays outside the load balancer".to_owned()));
         }
         let attach = observation.command_for("attach", droplet);
@@ -97,7 +102,11 @@ pub async fn withdraw(removal: &mut Removal<'_>) -> Result<FormerPlace, Operatio
         DetachedClones::All => true,
     };
     if place.had_left && !is_intended {
-        return Err(Refusal::NotRemovable { name: clone.name.clone(), why: NotRemovable::Detached }.into());
+        return Err(Refusal::NotRemovable {
+            name: clone.name.clone(),
+            why: NotRemovable::Detached,
+        }
+        .into());
     }
     if let Some(balancer) = &place.balancer {
         removal.has_detached = !place.had_left;
@@ -112,8 +121,14 @@ pub async fn drain(removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(),
     let balancer = place.balancer.as_ref();
     work.enter(Phase::Drain);
     // An earlier operation may have detached it, at most `attach` after it was marked.
-    let drained = elapsed(clone.since, work.run.cloud.clock().now()).saturating_sub(work.run.spec.timing.attach);
-    work.wait(drain_time(work, balancer).saturating_sub(if place.had_left { drained } else { Duration::ZERO })).await?;
+    let drained = elapsed(clone.since, work.run.cloud.clock().now())
+        .saturating_sub(work.run.spec.timing.attach);
+    work.wait(drain_time(work, balancer).saturating_sub(if place.had_left {
+        drained
+    } else {
+        Duration::ZERO
+    }))
+    .await?;
     let mut detached_again = 0;
     while let Some(current) = find_reattached(work, balancer, clone).await? {
         removal.read_if_spare().await?;
@@ -122,8 +137,10 @@ pub async fn drain(removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(),
         detached_again += 1;
         if detached_again == MAX_REATTACHED {
             let name = &clone.name;
-            let text =
-                format!("{name} is repeatedly attached to the load balancer: protect it, or find out what attaches it");
+            let text = format!(
+                "{name} is repeatedly attached to the load balancer: protect it, or find out what \
+                 attaches it"
+            );
             return Err(OperationError::failed(FailureClass::Attach, text));
         }
         work.wait(drain_time(work, balancer)).await?;
@@ -131,8 +148,12 @@ pub async fn drain(removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(),
     Ok(())
 }
 
-/// Attaches a clone to the load balancer again. Fails if it had left before this operation: it may have been shut down.
-pub async fn take_back(removal: &Removal<'_>, observation: Observation) -> Result<(), OperationError> {
+/// Attaches a clone to the load balancer again. Fails if it had left before this operation: it may
+/// have been shut down.
+pub async fn take_back(
+    removal: &Removal<'_>,
+    observation: Observation,
+) -> Result<(), OperationError> {
     let (work, id, has_detached) = (removal.work, removal.clone.id, removal.has_detached);
     let Some(balancer) = observation.load_balancer else {
         return Err(OperationError::failed(FailureClass::Attach, "the load balancer is missing"));
@@ -151,7 +172,8 @@ pub async fn take_back(removal: &Removal<'_>, observation: Observation) -> Resul
     }
 }
 
-/// Attaches a clone that is listed, but may have left: a request can succeed in spite of an error, and show late.
+/// Attaches a clone that is listed, but may have left: a request can succeed in spite of an error,
+/// and show late.
 async fn ensure_attached(
     work: &DropletWork<'_>,
     balancer: &LoadBalancerId,
@@ -164,15 +186,23 @@ async fn ensure_attached(
 }
 
 /// Adds a droplet to the load balancer, and waits until it is listed.
-pub async fn attach(work: &DropletWork<'_>, balancer: &LoadBalancer, droplet: &Droplet) -> Result<(), OperationError> {
+pub async fn attach(
+    work: &DropletWork<'_>,
+    balancer: &LoadBalancer,
+    droplet: &Droplet,
+) -> Result<(), OperationError> {
     match &balancer.membership {
-        // Most clones have had the tag since they were created, but an interrupted removal may have taken it away.
-        Membership::ByTag(tag) if droplet.has_tag(tag) => wait_until_listed(work, balancer, droplet.id).await,
+        // Most clones have had the tag since they were created, but an interrupted removal may have
+        // taken it away.
+        Membership::ByTag(tag) if droplet.has_tag(tag) => {
+            wait_until_listed(work, balancer, droplet.id).await
+        }
         _ => attach_again(work, balancer, droplet.id).await,
     }
 }
 
-/// Like [`attach`], whatever responses say: they can be older than its detaching by an interrupted operation.
+/// Like [`attach`], whatever responses say: they can be older than its detaching by an interrupted
+/// operation.
 pub async fn attach_again(
     work: &DropletWork<'_>,
     balancer: &LoadBalancer,
@@ -198,16 +228,23 @@ async fn wait_until_listed(
     id: DropletId,
 ) -> Result<(), OperationError> {
     let timeout = work.run.spec.timing.attach;
-    let is_listed =
-        |response: Result<LoadBalancer, CloudError>| Ok(Some(response?).filter(|lb| lb.has(id)).map(|_| ()));
-    work.poll(timeout, || work.run.cloud.load_balancer(&balancer.id), is_listed).await?.ok_or_else(|| {
-        let text = format!("{} did not list the droplet within {}", balancer.name, format_duration(timeout));
-        OperationError::failed(FailureClass::Attach, text)
-    })
+    let is_listed = |response: Result<LoadBalancer, CloudError>| {
+        Ok(Some(response?).filter(|lb| lb.has(id)).map(|_| ()))
+    };
+    work.poll(timeout, || work.run.cloud.load_balancer(&balancer.id), is_listed).await?.ok_or_else(
+        || {
+            let text = format!(
+                "{} did not list the droplet within {}",
+                balancer.name,
+                format_duration(timeout)
+            );
+            OperationError::failed(FailureClass::Attach, text)
+        },
+    )
 }
 
-/// Waits until the clone is healthy. Fails only if it is known to be unhealthy at the deadline. Returns a remark if its
-/// health is unknown.
+/// Waits until the clone is healthy. Fails only if it is known to be unhealthy at the deadline.
+/// Returns a remark if its health is unknown.
 pub async fn wait_for_health(
     work: &DropletWork<'_>,
     balancer: &LoadBalancer,
@@ -216,9 +253,11 @@ pub async fn wait_for_health(
     results: HealthResults,
 ) -> Result<Option<String>, OperationError> {
     let timing = &work.run.spec.timing;
-    let others = observation.serving().map(|member| &member.droplet).filter(|other| other.id != droplet.id);
+    let others =
+        observation.serving().map(|member| &member.droplet).filter(|other| other.id != droplet.id);
     let droplets: Vec<&Droplet> = others.chain([droplet]).collect();
-    // If even the serving droplets have no results, none will come. A release needs one, and waits all the same.
+    // If even the serving droplets have no results, none will come. A release needs one, and waits
+    // all the same.
     let may_give_up = droplets.len() > 1 && observation.releasing.is_none();
     let mut responses_without_health = 0_u32;
     let (returned_at, timeout) = match results {
@@ -238,24 +277,31 @@ pub async fn wait_for_health(
             Err(error) if !error.is_transient() => return Ok(Some(Err(error))),
             response => response?,
         };
-        responses_without_health = if may_give_up && all.is_empty() { responses_without_health + 1 } else { 0 };
+        responses_without_health =
+            if may_give_up && all.is_empty() { responses_without_health + 1 } else { 0 };
         let checked = all.get(&droplet.id).filter(|checked| Some(checked.at) > returned_at);
         let health = checked.map_or(Health::Unknown, |checked| checked.health);
         let is_over = is_late || responses_without_health >= MAX_RESPONSES_WITHOUT_HEALTH;
         Ok((is_over || health == Health::Healthy).then_some(Ok(health)))
     };
-    let mut health = work.poll_every(interval, timeout, request, check).await?.unwrap_or(Ok(Health::Unknown));
-    if let (HealthResults::Proof, Some(since), Ok(Health::Unknown) | Err(_)) = (results, returned_at, &health) {
+    let mut health =
+        work.poll_every(interval, timeout, request, check).await?.unwrap_or(Ok(Health::Unknown));
+    if let (HealthResults::Proof, Some(since), Ok(Health::Unknown) | Err(_)) =
+        (results, returned_at, &health)
+    {
         health = Ok(Box::pin(wait_for_proof(work, balancer, droplet, since, deadline)).await?);
     }
     match health {
         Ok(Health::Healthy) => Ok(None),
         Ok(Health::Unhealthy) => {
             let wait = format_duration(timing.health_known());
-            let text = format!("{} was not healthy {wait} after joining {}", droplet.name, balancer.name);
+            let text =
+                format!("{} was not healthy {wait} after joining {}", droplet.name, balancer.name);
             Err(OperationError::failed(FailureClass::Health, text))
         }
-        Ok(Health::Unknown) => Ok(Some("the load balancer has not reported its health yet".to_owned())),
+        Ok(Health::Unknown) => {
+            Ok(Some("the load balancer has not reported its health yet".to_owned()))
+        }
         // The token may not be allowed to read metrics. The droplet is still attached.
         Err(error) => Ok(Some(format!("its health could not be read: {error}"))),
     }
@@ -264,11 +310,17 @@ pub async fn wait_for_health(
 /// How long the requests of a droplet may take after it has left the load balancer.
 pub fn drain_time(work: &DropletWork<'_>, balancer: Option<&LoadBalancer>) -> Duration {
     let of_balancer = balancer.and_then(|balancer| balancer.request_timeout);
-    of_balancer.filter(|_| work.run.policy.drains_like_balancer).unwrap_or(work.run.spec.timing.drain)
+    of_balancer
+        .filter(|_| work.run.policy.drains_like_balancer)
+        .unwrap_or(work.run.spec.timing.drain)
 }
 
 /// Takes a droplet out of the load balancer, and waits until it is out.
-pub async fn detach(work: &DropletWork<'_>, balancer: &LoadBalancer, id: DropletId) -> Result<(), OperationError> {
+pub async fn detach(
+    work: &DropletWork<'_>,
+    balancer: &LoadBalancer,
+    id: DropletId,
+) -> Result<(), OperationError> {
     let (timeout, ids) = (work.run.spec.timing.attach, [id]);
     match &balancer.membership {
         Membership::ById if !balancer.has(id) => return Ok(()),
@@ -280,14 +332,20 @@ pub async fn detach(work: &DropletWork<'_>, balancer: &LoadBalancer, id: Droplet
         Err(error) if error.is_not_found() => Ok(Some(())),
         Err(error) => Err(error),
     };
-    work.poll(timeout, || work.run.cloud.load_balancer(&balancer.id), has_left).await?.ok_or_else(|| {
-        let text = format!("{} still lists the droplet after {}", balancer.name, format_duration(timeout));
-        OperationError::failed(FailureClass::Attach, text)
-    })
+    work.poll(timeout, || work.run.cloud.load_balancer(&balancer.id), has_left).await?.ok_or_else(
+        || {
+            let text = format!(
+                "{} still lists the droplet after {}",
+                balancer.name,
+                format_duration(timeout)
+            );
+            OperationError::failed(FailureClass::Attach, text)
+        },
+    )
 }
 
-/// Returns the load balancer if the clone is behind it again. `scale.go` attaches the clones that it created, even if they
-/// have been detached since.
+/// Returns the load balancer if the clone is behind it again. `scale.go` attaches the clones that
+/// it created, even if they have been detached since.
 pub async fn find_reattached(
     work: &DropletWork<'_>,
     balancer: Option<&LoadBalancer>,

@@ -20,9 +20,12 @@ pub enum IfUnrunnable {
     Fail,
 }
 
-/// Waits until a new droplet is ready for a check that runs on it. User data may never end and still work, so the check decides if
-/// cloud-init is late. Returns a remark on that.
-pub async fn wait_for_check(work: &DropletWork<'_>, droplet: &Droplet) -> Result<Option<String>, OperationError> {
+/// Waits until a new droplet is ready for a check that runs on it. User data may never end and
+/// still work, so the check decides if cloud-init is late. Returns a remark on that.
+pub async fn wait_for_check(
+    work: &DropletWork<'_>,
+    droplet: &Droplet,
+) -> Result<Option<String>, OperationError> {
     let spec = &work.run.spec;
     if work.run.hooks.of_cluster(&spec.name).remote_check.is_none() {
         return Ok(None);
@@ -38,11 +41,15 @@ pub async fn wait_for_check(work: &DropletWork<'_>, droplet: &Droplet) -> Result
 }
 
 fn unchecked(droplet: &Droplet, why: &NotReady) -> OperationError {
-    OperationError::failed(FailureClass::Health, format!("{} could not be checked: {why}", droplet.name))
+    OperationError::failed(
+        FailureClass::Health,
+        format!("{} could not be checked: {why}", droplet.name),
+    )
 }
 
-/// Repeats the check until it succeeds: the application may still be starting. Fails after the time that droplets have for the
-/// load balancer's health check, and only for a run that has reached the droplet.
+/// Repeats the check until it succeeds: the application may still be starting. Fails after the time
+/// that droplets have for the load balancer's health check, and only for a run that has reached the
+/// droplet.
 pub async fn run_check(
     work: &DropletWork<'_>,
     droplet: &Droplet,

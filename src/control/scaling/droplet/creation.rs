@@ -1,16 +1,18 @@
-//! Requests a clone, and waits until DigitalOcean has created it. Restoring a large snapshot can take longer than others should wait for
-//! the lock. Then the operation hands the clone over to a later one.
+//! Requests a clone, and waits until DigitalOcean has created it. Restoring a large snapshot can
+//! take longer than others should wait for the lock. Then the operation hands the clone over to a
+//! later one.
 
 use super::TaggedClone;
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Leftover};
 use crate::io::cloud::{ActionStatus, CloudError, CloudErrorKind, DynCloud, NewDroplet};
 use crate::model::cluster::{
-    Droplet, DropletId, DropletStatus, FailureClass, OperationTag, PROTECT_TAG, elapsed, format_duration,
+    Droplet, DropletId, DropletStatus, FailureClass, OperationTag, PROTECT_TAG, elapsed,
+    format_duration,
 };
 
-/// Sends the create request once for each size until one is available. Without a response, looks the droplet up by its
-/// pending tag instead of retrying.
+/// Sends the create request once for each size until one is available. Without a response, looks
+/// the droplet up by its pending tag instead of retrying.
 pub async fn create(
     work: &DropletWork<'_>,
     new: &mut NewDroplet,
@@ -31,7 +33,9 @@ pub async fn create(
             Err(error) => {
                 work.set_leftover(None);
                 let is_unavailable = error.kind == CloudErrorKind::SizeUnavailable;
-                let Some(size) = other_sizes.next().filter(|_| is_unavailable) else { return Err(error.into()) };
+                let Some(size) = other_sizes.next().filter(|_| is_unavailable) else {
+                    return Err(error.into());
+                };
                 work.note(format!("{} is not available; trying {size}", new.size));
                 new.size.clone_from(size);
             }
@@ -43,19 +47,30 @@ pub async fn create(
         Err(error) if error.is_unauthorized() => Err(error),
         response => Ok(response.ok().filter(|droplets| !droplets.is_empty())),
     };
-    let found = work.poll(work.run.spec.timing.create, || work.run.cloud.droplets(pending_tag), found).await?;
+    let found = work
+        .poll(work.run.spec.timing.create, || work.run.cloud.droplets(pending_tag), found)
+        .await?;
     work.set_leftover(Some(Leftover::Visible));
     // One request can create two droplets. Recovery finds the second one by its tag.
-    let oldest = found.and_then(|droplets| droplets.into_iter().min_by_key(|d| (d.created_at, d.id)));
-    oldest.inspect(|droplet| work.run.cloud.remember(droplet)).map(|droplet| droplet.id).ok_or_else(|| {
-        let text = format!("{error}. No droplet was found. If it appears later, dropscale will finish or remove it");
-        OperationError::failed(FailureClass::Api, text)
-    })
+    let oldest =
+        found.and_then(|droplets| droplets.into_iter().min_by_key(|d| (d.created_at, d.id)));
+    oldest.inspect(|droplet| work.run.cloud.remember(droplet)).map(|droplet| droplet.id).ok_or_else(
+        || {
+            let text = format!(
+                "{error}. No droplet was found. If it appears later, dropscale will finish or \
+                 remove it"
+            );
+            OperationError::failed(FailureClass::Api, text)
+        },
+    )
 }
 
-/// Waits until DigitalOcean has created the droplet, and then until it is active, unlocked and has an address. Returns `None` if
-/// the creation takes longer than `timing.boot`.
-pub async fn boot(work: &DropletWork<'_>, clone: &TaggedClone) -> Result<Option<Droplet>, OperationError> {
+/// Waits until DigitalOcean has created the droplet, and then until it is active, unlocked and has
+/// an address. Returns `None` if the creation takes longer than `timing.boot`.
+pub async fn boot(
+    work: &DropletWork<'_>,
+    clone: &TaggedClone,
+) -> Result<Option<Droplet>, OperationError> {
     let (timeout, mut was_seen) = (work.run.spec.timing.boot, false);
     let age = elapsed(clone.since, work.run.cloud.clock().now());
     let request = || work.run.cloud.droplet(clone.id);
@@ -68,7 +83,8 @@ pub async fn boot(work: &DropletWork<'_>, clone: &TaggedClone) -> Result<Option<
         Err(error) if error.is_not_found() => Ok(was_seen.then_some(None)),
         Err(error) => Err(error),
     };
-    let is_ready = |d: &Droplet| d.status == DropletStatus::Active && !d.locked && !d.addresses.is_empty();
+    let is_ready =
+        |d: &Droplet| d.status == DropletStatus::Active && !d.locked && !d.addresses.is_empty();
     let is_booted = |response: Result<Droplet, CloudError>| match response {
         Ok(d) if is_ready(&d) => Ok(Some(Some(d))),
         Ok(_) => Ok(None),
@@ -77,13 +93,16 @@ pub async fn boot(work: &DropletWork<'_>, clone: &TaggedClone) -> Result<Option<
     };
     let limit = format_duration(timeout);
     let booted = match work.poll(timeout.saturating_sub(age), request, is_created).await? {
-        Some(Some(droplet)) if !is_ready(&droplet) => work.poll(timeout, request, is_booted).await?,
+        Some(Some(droplet)) if !is_ready(&droplet) => {
+            work.poll(timeout, request, is_booted).await?
+        }
         Some(created) => Some(created),
         None if was_seen && !has_creation_failed(work, clone.id).await => return Ok(None),
         None if was_seen => None,
         // It may still appear, so its pending tag must stay.
         None => {
-            let text = format!("{} was requested, but could not be found within {limit}", clone.name);
+            let text =
+                format!("{} was requested, but could not be found within {limit}", clone.name);
             return Err(OperationError::failed(FailureClass::Api, text));
         }
     };
@@ -100,10 +119,12 @@ async fn has_creation_failed(work: &DropletWork<'_>, id: DropletId) -> bool {
     actions.iter().any(|action| action.kind == "create" && action.status == ActionStatus::Errored)
 }
 
-/// Marks a clone that is still being created, so that no release removes it or adds another one instead. If this fails, its pending
-/// tag has the same effect for this release. The clone is protected last, so that its protection is always known to be ours.
+/// Marks a clone that is still being created, so that no release removes it or adds another one
+/// instead. If this fails, its pending tag has the same effect for this release. The clone is
+/// protected last, so that its protection is always known to be ours.
 pub async fn hand_over(work: &DropletWork<'_>, clone: &TaggedClone) {
-    let adding = OperationTag { at: clone.since, nonce: work.run.nonce.for_clone(work.index) }.adding();
+    let adding =
+        OperationTag { at: clone.since, nonce: work.run.nonce.for_clone(work.index) }.adding();
     for tag in [&adding, PROTECT_TAG] {
         if work.tag(tag, clone.id).await.is_err() {
             return;
@@ -112,8 +133,12 @@ pub async fn hand_over(work: &DropletWork<'_>, clone: &TaggedClone) {
     clone.delete_pending_tag(work).await;
 }
 
-/// Continues with a clone that was handed over. From now on, `dropscale:protect` is a person's wish again.
-pub async fn take_over(work: &DropletWork<'_>, clone: TaggedClone) -> Result<TaggedClone, OperationError> {
+/// Continues with a clone that was handed over. From now on, `dropscale:protect` is a person's wish
+/// again.
+pub async fn take_over(
+    work: &DropletWork<'_>,
+    clone: TaggedClone,
+) -> Result<TaggedClone, OperationError> {
     // Lists are updated late, so that another controller may have finished it already.
     clone.require_ours(work).await?;
     let operation = work.run.operation_tag(work.index);

@@ -10,8 +10,8 @@ use crate::control::scaling::run::DropletWork;
 use crate::io::cloud::{CloudError, DropletAction, DynCloud};
 use crate::model::cluster::{Droplet, DropletStatus, FailureClass, LoadBalancer, format_duration};
 
-/// Runs the last steps of a removal, whose reads must not be older than this call. A late one could lack a person's protection.
-/// So the clone gets a new tag, which they have to show.
+/// Runs the last steps of a removal, whose reads must not be older than this call. A late one could
+/// lack a person's protection. So the clone gets a new tag, which they have to show.
 pub async fn with_fresh_reads(
     work: &DropletWork<'_>,
     clone: &TaggedClone,
@@ -51,25 +51,28 @@ pub async fn shut_down(removal: &Removal<'_>) -> Result<(), OperationError> {
         Err(error) if error.is_not_found() => Ok(Some(())),
         Err(error) => Err(error),
     };
-    let off = work.poll(work.run.spec.timing.shutdown, || work.run.cloud.droplet(clone.id), is_off).await;
+    let off =
+        work.poll(work.run.spec.timing.shutdown, || work.run.cloud.droplet(clone.id), is_off).await;
     if !matches!(off, Ok(Some(()))) {
         work.note("it did not shut down in time");
     }
     Ok(())
 }
 
-/// Returns true if an interrupted operation may have requested the shutdown. A second request would block the deletion again.
+/// Returns true if an interrupted operation may have requested the shutdown. A second request would
+/// block the deletion again.
 pub async fn was_shut_down(removal: &Removal<'_>) -> Result<bool, CloudError> {
     let Removal { work, clone, options, .. } = *removal;
     if !options.is_resumed {
         return Ok(false);
     }
-    let is_shutdown = |action: &DropletAction| action.kind == "shutdown" && action.started_at >= clone.since;
+    let is_shutdown =
+        |action: &DropletAction| action.kind == "shutdown" && action.started_at >= clone.since;
     Ok(work.run.cloud.actions(clone.id).await?.iter().any(is_shutdown))
 }
 
-/// Deletes a clone that has left this load balancer, and waits until it is gone. Load balancer and droplet are read
-/// again right before each attempt.
+/// Deletes a clone that has left this load balancer, and waits until it is gone. Load balancer and
+/// droplet are read again right before each attempt.
 pub async fn delete(
     work: &DropletWork<'_>,
     clone: &TaggedClone,
@@ -88,7 +91,9 @@ pub async fn delete(
         work.check_lock().await?;
         match work.run.cloud.delete_droplet(clone.id).await {
             Ok(()) => break,
-            Err(error) if error.is_transient() && Instant::now() < deadline => work.note(error.to_string()),
+            Err(error) if error.is_transient() && Instant::now() < deadline => {
+                work.note(error.to_string())
+            }
             Err(error) => return Err(error.into()),
         }
         sleep(work.run.spec.timing.step_poll).await;
@@ -99,7 +104,8 @@ pub async fn delete(
         Err(error) => Err(error),
     };
     work.poll(timeout, || work.run.cloud.droplet(clone.id), is_gone).await?.ok_or_else(|| {
-        let text = format!("{} still exists {} after its deletion", clone.name, format_duration(timeout));
+        let text =
+            format!("{} still exists {} after its deletion", clone.name, format_duration(timeout));
         OperationError::failed(FailureClass::Api, text)
     })
 }

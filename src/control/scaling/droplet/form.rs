@@ -1,4 +1,5 @@
-//! The two forms in which droplets join and leave a cluster. Steps choose between them only by this type.
+//! The two forms in which droplets join and leave a cluster. Steps choose between them only by this
+//! type.
 
 use super::balancer::HealthResults;
 use super::check::{IfUnrunnable, run_check};
@@ -24,7 +25,8 @@ impl Form {
         if spec.has_load_balancer() { Self::Balancer } else { Self::Jobs }
     }
 
-    /// Lets a new clone join the cluster, and waits until it is healthy. Returns a remark if its health is unknown.
+    /// Lets a new clone join the cluster, and waits until it is healthy. Returns a remark if its
+    /// health is unknown.
     pub async fn join(
         self,
         work: &DropletWork<'_>,
@@ -37,7 +39,8 @@ impl Form {
         }
     }
 
-    /// Waits until a droplet that was powered on is in service. Returns a remark if that is not certain.
+    /// Waits until a droplet that was powered on is in service. Returns a remark if that is not
+    /// certain.
     pub async fn resume(
         self,
         work: &DropletWork<'_>,
@@ -50,7 +53,8 @@ impl Form {
         }
     }
 
-    /// Takes the work away from a droplet that stays. A worker keeps its jobs: nothing would start it again after `clone.drain`.
+    /// Takes the work away from a droplet that stays. A worker keeps its jobs: nothing would start
+    /// it again after `clone.drain`.
     pub async fn step_out(
         self,
         work: &DropletWork<'_>,
@@ -75,7 +79,8 @@ impl Form {
         balancer::attach_again(work, balancer, id).await
     }
 
-    /// Waits until a droplet passes a health check that starts after this call. Returns a remark if its health is unknown.
+    /// Waits until a droplet passes a health check that starts after this call. Returns a remark if
+    /// its health is unknown.
     pub async fn check_anew(
         self,
         work: &DropletWork<'_>,
@@ -86,7 +91,8 @@ impl Form {
         work.enter(Phase::Health);
         match self {
             Self::Balancer => {
-                let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
+                let balancer =
+                    observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
                 balancer::wait_for_health(work, balancer, droplet, observation, results).await
             }
             Self::Jobs if work.run.spec.clone.check.is_empty() => {
@@ -96,12 +102,14 @@ impl Form {
         }
     }
 
-    /// Returns true if too much load can make most droplets fail their health check. Then more clones may help.
+    /// Returns true if too much load can make most droplets fail their health check. Then more
+    /// clones may help.
     pub fn fails_from_overload(self) -> bool {
         matches!(self, Self::Balancer)
     }
 
-    /// Ends a removal early, with the clone finishing its work. Returns `None` if the removal can go on now.
+    /// Ends a removal early, with the clone finishing its work. Returns `None` if the removal can
+    /// go on now.
     pub async fn postpone(self, removal: &Removal<'_>) -> Result<Option<Done>, OperationError> {
         match self {
             Self::Balancer => Ok(None),
@@ -109,8 +117,13 @@ impl Form {
         }
     }
 
-    /// Like [`Self::postpone`], for an addition that is undone. Returns true if the clone is finishing.
-    pub async fn postpone_undoing(self, work: &DropletWork<'_>, droplet: &Droplet) -> Result<bool, OperationError> {
+    /// Like [`Self::postpone`], for an addition that is undone. Returns true if the clone is
+    /// finishing.
+    pub async fn postpone_undoing(
+        self,
+        work: &DropletWork<'_>,
+        droplet: &Droplet,
+    ) -> Result<bool, OperationError> {
         match self {
             Self::Balancer => Ok(false),
             Self::Jobs => jobs::postpone_undoing(work, droplet).await,
@@ -125,8 +138,13 @@ impl Form {
         }
     }
 
-    /// Waits until the work that a clone has accepted is done. A worker has done that while it was finishing.
-    pub async fn drain(self, removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(), OperationError> {
+    /// Waits until the work that a clone has accepted is done. A worker has done that while it was
+    /// finishing.
+    pub async fn drain(
+        self,
+        removal: &mut Removal<'_>,
+        place: &FormerPlace,
+    ) -> Result<(), OperationError> {
         match self {
             Self::Balancer => balancer::drain(removal, place).await,
             Self::Jobs => Ok(()),
@@ -147,7 +165,11 @@ impl Form {
     }
 
     /// Gives a clone work again after its removal was cancelled.
-    pub async fn take_back(self, removal: &Removal<'_>, observation: Observation) -> Result<(), OperationError> {
+    pub async fn take_back(
+        self,
+        removal: &Removal<'_>,
+        observation: Observation,
+    ) -> Result<(), OperationError> {
         match self {
             Self::Balancer => balancer::take_back(removal, observation).await,
             Self::Jobs => Ok(()),
@@ -157,15 +179,22 @@ impl Form {
     /// Describes what happens to a clone when it is removed.
     pub fn describe_removal(self, clone: &Member, spec: &ClusterSpec) -> &'static str {
         match (self, clone.is_off(), clone.attached) {
-            (Self::Jobs, false, _) if spec.lacks_drain() => "It is shut down and deleted with its disk.",
-            (Self::Jobs, false, _) => "It finishes its jobs, and then it is shut down and deleted with its disk.",
+            (Self::Jobs, false, _) if spec.lacks_drain() => {
+                "It is shut down and deleted with its disk."
+            }
+            (Self::Jobs, false, _) => {
+                "It finishes its jobs, and then it is shut down and deleted with its disk."
+            }
             (Self::Balancer, false, true) => {
-                "It leaves the load balancer, its connections end, and then it is shut down and deleted with its disk."
+                "It leaves the load balancer, its connections end, and then it is shut down and \
+                 deleted with its disk."
             }
             (Self::Balancer, false, false) => {
                 "It is not behind the load balancer. It is shut down and deleted with its disk."
             }
-            (Self::Balancer, true, true) => "It is off. It leaves the load balancer and is deleted with its disk.",
+            (Self::Balancer, true, true) => {
+                "It is off. It leaves the load balancer and is deleted with its disk."
+            }
             (_, true, _) => "It is off. It is deleted with its disk.",
         }
     }
@@ -182,8 +211,8 @@ impl Form {
                 format!("has left the load balancer and is still billed. {HOW_TO_FINISH}")
             }
             (Self::Balancer, OperationError::Refused(_)) => format!(
-                "was being removed. To keep it, power it on, attach it to the load balancer and remove its tag {tag}. \
-                 Otherwise delete it"
+                "was being removed. To keep it, power it on, attach it to the load balancer and \
+                 remove its tag {tag}. Otherwise delete it"
             ),
         };
         stop.and(&format!("{name} (droplet {id}) {remains}"))

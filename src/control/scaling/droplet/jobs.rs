@@ -1,5 +1,5 @@
-//! The form of joining and leaving for workers: pass `clone.check`, and finish the jobs before the removal. `cluster::finishing`
-//! explains the tags.
+//! The form of joining and leaving for workers: pass `clone.check`, and finish the jobs before the
+//! removal. `cluster::finishing` explains the tags.
 
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use crate::control::scaling::run::{DropletWork, Leftover};
 use crate::io::cloud::{ActionStatus, CloudError, DropletAction, DynCloud};
 use crate::io::hook::{CloneCall, HookError, Hooks};
 use crate::model::cluster::{
-    ClusterSpec, DRAIN_FAILED_TAG, Droplet, DropletStatus, FailureClass, Member, Observation, OperationTag,
-    UNPREPARED_TAG, elapsed,
+    ClusterSpec, DRAIN_FAILED_TAG, Droplet, DropletStatus, FailureClass, Member, Observation,
+    OperationTag, UNPREPARED_TAG, elapsed,
 };
 use crate::model::policy::Refusal;
 
@@ -30,7 +30,8 @@ const LONGEST_PREPARATION: Duration = Duration::from_secs(3600);
 
 pub async fn join(work: &DropletWork<'_>, droplet: &Droplet) -> Result<(), OperationError> {
     work.enter(Phase::Health);
-    // As the health check, one that cannot run is unknown. That must not stop scaling, and it blocks a release.
+    // As the health check, one that cannot run is unknown. That must not stop scaling, and it
+    // blocks a release.
     run_check(work, droplet, IfUnrunnable::Pass).await
 }
 
@@ -40,18 +41,21 @@ fn may_have_jobs(work: &DropletWork<'_>, droplet: &Droplet) -> bool {
     has_run && !droplet.is_reported_idle(work.run.cloud.clock().now())
 }
 
-/// Returns true if the drain command has to report this droplet idle first. Without one, only a person can have asked for its removal.
+/// Returns true if the drain command has to report this droplet idle first. Without one, only a
+/// person can have asked for its removal.
 fn must_drain(work: &DropletWork<'_>, droplet: &Droplet) -> bool {
     may_have_jobs(work, droplet) && (!work.run.spec.lacks_drain() || droplet.finishing().is_some())
 }
 
-/// Fails if stopping this droplet could interrupt a job. Without a drain command, only a requested removal may do that.
+/// Fails if stopping this droplet could interrupt a job. Without a drain command, only a requested
+/// removal may do that.
 pub async fn require_idle(
     work: &DropletWork<'_>,
     clone: &TaggedClone,
     droplet: &Droplet,
 ) -> Result<(), OperationError> {
-    // It could take a job between this check and the request. One that is overdue is not waited for.
+    // It could take a job between this check and the request. One that is overdue is not waited
+    // for.
     let age = elapsed(clone.since.min(droplet.created_at), work.run.cloud.clock().now());
     let is_booting = droplet.status == DropletStatus::New && age < work.run.spec.timing.boot;
     if is_booting {
@@ -60,13 +64,20 @@ pub async fn require_idle(
     }
     let is_undone = droplet.pending().is_some() && droplet.draining().is_none();
     let may_work = must_drain(work, droplet) || (is_undone && may_have_jobs(work, droplet));
-    if may_work || was_restarted(work, droplet).await? || has_booted_meanwhile(work, clone, droplet).await? {
-        return Err(OperationError::failed(FailureClass::Changed, format!("{} may have jobs by now", droplet.name)));
+    if may_work
+        || was_restarted(work, droplet).await?
+        || has_booted_meanwhile(work, clone, droplet).await?
+    {
+        return Err(OperationError::failed(
+            FailureClass::Changed,
+            format!("{} may have jobs by now", droplet.name),
+        ));
     }
     Ok(())
 }
 
-/// Reads a finishing clone again after its actions, which can take long. Refuses if a person has kept it meanwhile.
+/// Reads a finishing clone again after its actions, which can take long. Refuses if a person has
+/// kept it meanwhile.
 async fn has_booted_meanwhile(
     work: &DropletWork<'_>,
     clone: &TaggedClone,
@@ -75,12 +86,18 @@ async fn has_booted_meanwhile(
     if droplet.finishing().is_none() {
         return Ok(false);
     }
-    Ok(clone.check_removable(work).await?.is_some_and(|current| droplet.is_off() && !current.is_off()))
+    Ok(clone
+        .check_removable(work)
+        .await?
+        .is_some_and(|current| droplet.is_off() && !current.is_off()))
 }
 
-/// Returns true if a droplet is booting, or may have booted since it was reported idle. Its workers then run again.
+/// Returns true if a droplet is booting, or may have booted since it was reported idle. Its workers
+/// then run again.
 async fn was_restarted(work: &DropletWork<'_>, droplet: &Droplet) -> Result<bool, OperationError> {
-    let Some(report) = droplet.draining().filter(|_| droplet.finishing().is_some()) else { return Ok(false) };
+    let Some(report) = droplet.draining().filter(|_| droplet.finishing().is_some()) else {
+        return Ok(false);
+    };
     let actions = work.read(|| work.run.cloud.actions(droplet.id)).await?.unwrap_or_default();
     let is_restart = |action: &DropletAction| match action.kind.as_str() {
         "shutdown" => false,
@@ -110,7 +127,8 @@ pub async fn postpone(removal: &Removal<'_>) -> Result<Option<Done>, OperationEr
         _ if options.is_resumed => false,
         _ => {
             let seen = removal.read_if_spare().await?;
-            seen.member(clone.id).is_some_and(|member| final_logs::has_failed(member, &seen, &work.run.spec))
+            seen.member(clone.id)
+                .is_some_and(|member| final_logs::has_failed(member, &seen, &work.run.spec))
         }
     };
     mark_finishing(work, &droplet).await?;
@@ -120,8 +138,12 @@ pub async fn postpone(removal: &Removal<'_>) -> Result<Option<Done>, OperationEr
     Ok(Some(Done::new(&clone.name, FINISHING)))
 }
 
-/// Marks a new clone as finishing instead of deleting it. It takes jobs as soon as it has booted, even if it fails its check.
-pub async fn postpone_undoing(work: &DropletWork<'_>, droplet: &Droplet) -> Result<bool, OperationError> {
+/// Marks a new clone as finishing instead of deleting it. It takes jobs as soon as it has booted,
+/// even if it fails its check.
+pub async fn postpone_undoing(
+    work: &DropletWork<'_>,
+    droplet: &Droplet,
+) -> Result<bool, OperationError> {
     if !may_have_jobs(work, droplet) {
         return Ok(false);
     }
@@ -133,8 +155,8 @@ pub async fn postpone_undoing(work: &DropletWork<'_>, droplet: &Droplet) -> Resu
     Ok(true)
 }
 
-/// Gives a clone the finishing tag, in place of those of other operations. Waits until lists show that, because the next removal
-/// must not count on this clone.
+/// Gives a clone the finishing tag, in place of those of other operations. Waits until lists show
+/// that, because the next removal must not count on this clone.
 async fn mark_finishing(work: &DropletWork<'_>, droplet: &Droplet) -> Result<(), OperationError> {
     work.enter(Phase::Mark);
     if droplet.finishing().is_none() {
@@ -145,7 +167,9 @@ async fn mark_finishing(work: &DropletWork<'_>, droplet: &Droplet) -> Result<(),
         work.tag(&work.run.operation_tag(work.index).finishing(), droplet.id).await?;
     }
     work.set_leftover(Some(Leftover::Visible));
-    let is_other = |tag: &&String| OperationTag::is_unfinished(tag) && OperationTag::parse_finishing(tag).is_none();
+    let is_other = |tag: &&String| {
+        OperationTag::is_unfinished(tag) && OperationTag::parse_finishing(tag).is_none()
+    };
     for tag in droplet.tags.iter().filter(is_other) {
         work.untag(tag, droplet.id).await?;
     }
@@ -167,8 +191,8 @@ pub enum DrainAnswer {
     Failed(HookError),
 }
 
-/// Runs the drain command for a finishing clone once, and stores its answer as a tag. This needs no lock: the removal checks everything
-/// again.
+/// Runs the drain command for a finishing clone once, and stores its answer as a tag. This needs no
+/// lock: the removal checks everything again.
 pub async fn ask_if_idle(
     cloud: &dyn DynCloud,
     hooks: &dyn Hooks,
@@ -189,7 +213,9 @@ pub async fn ask_if_idle(
             Ok(DrainAnswer::Busy)
         }
         // The time in the finishing tag shows a timeout.
-        Err(HookError::Failed { code: Some(BUSY), .. } | HookError::TimedOut) => Ok(DrainAnswer::Busy),
+        Err(HookError::Failed { code: Some(BUSY), .. } | HookError::TimedOut) => {
+            Ok(DrainAnswer::Busy)
+        }
         Err(HookError::LoginPaused(_)) if !had_failed => Ok(DrainAnswer::Busy),
         Err(error) => {
             if !had_failed {
@@ -214,12 +240,29 @@ async fn drain_despite_one_fault(
     }
 }
 
-/// While `clone.prepare` runs, the droplet counts as busy: it would be idle only until that starts its workers.
-async fn drain(hooks: &dyn Hooks, spec: &ClusterSpec, droplet: &Droplet, now: Timestamp) -> Result<(), HookError> {
+/// While `clone.prepare` runs, the droplet counts as busy: it would be idle only until that starts
+/// its workers.
+async fn drain(
+    hooks: &dyn Hooks,
+    spec: &ClusterSpec,
+    droplet: &Droplet,
+    now: Timestamp,
+) -> Result<(), HookError> {
     if may_be_preparing(hooks, spec, droplet, now).await? {
-        return Err(HookError::Failed { code: Some(BUSY), text: "`clone.prepare` is still running".to_owned() });
+        return Err(HookError::Failed {
+            code: Some(BUSY),
+            text: "`clone.prepare` is still running".to_owned(),
+        });
     }
-    hooks.run_for(CloneCall::drain(hooks, spec, droplet, spec.clone.drain_timeout.max(SHORTEST_LIMIT))).await.result
+    hooks
+        .run_for(CloneCall::drain(
+            hooks,
+            spec,
+            droplet,
+            spec.clone.drain_timeout.max(SHORTEST_LIMIT),
+        ))
+        .await
+        .result
 }
 
 /// Asks the droplet whether `clone.prepare` runs. If it cannot tell, as with the dispatcher of
@@ -231,7 +274,8 @@ async fn may_be_preparing(
     now: Timestamp,
 ) -> Result<bool, HookError> {
     let Some(addition) = droplet.preparing() else { return Ok(false) };
-    let timeout = hooks.of_cluster(&spec.name).prepare.map_or(LONGEST_PREPARATION, |hook| hook.timeout);
+    let timeout =
+        hooks.of_cluster(&spec.name).prepare.map_or(LONGEST_PREPARATION, |hook| hook.timeout);
     let is_long_past = has_timeout_long_passed(droplet, &addition, timeout, spec, now);
 
     match hooks.is_running(droplet, &addition.nonce).await {
@@ -263,17 +307,25 @@ fn has_timeout_long_passed(
     elapsed(addition.at, now) > latest_start + allowed
 }
 
-async fn report_idle(cloud: &dyn DynCloud, spec: &ClusterSpec, asked: &Droplet) -> Result<DrainAnswer, CloudError> {
+async fn report_idle(
+    cloud: &dyn DynCloud,
+    spec: &ClusterSpec,
+    asked: &Droplet,
+) -> Result<DrainAnswer, CloudError> {
     // A restart during the next request must count as later than the report.
     let answered_at = cloud.clock().now();
     // The command may have run for hours.
     let droplet = cloud.droplet(asked.id).await?;
-    let is_unchanged = (droplet.finishing(), droplet.preparing()) == (asked.finishing(), asked.preparing())
+    let is_unchanged = (droplet.finishing(), droplet.preparing())
+        == (asked.finishing(), asked.preparing())
         && (droplet.is_off() || !asked.is_off())
         && !droplet.is_kept(spec);
-    let Some(operation) = droplet.finishing().filter(|_| is_unchanged) else { return Ok(DrainAnswer::Busy) };
+    let Some(operation) = droplet.finishing().filter(|_| is_unchanged) else {
+        return Ok(DrainAnswer::Busy);
+    };
     if droplet.draining().is_none() {
-        // A droplet that is off takes jobs again if it is powered on, so its report is dated as expired.
+        // A droplet that is off takes jobs again if it is powered on, so its report is dated as
+        // expired.
         let at = if droplet.is_off() { Timestamp::UNIX_EPOCH } else { answered_at };
         cloud.add_tag(&OperationTag { at, ..operation }.draining(), droplet.id).await?;
     }

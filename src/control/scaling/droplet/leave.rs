@@ -1,33 +1,43 @@
-//! Removes one clone: mark as draining, take its work away, shut down, delete. It ends as gone, or as finishing if it may have jobs.
-//! Until the shutdown, a clone that turns out to be needed gets work again. After that the removal always continues: if it is
-//! interrupted, the draining tag leads to the clone.
+//! Removes one clone: mark as draining, take its work away, shut down, delete. It ends as gone, or
+//! as finishing if it may have jobs. Until the shutdown, a clone that turns out to be needed gets
+//! work again. After that the removal always continues: if it is interrupted, the draining tag
+//! leads to the clone.
 
 use tokio::sync::MutexGuard as AsyncMutexGuard;
 
 use super::{Form, TaggedClone, deletion, final_logs, minimum};
 use crate::control::scaling::Phase;
-use crate::control::scaling::result::{Done, DropletResult, HOW_TO_FINISH, OperationError, ResultText};
+use crate::control::scaling::result::{
+    Done, DropletResult, HOW_TO_FINISH, OperationError, ResultText,
+};
 use crate::control::scaling::run::{DropletWork, Leftover};
 use crate::io::cloud::DynCloud;
-use crate::model::cluster::{Droplet, DropletStatus, FailureClass, LoadBalancer, Member, Observation};
+use crate::model::cluster::{
+    Droplet, DropletStatus, FailureClass, LoadBalancer, Member, Observation,
+};
 
 pub const REMOVED: ResultText = ResultText::new(["was removed", "were removed"]);
 /// A later operation removes the clone.
-pub const FINISHING: ResultText =
-    ResultText::unfinished(["will be removed after its last job", "will be removed after their last jobs"]);
+pub const FINISHING: ResultText = ResultText::unfinished([
+    "will be removed after its last job",
+    "will be removed after their last jobs",
+]);
 /// The clone was to be removed, but is needed or protected.
 pub const KEPT: ResultText = ResultText::new(["was kept", "were kept"]);
 
 /// What a removal may do.
 #[derive(Debug, Clone, Copy)]
 pub struct RemovalOptions {
-    /// True if an earlier operation has marked the clone. It may also have detached it, or shut it down.
+    /// True if an earlier operation has marked the clone. It may also have detached it, or shut it
+    /// down.
     pub is_resumed: bool,
-    /// Which clones may be outside the load balancer already. Others were taken out by someone who may want to keep them.
+    /// Which clones may be outside the load balancer already. Others were taken out by someone who
+    /// may want to keep them.
     pub detached: DetachedClones,
     /// Allows the removal even when most droplets are unhealthy.
     pub despite_mass_failure: bool,
-    /// True if all clones of the operation leave at the same time, so that none of them counts towards the minimum.
+    /// True if all clones of the operation leave at the same time, so that none of them counts
+    /// towards the minimum.
     pub is_simultaneous: bool,
 }
 
@@ -40,15 +50,25 @@ pub enum DetachedClones {
 
 impl RemovalOptions {
     /// Autoscaling has chosen the clone.
-    pub const AUTOMATIC: Self =
-        Self { is_resumed: false, detached: DetachedClones::None, despite_mass_failure: false, is_simultaneous: false };
+    pub const AUTOMATIC: Self = Self {
+        is_resumed: false,
+        detached: DetachedClones::None,
+        despite_mass_failure: false,
+        is_simultaneous: false,
+    };
     /// A person has confirmed it.
-    pub const CONFIRMED: Self = Self { detached: DetachedClones::All, despite_mass_failure: true, ..Self::AUTOMATIC };
+    pub const CONFIRMED: Self =
+        Self { detached: DetachedClones::All, despite_mass_failure: true, ..Self::AUTOMATIC };
     /// An earlier operation has started it.
-    pub const RESUMED: Self = Self { is_resumed: true, detached: DetachedClones::All, ..Self::AUTOMATIC };
+    pub const RESUMED: Self =
+        Self { is_resumed: true, detached: DetachedClones::All, ..Self::AUTOMATIC };
     /// A release has replaced the clone by a healthy one, or discards it.
-    pub const REPLACED: Self =
-        Self { is_resumed: false, detached: DetachedClones::Off, despite_mass_failure: true, is_simultaneous: true };
+    pub const REPLACED: Self = Self {
+        is_resumed: false,
+        detached: DetachedClones::Off,
+        despite_mass_failure: true,
+        is_simultaneous: true,
+    };
 }
 
 /// A clone's place in the cluster before this operation.
@@ -67,10 +87,16 @@ impl FormerPlace {
         let balancer = observation.load_balancer.clone();
         let had_left = balancer.as_ref().is_some_and(|balancer| !balancer.has(clone.id));
         let may_serve = |member| minimum::may_serve(member, observation, &work.run.spec);
-        let failed =
-            observation.member(clone.id).filter(|member| final_logs::has_failed(member, observation, &work.run.spec));
+        let failed = observation
+            .member(clone.id)
+            .filter(|member| final_logs::has_failed(member, observation, &work.run.spec));
         let failed = failed.map(|member| Box::new(member.droplet.clone()));
-        Self { balancer, had_left, served: observation.member(clone.id).is_some_and(may_serve), failed }
+        Self {
+            balancer,
+            had_left,
+            served: observation.member(clone.id).is_some_and(may_serve),
+            failed,
+        }
     }
 }
 
@@ -88,7 +114,8 @@ impl<'a> Removal<'a> {
         Self { work, clone, options, form: Form::of(&work.run.spec), has_detached: false }
     }
 
-    /// Removes the clone. If it cannot leave, it stays. The next one has its turn as soon as this one gets no new work.
+    /// Removes the clone. If it cannot leave, it stays. The next one has its turn as soon as this
+    /// one gets no new work.
     pub async fn run(mut self, turn: Option<AsyncMutexGuard<'_, ()>>) -> DropletResult {
         let Self { work, clone, options, form, .. } = self;
         if let Some(done) = form.postpone(&self).await? {
@@ -112,7 +139,9 @@ impl<'a> Removal<'a> {
                     work.run.attempt(work.run.cloud.delete_tag(&clone.tag)).await;
                     return Ok(Done::new(&clone.name, REMOVED));
                 }
-                Err(OperationError::Refused(refusal)) if refusal.needs_clone() => OperationError::Refused(refusal),
+                Err(OperationError::Refused(refusal)) if refusal.needs_clone() => {
+                    OperationError::Refused(refusal)
+                }
                 Err(stop) => return Err(form.explain_unfinished(clone, stop)),
             },
             Err(stop) => stop,
@@ -169,16 +198,21 @@ impl<'a> Removal<'a> {
         Ok(())
     }
 
-    /// Ends the removal early and returns the reason with what remains. A clone that was changed manually is left as it is; any
-    /// other gets work again. If that fails it keeps its draining tag.
+    /// Ends the removal early and returns the reason with what remains. A clone that was changed
+    /// manually is left as it is; any other gets work again. If that fails it keeps its draining
+    /// tag.
     async fn cancel(&self, stop: OperationError) -> OperationError {
         let Self { work, clone, .. } = *self;
         if let Err(lock_lost) = work.check_lock().await {
             return lock_lost.and(HOW_TO_FINISH);
         }
-        let is_changed = matches!(&stop, OperationError::Refused(refusal) if !refusal.needs_clone());
-        let is_left_alone =
-            is_changed || matches!(clone.check_removable(work).await, Ok(None) | Err(OperationError::Refused(_)));
+        let is_changed =
+            matches!(&stop, OperationError::Refused(refusal) if !refusal.needs_clone());
+        let is_left_alone = is_changed
+            || matches!(
+                clone.check_removable(work).await,
+                Ok(None) | Err(OperationError::Refused(_))
+            );
         if !is_left_alone && self.take_back().await.is_err() {
             return stop.and(&format!("{} is only partly removed. {HOW_TO_FINISH}", clone.name));
         }
@@ -186,7 +220,9 @@ impl<'a> Removal<'a> {
         work.set_leftover(None);
         match stop {
             OperationError::Refused(refusal) => OperationError::Refused(refusal),
-            failed @ OperationError::Failed { .. } => failed.and(&format!("{} was not removed", clone.name)),
+            failed @ OperationError::Failed { .. } => {
+                failed.and(&format!("{} was not removed", clone.name))
+            }
         }
     }
 

@@ -7,11 +7,14 @@ use super::deletion;
 use super::leave::Removal;
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::lock;
-use crate::model::cluster::{ClusterSpec, Droplet, DropletStatus, Health, Member, Membership, Observation, elapsed};
+use crate::model::cluster::{
+    ClusterSpec, Droplet, DropletStatus, Health, Member, Membership, Observation, elapsed,
+};
 use crate::model::policy::Refusal;
 
 impl Removal<'_> {
-    /// Reads the cluster, and refuses if the clone is needed: others may have failed since the plan was made.
+    /// Reads the cluster, and refuses if the clone is needed: others may have failed since the plan
+    /// was made.
     pub async fn read_if_spare(&self) -> Result<Arc<Observation>, OperationError> {
         let observation = self.work.read_cluster().await?;
         self.check_minimum(&observation)?;
@@ -46,14 +49,18 @@ impl Removal<'_> {
         failure.map_or(Ok(()), |failure| Err(Refusal::MassFailure(failure)))
     }
 
-    /// Refuses if nothing serves by now, and a clone that an earlier operation has detached still could.
+    /// Refuses if nothing serves by now, and a clone that an earlier operation has detached still
+    /// could.
     pub async fn check_last_resort(&self, droplet: &Droplet) -> Result<(), OperationError> {
         if droplet.status != DropletStatus::Active || droplet.pending().is_some() {
             return Ok(());
         }
         let observation = self.work.read_cluster().await?;
         if observation.serving().next().is_none() && !deletion::was_shut_down(self).await? {
-            return Err(Refusal::AtMinimum { min: self.work.run.policy.in_force(&observation).min }.into());
+            return Err(Refusal::AtMinimum {
+                min: self.work.run.policy.in_force(&observation).min,
+            }
+            .into());
         }
         Ok(())
     }
@@ -65,8 +72,10 @@ pub fn may_serve(member: &Member, observation: &Observation, spec: &ClusterSpec)
     // Lists are updated late, so the load balancer's own list counts as well.
     let is_listed = balancer.is_some_and(|balancer| balancer.has(droplet.id));
     let is_young = elapsed(droplet.created_at, observation.at) <= spec.timing.boot;
-    // A worker that cannot be reached has no such time until the fault has lasted. It may well be working.
-    let is_failing = member.health == Health::Unhealthy && (member.failing_since.is_some() || !spec.has_own_checks());
+    // A worker that cannot be reached has no such time until the fault has lasted. It may well be
+    // working.
+    let is_failing = member.health == Health::Unhealthy
+        && (member.failing_since.is_some() || !spec.has_own_checks());
     if is_failing || droplet.finishing().is_some() {
         return false;
     }

@@ -1,4 +1,5 @@
-//! The steps that operations take on one droplet. None of them asks which operation calls it: the caller passes a value.
+//! The steps that operations take on one droplet. None of them asks which operation calls it: the
+//! caller passes a value.
 //!
 //! | file | has |
 //! |---|---|

@@ -1,13 +1,13 @@
-//! Takes a droplet out of the load balancer without removing it, and puts it back. Scaling down first removes clones that get no
-//! requests, so a clone that stays outside is protected.
+//! Takes a droplet out of the load balancer without removing it, and puts it back. Scaling down
+//! first removes clones that get no requests, so a clone that stays outside is protected.
 
 use super::balancer::{self, HealthResults};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
 use crate::control::scaling::run::DropletWork;
 use crate::model::cluster::{
-    ClusterSpec, DETACHED_TAG, Droplet, DropletId, Health, LoadBalancer, Member, Observation, PROTECT_TAG, RETIRED_TAG,
-    ROLLING_TAG, Role,
+    ClusterSpec, DETACHED_TAG, Droplet, DropletId, Health, LoadBalancer, Member, Observation,
+    PROTECT_TAG, RETIRED_TAG, ROLLING_TAG, Role,
 };
 use crate::model::policy::Refusal;
 
@@ -26,7 +26,11 @@ pub fn answers(id: DropletId, observation: &Observation) -> bool {
 
 /// Refuses if the droplet is needed.
 pub fn check_minimum(id: DropletId, observation: &Observation, min: usize) -> Result<(), Refusal> {
-    if answers(id, observation) && !observation.can_spare(id, min) { Err(Refusal::AtMinimum { min }) } else { Ok(()) }
+    if answers(id, observation) && !observation.can_spare(id, min) {
+        Err(Refusal::AtMinimum { min })
+    } else {
+        Ok(())
+    }
 }
 
 /// Returns true if the protection is ours to add, and to remove later.
@@ -55,7 +59,10 @@ pub async fn take_out(work: &DropletWork<'_>, member: &Member) -> DropletResult 
 }
 
 /// Keeps scaling from removing a clone while it is outside the load balancer.
-pub async fn protect_outside(work: &DropletWork<'_>, member: &Member) -> Result<(), OperationError> {
+pub async fn protect_outside(
+    work: &DropletWork<'_>,
+    member: &Member,
+) -> Result<(), OperationError> {
     if needs_protection(member, &work.run.spec) {
         // In this order, the protection is always known to be ours.
         work.tag(DETACHED_TAG, member.droplet.id).await?;
@@ -72,7 +79,8 @@ async fn unprotect(work: &DropletWork<'_>, id: DropletId) -> Result<(), Operatio
     Ok(())
 }
 
-/// Puts a droplet behind the load balancer, removes the tags that kept it outside, and waits until it is healthy.
+/// Puts a droplet behind the load balancer, removes the tags that kept it outside, and waits until
+/// it is healthy.
 pub async fn put_back(
     work: &DropletWork<'_>,
     observation: &Observation,
@@ -114,13 +122,19 @@ pub async fn start_rolling(
 }
 
 /// Puts a droplet back, unless a person has decided otherwise meanwhile.
-pub async fn end_rolling(work: &DropletWork<'_>, member: &Member, results: HealthResults) -> DropletResult {
+pub async fn end_rolling(
+    work: &DropletWork<'_>,
+    member: &Member,
+    results: HealthResults,
+) -> DropletResult {
     let (id, observation) = (member.droplet.id, work.read_cluster().await?);
     // Lists may still show the tags that it had before it left.
     let droplet = work.read_droplet(id).await?;
     let current = droplet.map(|droplet| Member { droplet, ..member.clone() });
     let is_meant_out = |droplet: &Droplet| droplet.has_tag(DETACHED_TAG);
-    if let Some(current) = current.filter(|now| now.is_active() && now.is_rolling() && !is_meant_out(&now.droplet)) {
+    if let Some(current) =
+        current.filter(|now| now.is_active() && now.is_rolling() && !is_meant_out(&now.droplet))
+    {
         return put_back(work, &observation, &current, results).await;
     }
     work.untag(ROLLING_TAG, id).await?;

@@ -1,4 +1,5 @@
-//! A clone with the tag of an operation, and the checks that it is still ours to add or remove: people can change its tags at any moment.
+//! A clone with the tag of an operation, and the checks that it is still ours to add or remove:
+//! people can change its tags at any moment.
 
 use jiff::Timestamp;
 
@@ -6,7 +7,9 @@ use crate::control::scaling::plan::PlannedDroplet;
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Run};
 use crate::io::cloud::DynCloud;
-use crate::model::cluster::{Droplet, DropletId, FailureClass, Observation, OperationTag, Role, format_duration};
+use crate::model::cluster::{
+    Droplet, DropletId, FailureClass, Observation, OperationTag, Role, format_duration,
+};
 use crate::model::policy::{NotRemovable, Refusal};
 
 /// A clone that is being added or removed.
@@ -24,9 +27,14 @@ pub struct TaggedClone {
 
 impl TaggedClone {
     /// A clone that is removed from now on.
-    pub fn leaving(work: &DropletWork<'_>, clone: &PlannedDroplet, observation: &Observation) -> Self {
+    pub fn leaving(
+        work: &DropletWork<'_>,
+        clone: &PlannedDroplet,
+        observation: &Observation,
+    ) -> Self {
         let spec = &work.run.spec;
-        let lacks_tag = observation.droplet(clone.droplet).is_some_and(|droplet| !droplet.has_tag(&spec.tag));
+        let lacks_tag =
+            observation.droplet(clone.droplet).is_some_and(|droplet| !droplet.has_tag(&spec.tag));
         let operation = work.run.operation_tag(work.index);
         Self {
             id: clone.droplet,
@@ -37,9 +45,12 @@ impl TaggedClone {
         }
     }
 
-    /// Reads a clone that is being added. Refuses if a person has disowned it, or if the operation has ended already: lists are
-    /// updated late.
-    pub async fn require_ours(&self, work: &DropletWork<'_>) -> Result<Option<Droplet>, OperationError> {
+    /// Reads a clone that is being added. Refuses if a person has disowned it, or if the operation
+    /// has ended already: lists are updated late.
+    pub async fn require_ours(
+        &self,
+        work: &DropletWork<'_>,
+    ) -> Result<Option<Droplet>, OperationError> {
         let Some(droplet) = work.read_droplet(self.id).await? else { return Ok(None) };
         let why = match droplet.role(&work.run.spec, work.run.base()) {
             Role::Clone if droplet.has_tag(&self.tag) => return Ok(Some(droplet)),
@@ -49,24 +60,35 @@ impl TaggedClone {
         Err(Refusal::NotRemovable { name: droplet.name, why }.into())
     }
 
-    /// Reads a clone that is about to be removed, and refuses unless it is still ours to remove: it has the tags of the
-    /// operation and of the cluster, and is neither protected nor the base droplet of another machine. Returns `None` if it is gone.
-    pub async fn check_removable(&self, work: &DropletWork<'_>) -> Result<Option<Droplet>, OperationError> {
+    /// Reads a clone that is about to be removed, and refuses unless it is still ours to remove: it
+    /// has the tags of the operation and of the cluster, and is neither protected nor the base
+    /// droplet of another machine. Returns `None` if it is gone.
+    pub async fn check_removable(
+        &self,
+        work: &DropletWork<'_>,
+    ) -> Result<Option<Droplet>, OperationError> {
         let Some(droplet) = work.read_droplet(self.id).await? else { return Ok(None) };
         self.require_removable(work.run, &droplet)?;
         self.require_shown(work)?;
         if !droplet.has_tag(&self.tag) {
-            return Err(Refusal::NotRemovable { name: droplet.name, why: NotRemovable::Untagged }.into());
+            return Err(
+                Refusal::NotRemovable { name: droplet.name, why: NotRemovable::Untagged }.into()
+            );
         }
         Ok(Some(droplet))
     }
 
-    /// Fails if no response has shown a tag of this removal. Then they are too old to tell what a person wants.
+    /// Fails if no response has shown a tag of this removal. Then they are too old to tell what a
+    /// person wants.
     fn require_shown(&self, work: &DropletWork<'_>) -> Result<(), OperationError> {
-        let is_of_removal = |tag: &String| *tag == self.tag || OperationTag::parse_last_check(tag).is_some();
-        let Some(tag) = work.run.cloud.missing_tags(self.id).into_iter().find(is_of_removal) else { return Ok(()) };
+        let is_of_removal =
+            |tag: &String| *tag == self.tag || OperationTag::parse_last_check(tag).is_some();
+        let Some(tag) = work.run.cloud.missing_tags(self.id).into_iter().find(is_of_removal) else {
+            return Ok(());
+        };
         let time = format_duration(work.run.spec.timing.longest_lag());
-        let text = format!("{} got the tag {tag}, but the API did not show it within {time}", self.name);
+        let text =
+            format!("{} got the tag {tag}, but the API did not show it within {time}", self.name);
         Err(OperationError::failed(FailureClass::Api, text))
     }
 
@@ -86,7 +108,8 @@ impl TaggedClone {
         Err(Refusal::NotRemovable { name: droplet.name.clone(), why })
     }
 
-    /// Removes the pending tag. If one request created two droplets, the tag is the only trace of the other one and stays.
+    /// Removes the pending tag. If one request created two droplets, the tag is the only trace of
+    /// the other one and stays.
     pub async fn delete_pending_tag(&self, work: &DropletWork<'_>) {
         let tagged = work.run.cloud.droplets(&self.tag).await;
         if tagged.is_ok_and(|droplets| droplets.iter().all(|d| d.id == self.id)) {

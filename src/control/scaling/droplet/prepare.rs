@@ -1,4 +1,5 @@
-//! Runs `clone.prepare` on a new clone, before its check and before it gets requests. The clone has a tag until that has succeeded.
+//! Runs `clone.prepare` on a new clone, before its check and before it gets requests. The clone has
+//! a tag until that has succeeded.
 
 use std::time::Duration;
 
@@ -11,10 +12,12 @@ use crate::control::scaling::run::{DropletWork, Run, lock};
 use crate::io::cloud::DynCloud;
 use crate::io::hook::{CloneCall, Contact, HookEnd, HookError, Preparation};
 use crate::model::cluster::{
-    Droplet, FailureClass, OperationTag, UNPREPARED_TAG, format_duration, parse_preparation, preparation_tag,
+    Droplet, FailureClass, OperationTag, UNPREPARED_TAG, format_duration, parse_preparation,
+    preparation_tag,
 };
 
-/// The pauses before a run is repeated. They outlast a passing fault, and a hook that ends its own connection fails after the last one.
+/// The pauses before a run is repeated. They outlast a passing fault, and a hook that ends its own
+/// connection fails after the last one.
 const PAUSES_S: [u64; 5] = [2, 4, 15, 45, 90];
 
 /// What `ssh` says when it cannot log in, and what that means for a program on this machine.
@@ -23,7 +26,10 @@ const CAUSES_IN_OUTPUT: [(&str, &str); 2] = [
         "Permission denied (publickey",
         "Its SSH key was refused. A key in ssh-agent needs SSH_AUTH_SOCK where dropscale runs",
     ),
-    ("Host key verification failed", "Its ssh does not know the host key, and a hook cannot ask. See docs/recipes.md"),
+    (
+        "Host key verification failed",
+        "Its ssh does not know the host key, and a hook cannot ask. See docs/recipes.md",
+    ),
 ];
 
 /// Returns a remark if the hook had to run before cloud-init had finished.
@@ -33,10 +39,13 @@ pub async fn prepare(
     droplet: &Droplet,
 ) -> Result<Option<String>, OperationError> {
     let preparation = work.run.preparation();
-    let preparation = &preparation.ok_or_else(|| failed(droplet, "`clone.prepare` is not set on this machine"))?;
+    let preparation = &preparation
+        .ok_or_else(|| failed(droplet, "`clone.prepare` is not set on this machine"))?;
     // The pending tag is the same for every machine that continues this addition.
-    let addition = OperationTag::parse_pending(&clone.tag).unwrap_or_else(|| work.run.operation_tag(work.index));
-    let (started_at, preparing) = (Instant::now(), Preparing { work, droplet, preparation, addition });
+    let addition = OperationTag::parse_pending(&clone.tag)
+        .unwrap_or_else(|| work.run.operation_tag(work.index));
+    let (started_at, preparing) =
+        (Instant::now(), Preparing { work, droplet, preparation, addition });
     let late_start = supervise(work, droplet, Box::pin(preparing.wait_for_droplet())).await?;
     let end = supervise(work, droplet, Box::pin(preparing.run())).await?;
     let is_recorded = work.record_output(&format!("{}\n{}", end.stdout, end.stderr));
@@ -45,7 +54,11 @@ pub async fn prepare(
         if let Some(cause) = &late_start {
             stop = stop.and(cause);
         }
-        return Err(if is_recorded { stop.and("`dropscale history --details` has its output") } else { stop });
+        return Err(if is_recorded {
+            stop.and("`dropscale history --details` has its output")
+        } else {
+            stop
+        });
     }
     lock(&work.run.preparation_times).push(started_at.elapsed());
     work.untag(UNPREPARED_TAG, droplet.id).await?;
@@ -53,7 +66,10 @@ pub async fn prepare(
 }
 
 fn failed(droplet: &Droplet, why: &str) -> OperationError {
-    OperationError::failed(FailureClass::Boot, format!("{} could not be prepared: {why}", droplet.name))
+    OperationError::failed(
+        FailureClass::Boot,
+        format!("{} could not be prepared: {why}", droplet.name),
+    )
 }
 
 /// The preparation of one clone.
@@ -75,7 +91,11 @@ impl Preparing<'_> {
             Ok(()) => Ok(None),
             Err(late @ NotReady::CloudInit(_)) => {
                 let warning = format!("{late}, so `clone.prepare` runs beside it");
-                tracing::warn!(cluster = self.work.run.spec.name, "{}: {warning}", self.droplet.name);
+                tracing::warn!(
+                    cluster = self.work.run.spec.name,
+                    "{}: {warning}",
+                    self.droplet.name
+                );
                 self.work.note(format!("warning: {warning}"));
                 Ok(Some(late.to_string()))
             }
@@ -109,11 +129,19 @@ impl Preparing<'_> {
 
     async fn run_once(&self) -> HookEnd {
         self.work.note(format!("preparing it with {}", self.preparation.command.name()));
-        self.work.run.hooks.run_for(CloneCall::prepare(self.preparation, self.droplet, &self.addition.nonce)).await
+        self.work
+            .run
+            .hooks
+            .run_for(CloneCall::prepare(self.preparation, self.droplet, &self.addition.nonce))
+            .await
     }
 
-    /// A worker has a tag for as long as a run may start it. That is of no use if the droplet cannot be asked.
-    async fn run_marked(&self, is_another_running: Option<bool>) -> Result<HookEnd, OperationError> {
+    /// A worker has a tag for as long as a run may start it. That is of no use if the droplet
+    /// cannot be asked.
+    async fn run_marked(
+        &self,
+        is_another_running: Option<bool>,
+    ) -> Result<HookEnd, OperationError> {
         let (work, tag) = (self.work, self.addition.preparing());
         if matches!(Form::of(&work.run.spec), Form::Balancer) || is_another_running.is_none() {
             work.check_lock().await?;
@@ -141,7 +169,8 @@ impl Preparing<'_> {
         }
     }
 
-    /// Asks the droplet whether an earlier run goes on. Returns `None` if its dispatcher does not know the question.
+    /// Asks the droplet whether an earlier run goes on. Returns `None` if its dispatcher does not
+    /// know the question.
     async fn is_running(&self) -> Result<Option<bool>, OperationError> {
         let (hooks, mut contact) = (&self.work.run.hooks, Contact::default());
         loop {
@@ -149,7 +178,8 @@ impl Preparing<'_> {
                 Ok(is_running) => return Ok(Some(is_running)),
                 Err(HookError::NotAllowed) => return Ok(None),
                 Err(error) if error.is_of_connection() => {
-                    let pause = pause_or_give_up(self.work, &contact, error, self.preparation.timeout);
+                    let pause =
+                        pause_or_give_up(self.work, &contact, error, self.preparation.timeout);
                     pause.await.map_err(|why| self.not_ready(&why))?;
                 }
                 Err(error) => return Err(failed(self.droplet, &error.to_string())),
@@ -162,20 +192,29 @@ impl Preparing<'_> {
     }
 }
 
-/// Describes a failure without the program's output. That may contain secrets, and this text reaches notifications and CI logs.
+/// Describes a failure without the program's output. That may contain secrets, and this text
+/// reaches notifications and CI logs.
 fn explain(end: &HookEnd, preparation: &Preparation) -> Option<String> {
     let (error, is_remote) = (end.result.as_ref().err()?, preparation.command.is_remote());
     let why = match error {
-        HookError::TimedOut => format!("it did not end within {}", format_duration(preparation.timeout)),
+        HookError::TimedOut => {
+            format!("it did not end within {}", format_duration(preparation.timeout))
+        }
         HookError::Failed { code: Some(code), .. } => format!("exit code {code}"),
-        HookError::CannotRun(_) if !end.stderr.is_empty() => "a command was not found, or cannot be run".to_owned(),
-        HookError::Failed { .. } if !is_remote && !end.stderr.is_empty() => "it did not run to its end".to_owned(),
+        HookError::CannotRun(_) if !end.stderr.is_empty() => {
+            "a command was not found, or cannot be run".to_owned()
+        }
+        HookError::Failed { .. } if !is_remote && !end.stderr.is_empty() => {
+            "it did not run to its end".to_owned()
+        }
         error => error.to_string(),
     };
     let remark = if is_remote {
-        matches!(error, HookError::TimedOut | HookError::ConnectionLost).then_some("It may still be running")
+        matches!(error, HookError::TimedOut | HookError::ConnectionLost)
+            .then_some("It may still be running")
     } else {
-        let is_in_output = |(text, _): &(&str, _)| end.stdout.contains(text) || end.stderr.contains(text);
+        let is_in_output =
+            |(text, _): &(&str, _)| end.stdout.contains(text) || end.stderr.contains(text);
         CAUSES_IN_OUTPUT.into_iter().find(is_in_output).map(|(_, cause)| cause)
     };
     let remark = remark.map(|remark| format!(". {remark}")).unwrap_or_default();
@@ -188,14 +227,20 @@ impl Run {
         self.hooks.of_cluster(&self.spec.name).prepare
     }
 
-    /// Stores how long the preparation has taken, for the plans and forecasts of all machines. A similar time is not replaced.
+    /// Stores how long the preparation has taken, for the plans and forecasts of all machines. A
+    /// similar time is not replaced.
     pub async fn store_preparation_time(&self) {
         let time = lock(&self.preparation_times).iter().max().copied();
-        let Some((time, base)) = time.map(|time| time + Duration::from_secs(1)).zip(self.base()) else { return };
+        let Some((time, base)) = time.map(|time| time + Duration::from_secs(1)).zip(self.base())
+        else {
+            return;
+        };
         let Ok(base) = self.cloud.droplet(base).await else { return };
         let old: Vec<&String> = self.spec.preparation_tags(&base.tags).collect();
         let is_similar = |tag: &&String| {
-            parse_preparation(tag).is_some_and(|(_, old)| old.abs_diff(time) <= (old / 4).max(Duration::from_secs(10)))
+            parse_preparation(tag).is_some_and(|(_, old)| {
+                old.abs_diff(time) <= (old / 4).max(Duration::from_secs(10))
+            })
         };
         let new = preparation_tag(&self.spec.clone_prefix, time);
         if old.iter().all(is_similar) || !self.attempt(self.cloud.add_tag(&new, base.id)).await {

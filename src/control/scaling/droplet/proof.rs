@@ -8,7 +8,9 @@ use crate::control::observe::health::HealthChecks;
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::DropletWork;
 use crate::io::cloud::{CloudError, DynCloud, Window};
-use crate::model::cluster::{Droplet, FailureClass, Health, LoadBalancer, LoadBalancerSeries, Series, format_duration};
+use crate::model::cluster::{
+    Droplet, FailureClass, Health, LoadBalancer, LoadBalancerSeries, Series, format_duration,
+};
 
 /// Returns the health of a droplet after its return at `since`. Fails if that stays unknown.
 pub async fn wait_for_proof(
@@ -34,11 +36,16 @@ pub async fn wait_for_proof(
                 let time = format_duration(timing.health_known());
                 break format!("{} has not reported its health within {time}", balancer.name);
             }
-            Err(error) if is_over || !error.is_transient() => break format!("its health could not be read ({error})"),
+            Err(error) if is_over || !error.is_transient() => {
+                break format!("its health could not be read ({error})");
+            }
             Ok(_) | Err(_) => work.wait(timing.step_poll.max(timing.metrics_step / 8)).await?,
         }
     };
-    let text = format!("{} may not work: {cause}. With `clone.check`, dropscale can test it directly", droplet.name);
+    let text = format!(
+        "{} may not work: {cause}. With `clone.check`, dropscale can test it directly",
+        droplet.name
+    );
     Err(OperationError::failed(FailureClass::Health, text))
 }
 
@@ -52,7 +59,8 @@ async fn read_health_since(
     let cloud = &work.run.cloud;
     let start = since.checked_sub(work.run.spec.timing.metrics_step).unwrap_or(since);
     let window = Window { start, end: cloud.clock().now() };
-    let response = cloud.load_balancer_series(&balancer.id, LoadBalancerSeries::HealthChecks, window).await?;
+    let response =
+        cloud.load_balancer_series(&balancer.id, LoadBalancerSeries::HealthChecks, window).await?;
 
     let mut checks = HealthChecks::default();
     checks.add(&response, &[droplet]);

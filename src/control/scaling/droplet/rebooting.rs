@@ -1,15 +1,20 @@
-//! Takes a droplet out of service for a reboot, and brings it back. Its rebooting tag leads recovery to it.
+//! Takes a droplet out of service for a reboot, and brings it back. Its rebooting tag leads
+//! recovery to it.
 //!
-//! Earlier versions ignore that tag. Behind a load balancer, the droplet also has the rolling tag, by which `4f3f7fc` puts it back. A
-//! worker must not have it: that version could never remove it, and would stop scaling.
+//! Earlier versions ignore that tag. Behind a load balancer, the droplet also has the rolling tag,
+//! by which `4f3f7fc` puts it back. A worker must not have it: that version could never remove it,
+//! and would stop scaling.
 
 use super::balancer::HealthResults;
 use super::{Form, power};
 use crate::control::scaling::Phase;
-use crate::control::scaling::result::{Done, DropletResult, HOW_TO_PUT_BACK, OperationError, ResultText};
+use crate::control::scaling::result::{
+    Done, DropletResult, HOW_TO_PUT_BACK, OperationError, ResultText,
+};
 use crate::control::scaling::run::{DropletWork, Leftover};
 use crate::model::cluster::{
-    DETACHED_TAG, Droplet, DropletId, FailureClass, Member, Observation, REBOOTING_TAG, RETIRED_TAG, ROLLING_TAG,
+    DETACHED_TAG, Droplet, DropletId, FailureClass, Member, Observation, REBOOTING_TAG,
+    RETIRED_TAG, ROLLING_TAG,
 };
 
 const BACK: ResultText = ResultText::new(["is back in service", "are back in service"]);
@@ -24,20 +29,29 @@ const LEFT_ALONE: ResultText = ResultText::new([
 pub enum Comeback {
     /// It may have booted, so it has to pass the health check again. Then this is achieved.
     Booted(ResultText, HealthResults),
-    /// Like `Booted`, after an earlier attempt. If it cannot be powered on now, it is left to a person: recovery would hold up all scaling.
+    /// Like `Booted`, after an earlier attempt. If it cannot be powered on now, it is left to a
+    /// person: recovery would hold up all scaling.
     Recovered,
     /// The reboot was cancelled or has failed. A droplet that hangs would only delay that news.
     Unchanged,
 }
 
-pub async fn take_out(work: &DropletWork<'_>, id: DropletId, observation: &Observation) -> Result<(), OperationError> {
+pub async fn take_out(
+    work: &DropletWork<'_>,
+    id: DropletId,
+    observation: &Observation,
+) -> Result<(), OperationError> {
     work.set_leftover(Some(Leftover::Visible));
     work.tag(REBOOTING_TAG, id).await?;
     Form::of(&work.run.spec).step_out(work, id, observation).await
 }
 
 /// Brings a droplet back, and removes its tags. They stay if another attempt could help.
-pub async fn bring_back(work: &DropletWork<'_>, droplet: &Droplet, comeback: Comeback) -> DropletResult {
+pub async fn bring_back(
+    work: &DropletWork<'_>,
+    droplet: &Droplet,
+    comeback: Comeback,
+) -> DropletResult {
     let result = match rejoin(work, droplet, comeback).await {
         // A late response may have hidden that it is off.
         Err(stop @ OperationError::Failed { class: FailureClass::Health, .. })
@@ -45,8 +59,12 @@ pub async fn bring_back(work: &DropletWork<'_>, droplet: &Droplet, comeback: Com
         {
             Err(stop)
         }
-        Err(stop @ OperationError::Failed { class: FailureClass::Boot | FailureClass::Refused, .. })
-            if matches!(comeback, Comeback::Recovered) && is_off(work, droplet.id).await == Ok(true) =>
+        Err(
+            stop @ OperationError::Failed {
+                class: FailureClass::Boot | FailureClass::Refused, ..
+            },
+        ) if matches!(comeback, Comeback::Recovered)
+            && is_off(work, droplet.id).await == Ok(true) =>
         {
             Err(stop.and(&format!("{} stays out of service", droplet.name)))
         }
@@ -60,7 +78,8 @@ pub async fn bring_back(work: &DropletWork<'_>, droplet: &Droplet, comeback: Com
 /// Brings a droplet back after its operation was interrupted. The reboot is never repeated.
 pub async fn recover(work: &DropletWork<'_>, member: &Member) -> DropletResult {
     let droplet = &member.droplet;
-    // An earlier version has ignored the tag, or has put the droplet back before a person took it out.
+    // An earlier version has ignored the tag, or has put the droplet back before a person took it
+    // out.
     let has_left_again = member.stage().is_detached() && !droplet.has_tag(ROLLING_TAG);
     if has_left_again || [DETACHED_TAG, RETIRED_TAG].iter().any(|tag| droplet.has_tag(tag)) {
         return remove_tags(work, droplet.id).await.map(|()| Done::new(&droplet.name, LEFT_ALONE));
@@ -72,7 +91,9 @@ pub async fn recover(work: &DropletWork<'_>, member: &Member) -> DropletResult {
 
 async fn rejoin(work: &DropletWork<'_>, droplet: &Droplet, comeback: Comeback) -> DropletResult {
     let (form, name) = (Form::of(&work.run.spec), &droplet.name);
-    let Some(droplet) = power::ensure_on(work, droplet.id).await? else { return Ok(Done::new(name, LEFT_ALONE)) };
+    let Some(droplet) = power::ensure_on(work, droplet.id).await? else {
+        return Ok(Done::new(name, LEFT_ALONE));
+    };
     let observation = work.read_cluster().await?;
     form.step_in(work, droplet.id, &observation).await?;
     let (what, results) = match comeback {

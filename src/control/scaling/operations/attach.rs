@@ -1,5 +1,5 @@
-//! Puts a droplet back behind the load balancer, and waits until it is healthy. If it is not, it stays there: the load balancer sends it
-//! no requests until it passes its health check.
+//! Puts a droplet back behind the load balancer, and waits until it is healthy. If it is not, it
+//! stays there: the load balancer sends it no requests until it passes its health check.
 
 use crate::compat::scaling as released;
 use crate::control::scaling::droplet::balancer::HealthResults;
@@ -10,8 +10,8 @@ use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, OperationKind, Phase, Plan};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
-    ClusterSpec, DETACHED_TAG, Droplet, DropletId, LoadBalancer, MAX_MEMBERS_BY_ID, Member, Membership, PROTECT_TAG,
-    Problem, RETIRED_TAG, UNPREPARED_TAG, plural, short_list,
+    ClusterSpec, DETACHED_TAG, Droplet, DropletId, LoadBalancer, MAX_MEMBERS_BY_ID, Member,
+    Membership, PROTECT_TAG, Problem, RETIRED_TAG, UNPREPARED_TAG, plural, short_list,
 };
 use crate::model::findings::attach_command;
 use crate::model::policy::{NotChanged, Refusal, ScalingAction};
@@ -49,12 +49,19 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     if member.attached && is_listed && !droplet.has_tag(DETACHED_TAG) {
         return refuse(NotChanged::Attached);
     }
-    if balancer.membership == Membership::ById && !is_listed && balancer.members.len() >= MAX_MEMBERS_BY_ID {
-        return Err(Refusal::LoadBalancerFull { name: balancer.name.clone(), count: balancer.members.len() });
+    if balancer.membership == Membership::ById
+        && !is_listed
+        && balancer.members.len() >= MAX_MEMBERS_BY_ID
+    {
+        return Err(Refusal::LoadBalancerFull {
+            name: balancer.name.clone(),
+            count: balancer.members.len(),
+        });
     }
     context.check_unlocked()?;
     let text = format!("Put {} (id {id}) behind {}.", droplet.name, balancer.name);
-    let mut plan = context.plan_one(Change::Attach(id), member, text, requests(droplet, balancer, spec));
+    let mut plan =
+        context.plan_one(Change::Attach(id), member, text, requests(droplet, balancer, spec));
     plan.warnings.extend(observation.warn_of_version(member));
     Ok(plan)
 }
@@ -63,18 +70,31 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
 pub fn plan_all(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, .. } = *context;
     let balancer = observation.require_load_balancer(spec)?;
-    let clones: Vec<&Member> =
-        observation.stray_clones(spec).filter(|clone| !clone.droplet.has_tag(UNPREPARED_TAG)).collect();
+    let clones: Vec<&Member> = observation
+        .stray_clones(spec)
+        .filter(|clone| !clone.droplet.has_tag(UNPREPARED_TAG))
+        .collect();
     let first = plan(clones.first().ok_or(Refusal::NothingToAttach)?.droplet.id, context)?;
     let names = |clones: &[&Member]| short_list(clones, |clone| clone.droplet.name.clone());
-    let outdated: Vec<&Member> = clones.iter().copied().filter(|clone| observation.is_outdated(clone, spec)).collect();
-    let warning = (!outdated.is_empty()).then(|| format!("{} will not serve the version in use", names(&outdated)));
+    let outdated: Vec<&Member> =
+        clones.iter().copied().filter(|clone| observation.is_outdated(clone, spec)).collect();
+    let warning = (!outdated.is_empty())
+        .then(|| format!("{} will not serve the version in use", names(&outdated)));
     Ok(Plan {
         change: Change::AttachAll,
-        text: format!("Put {} ({}) behind {}.", plural(clones.len(), "clone"), names(&clones), balancer.name),
+        text: format!(
+            "Put {} ({}) behind {}.",
+            plural(clones.len(), "clone"),
+            names(&clones),
+            balancer.name
+        ),
         warnings: warning.into_iter().collect(),
-        requests: with_lock(clones.iter().flat_map(|clone| requests(&clone.droplet, balancer, spec))),
-        droplets: PlannedDroplets::Existing { clones: clones.into_iter().map(PlannedDroplet::new).collect() },
+        requests: with_lock(
+            clones.iter().flat_map(|clone| requests(&clone.droplet, balancer, spec)),
+        ),
+        droplets: PlannedDroplets::Existing {
+            clones: clones.into_iter().map(PlannedDroplet::new).collect(),
+        },
         ..first
     })
 }
@@ -95,7 +115,8 @@ fn requests(droplet: &Droplet, balancer: &LoadBalancer, spec: &ClusterSpec) -> V
     if droplet.has_tag(DETACHED_TAG) {
         requests.extend([PROTECT_TAG, DETACHED_TAG].map(|tag| ApiRequest::untag_droplet(tag, id)));
     }
-    requests.extend(droplet.has_tag(RETIRED_TAG).then(|| ApiRequest::untag_droplet(RETIRED_TAG, id)));
+    requests
+        .extend(droplet.has_tag(RETIRED_TAG).then(|| ApiRequest::untag_droplet(RETIRED_TAG, id)));
     requests
 }
 
@@ -104,9 +125,11 @@ impl Run {
     pub async fn attach(&self) -> Result<Vec<DropletResult>, OperationError> {
         let (observation, planned) = self.lock_cluster().await?;
         let observation = &*observation;
-        let all = self.work_on_planned(&planned, observation).into_iter().map(|(work, member)| async move {
-            work.end(outside::put_back(&work, observation, member, HealthResults::Any).await)
-        });
+        let all = self.work_on_planned(&planned, observation).into_iter().map(
+            |(work, member)| async move {
+                work.end(outside::put_back(&work, observation, member, HealthResults::Any).await)
+            },
+        );
         Ok(futures::future::join_all(all).await)
     }
 }

@@ -33,20 +33,34 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let member = context.find_managed(id, |_| command(balancer, id))?;
     context.check_may_leave(member)?;
     if !member.attached && !balancer.has(id) {
-        return Err(Refusal::NotChanged { name: member.droplet.name.clone(), why: NotChanged::Detached });
+        return Err(Refusal::NotChanged {
+            name: member.droplet.name.clone(),
+            why: NotChanged::Detached,
+        });
     }
     check_minimum(id, observation, policy.min)?;
     context.check_unlocked()?;
     let name = &member.droplet.name;
-    let protection = if member.role == Role::Clone { " dropscale does not remove it meanwhile." } else { "" };
-    let mut text =
-        format!("Take {name} (id {id}) out of {}. It keeps running and is still billed.{protection}", balancer.name);
+    let protection =
+        if member.role == Role::Clone { " dropscale does not remove it meanwhile." } else { "" };
+    let mut text = format!(
+        "Take {name} (id {id}) out of {}. It keeps running and is still billed.{protection}",
+        balancer.name
+    );
     if !observation.may_run_rejected(member) {
-        text = format!("{text} To put it back, run `{}`.", observation.command_for("attach", &member.droplet));
+        text = format!(
+            "{text} To put it back, run `{}`.",
+            observation.command_for("attach", &member.droplet)
+        );
     }
     let protect = needs_protection(member, context.spec).then_some([DETACHED_TAG, PROTECT_TAG]);
     let protect = protect.into_iter().flatten().flat_map(|tag| ApiRequest::add_tag(tag, id));
-    Ok(context.plan_one(Change::Detach(id), member, text, protect.chain([request(balancer, id)]).collect()))
+    Ok(context.plan_one(
+        Change::Detach(id),
+        member,
+        text,
+        protect.chain([request(balancer, id)]).collect(),
+    ))
 }
 
 pub fn request(balancer: &LoadBalancer, id: DropletId) -> ApiRequest {
@@ -58,7 +72,10 @@ pub fn request(balancer: &LoadBalancer, id: DropletId) -> ApiRequest {
 
 pub fn command(balancer: &LoadBalancer, id: DropletId) -> String {
     match &balancer.membership {
-        Membership::ById => format!("doctl compute load-balancer remove-droplets {} --droplet-ids {id}", balancer.id),
+        Membership::ById => format!(
+            "doctl compute load-balancer remove-droplets {} --droplet-ids {id}",
+            balancer.id
+        ),
         Membership::ByTag(tag) => format!("doctl compute droplet untag {id} --tag-name {tag}"),
     }
 }

@@ -1,5 +1,5 @@
-//! Sets limits for a while, or ends them. They apply on every machine. This needs no lock, so that it also works while the cluster is being
-//! scaled: each operation reads the limits again.
+//! Sets limits for a while, or ends them. They apply on every machine. This needs no lock, so that
+//! it also works while the cluster is being scaled: each operation reads the limits again.
 
 use crate::control::scaling::plan::{PlanContext, UPGRADE_OTHERS};
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
@@ -35,7 +35,8 @@ pub fn plan(limits: Option<TemporaryLimits>, context: &PlanContext<'_>) -> Resul
     let base = observation.require_base(spec)?;
     let text = match limits {
         Some(limits) => {
-            let ((min, max), until) = (limits.or(policy.min, policy.max), policy.schedule.format(limits.until));
+            let ((min, max), until) =
+                (limits.or(policy.min, policy.max), policy.schedule.format(limits.until));
             let droplets = match (limits.min, limits.max) {
                 _ if min > max => return Err(Refusal::ContradictoryLimits { min, max }),
                 (TemporaryLimits::OPEN, _) => format!("at most {}", plural(max, "droplet")),
@@ -44,25 +45,35 @@ pub fn plan(limits: Option<TemporaryLimits>, context: &PlanContext<'_>) -> Resul
                 _ => format!("{min} to {max} droplets"),
             };
             format!(
-                "Keep {droplets} in cluster {} until {until}, on every machine. Now it is {} to {}.",
+                "Keep {droplets} in cluster {} until {until}, on every machine. Now it is {} to \
+                 {}.",
                 spec.name, policy.min, policy.max
             )
         }
-        None => "End the temporary limits, so that the configuration of each machine applies again.".to_owned(),
+        None => "End the temporary limits, so that the configuration of each machine applies \
+                 again."
+            .to_owned(),
     };
-    let new = limits.iter().flat_map(|limits| ApiRequest::add_tag(&limits.tag(&spec.clone_prefix), base.droplet.id));
+    let new = limits
+        .iter()
+        .flat_map(|limits| ApiRequest::add_tag(&limits.tag(&spec.clone_prefix), base.droplet.id));
     let old = observation
         .limits
         .iter()
         .chain(&observation.lost.limits)
         .map(|old| ApiRequest::delete_tag(&old.tag(&spec.clone_prefix)));
-    let spending = policy.max_monthly_cost.filter(|_| limits.is_some_and(|limits| limits.max > policy.max));
+    let spending =
+        policy.max_monthly_cost.filter(|_| limits.is_some_and(|limits| limits.max > policy.max));
     Ok(Plan {
         requests: new.chain(old).collect(),
         warnings: spending
             .map(|limit| format!("the spending limit of ${limit}/mo still applies"))
             .into_iter()
-            .chain(limits.into_iter().flat_map(|limits| lower_limits(limits.max.max(limits.min), observation)))
+            .chain(
+                limits
+                    .into_iter()
+                    .flat_map(|limits| lower_limits(limits.max.max(limits.min), observation)),
+            )
             .chain(
                 limits
                     .filter(|_| observation.limits.is_empty())
@@ -84,7 +95,10 @@ fn lower_limits(count: usize, observation: &Observation) -> impl Iterator<Item =
     let warnings = [
         account.map(|limit| format!("the account allows only {limit} droplets in total")),
         balancer.map(|balancer| {
-            format!("{} takes only {MAX_MEMBERS_BY_ID} droplets, unless it selects them by a tag", balancer.name)
+            format!(
+                "{} takes only {MAX_MEMBERS_BY_ID} droplets, unless it selects them by a tag",
+                balancer.name
+            )
         }),
     ];
     warnings.into_iter().flatten()
@@ -92,7 +106,10 @@ fn lower_limits(count: usize, observation: &Observation) -> impl Iterator<Item =
 
 impl Run {
     /// Writes the limits to the base droplet, and deletes the earlier ones.
-    pub async fn limit(&self, limits: Option<TemporaryLimits>) -> Result<Vec<DropletResult>, OperationError> {
+    pub async fn limit(
+        &self,
+        limits: Option<TemporaryLimits>,
+    ) -> Result<Vec<DropletResult>, OperationError> {
         let work = self.start();
         work.enter(Phase::Cleanup);
         let observation = work.read_cluster().await?;
@@ -100,7 +117,8 @@ impl Run {
         let prefix = &self.spec.clone_prefix;
         let tag = limits.map(|limits| limits.tag(prefix));
         if let Some(tag) = &tag {
-            work.tag(tag, observation.require_base(&self.spec).map_err(Refusal::from)?.droplet.id).await?;
+            work.tag(tag, observation.require_base(&self.spec).map_err(Refusal::from)?.droplet.id)
+                .await?;
         }
         for old in observation
             .limits
@@ -117,8 +135,12 @@ impl Run {
     fn describe_limits(&self, limits: Option<TemporaryLimits>, observation: &Observation) -> Done {
         let Some(TemporaryLimits { min, max, until, .. }) = limits else {
             let Limits { min, max } = self.policy.limits(observation.at);
-            return Done::new("the temporary limits", ENDED).and(Some(format!("here: min {min}, max {max}")));
+            return Done::new("the temporary limits", ENDED)
+                .and(Some(format!("here: min {min}, max {max}")));
         };
-        Done::new(&format!("{} until {}", Limits { min, max }, self.policy.schedule.format(until)), SET)
+        Done::new(
+            &format!("{} until {}", Limits { min, max }, self.policy.schedule.format(until)),
+            SET,
+        )
     }
 }

@@ -1,5 +1,6 @@
-//! The kinds of operations, one file for each: its words, its plan with the price, and the steps of `droplet` that it is composed
-//! of. A new kind is a file here, a variant of [`Change`], and a key or a command that requests it.
+//! The kinds of operations, one file for each: its words, its plan with the price, and the steps of
+//! `droplet` that it is composed of. A new kind is a file here, a variant of [`Change`], and a key
+//! or a command that requests it.
 
 mod attach;
 pub(super) mod deploy;
@@ -93,16 +94,19 @@ impl OperationKind {
 
     /// Also finds the kinds that were added later.
     pub(crate) fn find_any(key: &str) -> Option<&'static Self> {
-        Self::find(key).or_else(|| [Self::REBOOT, Self::POWER_CYCLE].into_iter().find(|kind| kind.key == key))
+        Self::find(key)
+            .or_else(|| [Self::REBOOT, Self::POWER_CYCLE].into_iter().find(|kind| kind.key == key))
     }
 }
 
 impl Change {
     /// Returns what the key or command of this kind asks for while this droplet is selected.
     pub(crate) fn of_key(key: &str, droplet: Option<DropletId>) -> Option<Self> {
-        let down = Self::Down(droplet.map_or(Selection::Count(1), |id| Selection::Droplets(vec![id])));
+        let down =
+            Self::Down(droplet.map_or(Selection::Count(1), |id| Selection::Droplets(vec![id])));
         let of_droplet = droplet.into_iter().flat_map(|id| {
-            let reboots = [RebootMethod::Graceful, RebootMethod::PowerCycle].map(|method| Self::Reboot(id, method));
+            let reboots = [RebootMethod::Graceful, RebootMethod::PowerCycle]
+                .map(|method| Self::Reboot(id, method));
             [Self::Detach(id), Self::Attach(id), Self::PowerOn(id)].into_iter().chain(reboots)
         });
         [Self::Up(1), down].into_iter().chain(of_droplet).find(|change| change.kind().key == key)
@@ -131,11 +135,15 @@ impl Change {
 
     /// Returns the title of its confirmation.
     pub(crate) fn title(&self) -> String {
-        if let Self::Deploy(deployment) = self { deployment.title() } else { self.kind().title.to_owned() }
+        if let Self::Deploy(deployment) = self {
+            deployment.title()
+        } else {
+            self.kind().title.to_owned()
+        }
     }
 
-    /// Plans it: what it would do, or why it is refused. A pure function, called before asking the user, and again with the lock on
-    /// fresh data.
+    /// Plans it: what it would do, or why it is refused. A pure function, called before asking the
+    /// user, and again with the lock on fresh data.
     pub fn plan(
         &self,
         observation: &Observation,
@@ -176,19 +184,26 @@ impl Change {
         }
     }
 
-    /// Returns a question that a person has to answer besides the usual one, if it can interrupt a job.
+    /// Returns a question that a person has to answer besides the usual one, if it can interrupt a
+    /// job.
     pub(crate) fn question_about_jobs(&self, spec: &ClusterSpec) -> Option<&'static str> {
         (matches!(self, Self::Reboot(..) | Self::RebootInSeries(..)) && !spec.has_load_balancer())
             .then_some("Interrupt its jobs?")
     }
 }
 
-/// Returns the change after which this many droplets serve, or `None` if they do already. Clones that do not serve are
-/// removed before any other. Those of unfinished operations may serve soon or not, and must not cause one change too many.
-pub fn change_to_count(observation: &Observation, spec: &ClusterSpec, wanted: usize) -> Option<Change> {
+/// Returns the change after which this many droplets serve, or `None` if they do already. Clones
+/// that do not serve are removed before any other. Those of unfinished operations may serve soon or
+/// not, and must not cause one change too many.
+pub fn change_to_count(
+    observation: &Observation,
+    spec: &ClusterSpec,
+    wanted: usize,
+) -> Option<Change> {
     // If most droplets fail the health check, the check itself may be wrong.
     let is_check_wrong = observation.mass_failure().is_some();
-    let serves = |member: &&Member| if is_check_wrong { member.is_in_rotation() } else { member.serves() };
+    let serves =
+        |member: &&Member| if is_check_wrong { member.is_in_rotation() } else { member.serves() };
     let serving = observation.members.iter().filter(serves).count();
     let pending = observation.members.iter().filter(|member| member.is_pending()).count();
     if wanted > serving + pending {
@@ -214,7 +229,13 @@ impl Operation {
             Change::Deploy(_) => RunOptions { is_planned: true, reads: Reads::Release, ..usual },
             Change::Replace => {
                 let (reads, pace) = (Reads::Verdict, Pace::Spread);
-                RunOptions { is_planned: true, reads, pace, backoff: BackoffScope::Release, ..usual }
+                RunOptions {
+                    is_planned: true,
+                    reads,
+                    pace,
+                    backoff: BackoffScope::Release,
+                    ..usual
+                }
             }
             _ => usual,
         }
@@ -232,7 +253,9 @@ impl Run {
             Change::PowerOn(_) => self.power_on().await,
             // With its type erased, callers stay within the compiler's recursion limit.
             Change::Reboot(_, method) => self.reboot(method, HealthResults::FromNow).boxed().await,
-            Change::RebootInSeries(_, method) => self.reboot(method, HealthResults::Proof).boxed().await,
+            Change::RebootInSeries(_, method) => {
+                self.reboot(method, HealthResults::Proof).boxed().await
+            }
             Change::Deploy(ref deployment) => self.deploy(deployment).await,
             Change::Replace => self.replace().await,
             Change::Roll(ref task) => self.roll(task).await,

@@ -3,7 +3,9 @@
 use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::Run;
-use crate::control::scaling::{Change, OperationKind, Phase, Plan, PlannedDroplet, PlannedDroplets};
+use crate::control::scaling::{
+    Change, OperationKind, Phase, Plan, PlannedDroplet, PlannedDroplets,
+};
 use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{Observation, Pause};
 use crate::model::policy::{Refusal, ScalingAction};
@@ -34,8 +36,13 @@ impl OperationKind {
 }
 
 /// Returns the tags that this pause replaces, including expired and lost ones.
-fn replaced_pause_tags(pause: Option<Pause>, observation: &Observation, prefix: &str) -> Vec<String> {
-    let all = observation.pauses.iter().chain(&observation.lost.pauses).map(|other| other.tag(prefix));
+fn replaced_pause_tags(
+    pause: Option<Pause>,
+    observation: &Observation,
+    prefix: &str,
+) -> Vec<String> {
+    let all =
+        observation.pauses.iter().chain(&observation.lost.pauses).map(|other| other.tag(prefix));
     all.filter(|tag| pause.is_none_or(|pause| pause.tag(prefix) != *tag)).collect()
 }
 
@@ -43,22 +50,25 @@ fn replaced_pause_tags(pause: Option<Pause>, observation: &Observation, prefix: 
 pub fn plan(pause: Option<Pause>, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, policy, .. } = *context;
     // The tags of a pause outlive a deleted base droplet.
-    let base = pause.map(|_| observation.require_base(spec)).transpose()?.or(observation.base_member());
+    let base =
+        pause.map(|_| observation.require_base(spec)).transpose()?.or(observation.base_member());
     let text = match pause {
         Some(pause) => {
             let until = policy.schedule.format(pause.until);
             format!("No machine scales or releases cluster {} by itself until {until}.", spec.name)
         }
-        None if observation.pause().is_none() => format!("Autoscaling of cluster {} is not paused.", spec.name),
+        None if observation.pause().is_none() => {
+            format!("Autoscaling of cluster {} is not paused.", spec.name)
+        }
         None => format!("Machines on which autoscaling is on scale cluster {} again.", spec.name),
     };
-    let new = pause
-        .zip(base)
-        .into_iter()
-        .flat_map(|(pause, base)| ApiRequest::add_tag(&pause.tag(&spec.clone_prefix), base.droplet.id));
+    let new = pause.zip(base).into_iter().flat_map(|(pause, base)| {
+        ApiRequest::add_tag(&pause.tag(&spec.clone_prefix), base.droplet.id)
+    });
     let old = replaced_pause_tags(pause, observation, &spec.clone_prefix);
     let requests = new.chain(old.iter().map(|tag| ApiRequest::delete_tag(tag))).collect();
-    let droplets = PlannedDroplets::Existing { clones: base.into_iter().map(PlannedDroplet::new).collect() };
+    let droplets =
+        PlannedDroplets::Existing { clones: base.into_iter().map(PlannedDroplet::new).collect() };
     let (change, count_after) = (Change::Pause(pause), context.count_staying());
     Ok(Plan { change, text, droplets, count_after, warnings: Vec::new(), requests, limit: None })
 }
@@ -78,7 +88,10 @@ impl Run {
         }
         let text = match pause {
             Some(pause) => {
-                format!("Autoscaling is paused until {} on every machine", self.policy.schedule.format(pause.until))
+                format!(
+                    "Autoscaling is paused until {} on every machine",
+                    self.policy.schedule.format(pause.until)
+                )
             }
             None => "Autoscaling is no longer paused".to_owned(),
         };

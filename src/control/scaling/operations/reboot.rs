@@ -4,11 +4,15 @@ use crate::control::scaling::droplet::balancer::HealthResults;
 use crate::control::scaling::droplet::rebooting::{self, Comeback};
 use crate::control::scaling::droplet::{Form, outside, power};
 use crate::control::scaling::plan::PlanContext;
-use crate::control::scaling::result::{Done, DropletResult, HOW_TO_PUT_BACK, OperationError, ResultText};
+use crate::control::scaling::result::{
+    Done, DropletResult, HOW_TO_PUT_BACK, OperationError, ResultText,
+};
 use crate::control::scaling::run::{DropletWork, Run};
 use crate::control::scaling::{Change, OperationKind, Phase, Plan};
 use crate::io::cloud::{ApiRequest, RebootMethod};
-use crate::model::cluster::{Droplet, DropletId, FailureClass, LoadBalancer, Member, Membership, Observation};
+use crate::model::cluster::{
+    Droplet, DropletId, FailureClass, LoadBalancer, Member, Membership, Observation,
+};
 use crate::model::policy::{NotChanged, NotReleased, Refusal, ScalingAction};
 use crate::util::advice;
 
@@ -22,7 +26,14 @@ impl OperationKind {
         questions: ["Reboot it?"; 2],
         direction: ScalingAction::NoChange,
         is_scaling: false,
-        phases: &[Phase::Lock, Phase::Detach, Phase::Drain, Phase::Boot, Phase::Attach, Phase::Health],
+        phases: &[
+            Phase::Lock,
+            Phase::Detach,
+            Phase::Drain,
+            Phase::Boot,
+            Phase::Attach,
+            Phase::Health,
+        ],
         request: |_| None,
     };
 
@@ -40,9 +51,15 @@ impl OperationKind {
 const REBOOTED: ResultText = ResultText::new(["was rebooted and is back in service"; 2]);
 const REBOOTED_OUTSIDE: ResultText = ResultText::new(["was rebooted and stays out of service"; 2]);
 
-pub fn plan(id: DropletId, method: RebootMethod, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
+pub fn plan(
+    id: DropletId,
+    method: RebootMethod,
+    context: &PlanContext<'_>,
+) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, policy, .. } = *context;
-    let doctl = |_: &Member| format!("doctl compute droplet-action {} {id}", method.action().replace('_', "-"));
+    let doctl = |_: &Member| {
+        format!("doctl compute droplet-action {} {id}", method.action().replace('_', "-"))
+    };
     let member = context.find_managed(id, doctl)?;
     let name = &member.droplet.name;
     observation.require_intake(spec)?;
@@ -70,10 +87,12 @@ pub fn plan(id: DropletId, method: RebootMethod, context: &PlanContext<'_>) -> R
         None => "It is out of service, and stays so.".to_owned(),
     };
     let is_hard = method == RebootMethod::PowerCycle;
-    let text = format!("{} {name} (id {id}). {course}", if is_hard { "Power-cycle" } else { "Reboot" });
+    let text =
+        format!("{} {name} (id {id}). {course}", if is_hard { "Power-cycle" } else { "Reboot" });
     let warnings = [
         is_hard.then(|| "cutting the power loses data that is not on disk yet".to_owned()),
-        matches!(form, Form::Jobs).then(|| "it is not drained first, so running jobs are interrupted".to_owned()),
+        matches!(form, Form::Jobs)
+            .then(|| "it is not drained first, so running jobs are interrupted".to_owned()),
         observation.mass_failure().map(|failure| failure.to_string()),
     ];
     let tags = if is_in_service { rebooting::tags(form) } else { &[] };
@@ -83,23 +102,37 @@ pub fn plan(id: DropletId, method: RebootMethod, context: &PlanContext<'_>) -> R
 }
 
 /// Also warns if nothing can show that the droplet works again.
-pub fn plan_in_series(id: DropletId, method: RebootMethod, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
+pub fn plan_in_series(
+    id: DropletId,
+    method: RebootMethod,
+    context: &PlanContext<'_>,
+) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, .. } = *context;
     let mut plan = plan(id, method, context)?;
     plan.change = Change::RebootInSeries(id, method);
     if !spec.has_load_balancer() && !spec.has_own_checks() {
-        let text = "without `clone.check`, the next worker is rebooted even if the previous one does not work";
+        let text = "without `clone.check`, the next worker is rebooted even if the previous one \
+                    does not work";
         plan.warnings.push(text.to_owned());
     } else if let Some(member) = observation.member(id)
         && !is_in_service(member, observation)
     {
-        plan.warnings.push(format!("{} is out of service, so its health is not checked", member.droplet.name));
+        plan.warnings.push(format!(
+            "{} is out of service, so its health is not checked",
+            member.droplet.name
+        ));
     }
     Ok(plan)
 }
 
-fn requests(id: DropletId, method: RebootMethod, tags: &[&str], balancer: Option<&LoadBalancer>) -> Vec<ApiRequest> {
-    let mut requests: Vec<ApiRequest> = tags.iter().flat_map(|tag| ApiRequest::add_tag(tag, id)).collect();
+fn requests(
+    id: DropletId,
+    method: RebootMethod,
+    tags: &[&str],
+    balancer: Option<&LoadBalancer>,
+) -> Vec<ApiRequest> {
+    let mut requests: Vec<ApiRequest> =
+        tags.iter().flat_map(|tag| ApiRequest::add_tag(tag, id)).collect();
     requests.extend(balancer.map(|balancer| super::detach::request(balancer, id)));
     requests.push(ApiRequest::reboot(id, method));
     requests.extend(balancer.into_iter().flat_map(|balancer| match &balancer.membership {
@@ -112,7 +145,10 @@ fn requests(id: DropletId, method: RebootMethod, tags: &[&str], balancer: Option
 
 /// Returns true if a droplet is meant to get work, whether it is healthy or not.
 fn is_in_service(member: &Member, observation: &Observation) -> bool {
-    let is_listed = observation.load_balancer.as_ref().is_some_and(|balancer| balancer.sends_to(&member.droplet));
+    let is_listed = observation
+        .load_balancer
+        .as_ref()
+        .is_some_and(|balancer| balancer.sends_to(&member.droplet));
     member.attached || is_listed || member.is_rolling()
 }
 
@@ -137,8 +173,14 @@ impl Run {
                 reboot_outside(work, droplet, method).await
             };
             result.map_err(|stop| match stop {
-                OperationError::Failed { class: FailureClass::Boot, .. } if method == RebootMethod::Graceful => {
-                    let command = advice::command(["reboot", &observation.argument_for(droplet), "--power-cycle"]);
+                OperationError::Failed { class: FailureClass::Boot, .. }
+                    if method == RebootMethod::Graceful =>
+                {
+                    let command = advice::command([
+                        "reboot",
+                        &observation.argument_for(droplet),
+                        "--power-cycle",
+                    ]);
                     stop.and(&format!("To cut its power, run `{command}`"))
                 }
                 other => other,
@@ -148,10 +190,15 @@ impl Run {
     }
 }
 
-async fn reboot_outside(work: &DropletWork<'_>, droplet: &Droplet, method: RebootMethod) -> DropletResult {
+async fn reboot_outside(
+    work: &DropletWork<'_>,
+    droplet: &Droplet,
+    method: RebootMethod,
+) -> DropletResult {
     power::reboot(work, droplet, method).await?;
     if power::ensure_on(work, droplet.id).await?.is_none() {
-        let text = format!("the reboot has ended. {} was powered off or deleted meanwhile", droplet.name);
+        let text =
+            format!("the reboot has ended. {} was powered off or deleted meanwhile", droplet.name);
         return Err(OperationError::failed(FailureClass::Changed, text));
     }
     Ok(Done::new(&droplet.name, REBOOTED_OUTSIDE))
@@ -174,13 +221,16 @@ async fn reboot_in_service(
         power::reboot(work, droplet, method).await
     };
     if let Err(stop) = reboot.await {
-        return Err(match (stop, rebooting::bring_back(work, droplet, Comeback::Unchanged).await) {
-            (refused @ OperationError::Refused(_), Ok(_)) => refused,
-            (stop, Ok(back)) => stop.and(&back.text()),
-            (stop, Err(_)) => stop.and(HOW_TO_PUT_BACK),
-        });
+        return Err(
+            match (stop, rebooting::bring_back(work, droplet, Comeback::Unchanged).await) {
+                (refused @ OperationError::Refused(_), Ok(_)) => refused,
+                (stop, Ok(back)) => stop.and(&back.text()),
+                (stop, Err(_)) => stop.and(HOW_TO_PUT_BACK),
+            },
+        );
     }
-    let rest = match rebooting::bring_back(work, droplet, Comeback::Booted(REBOOTED, results)).await {
+    let rest = match rebooting::bring_back(work, droplet, Comeback::Booted(REBOOTED, results)).await
+    {
         Ok(done) if done.is(REBOOTED) => return Ok(done),
         Ok(left_alone) => left_alone.text(),
         Err(stop) => stop.text(),

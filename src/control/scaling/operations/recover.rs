@@ -1,8 +1,9 @@
-//! Finishes or undoes operations whose controller died, or gave up because the API failed. The tags on a clone say what was
-//! intended. A clone that was being added is brought into service if there is still time and room, and removed otherwise. A
-//! clone that was being removed is removed, and a droplet that was out for a command or a reboot is put back.
-//! Clones without such a tag are left alone, whatever their state.
-//! This includes the operations of version `2f7c62e`, and additions that had to wait until DigitalOcean created the clone.
+//! Finishes or undoes operations whose controller died, or gave up because the API failed. The tags
+//! on a clone say what was intended. A clone that was being added is brought into service if there
+//! is still time and room, and removed otherwise. A clone that was being removed is removed, and a
+//! droplet that was out for a command or a reboot is put back. Clones without such a tag are left
+//! alone, whatever their state. This includes the operations of version `2f7c62e`, and additions
+//! that had to wait until DigitalOcean created the clone.
 
 use std::time::Duration;
 
@@ -21,8 +22,8 @@ use crate::control::scaling::run::{DropletWork, Leftover, Run};
 use crate::control::scaling::{Change, OperationKind, Plan};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
-    Droplet, DropletId, DropletStatus, FailureClass, Member, Observation, OperationTag, REBOOTING_TAG, Release, Stage,
-    UNPREPARED_TAG, elapsed, legacy, parse_replaces,
+    Droplet, DropletId, DropletStatus, FailureClass, Member, Observation, OperationTag,
+    REBOOTING_TAG, Release, Stage, UNPREPARED_TAG, elapsed, legacy, parse_replaces,
 };
 use crate::model::policy::{Refusal, ScalingAction};
 use crate::model::release::Rollout;
@@ -43,7 +44,8 @@ impl OperationKind {
     };
 }
 
-/// Returns the clones with an unfinished operation, or none while a controller works on the cluster.
+/// Returns the clones with an unfinished operation, or none while a controller works on the
+/// cluster.
 pub fn unfinished_clones(observation: &Observation) -> Vec<DropletId> {
     let is_locked = observation.require_known_tags().is_err() || observation.lock().is_some();
     observation.unfinished().filter(|_| !is_locked).map(|member| member.droplet.id).collect()
@@ -64,7 +66,9 @@ pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     context.check_unlocked()?;
     // Without the load balancer it is unknown which clones are serving.
     let intake = observation.require_intake(spec)?;
-    let leaving = observation.unfinished().filter(|clone| clone.is_draining() && !clone.droplet.is_protected(spec));
+    let leaving = observation
+        .unfinished()
+        .filter(|clone| clone.is_draining() && !clone.droplet.is_protected(spec));
     let removals = leaving.flat_map(|clone| marked_removal_requests(clone.droplet.id, intake));
     let names: Vec<&str> = clones.iter().map(|clone| clone.name.as_str()).collect();
     Ok(Plan {
@@ -83,7 +87,8 @@ impl Run {
     /// Finishes or undoes all unfinished operations.
     pub async fn recover(&self) -> Result<Vec<DropletResult>, OperationError> {
         let (observation, planned) = self.lock_cluster().await?;
-        let clones = planned.existing().iter().filter_map(|clone| observation.droplet(clone.droplet));
+        let clones =
+            planned.existing().iter().filter_map(|clone| observation.droplet(clone.droplet));
         let clones: Vec<Droplet> = clones.cloned().collect();
         for clone in clones.iter().filter(|clone| legacy::is_marked(clone)) {
             self.add_missing_tags(clone.id).await?;
@@ -91,22 +96,26 @@ impl Run {
         let work = self.work_on_planned(&planned, &observation);
         let (mut additions, mut removals, mut rolling) = (Vec::new(), Vec::new(), Vec::new());
         let rollout = Rollout::running(&observation, &self.spec, &self.policy);
-        let is_wanted = |new: &&Member| rollout.as_ref().is_some_and(|rollout| rollout.has_target(new));
-        let released: Vec<DropletId> = observation.replacements().filter(is_wanted).map(|new| new.droplet.id).collect();
+        let is_wanted =
+            |new: &&Member| rollout.as_ref().is_some_and(|rollout| rollout.has_target(new));
+        let released: Vec<DropletId> =
+            observation.replacements().filter(is_wanted).map(|new| new.droplet.id).collect();
         for (work, member) in work {
             match (member.stage(), self.tagged(&member.droplet, &observation)) {
                 (Stage::Creating | Stage::Joining, Some(clone)) => additions.push((work, clone)),
                 (Stage::Leaving | Stage::Abandoned, Some(clone)) => removals.push((work, clone)),
-                (Stage::InService | Stage::Out(_) | Stage::Off | Stage::Finishing, _) | (_, None) => {
+                (Stage::InService | Stage::Out(_) | Stage::Off | Stage::Finishing, _)
+                | (_, None) => {
                     rolling.push((work, member));
                 }
             }
         }
         let observation = &observation;
-        let are_released: Vec<bool> = additions.iter().map(|(_, clone)| released.contains(&clone.id)).collect();
-        let additions = additions
-            .into_iter()
-            .map(|(work, clone)| async move { work.end(recover_addition(&work, observation, clone).await) });
+        let are_released: Vec<bool> =
+            additions.iter().map(|(_, clone)| released.contains(&clone.id)).collect();
+        let additions = additions.into_iter().map(|(work, clone)| async move {
+            work.end(recover_addition(&work, observation, clone).await)
+        });
         let rolling = rolling.into_iter().map(|(work, member)| async move {
             work.end(if member.droplet.has_tag(REBOOTING_TAG) {
                 rebooting::recover(&work, member).boxed().await
@@ -114,27 +123,41 @@ impl Run {
                 outside::end_rolling(&work, member, HealthResults::Any).await
             })
         });
-        let (mut results, returned) = future::join(future::join_all(additions), future::join_all(rolling)).await;
+        let (mut results, returned) =
+            future::join(future::join_all(additions), future::join_all(rolling)).await;
         results.extend(returned);
-        let any_released =
-            |is: fn(&DropletResult) -> bool| results.iter().zip(&are_released).any(|(r, of)| *of && is(r));
+        let any_released = |is: fn(&DropletResult) -> bool| {
+            results.iter().zip(&are_released).any(|(r, of)| *of && is(r))
+        };
         if let Some(rollout) = rollout.as_ref().filter(|_| any_released(is_broken)) {
             results.extend(self.handle_broken(rollout).await);
-        } else if any_released(|result| result.as_ref().is_ok_and(|done| done.is(REMOVED) || done.is(FINISHING))) {
+        } else if any_released(|result| {
+            result.as_ref().is_ok_and(|done| done.is(REMOVED) || done.is(FINISHING))
+        }) {
             self.set_release_result(Some(FailureClass::Boot));
         }
-        let removals = removals.into_iter().map(|(work, clone)| (work, |_: &DropletWork<'_>| clone));
+        let removals =
+            removals.into_iter().map(|(work, clone)| (work, |_: &DropletWork<'_>| clone));
         results.extend(self.remove_all(removals, RemovalOptions::RESUMED, Duration::MAX).await);
         self.delete_leaving_tag(&clones).await;
         Ok(results)
     }
 
-    /// Returns a clone with the tag of its unfinished operation. If it has both, its addition was being undone, and the removal continues.
+    /// Returns a clone with the tag of its unfinished operation. If it has both, its addition was
+    /// being undone, and the removal continues.
     fn tagged(&self, droplet: &Droplet, observation: &Observation) -> Option<TaggedClone> {
         let draining = droplet.draining().map(|operation| (operation.draining(), operation.at));
-        let (tag, since) = draining.or_else(|| Some((droplet.pending_tag()?.clone(), droplet.pending()?.at)))?;
-        let may_lack_cluster_tag = observation.leaves_by_tag(&self.spec) || legacy::is_marked(droplet);
-        Some(TaggedClone { id: droplet.id, name: droplet.name.clone(), tag, since, may_lack_cluster_tag })
+        let (tag, since) =
+            draining.or_else(|| Some((droplet.pending_tag()?.clone(), droplet.pending()?.at)))?;
+        let may_lack_cluster_tag =
+            observation.leaves_by_tag(&self.spec) || legacy::is_marked(droplet);
+        Some(TaggedClone {
+            id: droplet.id,
+            name: droplet.name.clone(),
+            tag,
+            since,
+            may_lack_cluster_tag,
+        })
     }
 
     /// Completes the tags of a clone of version `2f7c62e`, so that it is one of ours from now on.
@@ -147,20 +170,28 @@ impl Run {
         Ok(())
     }
 
-    /// Deletes the tag that version `2f7c62e` puts on clones that lose the cluster's tag, unless another one still needs it.
+    /// Deletes the tag that version `2f7c62e` puts on clones that lose the cluster's tag, unless
+    /// another one still needs it.
     async fn delete_leaving_tag(&self, clones: &[Droplet]) {
         let tag = legacy::leaving_tag(&self.spec.tag);
         if !clones.iter().any(|clone| clone.has_tag(&tag)) {
             return;
         }
-        let is_unused = |droplets: Vec<Droplet>| droplets.iter().all(|droplet| droplet.has_tag(&self.spec.tag));
-        if self.cloud.droplets(&tag).await.is_ok_and(is_unused) && self.start().check_lock().await.is_ok() {
+        let is_unused =
+            |droplets: Vec<Droplet>| droplets.iter().all(|droplet| droplet.has_tag(&self.spec.tag));
+        if self.cloud.droplets(&tag).await.is_ok_and(is_unused)
+            && self.start().check_lock().await.is_ok()
+        {
             self.attempt(self.cloud.delete_tag(&tag)).await;
         }
     }
 }
 
-async fn recover_addition(work: &DropletWork<'_>, observation: &Observation, mut clone: TaggedClone) -> DropletResult {
+async fn recover_addition(
+    work: &DropletWork<'_>,
+    observation: &Observation,
+    mut clone: TaggedClone,
+) -> DropletResult {
     work.set_leftover(Some(Leftover::Visible));
     let member = observation.member(clone.id);
     let operation = OperationTag::parse_pending(&clone.tag);
@@ -172,7 +203,10 @@ async fn recover_addition(work: &DropletWork<'_>, observation: &Observation, mut
         Some("its creation did not end")
     } else if member.is_some_and(|member| is_taken_back(work, member, observation)) {
         Some("its version was rolled back")
-    } else if !was_left_to_cloud && member.is_none_or(|m| !m.attached) && is_late(work, &clone).await {
+    } else if !was_left_to_cloud
+        && member.is_none_or(|m| !m.attached)
+        && is_late(work, &clone).await
+    {
         Some("it did not become ready in time")
     } else {
         None
@@ -187,8 +221,12 @@ async fn recover_addition(work: &DropletWork<'_>, observation: &Observation, mut
     }
 }
 
-/// A person may have attached an unprepared clone. It is not prepared while it serves, and loses its tag.
-async fn find_readiness(work: &DropletWork<'_>, clone: Option<&Member>) -> Result<Readiness, OperationError> {
+/// A person may have attached an unprepared clone. It is not prepared while it serves, and loses
+/// its tag.
+async fn find_readiness(
+    work: &DropletWork<'_>,
+    clone: Option<&Member>,
+) -> Result<Readiness, OperationError> {
     match clone.filter(|clone| clone.droplet.has_tag(UNPREPARED_TAG)) {
         Some(clone) if clone.attached && work.run.spec.has_load_balancer() => {
             work.untag(UNPREPARED_TAG, clone.droplet.id).await.map(|()| Readiness::Ready)
@@ -198,17 +236,21 @@ async fn find_readiness(work: &DropletWork<'_>, clone: Option<&Member>) -> Resul
     }
 }
 
-/// Returns true if the version of a clone is rejected, or a release created it and wants another version by now.
+/// Returns true if the version of a clone is rejected, or a release created it and wants another
+/// version by now.
 fn is_taken_back(work: &DropletWork<'_>, clone: &Member, observation: &Observation) -> bool {
-    let is_other = |release: &Release| release.target().is_of(&clone.droplet, &work.run.spec) == Some(false);
+    let is_other =
+        |release: &Release| release.target().is_of(&clone.droplet, &work.run.spec) == Some(false);
     let is_of_release = clone.droplet.tags.iter().any(|tag| parse_replaces(tag).is_some());
-    observation.may_run_rejected(clone) || (is_of_release && observation.release.as_ref().is_some_and(is_other))
+    observation.may_run_rejected(clone)
+        || (is_of_release && observation.release.as_ref().is_some_and(is_other))
 }
 
-/// Returns true if there was time for a complete operation, and for another one that tried to finish it. The time starts when
-/// DigitalOcean has created the clone.
+/// Returns true if there was time for a complete operation, and for another one that tried to
+/// finish it. The time starts when DigitalOcean has created the clone.
 async fn is_late(work: &DropletWork<'_>, clone: &TaggedClone) -> bool {
-    let preparation = work.run.preparation().map(|preparation| preparation.timeout).unwrap_or_default();
+    let preparation =
+        work.run.preparation().map(|preparation| preparation.timeout).unwrap_or_default();
     let limit = (work.run.spec.timing.longest_operation() + preparation) * 2;
     let is_late = |since| elapsed(since, work.run.cloud.clock().now()) > limit;
     if !is_late(clone.since) {

@@ -1,5 +1,5 @@
-//! Takes droplets out of the load balancer for a task, and puts them back. Meanwhile they have a tag, by which recovery finds them. Only
-//! this process knows the task, so it is never repeated.
+//! Takes droplets out of the load balancer for a task, and puts them back. Meanwhile they have a
+//! tag, by which recovery finds them. Only this process knows the task, so it is never repeated.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -28,7 +28,14 @@ impl OperationKind {
         questions: ["Run it?"; 2],
         direction: ScalingAction::NoChange,
         is_scaling: false,
-        phases: &[Phase::Lock, Phase::Detach, Phase::Drain, Phase::Command, Phase::Attach, Phase::Health],
+        phases: &[
+            Phase::Lock,
+            Phase::Detach,
+            Phase::Drain,
+            Phase::Command,
+            Phase::Attach,
+            Phase::Health,
+        ],
         request: |_| None,
     };
 }
@@ -59,13 +66,16 @@ impl Eq for RollingTask {}
 /// Plans to take these droplets out.
 pub fn plan(task: &RollingTask, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, policy, .. } = *context;
-    let (base, balancer) = (observation.require_base(spec)?, observation.require_load_balancer(spec)?);
-    let find = |id: &DropletId| context.find_managed(*id, |_| super::detach::command(balancer, *id));
+    let (base, balancer) =
+        (observation.require_base(spec)?, observation.require_load_balancer(spec)?);
+    let find =
+        |id: &DropletId| context.find_managed(*id, |_| super::detach::command(balancer, *id));
     let members = task.droplets.iter().map(find).collect::<Result<Vec<&Member>, Refusal>>()?;
     members.iter().try_for_each(|member| context.check_may_leave(member))?;
     let (ids, droplets): (BTreeSet<DropletId>, _) =
         (task.droplets.iter().copied().collect(), droplet_names(&task.droplets, observation));
-    if members.iter().any(|member| member.serves()) && !observation.can_spare_all(&ids, policy.min) {
+    if members.iter().any(|member| member.serves()) && !observation.can_spare_all(&ids, policy.min)
+    {
         return Err(Refusal::NoneToSpare { droplets, min: policy.min });
     }
     context.check_unlocked()?;
@@ -76,7 +86,9 @@ pub fn plan(task: &RollingTask, context: &PlanContext<'_>) -> Result<Plan, Refus
         Vec::new(),
     );
     Ok(Plan {
-        droplets: PlannedDroplets::Existing { clones: members.into_iter().map(PlannedDroplet::new).collect() },
+        droplets: PlannedDroplets::Existing {
+            clones: members.into_iter().map(PlannedDroplet::new).collect(),
+        },
         ..plan
     })
 }
@@ -86,14 +98,19 @@ impl Run {
         let (observation, planned) = self.lock_cluster().await?;
         let observation = &*observation;
         let all = self.work_on_planned(&planned, observation).into_iter();
-        Ok(future::join_all(
-            all.map(|(work, member)| async move { work.end(roll(&work, task, member, observation).await) }),
-        )
+        Ok(future::join_all(all.map(|(work, member)| async move {
+            work.end(roll(&work, task, member, observation).await)
+        }))
         .await)
     }
 }
 
-async fn roll(work: &DropletWork<'_>, task: &RollingTask, member: &Member, observation: &Observation) -> DropletResult {
+async fn roll(
+    work: &DropletWork<'_>,
+    task: &RollingTask,
+    member: &Member,
+    observation: &Observation,
+) -> DropletResult {
     let (id, name) = (member.droplet.id, &member.droplet.name);
     let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
     let was_attached = balancer.sends_to(&member.droplet);
@@ -106,13 +123,19 @@ async fn roll(work: &DropletWork<'_>, task: &RollingTask, member: &Member, obser
         outside::protect_outside(work, member).await?;
         work.untag(ROLLING_TAG, id).await?;
         let attach = observation.command_for("attach", &member.droplet);
-        let text =
-            format!("the command failed on {name}, which stays outside the load balancer until you run `{attach}`");
+        let text = format!(
+            "the command failed on {name}, which stays outside the load balancer until you run \
+             `{attach}`"
+        );
         return Err(OperationError::failed(FailureClass::Changed, text));
     }
     if !was_attached {
         return Ok(Done::new(name, STAYED_OUT));
     }
     let done = outside::end_rolling(work, member, HealthResults::Proof).await?;
-    if done.has_remark() { Err(OperationError::failed(FailureClass::Health, done.text())) } else { Ok(done) }
+    if done.has_remark() {
+        Err(OperationError::failed(FailureClass::Health, done.text()))
+    } else {
+        Ok(done)
+    }
 }

@@ -1,4 +1,5 @@
-//! Keeps the work on many clones within the request limits: one request serves all of them, and a release leaves room for scaling.
+//! Keeps the work on many clones within the request limits: one request serves all of them, and a
+//! release leaves room for scaling.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,7 +17,8 @@ use crate::model::cluster::{Droplet, DropletId, LoadBalancer, Observation, Relea
 /// An operation on more clones is a batch.
 const FEW_CLONES: usize = 3;
 
-/// How many times `step_poll` passes between the starts of two clones of a release. Each takes about 20 requests, and 250 are allowed in a minute.
+/// How many times `step_poll` passes between the starts of two clones of a release. Each takes
+/// about 20 requests, and 250 are allowed in a minute.
 const STAGGER_STEPS: u32 = 2;
 
 impl Run {
@@ -24,9 +26,14 @@ impl Run {
         lock(&self.state).clones.len() > FEW_CLONES
     }
 
-    /// How old an observation may be that another clone has read. A release decides for all of its clones together.
+    /// How old an observation may be that another clone has read. A release decides for all of its
+    /// clones together.
     pub fn shared_age(&self) -> Duration {
-        if self.options.pace == Pace::Spread && self.is_in_batch() { self.spec.timing.poll } else { Duration::ZERO }
+        if self.options.pace == Pace::Spread && self.is_in_batch() {
+            self.spec.timing.poll
+        } else {
+            Duration::ZERO
+        }
     }
 }
 
@@ -39,13 +46,17 @@ pub async fn wait_for_turn(work: &DropletWork<'_>, observation: &Observation) {
         while is_busy(work.run.cloud.usage()) && Instant::now() < deadline {
             sleep(work.run.spec.timing.step_poll).await;
         }
-        let is_urgent = observation.release.as_ref().is_some_and(|release| release.state == ReleaseState::Rejected);
+        let is_urgent = observation
+            .release
+            .as_ref()
+            .is_some_and(|release| release.state == ReleaseState::Rejected);
         let step = work.run.spec.timing.step_poll;
         sleep(if is_urgent { step / 4 } else { step * STAGGER_STEPS }).await;
     }
 }
 
-/// Adds a clone with one of the places in which DigitalOcean creates droplets. A release hands it on as soon as the clone has booted.
+/// Adds a clone with one of the places in which DigitalOcean creates droplets. A release hands it
+/// on as soon as the clone has booted.
 pub async fn holding<T>(
     work: &DropletWork<'_>,
     mut place: Option<SemaphorePermit<'_>>,
@@ -53,14 +64,18 @@ pub async fn holding<T>(
 ) -> T {
     future::poll_fn(|context| {
         let result = addition.poll_unpin(context);
-        let phase = lock(&work.run.state).clones.get(work.index).and_then(|clone| Some(clone.current()?.phase));
+        let phase = lock(&work.run.state)
+            .clones
+            .get(work.index)
+            .and_then(|clone| Some(clone.current()?.phase));
         place.take_if(|_| work.run.options.pace == Pace::Spread && phase == Some(Phase::Health));
         result
     })
     .await
 }
 
-/// Returns the health of these droplets. The clones of a batch share a response that is younger than `max_age`.
+/// Returns the health of these droplets. The clones of a batch share a response that is younger
+/// than `max_age`.
 pub async fn read_health(
     work: &DropletWork<'_>,
     balancer: &LoadBalancer,

@@ -1,9 +1,10 @@
-//! The lock on a cluster. It is a tag on the base droplet that expires by itself, so that a controller that died holds up
-//! the others for at most five minutes.
+//! The lock on a cluster. It is a tag on the base droplet that expires by itself, so that a
+//! controller that died holds up the others for at most five minutes.
 //!
-//! Two controllers may write their locks at the same moment. Each waits a little and reads the tags back: the later one
-//! sees the earlier one and withdraws. A controller continues only when its lock is the only one. A late response that shows its own lock
-//! also shows those before it, as long as tags appear in the order in which they were written.
+//! Two controllers may write their locks at the same moment. Each waits a little and reads the tags
+//! back: the later one sees the earlier one and withdraws. A controller continues only when its
+//! lock is the only one. A late response that shows its own lock also shows those before it, as
+//! long as tags appear in the order in which they were written.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -14,11 +15,14 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::{Phase, Refusal};
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
-use crate::model::cluster::{ClusterSpec, DropletId, FailureClass, Lock, Nonce, Problem, elapsed, is_unknown_tag};
+use crate::model::cluster::{
+    ClusterSpec, DropletId, FailureClass, Lock, Nonce, Problem, elapsed, is_unknown_tag,
+};
 
 /// A lock of this age is renewed.
 const RENEW_AFTER: Duration = Duration::from_secs(Lock::LEASE.as_secs() / 4);
-/// With an older lock nothing is changed: it must stay valid until the slowest request has taken effect everywhere.
+/// With an older lock nothing is changed: it must stay valid until the slowest request has taken
+/// effect everywhere.
 pub const USABLE_FOR: Duration = Duration::from_secs(Lock::LEASE.as_secs() / 2);
 /// The shortest delay between two renewals.
 pub(super) const RETRY_AFTER: Duration = Duration::from_secs(15);
@@ -42,7 +46,12 @@ struct Written {
 
 impl Lease {
     /// A lock that is not acquired yet.
-    pub fn new(cloud: Arc<ConsistentCloud>, spec: Arc<ClusterSpec>, base: DropletId, nonce: Nonce) -> Self {
+    pub fn new(
+        cloud: Arc<ConsistentCloud>,
+        spec: Arc<ClusterSpec>,
+        base: DropletId,
+        nonce: Nonce,
+    ) -> Self {
         let lock = Lock::new(whole_seconds(cloud.clock().now()), nonce).with_host(&host_name());
         let tags = vec![lock.tag(&spec.clone_prefix)];
         Self { cloud, spec, base, written: Mutex::new(Written { lock, at: None, tags }) }
@@ -52,7 +61,8 @@ impl Lease {
         self.written.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Writes the lock and waits until it is the only one. Returns the current tags of the base droplet.
+    /// Writes the lock and waits until it is the only one. Returns the current tags of the base
+    /// droplet.
     pub async fn acquire(&self) -> Result<Vec<String>, OperationError> {
         let own = self.written().lock.clone();
         let written_at = Instant::now();
@@ -66,11 +76,13 @@ impl Lease {
         let (first_read, mut deadline) = (Instant::now(), None);
         let patience = Phase::Lock.deadline(&self.spec.timing);
         loop {
-            // After this wait we see every lock that was written before ours, and later ones see ours.
+            // After this wait we see every lock that was written before ours, and later ones see
+            // ours.
             sleep(self.spec.timing.lock_settle).await;
             let response = self.cloud.droplet(self.base).await;
             if response.as_ref().is_ok_and(|base| base.has_tag(&own.tag(&self.spec.clone_prefix))) {
-                // Another controller sees our lock as late as we did, and we see its withdrawal as late again.
+                // Another controller sees our lock as late as we did, and we see its withdrawal as
+                // late again.
                 deadline.get_or_insert(first_read + patience + first_read.elapsed() * 2);
             }
             let in_time = Instant::now() < deadline.unwrap_or(first_read + patience);
@@ -98,7 +110,9 @@ impl Lease {
                 }
                 // The earlier of two waits for the later one to withdraw.
                 Some(other) if in_time && own < *other => {}
-                Some(other) => return Err(Refusal::in_flight(other, self.cloud.clock().now()).into()),
+                Some(other) => {
+                    return Err(Refusal::in_flight(other, self.cloud.clock().now()).into());
+                }
             }
         }
     }
@@ -114,26 +128,33 @@ impl Lease {
         self.cloud.add_tag(&lock.tag(&self.spec.clone_prefix), self.base).await
     }
 
-    /// Call this right before each change. Fails if the lock may expire before the change has taken effect.
+    /// Call this right before each change. Fails if the lock may expire before the change has taken
+    /// effect.
     pub async fn check(&self) -> Result<(), OperationError> {
         let is_recent = self.written().at.is_some_and(|at| at.elapsed() < USABLE_FOR);
         if is_recent && self.age() >= USABLE_FOR {
-            // This machine was suspended, or its clock was changed. The response has the server's time.
+            // This machine was suspended, or its clock was changed. The response has the server's
+            // time.
             drop(self.cloud.droplet(self.base).await);
         }
         if self.age() < USABLE_FOR {
             return Ok(());
         }
-        Err(OperationError::failed(FailureClass::Api, "the lock on the cluster could not be renewed in time"))
+        Err(OperationError::failed(
+            FailureClass::Api,
+            "the lock on the cluster could not be renewed in time",
+        ))
     }
 
-    /// The age by the server's clock or by this machine's, whichever is greater. A lock from the future was written with
-    /// a wrong clock and is worth nothing.
+    /// The age by the server's clock or by this machine's, whichever is greater. A lock from the
+    /// future was written with a wrong clock and is worth nothing.
     fn age(&self) -> Duration {
         let now = self.cloud.clock().now();
         let written = self.written();
         match written.at {
-            Some(at) if !written.lock.is_expired(now) => elapsed(written.lock.at, now).max(at.elapsed()),
+            Some(at) if !written.lock.is_expired(now) => {
+                elapsed(written.lock.at, now).max(at.elapsed())
+            }
             _ => Lock::LEASE,
         }
     }
@@ -143,7 +164,8 @@ impl Lease {
         RENEW_AFTER.saturating_sub(self.age()).max(RETRY_AFTER)
     }
 
-    /// Renews the lock if that is due. Writes the new one before it deletes the old one, so that there is one at any moment.
+    /// Renews the lock if that is due. Writes the new one before it deletes the old one, so that
+    /// there is one at any moment.
     pub async fn renew(&self) {
         if self.written().at.is_none() || self.age() < RENEW_AFTER {
             return;
@@ -152,7 +174,8 @@ impl Lease {
         let renewed = old.clone().renewed(whole_seconds(self.cloud.clock().now()));
         self.written().tags.push(renewed.tag(&self.spec.clone_prefix));
         let written_at = Instant::now();
-        let is_written = matches!(timeout(self.spec.timing.attach, self.write(&renewed)).await, Ok(Ok(())));
+        let is_written =
+            matches!(timeout(self.spec.timing.attach, self.write(&renewed)).await, Ok(Ok(())));
         // If the old lock has expired, another controller may have acquired one.
         let is_valid = !renewed.is_expired(self.cloud.clock().now()) && renewed != old;
         if !is_written || !is_valid || self.age() >= Lock::LEASE {

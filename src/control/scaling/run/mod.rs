@@ -1,7 +1,8 @@
 //! A running operation, whatever its kind.
 //!
-//! [`Run`] is what the work on its droplets shares, and `options` what it heeds. `start` takes the lock of `lease`. [`DropletWork`] has the
-//! progress and the retried requests for one droplet, and `batch` keeps many of them within the request limits.
+//! [`Run`] is what the work on its droplets shares, and `options` what it heeds. `start` takes the
+//! lock of `lease`. [`DropletWork`] has the progress and the retried requests for one droplet, and
+//! `batch` keeps many of them within the request limits.
 
 pub mod batch;
 pub mod lease;
@@ -25,15 +26,16 @@ use crate::control::observe::ClusterObserver;
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::io::hook::Hooks;
 use crate::model::cluster::{
-    ClusterSpec, Droplet, DropletId, FailureClass, LabelledSeries, Marker, Member, Nonce, Observation, OperationTag,
-    RecordedReason, ScalingRecord,
+    ClusterSpec, Droplet, DropletId, FailureClass, LabelledSeries, Marker, Member, Nonce,
+    Observation, OperationTag, RecordedReason, ScalingRecord,
 };
 use crate::model::policy::{Policy, Refusal};
 
 /// Receives the progress of an operation.
 pub type Reporter = Arc<dyn Fn(&OperationState) + Send + Sync>;
 
-/// Receives what `clone.prepare` has written for a clone. Unlike progress, that must not be shown anywhere.
+/// Receives what `clone.prepare` has written for a clone. Unlike progress, that must not be shown
+/// anywhere.
 pub type OutputRecorder = Arc<dyn Fn(&OperationState, &CloneProgress, &str) + Send + Sync>;
 
 /// What would remain of the work on a clone if the operation ended now.
@@ -100,8 +102,17 @@ impl Run {
         PlanOptions { own: Some(&self.nonce), force: self.options.is_confirmed }
     }
 
-    pub fn plan(&self, observation: &Observation, options: PlanOptions<'_>) -> Result<Plan, Refusal> {
-        self.operation.change.plan(observation, &self.spec, &self.policy.in_force(observation), options)
+    pub fn plan(
+        &self,
+        observation: &Observation,
+        options: PlanOptions<'_>,
+    ) -> Result<Plan, Refusal> {
+        self.operation.change.plan(
+            observation,
+            &self.spec,
+            &self.policy.in_force(observation),
+            options,
+        )
     }
 
     /// Decides about the backoff of the release. Only the first call counts.
@@ -109,7 +120,8 @@ impl Run {
         self.release_result.get_or_init(|| failure);
     }
 
-    /// The tag for the clone at this position. Each clone has its own, so that it can be found by it.
+    /// The tag for the clone at this position. Each clone has its own, so that it can be found by
+    /// it.
     pub fn operation_tag(&self, index: usize) -> OperationTag {
         OperationTag { at: self.cloud.clock().now(), nonce: self.nonce.for_clone(index) }
     }
@@ -117,10 +129,16 @@ impl Run {
     /// Returns the tag of the scaling record, after which the cluster has this many droplets.
     pub fn record_tag(&self, observation: &Observation, count_after: usize) -> &String {
         self.record_tag.get_or_init(|| {
-            let reason =
-                self.operation.explanation().map_or_else(|| RecordedReason::word("manual"), |why| why.recorded);
-            let counts = (observation.members.iter().filter(|member| !member.is_draining()).count(), count_after);
-            ScalingRecord::new(self.cloud.clock().now(), counts, reason, &host_name()).tag(&self.spec.clone_prefix)
+            let reason = self
+                .operation
+                .explanation()
+                .map_or_else(|| RecordedReason::word("manual"), |why| why.recorded);
+            let counts = (
+                observation.members.iter().filter(|member| !member.is_draining()).count(),
+                count_after,
+            );
+            ScalingRecord::new(self.cloud.clock().now(), counts, reason, &host_name())
+                .tag(&self.spec.clone_prefix)
         })
     }
 
@@ -130,13 +148,17 @@ impl Run {
     }
 
     /// Starts the work on these clones. All of them have waited for the lock.
-    pub fn work_on(&self, clones: impl IntoIterator<Item = (Option<DropletId>, String)>) -> Vec<DropletWork<'_>> {
+    pub fn work_on(
+        &self,
+        clones: impl IntoIterator<Item = (Option<DropletId>, String)>,
+    ) -> Vec<DropletWork<'_>> {
         let now = self.cloud.clock().now();
         let mut count = 0;
         self.update(|state| {
             let mut start = state.clones.first().cloned().unwrap_or_default();
             start.end_phase(now);
-            let progress = |(droplet, name)| CloneProgress { droplet, name: Some(name), ..start.clone() };
+            let progress =
+                |(droplet, name)| CloneProgress { droplet, name: Some(name), ..start.clone() };
             state.clones = clones.into_iter().map(progress).collect();
             count = state.clones.len();
         });
@@ -144,10 +166,19 @@ impl Run {
     }
 
     /// Starts the work on the existing droplets of a plan.
-    pub fn work_on_planned<'a>(&self, plan: &Plan, observation: &'a Observation) -> Vec<(DropletWork<'_>, &'a Member)> {
-        let members: Vec<&Member> =
-            plan.existing().iter().filter_map(|planned| observation.member(planned.droplet)).collect();
-        let work = self.work_on(members.iter().map(|member| (Some(member.droplet.id), member.droplet.name.clone())));
+    pub fn work_on_planned<'a>(
+        &self,
+        plan: &Plan,
+        observation: &'a Observation,
+    ) -> Vec<(DropletWork<'_>, &'a Member)> {
+        let members: Vec<&Member> = plan
+            .existing()
+            .iter()
+            .filter_map(|planned| observation.member(planned.droplet))
+            .collect();
+        let work = self.work_on(
+            members.iter().map(|member| (Some(member.droplet.id), member.droplet.name.clone())),
+        );
         work.into_iter().zip(members).collect()
     }
 
@@ -201,13 +232,18 @@ impl Run {
         if leftovers.contains(&Leftover::Requested) {
             return false;
         }
-        let created = |leftover: &Leftover| if let Leftover::Created(id) = leftover { Some(*id) } else { None };
+        let created = |leftover: &Leftover| {
+            if let Leftover::Created(id) = leftover { Some(*id) } else { None }
+        };
         let created: Vec<DropletId> = leftovers.iter().filter_map(created).collect();
         if created.is_empty() {
             return true;
         }
-        let listed = timeout(self.spec.timing.attach, self.cloud.client().droplets(&self.spec.tag)).await;
-        let has_all = |droplets: Vec<_>| created.iter().all(|id| droplets.iter().any(|d: &Droplet| d.id == *id));
+        let listed =
+            timeout(self.spec.timing.attach, self.cloud.client().droplets(&self.spec.tag)).await;
+        let has_all = |droplets: Vec<_>| {
+            created.iter().all(|id| droplets.iter().any(|d: &Droplet| d.id == *id))
+        };
         listed.is_ok_and(|response| response.is_ok_and(has_all))
     }
 

@@ -1,9 +1,11 @@
-//! The options of a running operation. Each kind chooses its own, so that the shared steps need not know who calls them.
+//! The options of a running operation. Each kind chooses its own, so that the shared steps need not
+//! know who calls them.
 
 /// Selects an operation's checks, reads and backoff.
 #[derive(Debug, Clone, Copy)]
 pub struct RunOptions {
-    /// True if a person has confirmed it. Then the cooldown, a pause and a backoff were only warnings.
+    /// True if a person has confirmed it. Then the cooldown, a pause and a backoff were only
+    /// warnings.
     pub is_confirmed: bool,
     /// True if its driver has just planned it, so that it can take the lock at once.
     pub is_planned: bool,
@@ -18,7 +20,8 @@ pub enum Reads {
     Droplets,
     /// Also the health checks, which say whether a droplet can be spared.
     Health,
-    /// Like `Health`, but waits for new workers that cannot be reached: the result decides about them.
+    /// Like `Health`, but waits for new workers that cannot be reached: the result decides about
+    /// them.
     Verdict,
     /// Also what the start of a release checks, until the plan is final.
     Release,
@@ -28,7 +31,8 @@ pub enum Reads {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pace {
     AtOnce,
-    /// The clones start one after another and share observations, so that requests are left for scaling.
+    /// The clones start one after another and share observations, so that requests are left for
+    /// scaling.
     Spread,
 }
 

@@ -1,5 +1,5 @@
-//! How every operation starts: plan, lock the cluster, plan again on fresh data, and write the marker that starts the
-//! cooldown.
+//! How every operation starts: plan, lock the cluster, plan again on fresh data, and write the
+//! marker that starts the cooldown.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,14 +11,16 @@ use super::{BackoffScope, Run};
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::{Phase, Plan};
 use crate::io::cloud::DynCloud;
-use crate::model::cluster::{DropletId, Lock, Marker, Observation, Pause, Role, TemporaryLimits, elapsed, legacy};
+use crate::model::cluster::{
+    DropletId, Lock, Marker, Observation, Pause, Role, TemporaryLimits, elapsed, legacy,
+};
 use crate::model::policy::Refusal;
 
 const SLOW_READ: Duration = Duration::from_secs(10);
 
 impl Run {
-    /// Plans, locks the cluster, and plans again. The returned plan is current, and no other operation is running. If
-    /// the first plan is refused, nothing was written.
+    /// Plans, locks the cluster, and plans again. The returned plan is current, and no other
+    /// operation is running. If the first plan is refused, nothing was written.
     pub async fn lock_cluster(&self) -> Result<(Arc<Observation>, Plan), OperationError> {
         let start = self.start();
         start.enter(Phase::Lock);
@@ -31,11 +33,14 @@ impl Run {
             self.plan(&observation, self.plan_options())?;
             observation.require_base(&self.spec).map_err(Refusal::from)?.droplet.id
         };
-        let lease = || Lease::new(Arc::clone(&self.cloud), Arc::clone(&self.spec), base, self.nonce.clone());
+        let lease = || {
+            Lease::new(Arc::clone(&self.cloud), Arc::clone(&self.spec), base, self.nonce.clone())
+        };
         let mut base_tags = start.noting_delay(self.lease.get_or_init(lease).acquire()).await?;
         let locked_at = Instant::now();
         self.check_pause(&base_tags)?;
-        let mut observation = start.read_cluster_until(|seen| self.is_current(seen, base, locked_at)).await?;
+        let mut observation =
+            start.read_cluster_until(|seen| self.is_current(seen, base, locked_at)).await?;
         // Limits and pauses take no lock, so a person may have changed them during a slow read.
         if locked_at.elapsed() > SLOW_READ
             && let Some(current) = start.read_droplet(base).await?
@@ -57,16 +62,20 @@ impl Run {
         {
             start.tag(tag, base).await?;
         }
-        let droplets = planned.existing().iter().filter_map(|planned| observation.member(planned.droplet));
+        let droplets =
+            planned.existing().iter().filter_map(|planned| observation.member(planned.droplet));
         // The observation adds tags to clones of the first version, which no response has.
-        for member in droplets.filter(|member| member.role == Role::Clone && !legacy::is_marked(&member.droplet)) {
+        for member in droplets
+            .filter(|member| member.role == Role::Clone && !legacy::is_marked(&member.droplet))
+        {
             self.cloud.remember(&member.droplet);
         }
         Ok((observation, planned))
     }
 
-    /// Returns true if a list shows all that earlier operations have written. This operation's lock alone does not prove that, because it
-    /// may have been written shortly before another operation ended. A lock that outlasts the longest lag came after this one.
+    /// Returns true if a list shows all that earlier operations have written. This operation's lock
+    /// alone does not prove that, because it may have been written shortly before another operation
+    /// ended. A lock that outlasts the longest lag came after this one.
     fn is_current(&self, seen: &Observation, base: DropletId, locked_at: Instant) -> bool {
         let is_alone = self.other_locks_on(base, seen).iter().all(|lock| lock.is_expired(seen.at));
         seen.locks.iter().any(|lock| lock.nonce == self.nonce)
@@ -80,28 +89,32 @@ impl Run {
             .collect()
     }
 
-    /// Refuses an automatic operation during a pause. Lists may not show the pause yet, so this needs the tags from a request
-    /// for the base droplet itself.
+    /// Refuses an automatic operation during a pause. Lists may not show the pause yet, so this
+    /// needs the tags from a request for the base droplet itself.
     fn check_pause(&self, base_tags: &[String]) -> Result<(), Refusal> {
         let now = self.cloud.clock().now();
         let pauses = base_tags.iter().filter_map(|tag| Pause::parse(&self.spec.clone_prefix, tag));
         match pauses.map(|pause| elapsed(now, pause.until)).max() {
-            Some(remaining) if !remaining.is_zero() && !self.options.is_confirmed => Err(Refusal::Paused { remaining }),
+            Some(remaining) if !remaining.is_zero() && !self.options.is_confirmed => {
+                Err(Refusal::Paused { remaining })
+            }
             _ => Ok(()),
         }
     }
 
-    /// Refuses an automatic operation whose decision was made on a list that lacked the backoff. A release has its own.
+    /// Refuses an automatic operation whose decision was made on a list that lacked the backoff. A
+    /// release has its own.
     fn check_backoff(&self, observation: &Observation) -> Result<(), Refusal> {
         let applies = !self.options.is_confirmed && self.options.backoff == BackoffScope::Scaling;
-        let Some((backoff, remaining)) = observation.backoff(&self.spec.timing).filter(|_| applies) else {
+        let Some((backoff, remaining)) = observation.backoff(&self.spec.timing).filter(|_| applies)
+        else {
             return Ok(());
         };
         Err(Refusal::BackingOff { remaining, failures: backoff.failures, class: backoff.class })
     }
 
-    /// Writes the marker that starts the cooldown. `scale.go` knows only this marker and no lock: if it wrote one at the same
-    /// time, this operation withdraws.
+    /// Writes the marker that starts the cooldown. `scale.go` knows only this marker and no lock:
+    /// if it wrote one at the same time, this operation withdraws.
     pub async fn write_cooldown_tag(&self) -> Result<(), OperationError> {
         let start = self.start();
         let Some(base) = self.base() else { return Ok(()) };

@@ -1,4 +1,5 @@
-//! The work on one droplet: its progress, and its requests with their retries. The steps are in `scaling::droplet`.
+//! The work on one droplet: its progress, and its requests with their retries. The steps are in
+//! `scaling::droplet`.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -15,7 +16,8 @@ use crate::model::cluster::{Droplet, DropletId, FailureClass, Observation};
 /// The longest time until a waiting operation notices that it has lost its lock.
 const LOCK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The more clones are in progress, the less often each of them is checked, so that requests are left for others.
+/// The more clones are in progress, the less often each of them is checked, so that requests are
+/// left for others.
 const INTERVAL_PER_CLONE: Duration = Duration::from_millis(500);
 
 /// The work on one droplet of an operation.
@@ -46,7 +48,8 @@ impl DropletWork<'_> {
     /// Adds a note to the current phase.
     pub fn note(&self, text: impl Into<String>) {
         let text = Some(text.into());
-        let is_new = |clone: &CloneProgress| clone.phases.last().is_some_and(|phase| phase.note != text);
+        let is_new =
+            |clone: &CloneProgress| clone.phases.last().is_some_and(|phase| phase.note != text);
         if lock(&self.run.state).clones.get(self.index).is_some_and(is_new) {
             self.change_progress(|clone| {
                 if let Some(phase) = clone.phases.last_mut() {
@@ -56,11 +59,17 @@ impl DropletWork<'_> {
         }
     }
 
-    /// Passes the output of a program on to the journal. Returns false if there is no output or no journal.
+    /// Passes the output of a program on to the journal. Returns false if there is no output or no
+    /// journal.
     pub fn record_output(&self, output: &str) -> bool {
         let state = lock(&self.run.state);
         let clone = state.clones.get(self.index).filter(|_| !output.trim().is_empty());
-        self.run.record_output.as_ref().zip(clone).map(|(record, clone)| record(&state, clone, output)).is_some()
+        self.run
+            .record_output
+            .as_ref()
+            .zip(clone)
+            .map(|(record, clone)| record(&state, clone, output))
+            .is_some()
     }
 
     /// Awaits a read, and adds a note if that waits for a late API.
@@ -98,7 +107,8 @@ impl DropletWork<'_> {
         };
     }
 
-    /// Call this right before each change. Fails if the lock is lost or may be lost before the change has taken effect.
+    /// Call this right before each change. Fails if the lock is lost or may be lost before the
+    /// change has taken effect.
     pub async fn check_lock(&self) -> Result<(), OperationError> {
         match self.run.lease.get() {
             Some(lease) => lease.check().await,
@@ -106,8 +116,9 @@ impl DropletWork<'_> {
         }
     }
 
-    /// Repeats a request until `check` accepts the response. The last one starts at the deadline or later, because an earlier one
-    /// may have been held back. Then returns `None`, or its error. Retries temporary errors only.
+    /// Repeats a request until `check` accepts the response. The last one starts at the deadline or
+    /// later, because an earlier one may have been held back. Then returns `None`, or its error.
+    /// Retries temporary errors only.
     pub async fn poll<T, R, A: Future<Output = Result<T, CloudError>>>(
         &self,
         timeout: Duration,
@@ -150,8 +161,11 @@ impl DropletWork<'_> {
 
     /// Returns the shortest time between two requests of a wait.
     pub fn min_interval(&self) -> Duration {
-        let active = lock(&self.run.state).clones.iter().filter(|clone| clone.current().is_some()).count();
-        INTERVAL_PER_CLONE.saturating_mul(u32::try_from(active).unwrap_or(u32::MAX)).max(self.run.shared_age() * 2 / 3)
+        let active =
+            lock(&self.run.state).clones.iter().filter(|clone| clone.current().is_some()).count();
+        INTERVAL_PER_CLONE
+            .saturating_mul(u32::try_from(active).unwrap_or(u32::MAX))
+            .max(self.run.shared_age() * 2 / 3)
     }
 
     /// Reads something, and retries temporary errors. Returns `None` if it does not exist.
@@ -172,7 +186,9 @@ impl DropletWork<'_> {
         &self,
         request: impl FnMut() -> A,
     ) -> Result<(), OperationError> {
-        self.poll(self.run.spec.timing.attach, request, |response| response.map(Some)).await.map(|_| ())
+        self.poll(self.run.spec.timing.attach, request, |response| response.map(Some))
+            .await
+            .map(|_| ())
     }
 
     /// Puts a tag on a droplet, and creates the tag if necessary.
@@ -189,8 +205,8 @@ impl DropletWork<'_> {
         self.read(|| self.run.cloud.droplet(id)).await
     }
 
-    /// Reads the cluster again, and the health checks if a clone may be removed. Retries temporary errors. Clones that need
-    /// it at the same moment share one observation.
+    /// Reads the cluster again, and the health checks if a clone may be removed. Retries temporary
+    /// errors. Clones that need it at the same moment share one observation.
     pub async fn read_cluster(&self) -> Result<Arc<Observation>, OperationError> {
         let called_at = Instant::now();
         let deadline = called_at + self.run.spec.timing.attach;

@@ -1,5 +1,6 @@
-//! The task that watches the account and its groups, while one of them has the focus. It has no controller and no way to start an
-//! operation. `requests` decides what is read, and `state` has what is published.
+//! The task that watches the account and its groups, while one of them has the focus. It has no
+//! controller and no way to start an operation. `requests` decides what is read, and `state` has
+//! what is published.
 
 mod requests;
 mod state;
@@ -18,7 +19,10 @@ use tokio::time::{Instant, sleep};
 
 use super::changes::Changes;
 use super::detail_schedule::DetailSchedule;
-use super::{AppState, ClusterState, Command, ConnectionState, DropletDetail, EventKind, Outage, PastMetrics, event};
+use super::{
+    AppState, ClusterState, Command, ConnectionState, DropletDetail, EventKind, Outage,
+    PastMetrics, event,
+};
 use crate::control::backtest::savings::{NoEstimate, Savings};
 use crate::control::next::Situation;
 use crate::control::observe::{Allowance, Gap, MetricResponses, WatchedMetrics, listing_requests};
@@ -27,7 +31,8 @@ use crate::model::cluster::{DropletId, Group, GroupId, PoolEvent, Resources, Tim
 use crate::model::findings::{Level, watched_findings};
 use crate::util::sort::Sort;
 
-/// How often the task checks what is due. It also is the shortest time between two batches, so that scrolling costs little.
+/// How often the task checks what is due. It also is the shortest time between two batches, so that
+/// scrolling costs little.
 const TICK: Duration = Duration::from_secs(1);
 
 enum AccountJob {
@@ -145,14 +150,17 @@ impl AccountTask {
 
     /// It gets all commands. Those that change something are only for configured clusters.
     fn handle_command(&mut self, command: Command) {
-        let own = |index: usize| index.checked_sub(self.offset).filter(|index| *index < self.state.watched.len());
+        let own = |index: usize| {
+            index.checked_sub(self.offset).filter(|index| *index < self.state.watched.len())
+        };
         match command {
             Command::Focus { cluster } => {
                 self.focus = own(cluster);
                 self.rebuild();
             }
             Command::Show { droplets, groups } => {
-                (self.shown_groups, self.shown_droplets) = (groups.into_iter().filter_map(own).collect(), droplets);
+                (self.shown_groups, self.shown_droplets) =
+                    (groups.into_iter().filter_map(own).collect(), droplets);
             }
             Command::Refresh { cluster } if own(cluster).is_some() => {
                 self.next_listing = self.next_listing.map(|_| Instant::now());
@@ -231,14 +239,16 @@ impl AccountTask {
         *listed = groups.iter().map(place).collect();
         let unlisted = places.iter().map(|(id, place)| (*place, resources.group(id)));
         for (place, group) in listed.iter().copied().zip(groups).chain(unlisted) {
-            let ClusterState { spec, policy, group, .. } = state::watch(group, &self.timing, self.range);
+            let ClusterState { spec, policy, group, .. } =
+                state::watch(group, &self.timing, self.range);
             let cluster = &mut watched[place];
             (cluster.spec, cluster.policy, cluster.group, cluster.connection) =
                 (spec, policy, group, ConnectionState::Live);
         }
     }
 
-    /// Combines the groups with their metrics. Only the one with the focus gets a history and events.
+    /// Combines the groups with their metrics. Only the one with the focus gets a history and
+    /// events.
     fn rebuild(&mut self) {
         let AccountState { watched, resources, gaps, .. } = &mut self.state;
         self.needs_publish = true;
@@ -254,31 +264,50 @@ impl AccountTask {
             cluster.history = Arc::default();
             if self.focus == Some(index) {
                 let memory = self.memories.entry(index).or_default();
-                cluster.history =
-                    Arc::new(PastMetrics::new(&self.metrics.samples(&observation, &memory.pool_history), self.range));
-                let situation = Situation { observation: &observation, spec: &cluster.spec, policy: &cluster.policy };
+                cluster.history = Arc::new(PastMetrics::new(
+                    &self.metrics.samples(&observation, &memory.pool_history),
+                    self.range,
+                ));
+                let situation = Situation {
+                    observation: &observation,
+                    spec: &cluster.spec,
+                    policy: &cluster.policy,
+                };
                 for kind in memory.changes.find_watched(situation, &findings) {
                     event::record(cluster, observation.at, kind);
                 }
             }
-            (cluster.observation, cluster.findings) = (Some(Arc::new(observation)), Arc::new(findings));
+            (cluster.observation, cluster.findings) =
+                (Some(Arc::new(observation)), Arc::new(findings));
         }
     }
 
     fn add_pool_history(&mut self, index: usize, history: Result<Vec<PoolEvent>, CloudError>) {
-        let (memory, cluster) = (self.memories.entry(index).or_default(), &mut self.state.watched[index]);
-        let mut report =
-            |at, level, text| event::record(cluster, at, EventKind::Finding { level, droplet: None, text });
+        let (memory, cluster) =
+            (self.memories.entry(index).or_default(), &mut self.state.watched[index]);
+        let mut report = |at, level, text| {
+            event::record(cluster, at, EventKind::Finding { level, droplet: None, text })
+        };
         match history {
             Ok(mut history) => {
                 history.stable_sort();
-                for event in history.iter().filter(|event| memory.pool_history.binary_search(event).is_err()) {
-                    report(event.at, if event.has_failed { Level::Error } else { Level::Info }, event.to_string());
+                for event in
+                    history.iter().filter(|event| memory.pool_history.binary_search(event).is_err())
+                {
+                    report(
+                        event.at,
+                        if event.has_failed { Level::Error } else { Level::Info },
+                        event.to_string(),
+                    );
                 }
                 memory.pool_history = history;
             }
             Err(error) => {
-                report(self.cloud.clock().now(), Level::Info, format!("Cannot read the history of the pool: {error}"));
+                report(
+                    self.cloud.clock().now(),
+                    Level::Info,
+                    format!("Cannot read the history of the pool: {error}"),
+                );
             }
         }
     }

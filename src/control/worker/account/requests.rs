@@ -15,7 +15,8 @@ use crate::model::cluster::Metric;
 /// The metrics in a row of droplets.
 const ROW_METRICS: [Metric; 3] = [Metric::Cpu, Metric::Memory, Metric::Disk];
 
-/// The charts of a group are the mean of at least this many droplets, also on pages without their rows.
+/// The charts of a group are the mean of at least this many droplets, also on pages without their
+/// rows.
 const MIN_CHARTED: usize = 8;
 
 /// A week of requests, the health checks, and the CPU usage of some droplets.
@@ -29,9 +30,12 @@ impl AccountTask {
             if previous.at == jiff::Timestamp::default() {
                 // Watching does not require the scope `account:read`.
                 let cloud = Arc::clone(&cloud);
-                self.jobs.spawn(async move { AccountJob::ReadTeam(cloud.team_name().await.unwrap_or_default()) });
+                self.jobs.spawn(async move {
+                    AccountJob::ReadTeam(cloud.team_name().await.unwrap_or_default())
+                });
             }
-            self.jobs.spawn(async move { AccountJob::Listed(read_account(&*cloud, &previous).await) });
+            self.jobs
+                .spawn(async move { AccountJob::Listed(read_account(&*cloud, &previous).await) });
         }
         if self.state.watched[focus].connection != ConnectionState::Live {
             return;
@@ -41,13 +45,16 @@ impl AccountTask {
         if self.next_batch.is_some_and(|mut at| is_due(&mut at)) {
             self.fetch_metrics(focus);
         }
-        if let Some(selected) = if focus == 0 { self.shown_groups.first().copied() } else { Some(focus) } {
+        if let Some(selected) =
+            if focus == 0 { self.shown_groups.first().copied() } else { Some(focus) }
+        {
             self.estimate(selected);
         }
     }
 
     fn interest(&self, focus: usize) -> Interest {
-        let (resources, group) = (&self.state.resources, |index: usize| self.state.watched[index].group.as_deref());
+        let (resources, group) =
+            (&self.state.resources, |index: usize| self.state.watched[index].group.as_deref());
         let mut interest = Interest { range: self.range, ..Interest::default() };
         let Some(focused) = group(focus).filter(|_| focus > 0) else {
             self.shown_groups
@@ -64,7 +71,8 @@ impl AccountTask {
             &[Metric::Cpu, Metric::Memory, Metric::Load, Metric::OutboundBandwidth],
         );
         let shown = self.shown_droplets.iter().filter(|id| focused.members.contains(id));
-        let droplets: Vec<_> = shown.chain(focused.members.iter().take(MIN_CHARTED)).copied().collect();
+        let droplets: Vec<_> =
+            shown.chain(focused.members.iter().take(MIN_CHARTED)).copied().collect();
         interest.add_droplets(resources, &droplets, &ROW_METRICS);
         interest
     }
@@ -72,8 +80,15 @@ impl AccountTask {
     fn fetch_metrics(&mut self, focus: usize) {
         let (interest, cloud) = (self.interest(focus), Arc::clone(&self.cloud));
         let Some(all) = &self.state.watched[0].observation else { return };
-        let batch = self.metrics.due(&interest, all, cloud.clock().now(), &mut self.allowance, cloud.usage());
-        self.needs_publish |= mem::replace(&mut self.state.is_throttled, batch.is_cut_short) != batch.is_cut_short;
+        let batch = self.metrics.due(
+            &interest,
+            all,
+            cloud.clock().now(),
+            &mut self.allowance,
+            cloud.usage(),
+        );
+        self.needs_publish |=
+            mem::replace(&mut self.state.is_throttled, batch.is_cut_short) != batch.is_cut_short;
         if !batch.is_empty() {
             self.next_batch = None;
             self.jobs.spawn(async move { AccountJob::Measured(batch.fetch(&*cloud).await) });
@@ -92,11 +107,18 @@ impl AccountTask {
 
     fn estimate(&mut self, index: usize) {
         let cluster = &self.state.watched[index];
-        let (Some(group), Some(observation)) = (cluster.group.clone(), cluster.observation.clone()) else { return };
+        let (Some(group), Some(observation)) = (cluster.group.clone(), cluster.observation.clone())
+        else {
+            return;
+        };
         let spec = Arc::clone(&cluster.spec);
         let is_new = self.estimating.is_empty() && !self.state.savings.contains_key(&group.id);
         // The metrics on the screen come first.
-        if !(is_new && self.next_batch.is_some() && self.state.can_estimate(&group) && self.afford(ESTIMATE_REQUESTS)) {
+        if !(is_new
+            && self.next_batch.is_some()
+            && self.state.can_estimate(&group)
+            && self.afford(ESTIMATE_REQUESTS))
+        {
             return;
         }
         self.estimating.insert(group.id.clone());
@@ -113,23 +135,33 @@ impl AccountTask {
 
     /// Reads the history of a pool when it is opened, and when its size has changed.
     fn read_pool_history(&mut self, index: usize) {
-        let Some(pool) = self.state.watched[index].group.as_ref().and_then(|group| group.pool().cloned()) else {
+        let Some(pool) =
+            self.state.watched[index].group.as_ref().and_then(|group| group.pool().cloned())
+        else {
             return;
         };
         let size = Some(pool.members.len());
-        if self.memories.get(&index).is_none_or(|memory| memory.pool_size != size) && self.afford(1.0) {
+        if self.memories.get(&index).is_none_or(|memory| memory.pool_size != size)
+            && self.afford(1.0)
+        {
             self.memories.entry(index).or_default().pool_size = size;
             let cloud = Arc::clone(&self.cloud);
-            self.jobs.spawn(async move { AccountJob::ReadPoolHistory(index, cloud.pool_history(&pool.id).await) });
+            self.jobs.spawn(async move {
+                AccountJob::ReadPoolHistory(index, cloud.pool_history(&pool.id).await)
+            });
         }
     }
 
     fn fetch_detail(&mut self) {
-        if self.details.due().is_some_and(|due| due <= Instant::now()) && self.afford(detail::REQUESTS.into()) {
+        if self.details.due().is_some_and(|due| due <= Instant::now())
+            && self.afford(detail::REQUESTS.into())
+        {
             let cloud = Arc::clone(&self.cloud);
             let notice = self.details.start(cloud.usage(), |droplet, range, before| {
                 self.jobs.spawn(async move {
-                    AccountJob::FetchedDetail(detail::fetch(&*cloud, droplet, range, before.as_deref()).await)
+                    AccountJob::FetchedDetail(
+                        detail::fetch(&*cloud, droplet, range, before.as_deref()).await,
+                    )
                 })
             });
             self.show_detail(notice);

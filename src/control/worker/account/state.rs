@@ -8,7 +8,8 @@ use crate::control::backtest::savings::{NoEstimate, Savings};
 use crate::control::observe::Gap;
 use crate::control::worker::ClusterState;
 use crate::model::cluster::{
-    BalancerBilling, ClusterSpec, Group, GroupId, LoadBalancer, LoadBalancerId, Price, Resources, Timing,
+    BalancerBilling, ClusterSpec, Group, GroupId, LoadBalancer, LoadBalancerId, Price, Resources,
+    Timing,
 };
 use crate::model::policy::Policy;
 
@@ -74,12 +75,19 @@ impl AccountState {
     /// Returns true if it makes sense to ask what autoscaling would save there.
     pub fn can_estimate(&self, group: &Group) -> bool {
         let has_requests = group.balancer.as_ref().is_some_and(|balancer| balancer.forwards_http);
-        has_requests && group.manager.is_none() && !group.members.is_empty() && !self.lacks_metrics()
+        has_requests
+            && group.manager.is_none()
+            && !group.members.is_empty()
+            && !self.lacks_metrics()
     }
 }
 
 /// Returns a group that has not been read yet.
 pub(super) fn watch(group: Group, timing: &Timing, range: Duration) -> ClusterState {
-    let (spec, policy) = (ClusterSpec::watched(&group.name, timing.clone()), Policy::watched(&group, timing));
-    ClusterState { group: Some(Arc::new(group)), ..ClusterState::new(Arc::new(spec), Arc::new(policy), range) }
+    let (spec, policy) =
+        (ClusterSpec::watched(&group.name, timing.clone()), Policy::watched(&group, timing));
+    ClusterState {
+        group: Some(Arc::new(group)),
+        ..ClusterState::new(Arc::new(spec), Arc::new(policy), range)
+    }
 }

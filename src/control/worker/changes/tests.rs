@@ -5,7 +5,8 @@ use jiff::Timestamp;
 use super::*;
 use crate::control::scaling::tests::{policy, spec};
 use crate::model::cluster::{
-    Droplet, DropletStatus, Health, LoadBalancer, Lock, Marker, Membership, Nonce, OperationTag, REBOOTING_TAG,
+    Droplet, DropletStatus, Health, LoadBalancer, Lock, Marker, Membership, Nonce, OperationTag,
+    REBOOTING_TAG,
 };
 use crate::model::findings::{findings, mistake_examples};
 use crate::model::policy::decide;
@@ -39,18 +40,25 @@ fn the_problem_of_a_deleted_droplet_is_gone_and_not_resolved() {
     let (mut changes, mut seen) = (Changes::default(), observation(1..=2, DropletStatus::Active));
     seen.members[1].droplet.status = DropletStatus::Off;
     compare(&mut changes, &seen);
-    seen.members[1].droplet.tags.push(OperationTag { at: seen.at, nonce: Nonce::new(1) }.draining());
+    seen.members[1]
+        .droplet
+        .tags
+        .push(OperationTag { at: seen.at, nonce: Nonce::new(1) }.draining());
     seen.locks.push(Lock::new(seen.at, Nonce::new(1)));
     assert_eq!(compare(&mut changes, &seen), []);
     seen.members.pop();
     let texts = texts(&compare(&mut changes, &seen));
-    assert!(texts.len() == 1 && texts[0].starts_with("Gone with the droplet: web002 is off"), "{texts:?}");
+    assert!(
+        texts.len() == 1 && texts[0].starts_with("Gone with the droplet: web002 is off"),
+        "{texts:?}"
+    );
 }
 
 #[test]
 fn droplets_that_others_add_or_remove_are_one_event() {
     let mut changes = Changes::default();
-    let mut compare = |ids| texts(&droplets(&mut changes, &observation(ids, DropletStatus::Active)));
+    let mut compare =
+        |ids| texts(&droplets(&mut changes, &observation(ids, DropletStatus::Active)));
     assert_eq!(compare(1..=1), [""; 0], "the first refresh is not a change");
     assert_eq!(compare(1..=155), ["154 droplets (web002, web003 … web155) joined the cluster"]);
     assert_eq!(compare(1..=154), ["web155 left the cluster"]);
@@ -59,14 +67,25 @@ fn droplets_that_others_add_or_remove_are_one_event() {
 #[test]
 fn a_removal_by_another_dropscale_is_no_warning() {
     let removal = |prepare: fn(&mut Observation), markers| {
-        let (mut changes, mut seen) = (Changes::default(), observation(1..=3, DropletStatus::Active));
+        let (mut changes, mut seen) =
+            (Changes::default(), observation(1..=3, DropletStatus::Active));
         prepare(&mut seen);
         droplets(&mut changes, &seen);
-        let events = droplets(&mut changes, &Observation { markers, ..observation(1..=2, DropletStatus::Active) });
-        events.iter().map(|event| format!("{:?}: {}", event.level(), event.text())).collect::<Vec<_>>().concat()
+        let events = droplets(
+            &mut changes,
+            &Observation { markers, ..observation(1..=2, DropletStatus::Active) },
+        );
+        events
+            .iter()
+            .map(|event| format!("{:?}: {}", event.level(), event.text()))
+            .collect::<Vec<_>>()
+            .concat()
     };
     let drain = |seen: &mut Observation| {
-        seen.members[2].droplet.tags.push(OperationTag { at: seen.at, nonce: Nonce::new(1) }.draining());
+        seen.members[2]
+            .droplet
+            .tags
+            .push(OperationTag { at: seen.at, nonce: Nonce::new(1) }.draining());
     };
     let planned = "Done: web003 was removed by another dropscale";
     assert_eq!(removal(drain, Vec::new()), planned);
@@ -79,8 +98,15 @@ fn droplets_of_our_own_operations_are_not_reported() {
     let mut changes = Changes::default();
     droplets(&mut changes, &observation(1..=1, DropletStatus::Active));
     let mut adding = observation(1..=2, DropletStatus::Active);
-    adding.members[1].droplet.tags.push(OperationTag { at: adding.at, nonce: Nonce::new(1) }.pending());
-    assert_eq!(droplets(&mut changes, &adding), [], "the refresh may find it before the operation knows its id");
+    adding.members[1]
+        .droplet
+        .tags
+        .push(OperationTag { at: adding.at, nonce: Nonce::new(1) }.pending());
+    assert_eq!(
+        droplets(&mut changes, &adding),
+        [],
+        "the refresh may find it before the operation knows its id"
+    );
     changes.ignore(DropletId(2));
     assert_eq!(droplets(&mut changes, &observation(1..=2, DropletStatus::Active)), []);
     assert_eq!(droplets(&mut changes, &observation(1..=1, DropletStatus::Active)), []);
@@ -94,7 +120,10 @@ fn a_problem_is_reported_once_and_once_when_it_is_resolved() {
     assert!(off.len() == 1 && off[0].text().starts_with("3 droplets"), "{off:?}");
     assert_eq!(compare(DropletStatus::Off), []);
     let resolved = compare(DropletStatus::Active);
-    assert!(resolved.len() == 1 && resolved[0].text().ends_with("web003) are on again"), "{resolved:?}");
+    assert!(
+        resolved.len() == 1 && resolved[0].text().ends_with("web003) are on again"),
+        "{resolved:?}"
+    );
 }
 
 /// Three healthy droplets that have run for a day.
@@ -121,7 +150,10 @@ fn a_rebooted_droplet_is_healthy_again_when_it_passes_the_check() {
     }
     seen.members[1].health = Health::Healthy;
     let text = "web002 is healthy again".to_owned();
-    assert_eq!(compare(&mut changes, &seen), [EventKind::FindingResolved { droplet: Some(DropletId(2)), text }]);
+    assert_eq!(
+        compare(&mut changes, &seen),
+        [EventKind::FindingResolved { droplet: Some(DropletId(2)), text }]
+    );
 }
 
 #[test]
@@ -145,7 +177,10 @@ fn an_interrupted_operation_has_not_ended_when_its_recovery_starts() {
     assert_eq!(compare(&mut changes, &seen).len(), 1);
     seen.locks.push(Lock::new(seen.at, Nonce::new(2)));
     assert_eq!(compare(&mut changes, &seen), []);
-    assert_eq!(texts(&compare(&mut changes, &healthy())), ["the interrupted operation on web002 has ended"]);
+    assert_eq!(
+        texts(&compare(&mut changes, &healthy())),
+        ["the interrupted operation on web002 has ended"]
+    );
 }
 
 #[test]
@@ -162,7 +197,12 @@ fn a_busy_base_droplet_is_reported_once_and_only_resolved_by_measurements() {
     let mut report = |observation: Observation| {
         let policy = Arc::new(mistake_examples::policy());
         let decision = Arc::new(decide(&observation, &spec(), &policy));
-        let evaluation = Evaluation { observation: Arc::new(observation), decision, findings: Arc::default(), policy };
+        let evaluation = Evaluation {
+            observation: Arc::new(observation),
+            decision,
+            findings: Arc::default(),
+            policy,
+        };
         texts(&changes.find(&evaluation, &spec(), true)).concat()
     };
     let busy = mistake_examples::cluster(98.0, 2.0);

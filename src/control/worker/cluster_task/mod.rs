@@ -1,5 +1,5 @@
-//! The task of one cluster: refreshes it, runs one operation at a time, and publishes changes. Requests to the cloud run as
-//! separate jobs, so that commands are handled immediately.
+//! The task of one cluster: refreshes it, runs one operation at a time, and publishes changes.
+//! Requests to the cloud run as separate jobs, so that commands are handled immediately.
 
 mod fast_path;
 mod operations;
@@ -25,8 +25,8 @@ use super::operation::OperationRunner;
 use super::presence::announce;
 use super::start::Shared;
 use super::{
-    ClusterController, ClusterSetup, ClusterState, Command, ConnectionState, DropletDetail, Evaluation, EventKind,
-    Outage, PastMetrics, detail, event,
+    ClusterController, ClusterSetup, ClusterState, Command, ConnectionState, DropletDetail,
+    Evaluation, EventKind, Outage, PastMetrics, detail, event,
 };
 use crate::control::scaling::{ConfirmedRelease, Operation, OperationState, Reporter};
 use crate::control::setup::SetupError;
@@ -37,7 +37,8 @@ use crate::model::cluster::{
 use crate::model::findings::Level;
 use crate::model::policy::{Policy, ScalingMode};
 
-/// What survives a crash of the task: pending commands, the view state that they set, and the configured policy.
+/// What survives a crash of the task: pending commands, the view state that they set, and the
+/// configured policy.
 pub(super) struct Inbox {
     pub commands: mpsc::UnboundedReceiver<Command>,
     /// The configured policy. The published one only has the limits that apply now.
@@ -48,7 +49,8 @@ pub(super) struct Inbox {
     pub inspected: Option<DropletId>,
     /// A confirmed operation that waits for another one.
     pub queued: Option<Operation>,
-    /// Whether a person has started or rolled back a release here. Then it continues without autoscaling, too.
+    /// Whether a person has started or rolled back a release here. Then it continues without
+    /// autoscaling, too.
     pub has_requested_release: bool,
 }
 
@@ -107,9 +109,19 @@ impl<'a> ClusterTask<'a> {
             (Arc::clone(&shared.cloud), Arc::clone(&shared.nonces), shared.journal_writer.clone());
         mark_crashed(&mut state, cloud.clock().now());
         snapshot::forget_release(&mut state, cloud.clock().now());
-        let (spec, policy, range) = (Arc::clone(&state.spec), Arc::clone(&inbox.policy), state.history.range);
-        let controller = ClusterController::new(cloud, Arc::clone(&shared.hooks), spec, policy, &[], range, nonces);
-        let controller = controller.with_journal(journal_writer).with_upgrade(shared.refusal.is_none());
+        let (spec, policy, range) =
+            (Arc::clone(&state.spec), Arc::clone(&inbox.policy), state.history.range);
+        let controller = ClusterController::new(
+            cloud,
+            Arc::clone(&shared.hooks),
+            spec,
+            policy,
+            &[],
+            range,
+            nonces,
+        );
+        let controller =
+            controller.with_journal(journal_writer).with_upgrade(shared.refusal.is_none());
         let controller = Box::new(controller.with_checks_beside_refresh());
         let (sender, progress) = mpsc::unbounded_channel();
         let start = Instant::now() + delay;
@@ -147,7 +159,8 @@ impl<'a> ClusterTask<'a> {
         }
     }
 
-    /// Runs until all command senders are dropped, or until it can be restarted with the configuration that it returns.
+    /// Runs until all command senders are dropped, or until it can be restarted with the
+    /// configuration that it returns.
     pub async fn run(mut self) -> Option<ClusterSetup> {
         loop {
             if mem::take(&mut self.needs_publish) {
@@ -231,11 +244,15 @@ impl<'a> ClusterTask<'a> {
 
     /// Tells other machines whether this one scales the cluster, if autoscaling is on here.
     fn announce(&self, is_on: bool) -> impl Future<Output = ()> + Send + use<> {
-        let is_scaling =
-            self.state.auto && self.shared.refusal.is_none() && self.state.policy.mode != ScalingMode::Advise;
+        let is_scaling = self.state.auto
+            && self.shared.refusal.is_none()
+            && self.state.policy.mode != ScalingMode::Advise;
         let observation = self.state.observation.clone().filter(|_| is_scaling);
-        let (cloud, spec, policy) =
-            (Arc::clone(&self.shared.cloud), Arc::clone(&self.state.spec), Arc::clone(&self.inbox.policy));
+        let (cloud, spec, policy) = (
+            Arc::clone(&self.shared.cloud),
+            Arc::clone(&self.state.spec),
+            Arc::clone(&self.inbox.policy),
+        );
         async move {
             if let Some(observation) = observation {
                 announce(&*cloud, &spec, &policy, &observation, is_on).await;
@@ -294,8 +311,10 @@ impl<'a> ClusterTask<'a> {
             // The next scaling leads to another attempt.
             Ok(ClusterJob::ReadScalings(tags)) => {
                 let tags = tags.unwrap_or_default();
-                let records =
-                    ScalingRecord::parse_all(&self.state.spec.clone_prefix, tags.iter().map(|tag| tag.name.as_str()));
+                let records = ScalingRecord::parse_all(
+                    &self.state.spec.clone_prefix,
+                    tags.iter().map(|tag| tag.name.as_str()),
+                );
                 if records != *self.state.log {
                     self.state.log = Arc::new(records);
                     self.needs_publish = true;
@@ -319,7 +338,11 @@ impl<'a> ClusterTask<'a> {
         }
     }
 
-    fn handle_evaluation(&mut self, mut controller: Box<ClusterController>, evaluation: &Evaluation) {
+    fn handle_evaluation(
+        &mut self,
+        mut controller: Box<ClusterController>,
+        evaluation: &Evaluation,
+    ) {
         let observation = &evaluation.observation;
         self.retry_at = None;
         self.state.connection = ConnectionState::Live;
@@ -338,7 +361,11 @@ impl<'a> ClusterTask<'a> {
         events.extend(self.changes.check_clock(self.shared.cloud.clock().offset()));
         events.extend(self.changes.check_requests(self.shared.cloud.usage()));
         let error = self.shared.journal_writer.as_ref().and_then(|writer| writer.take_error());
-        events.extend(error.map(|text| EventKind::Finding { level: Level::Warning, droplet: None, text }));
+        events.extend(error.map(|text| EventKind::Finding {
+            level: Level::Warning,
+            droplet: None,
+            text,
+        }));
         for event in events {
             self.log(event);
         }
@@ -376,7 +403,9 @@ impl<'a> ClusterTask<'a> {
     /// Reads the scaling records at the start, and after others have scaled the cluster.
     fn read_scalings(&mut self, last_scaled_at: Timestamp) {
         // Old markers are deleted.
-        if self.operation.is_some() || self.recorded_until.is_some_and(|known| last_scaled_at <= known) {
+        if self.operation.is_some()
+            || self.recorded_until.is_some_and(|known| last_scaled_at <= known)
+        {
             return;
         }
         self.recorded_until = Some(last_scaled_at);
@@ -399,8 +428,9 @@ impl<'a> ClusterTask<'a> {
 
     fn update_bill(&mut self) {
         let billing = |id: &_| self.shared.cloud.load_balancer_billing(id);
-        let bill =
-            |seen: &Arc<Observation>| Bill::calculate(seen, &self.state.spec, self.invoice.0.as_deref(), billing);
+        let bill = |seen: &Arc<Observation>| {
+            Bill::calculate(seen, &self.state.spec, self.invoice.0.as_deref(), billing)
+        };
         self.state.bill = self.state.observation.as_ref().map(bill);
         self.needs_publish = true;
     }
@@ -429,7 +459,9 @@ impl<'a> ClusterTask<'a> {
         let cloud = Arc::clone(&self.shared.cloud);
         let notice = self.details.start(cloud.usage(), |droplet, range, before| {
             self.jobs.spawn(async move {
-                ClusterJob::FetchedDetail(detail::fetch(&*cloud, droplet, range, before.as_deref()).await)
+                ClusterJob::FetchedDetail(
+                    detail::fetch(&*cloud, droplet, range, before.as_deref()).await,
+                )
             })
         });
         self.show_detail(notice);

@@ -7,7 +7,9 @@ use tokio::task::JoinError;
 
 use super::{ClusterJob, ClusterTask};
 use crate::control::next::{BlockReason, Goal, Next, allows_next};
-use crate::control::scaling::{Change, ConfirmedRelease, Operation, OperationKind, OperationState, Outcome, Reporter};
+use crate::control::scaling::{
+    Change, ConfirmedRelease, Operation, OperationKind, OperationState, Outcome, Reporter,
+};
 use crate::control::worker::{ClusterState, Evaluation, EventKind};
 use crate::model::policy::Refusal;
 
@@ -28,8 +30,10 @@ impl ClusterTask<'_> {
             });
         }
         // Autoscaling would often be in the way of a release, so that waits.
-        let is_refused = self.operation.is_some() && !(is_deployment && self.inbox.queued.is_none());
-        let running = || is_refused.then_some(Refusal::InFlight { host: None, lock_expires_in: None });
+        let is_refused =
+            self.operation.is_some() && !(is_deployment && self.inbox.queued.is_none());
+        let running =
+            || is_refused.then_some(Refusal::InFlight { host: None, lock_expires_in: None });
         if let Some(refusal) = self.shared.refusal.clone().or_else(running) {
             return self.log_refusal(&operation, refusal);
         }
@@ -47,14 +51,20 @@ impl ClusterTask<'_> {
         }
     }
 
-    /// Runs what needs no lock. It does not become the last operation, whose droplets are looked after without autoscaling, too.
+    /// Runs what needs no lock. It does not become the last operation, whose droplets are looked
+    /// after without autoscaling, too.
     fn run_beside(&mut self, operation: Operation) {
         let running = self.run_operation(operation, Arc::new(|_| {}));
         self.jobs.spawn(async move { ClusterJob::RanBeside(Box::new(running.await)) });
     }
 
-    /// Returns the work of an operation. It holds on to the published state, because a stop of the worker waits until nothing does.
-    fn run_operation(&self, operation: Operation, report: Reporter) -> impl Future<Output = OperationState> + use<> {
+    /// Returns the work of an operation. It holds on to the published state, because a stop of the
+    /// worker waits until nothing does.
+    fn run_operation(
+        &self,
+        operation: Operation,
+        report: Reporter,
+    ) -> impl Future<Output = OperationState> + use<> {
         let (runner, shared) = (self.runner.fork(), Arc::clone(&self.shared));
         async move {
             let state = runner.run(operation, report, shared.stopped.clone()).await;
@@ -95,7 +105,9 @@ impl ClusterTask<'_> {
 
     fn is_locked_by_others(&self) -> bool {
         let lock = self.state.observation.as_ref().and_then(|observation| observation.lock());
-        lock.is_some_and(|lock| self.state.operation.as_ref().is_none_or(|own| own.nonce != lock.nonce))
+        lock.is_some_and(|lock| {
+            self.state.operation.as_ref().is_none_or(|own| own.nonce != lock.nonce)
+        })
     }
 
     /// Starts a release that has waited for the operation of another machine.
@@ -120,20 +132,26 @@ impl ClusterTask<'_> {
         true
     }
 
-    /// Without autoscaling, only what a person has requested here is continued: a clone that took long to create, a worker that had to
-    /// finish its jobs, and a release.
+    /// Without autoscaling, only what a person has requested here is continued: a clone that took
+    /// long to create, a worker that had to finish its jobs, and a release.
     pub(super) fn continue_requested(&mut self, evaluation: &Evaluation) {
         let (observation, spec) = (&evaluation.observation, &self.state.spec);
         let finish = self.state.operation.as_ref().map(|last| {
-            let workers = observation.members.iter().filter(|member| member.droplet.finishing().is_some());
+            let workers =
+                observation.members.iter().filter(|member| member.droplet.finishing().is_some());
             let workers = workers.filter(|_| observation.backoff(&spec.timing).is_none());
-            Goal::Finish(workers.map(|member| member.droplet.id).chain(last.left_to_cloud()).collect())
+            Goal::Finish(
+                workers.map(|member| member.droplet.id).chain(last.left_to_cloud()).collect(),
+            )
         });
         let release = self.inbox.has_requested_release.then_some(Goal::Release(None));
-        let due = finish.into_iter().chain(release).find_map(|goal| match self.state.next(&goal)? {
-            Next::Do(due) => evaluation.situation(spec).plan(&due.operation).is_ok().then_some(due.operation),
-            Next::Wait(_) | Next::Blocked(_) | Next::Done => None,
-        });
+        let due =
+            finish.into_iter().chain(release).find_map(|goal| match self.state.next(&goal)? {
+                Next::Do(due) => {
+                    evaluation.situation(spec).plan(&due.operation).is_ok().then_some(due.operation)
+                }
+                Next::Wait(_) | Next::Blocked(_) | Next::Done => None,
+            });
         if let Some(operation) = due {
             self.start(operation);
         }
@@ -172,10 +190,15 @@ impl ClusterTask<'_> {
             Outcome::Failed(_) => true,
         };
         if is_counted {
-            *self.state.operation_counts.entry((operation.kind.key, outcome.is_done())).or_default() += 1;
+            *self
+                .state
+                .operation_counts
+                .entry((operation.kind.key, outcome.is_done()))
+                .or_default() += 1;
         }
         let is_waiting = outcome.is_done() && operation.left_finishing().next().is_some();
-        let record = self.state.observation.as_ref().and_then(|observation| observation.release_record());
+        let record =
+            self.state.observation.as_ref().and_then(|observation| observation.release_record());
         let kind = match operation.kind {
             _ if is_waiting => OperationKind::START_DRAINING,
             kind if kind == OperationKind::REPLACE && record.is_some_and(|it| it.has_failed()) => {
@@ -194,7 +217,8 @@ impl ClusterTask<'_> {
         match result {
             Ok(operation) => {
                 self.record_end(&operation);
-                let next = queued.take_if(|next| next.kind().is_of_release() || allows_next(&operation));
+                let next =
+                    queued.take_if(|next| next.kind().is_of_release() || allows_next(&operation));
                 was_refused = matches!(operation.outcome, Some(Outcome::Refused(_)));
                 self.handle_progress(operation);
                 if let Some(next) = next {
@@ -217,7 +241,10 @@ impl ClusterTask<'_> {
 
 /// Marks an operation as failed if its task crashed before it could report the result.
 pub(super) fn mark_crashed(state: &mut ClusterState, now: Timestamp) {
-    let Some(operation) = state.operation.as_mut().filter(|operation| operation.outcome.is_none()) else { return };
+    let Some(operation) = state.operation.as_mut().filter(|operation| operation.outcome.is_none())
+    else {
+        return;
+    };
     let operation = Arc::make_mut(operation);
     let text = "Internal error. Check the cluster after the next refresh";
     operation.outcome = Some(Outcome::Failed(text.to_owned()));

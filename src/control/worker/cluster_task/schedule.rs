@@ -23,8 +23,10 @@ impl ClusterTask<'_> {
     fn refresh_interval(&self) -> Duration {
         let timing = &self.state.spec.timing;
         let interval = if self.operation.is_some() {
-            // An operation on many clones needs the requests itself, and so does a release, whose steps follow each other for an hour.
-            let is_releasing = self.state.observation.as_ref().is_some_and(|seen| seen.releasing.is_some());
+            // An operation on many clones needs the requests itself, and so does a release, whose
+            // steps follow each other for an hour.
+            let is_releasing =
+                self.state.observation.as_ref().is_some_and(|seen| seen.releasing.is_some());
             let clones = if is_releasing {
                 usize::MAX
             } else {
@@ -40,14 +42,22 @@ impl ClusterTask<'_> {
         } else {
             timing.poll * BACKGROUND_INTERVAL_FACTOR
         };
-        if self.shared.cloud.usage().is_running_short() { interval.max(Timing::default().poll) } else { interval }
+        if self.shared.cloud.usage().is_running_short() {
+            interval.max(Timing::default().poll)
+        } else {
+            interval
+        }
     }
 
     /// Sets the time of the next refresh.
     pub(super) fn schedule(&mut self) {
         let interval = self.refresh_interval();
         // Refreshing a large cluster takes a good part of its interval.
-        let stretched = self.state.observation.as_ref().map_or(interval, |seen| seen.refresh_interval(interval));
+        let stretched = self
+            .state
+            .observation
+            .as_ref()
+            .map_or(interval, |seen| seen.refresh_interval(interval));
         let regular = (self.last_refresh + interval).max(self.refresh_started + stretched);
         let now = Instant::now();
         let due = if self.must_refresh { now } else { self.retry_at.unwrap_or(regular) };

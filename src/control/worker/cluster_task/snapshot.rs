@@ -1,4 +1,5 @@
-//! Takes the snapshot of a confirmed release. That can take an hour, so it runs outside any operation and doesn't block autoscaling.
+//! Takes the snapshot of a confirmed release. That can take an hour, so it runs outside any
+//! operation and doesn't block autoscaling.
 
 use std::sync::Arc;
 
@@ -20,19 +21,34 @@ impl ClusterTask<'_> {
         if deployment.is_undo() {
             return;
         }
-        if self.inbox.queued.take_if(|operation| operation.kind() == OperationKind::DEPLOY).is_some() {
+        if self
+            .inbox
+            .queued
+            .take_if(|operation| operation.kind() == OperationKind::DEPLOY)
+            .is_some()
+        {
             self.log(EventKind::OperationDropped(OperationKind::DEPLOY));
         }
-        let Some(base) = self.state.observation.as_ref().and_then(|seen| Some(seen.base_member()?.droplet.clone()))
+        let Some(base) = self
+            .state
+            .observation
+            .as_ref()
+            .and_then(|seen| Some(seen.base_member()?.droplet.clone()))
         else {
             return self.log(EventKind::OperationDropped(OperationKind::DEPLOY));
         };
         let name = deployment.snapshot.clone();
-        let text = format!("Taking snapshot {name} of {}, which takes {SNAPSHOT_TIME}. Then it is released", base.name);
+        let text = format!(
+            "Taking snapshot {name} of {}, which takes {SNAPSHOT_TIME}. Then it is released",
+            base.name
+        );
         self.log(EventKind::Finding { level: Level::Info, droplet: Some(base.id), text });
-        let cloud = ConsistentCloud::new(Arc::clone(&self.shared.cloud), &self.state.spec.timing).strict();
+        let cloud =
+            ConsistentCloud::new(Arc::clone(&self.shared.cloud), &self.state.spec.timing).strict();
         self.jobs.spawn(async move {
-            let result = SnapshotTaker { cloud: &cloud, report: &|_: &str| {} }.take(&base, &name, false).await;
+            let result = SnapshotTaker { cloud: &cloud, report: &|_: &str| {} }
+                .take(&base, &name, false)
+                .await;
             ClusterJob::TookSnapshot(name, result)
         });
         self.awaiting_snapshot = Some(confirmed);
@@ -48,7 +64,9 @@ impl ClusterTask<'_> {
 
     /// Starts the release, unless another one has taken its place.
     pub(super) fn handle_snapshot(&mut self, name: &str, result: Result<Image, SetupError>) {
-        let Some(mut confirmed) = self.awaiting_snapshot.take_if(|waiting| waiting.deployment.snapshot == name) else {
+        let Some(mut confirmed) =
+            self.awaiting_snapshot.take_if(|waiting| waiting.deployment.snapshot == name)
+        else {
             return;
         };
         self.publish_queue();
@@ -59,14 +77,20 @@ impl ClusterTask<'_> {
                 self.run_requested(confirmed.into());
             }
             Err(error) => {
-                let outcome = Outcome::Failed(error.explain_for_release(&confirmed.deployment.command(None)));
-                self.log(EventKind::OperationEnded { kind: OperationKind::DEPLOY, droplet: None, outcome });
+                let outcome =
+                    Outcome::Failed(error.explain_for_release(&confirmed.deployment.command(None)));
+                self.log(EventKind::OperationEnded {
+                    kind: OperationKind::DEPLOY,
+                    droplet: None,
+                    outcome,
+                });
             }
         }
     }
 }
 
-/// Call this when a task starts. The job that waited for a snapshot has ended with the previous one.
+/// Call this when a task starts. The job that waited for a snapshot has ended with the previous
+/// one.
 pub(super) fn forget_release(state: &mut ClusterState, now: Timestamp) {
     if let Some(event) = state.awaited_snapshot().map(not_released) {
         state.queued = None;

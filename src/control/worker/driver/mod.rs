@@ -1,10 +1,11 @@
-//! The one loop of the commands: read the cluster, ask `next`, run an operation or wait, and again. The service has an event loop
-//! instead, which asks the same function.
+//! The one loop of the commands: read the cluster, ask `next`, run an operation or wait, and again.
+//! The service has an event loop instead, which asks the same function.
 //!
 //! The rules are the same for every goal:
 //! - A stop ends a wait at once. An operation gets [`STOP_TIMEOUT`] to release its lock.
 //! - A rejected token ends it. After any other error of the API, it reads again.
-//! - It gives up after [`PATIENCE`] of errors or obstacles. What ends without help is waited for: it says what it waits for, and repeats that every few minutes.
+//! - It gives up after [`PATIENCE`] of errors or obstacles. What ends without help is waited for:
+//!   it says what it waits for, and repeats that every few minutes.
 
 pub(super) mod reboots;
 mod turn;
@@ -19,7 +20,9 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::ClusterController;
-use crate::control::next::{Attempts, BlockReason, Delay, Goal, Next, NextOperation, Situation, next};
+use crate::control::next::{
+    Attempts, BlockReason, Delay, Goal, Next, NextOperation, Situation, next,
+};
 use crate::control::scaling::{OperationState, Outcome, Reporter};
 use crate::io::cloud::CloudError;
 use crate::model::cluster::{Nonce, Observation};
@@ -74,7 +77,8 @@ pub(crate) struct Driver<'a> {
     stalled_since: Option<Instant>,
     /// The start of the current outage.
     unread_since: Option<Instant>,
-    /// Why the last operation was refused, until the next response shows whether another machine was only faster.
+    /// Why the last operation was refused, until the next response shows whether another machine
+    /// was only faster.
     refusal: Option<String>,
     /// Why the last step of a release was refused. It is only reported if that step stays due.
     refused_step: Option<String>,
@@ -112,7 +116,8 @@ impl<'a> Driver<'a> {
         Self { is_current: observation.is_some(), observation, ..self }
     }
 
-    /// Works towards a goal until nothing more is to be done. Also returns the operations that this took, whatever their results.
+    /// Works towards a goal until nothing more is to be done. Also returns the operations that this
+    /// took, whatever their results.
     pub async fn pursue(&mut self, goal: &Goal) -> (Result<(), DriverError>, Vec<OperationState>) {
         let end = self.follow(goal).await;
         self.is_current = false;
@@ -125,7 +130,8 @@ impl<'a> Driver<'a> {
             loop {
                 let Some(observation) = self.read(goal).await? else { continue };
                 let policy = self.controller.policy.in_force(&observation);
-                let situation = Situation { observation: &observation, spec: &spec, policy: &policy };
+                let situation =
+                    Situation { observation: &observation, spec: &spec, policy: &policy };
                 if goal.asks_workers(situation, &self.attempts) {
                     self.controller.start_drains(&observation);
                 }
@@ -155,7 +161,8 @@ impl<'a> Driver<'a> {
         })
     }
 
-    /// Reads what the goal needs. Returns `None` after an outdated response or an error, once it is time for the next attempt.
+    /// Reads what the goal needs. Returns `None` after an outdated response or an error, once it is
+    /// time for the next attempt.
     async fn read(&mut self, goal: &Goal) -> Result<Option<Arc<Observation>>, DriverError> {
         if std::mem::take(&mut self.is_current) {
             return Ok(self.observation.clone());
@@ -164,10 +171,14 @@ impl<'a> Driver<'a> {
         let read = async {
             match goal {
                 Goal::Deploy(_) => controller.read_for_release().await,
-                Goal::Autoscale(_) | Goal::Roll(_) | Goal::Release(_) => controller.observer.read_with_health().await,
-                Goal::Request(_) | Goal::Finish(_) | Goal::Repair | Goal::Discard(..) | Goal::Idle => {
-                    controller.observer.read().await
+                Goal::Autoscale(_) | Goal::Roll(_) | Goal::Release(_) => {
+                    controller.observer.read_with_health().await
                 }
+                Goal::Request(_)
+                | Goal::Finish(_)
+                | Goal::Repair
+                | Goal::Discard(..)
+                | Goal::Idle => controller.observer.read().await,
             }
         };
         let read = unless_stopped(&self.stop, Box::pin(read)).await?;
@@ -180,16 +191,23 @@ impl<'a> Driver<'a> {
         self.accept(read).await
     }
 
-    async fn accept(&mut self, read: Result<Observation, CloudError>) -> Result<Option<Arc<Observation>>, DriverError> {
+    async fn accept(
+        &mut self,
+        read: Result<Observation, CloudError>,
+    ) -> Result<Option<Arc<Observation>>, DriverError> {
         let timing = &self.controller.spec.timing;
         let (step_poll, poll) = (timing.step_poll, timing.poll);
         self.unread_since.take_if(|_| read.is_ok());
         match read {
-            Ok(observation) if self.is_outdated(&observation) => self.sleep(step_poll).await.map(|()| None),
+            Ok(observation) if self.is_outdated(&observation) => {
+                self.sleep(step_poll).await.map(|()| None)
+            }
             Ok(observation) => {
                 let refusal = self.refusal.take().filter(|_| observation.lock().is_none());
                 self.observation = Some(Arc::new(observation));
-                refusal.map_or(Ok(()), |why| self.check_patience(why)).map(|()| self.observation.clone())
+                refusal
+                    .map_or(Ok(()), |why| self.check_patience(why))
+                    .map(|()| self.observation.clone())
             }
             Err(error) if error.is_unauthorized() => Err(DriverError::Unauthorized(error)),
             Err(error) => {
@@ -200,7 +218,8 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Returns true for a response that is older than an earlier one. In it, a release could seem to have ended.
+    /// Returns true for a response that is older than an earlier one. In it, a release could seem
+    /// to have ended.
     fn is_outdated(&mut self, observation: &Observation) -> bool {
         let number = observation.release.as_ref().map(|release| release.number);
         if number > self.newest_release.0 {
@@ -211,12 +230,21 @@ impl<'a> Driver<'a> {
     }
 
     /// Runs an operation. Returns true if that ends the goal.
-    async fn run(&mut self, goal: &Goal, due: &NextOperation, observation: &Observation) -> Result<bool, DriverError> {
+    async fn run(
+        &mut self,
+        goal: &Goal,
+        due: &NextOperation,
+        observation: &Observation,
+    ) -> Result<bool, DriverError> {
         if let Some(text) = &due.announcement {
             self.report_once(text, text);
         }
         unless_stopped(&self.stop.clone(), Box::pin(self.prepare(goal, due, observation))).await?;
-        let running = self.controller.runner().run(due.operation.clone(), Arc::clone(&self.report), self.stop.clone());
+        let running = self.controller.runner().run(
+            due.operation.clone(),
+            Arc::clone(&self.report),
+            self.stop.clone(),
+        );
         let state = tokio::select! {
             biased;
             state = running => state,
@@ -225,9 +253,12 @@ impl<'a> Driver<'a> {
         let (is_end, outcome) = (goal.is_ended_by(&due.operation, &state), state.outcome.clone());
         self.own_lock = Some(state.nonce.clone());
         self.attempts.operations.push(state);
-        let Some(outcome) = outcome.filter(|_| !self.stop.is_cancelled()) else { return Err(DriverError::Interrupted) };
+        let Some(outcome) = outcome.filter(|_| !self.stop.is_cancelled()) else {
+            return Err(DriverError::Interrupted);
+        };
         // The caller reports the end, and all results of the other goals.
-        let is_reported = matches!(goal, Goal::Roll(_) | Goal::Deploy(_) | Goal::Release(_) | Goal::Discard(..));
+        let is_reported =
+            matches!(goal, Goal::Roll(_) | Goal::Deploy(_) | Goal::Release(_) | Goal::Discard(..));
         let is_last = if outcome.is_done() { due.step == Some(StepAction::Finish) } else { is_end };
         // Autoscaling makes the same steps, and is often faster.
         let is_refused_step = matches!((goal, &outcome), (Goal::Release(_), Outcome::Refused(_)));
@@ -255,8 +286,11 @@ impl<'a> Driver<'a> {
     /// Says why no operation runs, and waits until it is time to look again.
     async fn wait(&mut self, answer: Next, situation: Situation<'_>) -> Result<(), DriverError> {
         let (observation, timing) = (situation.observation, &situation.spec.timing);
-        let has_own_lock = observation.lock().is_some_and(|lock| Some(&lock.nonce) == self.own_lock.as_ref());
-        if has_own_lock && self.last_message.as_ref().is_some_and(|(_, at)| at.elapsed() < timing.poll) {
+        let has_own_lock =
+            observation.lock().is_some_and(|lock| Some(&lock.nonce) == self.own_lock.as_ref());
+        if has_own_lock
+            && self.last_message.as_ref().is_some_and(|(_, at)| at.elapsed() < timing.poll)
+        {
             return self.sleep(observation.refresh_interval(timing.step_poll)).await;
         }
         let text = answer.describe(situation);
@@ -283,12 +317,19 @@ impl<'a> Driver<'a> {
                     }
                     Delay::Jobs(_) => return self.sleep(timing.poll / 3).await,
                     Delay::Continuation(_) => {
-                        return self.sleep(observation.refresh_interval(timing.step_poll * 2)).await;
+                        return self
+                            .sleep(observation.refresh_interval(timing.step_poll * 2))
+                            .await;
                     }
-                    Delay::Autoscaling(_) | Delay::Creation(_) | Delay::HealthChecks(_) | Delay::Release(_) => {}
+                    Delay::Autoscaling(_)
+                    | Delay::Creation(_)
+                    | Delay::HealthChecks(_)
+                    | Delay::Release(_) => {}
                 }
             }
-            Next::Do(_) | Next::Done => self.refused_step.take().iter().for_each(|why| self.report_once(why, why)),
+            Next::Do(_) | Next::Done => {
+                self.refused_step.take().iter().for_each(|why| self.report_once(why, why))
+            }
         }
         self.sleep(observation.refresh_interval(timing.poll)).await
     }
@@ -298,8 +339,12 @@ impl<'a> Driver<'a> {
         while let Some(observation) = self.observation.clone()
             && let Some(lock) = observation.lock()
         {
-            self.report_once("lock", &format!("Waiting: {}", Refusal::in_flight(lock, observation.at)));
-            self.sleep(observation.refresh_interval(self.controller.spec.timing.step_poll * 2)).await?;
+            self.report_once(
+                "lock",
+                &format!("Waiting: {}", Refusal::in_flight(lock, observation.at)),
+            );
+            self.sleep(observation.refresh_interval(self.controller.spec.timing.step_poll * 2))
+                .await?;
             self.read_droplets().await?;
         }
         Ok(())
@@ -310,7 +355,9 @@ impl<'a> Driver<'a> {
     }
 
     async fn sleep(&mut self, duration: Duration) -> Result<(), DriverError> {
-        timeout(duration, self.stop.cancelled()).await.map_or(Ok(()), |()| Err(DriverError::Stopped))
+        timeout(duration, self.stop.cancelled())
+            .await
+            .map_or(Ok(()), |()| Err(DriverError::Stopped))
     }
 
     fn check_patience(&mut self, why: String) -> Result<(), DriverError> {
@@ -319,7 +366,11 @@ impl<'a> Driver<'a> {
 
     /// Says something, unless the last message was recent and had the same topic.
     fn report_once(&mut self, topic: &str, text: &str) {
-        if self.last_message.as_ref().is_none_or(|(last, at)| last != topic || at.elapsed() >= REMINDER_INTERVAL) {
+        if self
+            .last_message
+            .as_ref()
+            .is_none_or(|(last, at)| last != topic || at.elapsed() >= REMINDER_INTERVAL)
+        {
             (self.say)(text);
             self.last_message = Some((topic.to_owned(), Instant::now()));
         }
@@ -328,7 +379,11 @@ impl<'a> Driver<'a> {
 
 /// Gives up if an obstacle has lasted too long.
 fn check_patience(since: &mut Option<Instant>, why: String) -> Result<(), DriverError> {
-    if since.get_or_insert_with(Instant::now).elapsed() >= PATIENCE { Err(DriverError::GaveUp(why)) } else { Ok(()) }
+    if since.get_or_insert_with(Instant::now).elapsed() >= PATIENCE {
+        Err(DriverError::GaveUp(why))
+    } else {
+        Ok(())
+    }
 }
 
 /// Runs `work` to its end, with a token that is cancelled when `stop` resolves.
@@ -346,7 +401,10 @@ pub(crate) async fn cancelled_by<W: Future>(
     work.await
 }
 
-async fn unless_stopped<T>(stop: &CancellationToken, work: impl Future<Output = T>) -> Result<T, DriverError> {
+async fn unless_stopped<T>(
+    stop: &CancellationToken,
+    work: impl Future<Output = T>,
+) -> Result<T, DriverError> {
     tokio::select! {
         biased;
         () = stop.cancelled() => Err(DriverError::Stopped),
@@ -357,7 +415,10 @@ async fn unless_stopped<T>(stop: &CancellationToken, work: impl Future<Output = 
 /// Returns false for what others do meanwhile, such as scaling during a release.
 fn is_progress(delay: &Delay, observation: &Observation) -> bool {
     match delay {
-        Delay::Lock(_) | Delay::Autoscaling(_) | Delay::HealthChecks(_) | Delay::Release(Waiting::Lock(_)) => false,
+        Delay::Lock(_)
+        | Delay::Autoscaling(_)
+        | Delay::HealthChecks(_)
+        | Delay::Release(Waiting::Lock(_)) => false,
         Delay::Release(Waiting::Start(_) | Waiting::Removal(_) | Waiting::Verdict) => {
             observation.replacements().next().is_some()
         }

@@ -58,7 +58,11 @@ fn reason_to_skip(member: Option<&Member>) -> Option<&'static str> {
 
 impl Driver<'_> {
     /// Reboots the waiting droplets, until an operation fails.
-    pub async fn reboot_series(&mut self, series: &mut RebootSeries, method: RebootMethod) -> Result<(), DriverError> {
+    pub async fn reboot_series(
+        &mut self,
+        series: &mut RebootSeries,
+        method: RebootMethod,
+    ) -> Result<(), DriverError> {
         while let Some(droplet) = series.waiting.front().cloned() {
             let Some(state) = self.reboot_or_skip(&droplet, method, series).await? else {
                 series.waiting.pop_front();
@@ -98,7 +102,11 @@ impl Driver<'_> {
                 return Ok(None);
             }
             let policy = self.controller.policy.in_force(&observation);
-            let situation = Situation { observation: &observation, spec: &self.controller.spec, policy: &policy };
+            let situation = Situation {
+                observation: &observation,
+                spec: &self.controller.spec,
+                policy: &policy,
+            };
             let was_possible = situation.plan(&operation).is_ok();
 
             self.is_current = true;

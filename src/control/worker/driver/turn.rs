@@ -19,11 +19,18 @@ impl Driver<'_> {
         let Some(observation) = self.observation.clone() else { return Ok(()) };
         let Some(scaler) = observation.scaled_by() else { return Ok(()) };
         (self.say)(&format!("Giving autoscaling on {} time to act", scaler.host));
-        self.sleep(observation.refresh_interval(self.controller.spec.timing.poll) * REFRESHES_FOR_AUTOSCALING).await
+        self.sleep(
+            observation.refresh_interval(self.controller.spec.timing.poll)
+                * REFRESHES_FOR_AUTOSCALING,
+        )
+        .await
     }
 
     /// Waits until these droplets may be taken out, and returns the cluster at that time.
-    pub async fn wait_for_turn(&mut self, droplets: &[DropletId]) -> Result<Arc<Observation>, DriverError> {
+    pub async fn wait_for_turn(
+        &mut self,
+        droplets: &[DropletId],
+    ) -> Result<Arc<Observation>, DriverError> {
         let spec = Arc::clone(&self.controller.spec);
         let patience = PATIENCE + self.controller.policy.scaling_interval;
         let mut grown_at = Instant::now();
@@ -36,8 +43,12 @@ impl Driver<'_> {
                 grown_at = Instant::now();
             }
 
-            let text = match turn(droplets, &evaluation.decision, evaluation.situation(&spec), &self.controller.policy)
-            {
+            let text = match turn(
+                droplets,
+                &evaluation.decision,
+                evaluation.situation(&spec),
+                &self.controller.policy,
+            ) {
                 Turn::Go => return Ok(evaluation.observation),
                 Turn::Stop(overload) => return Err(overloaded(overload)),
                 Turn::Unmeasured if overload.is_none() => {
@@ -45,7 +56,9 @@ impl Driver<'_> {
                     return Ok(evaluation.observation);
                 }
                 // Silence does not end an overload.
-                Turn::Unmeasured | Turn::AwaitSamples => "Waiting for new samples of the load".to_owned(),
+                Turn::Unmeasured | Turn::AwaitSamples => {
+                    "Waiting for new samples of the load".to_owned()
+                }
                 Turn::AwaitScaleUp { host, load } => {
                     overload = load;
                     format!("Waiting for autoscaling on {host} to scale up first")

@@ -5,12 +5,13 @@ use std::slice::from_ref;
 use super::ConsistentCloud;
 use super::fact::{Content, Fact, Query};
 use crate::io::cloud::{
-    Account, ActionId, Cloud, DropletAction, DropletListing, NewDroplet, NewLoadBalancer, RebootMethod, RecentRequests,
-    Result, ServerClock, SnapshotListing, TagSummary, Usage, Window,
+    Account, ActionId, Cloud, DropletAction, DropletListing, NewDroplet, NewLoadBalancer,
+    RebootMethod, RecentRequests, Result, ServerClock, SnapshotListing, TagSummary, Usage, Window,
 };
 use crate::model::cluster::{
-    BalancerBilling, Droplet, DropletId, DropletSeries, DropletStatus, Firewall, Image, InvoiceItem, LabelledSeries,
-    LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
+    BalancerBilling, Droplet, DropletId, DropletSeries, DropletStatus, Firewall, Image,
+    InvoiceItem, LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent,
+    Size,
 };
 
 fn one<T>(response: Option<&T>) -> &[T] {
@@ -22,7 +23,10 @@ fn all<T>(response: Option<&Vec<T>>) -> &[T] {
 }
 
 fn members(balancer: &LoadBalancerId, droplets: &[DropletId], is_listed: bool) -> Vec<Fact> {
-    droplets.iter().map(|id| Fact::Member { balancer: balancer.clone(), id: *id, is_listed }).collect()
+    droplets
+        .iter()
+        .map(|id| Fact::Member { balancer: balancer.clone(), id: *id, is_listed })
+        .collect()
 }
 
 impl ConsistentCloud {
@@ -49,16 +53,25 @@ impl Cloud for ConsistentCloud {
     }
 
     async fn all_droplets(&self) -> Result<Vec<Droplet>> {
-        self.read(Query::Droplets(None), || self.cloud.all_droplets(), |it| Content::Droplets(all(it))).await
+        self.read(
+            Query::Droplets(None),
+            || self.cloud.all_droplets(),
+            |it| Content::Droplets(all(it)),
+        )
+        .await
     }
 
     async fn readable_droplets(&self) -> Result<DropletListing> {
         let request = || self.cloud.readable_droplets();
-        self.read(Query::Droplets(None), request, |it| Content::Droplets(all(it.map(|it| &it.droplets)))).await
+        self.read(Query::Droplets(None), request, |it| {
+            Content::Droplets(all(it.map(|it| &it.droplets)))
+        })
+        .await
     }
 
     async fn droplet(&self, id: DropletId) -> Result<Droplet> {
-        self.read(Query::Droplet(id), || self.cloud.droplet(id), |it| Content::Droplets(one(it))).await
+        self.read(Query::Droplet(id), || self.cloud.droplet(id), |it| Content::Droplets(one(it)))
+            .await
     }
 
     async fn action(&self, id: DropletId, action: ActionId) -> Result<DropletAction> {
@@ -67,7 +80,12 @@ impl Cloud for ConsistentCloud {
     }
 
     async fn actions(&self, id: DropletId) -> Result<Vec<DropletAction>> {
-        self.read(Query::Actions(id, None), || self.cloud.actions(id), |it| Content::Actions(all(it))).await
+        self.read(
+            Query::Actions(id, None),
+            || self.cloud.actions(id),
+            |it| Content::Actions(all(it)),
+        )
+        .await
     }
 
     async fn snapshots(&self) -> Result<Vec<Image>> {
@@ -80,7 +98,12 @@ impl Cloud for ConsistentCloud {
     }
 
     async fn load_balancers(&self) -> Result<Vec<LoadBalancer>> {
-        self.read(Query::Balancers(None), || self.cloud.load_balancers(), |it| Content::Balancers(all(it))).await
+        self.read(
+            Query::Balancers(None),
+            || self.cloud.load_balancers(),
+            |it| Content::Balancers(all(it)),
+        )
+        .await
     }
 
     async fn load_balancer(&self, id: &LoadBalancerId) -> Result<LoadBalancer> {
@@ -101,8 +124,12 @@ impl Cloud for ConsistentCloud {
     }
 
     async fn delete_droplet(&self, id: DropletId) -> Result<()> {
-        // A droplet can refuse its deletion for minutes, and what is known about it must last until the next attempt.
-        self.cloud.delete_droplet(id).await.inspect(|()| self.record([Fact::Droplet { id, exists: false }]))
+        // A droplet can refuse its deletion for minutes, and what is known about it must last until
+        // the next attempt.
+        self.cloud
+            .delete_droplet(id)
+            .await
+            .inspect(|()| self.record([Fact::Droplet { id, exists: false }]))
     }
 
     async fn shut_down(&self, id: DropletId) -> Result<Option<ActionId>> {
@@ -118,11 +145,16 @@ impl Cloud for ConsistentCloud {
     }
 
     async fn reboot(&self, id: DropletId, method: RebootMethod) -> Result<ActionId> {
-        self.cloud.reboot(id, method).await.inspect(|action| self.record([Fact::Action(id, *action)]))
+        self.cloud
+            .reboot(id, method)
+            .await
+            .inspect(|action| self.record([Fact::Action(id, *action)]))
     }
 
     async fn take_snapshot(&self, id: DropletId, name: &str) -> Result<ActionId> {
-        let action = self.write(vec![Fact::Snapshot(name.to_owned())], self.cloud.take_snapshot(id, name)).await?;
+        let action = self
+            .write(vec![Fact::Snapshot(name.to_owned())], self.cloud.take_snapshot(id, name))
+            .await?;
         self.record([Fact::Action(id, action)]);
         Ok(action)
     }
@@ -137,7 +169,11 @@ impl Cloud for ConsistentCloud {
         Ok(balancer)
     }
 
-    async fn create_https_load_balancer(&self, new: &NewLoadBalancer, certificate_id: &str) -> Result<LoadBalancer> {
+    async fn create_https_load_balancer(
+        &self,
+        new: &NewLoadBalancer,
+        certificate_id: &str,
+    ) -> Result<LoadBalancer> {
         let balancer = self.cloud.create_https_load_balancer(new, certificate_id).await?;
         self.record([Fact::Balancer(balancer.id.clone())]);
         Ok(balancer)
@@ -152,15 +188,27 @@ impl Cloud for ConsistentCloud {
     }
 
     async fn create_tag(&self, tag: &str) -> Result<()> {
-        self.write(vec![Fact::Tag { name: tag.to_owned(), exists: true }], self.cloud.create_tag(tag)).await
+        self.write(
+            vec![Fact::Tag { name: tag.to_owned(), exists: true }],
+            self.cloud.create_tag(tag),
+        )
+        .await
     }
 
     async fn delete_tag(&self, tag: &str) -> Result<()> {
-        self.write(vec![Fact::Tag { name: tag.to_owned(), exists: false }], self.cloud.delete_tag(tag)).await
+        self.write(
+            vec![Fact::Tag { name: tag.to_owned(), exists: false }],
+            self.cloud.delete_tag(tag),
+        )
+        .await
     }
 
     async fn tag_droplet(&self, tag: &str, id: DropletId) -> Result<()> {
-        self.write(vec![Fact::Tagged { id, tag: tag.to_owned(), is_set: true }], self.cloud.tag_droplet(tag, id)).await
+        self.write(
+            vec![Fact::Tagged { id, tag: tag.to_owned(), is_set: true }],
+            self.cloud.tag_droplet(tag, id),
+        )
+        .await
     }
 
     async fn untag_droplet(&self, tag: &str, id: DropletId) -> Result<()> {

@@ -3,7 +3,9 @@
 use std::fmt;
 
 use crate::io::cloud::{ActionId, DropletAction, TagSummary};
-use crate::model::cluster::{Droplet, DropletId, DropletStatus, Image, LoadBalancer, LoadBalancerId};
+use crate::model::cluster::{
+    Droplet, DropletId, DropletStatus, Image, LoadBalancer, LoadBalancerId,
+};
 
 /// Something that current responses show.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,7 +60,9 @@ impl Fact {
             | Self::Booted(id)
             | Self::Status(id, _)
             | Self::Action(id, _) => Some(*id),
-            Self::Tag { .. } | Self::Balancer(_) | Self::Snapshot(_) | Self::SnapshotDeleted(_) => None,
+            Self::Tag { .. } | Self::Balancer(_) | Self::Snapshot(_) | Self::SnapshotDeleted(_) => {
+                None
+            }
         }
     }
 
@@ -87,13 +91,16 @@ impl Fact {
                 Self::Tag { name, .. } | Self::Tagged { tag: name, is_set: true, .. },
                 Self::Tag { name: other, exists },
             ) => name.eq_ignore_ascii_case(other) && (!exists || matches!(self, Self::Tag { .. })),
-            (Self::Tag { name, exists: false }, Self::Tagged { tag, .. }) => name.eq_ignore_ascii_case(tag),
+            (Self::Tag { name, exists: false }, Self::Tagged { tag, .. }) => {
+                name.eq_ignore_ascii_case(tag)
+            }
             (Self::Tagged { id, tag, .. }, Self::Tagged { id: other, tag: other_tag, .. }) => {
                 id == other && tag.eq_ignore_ascii_case(other_tag)
             }
-            (Self::Member { balancer, id, .. }, Self::Member { balancer: other_balancer, id: other, .. }) => {
-                id == other && balancer == other_balancer
-            }
+            (
+                Self::Member { balancer, id, .. },
+                Self::Member { balancer: other_balancer, id: other, .. },
+            ) => id == other && balancer == other_balancer,
             _ => self == earlier,
         }
     }
@@ -107,11 +114,17 @@ impl Fact {
                 Some(tags.iter().any(|tag| tag.name.eq_ignore_ascii_case(name)) == *exists)
             }
             (Self::Action(id, action), Content::Actions(actions)) => {
-                let is_asked = [None, Some(*action)].into_iter().any(|asked| *query == Query::Actions(*id, asked));
+                let is_asked = [None, Some(*action)]
+                    .into_iter()
+                    .any(|asked| *query == Query::Actions(*id, asked));
                 is_asked.then(|| actions.iter().any(|other| other.id == *action))
             }
-            (Self::Snapshot(name), Content::Images(images)) => Some(images.iter().any(|image| image.name == *name)),
-            (Self::SnapshotDeleted(id), Content::Images(images)) => Some(images.iter().all(|image| image.id != *id)),
+            (Self::Snapshot(name), Content::Images(images)) => {
+                Some(images.iter().any(|image| image.name == *name))
+            }
+            (Self::SnapshotDeleted(id), Content::Images(images)) => {
+                Some(images.iter().all(|image| image.id != *id))
+            }
             _ => None,
         }
     }
@@ -125,9 +138,17 @@ impl Fact {
             (Self::Droplet { exists, .. }, Some(_), _) => Some(*exists),
             (Self::Booted(_), Some(droplet), _) => Some(droplet.status != DropletStatus::New),
             (Self::Status(_, status), Some(droplet), _) => Some(droplet.status == *status),
-            (Self::Tagged { tag, is_set, .. }, Some(droplet), _) => Some(droplet.has_tag(tag) == *is_set),
-            (Self::Droplet { exists, .. }, None, Query::Droplet(asked)) if *asked == id => Some(!exists),
-            (Self::Droplet { exists, .. }, None, Query::Droplets(tag)) if tag.is_none() || !exists => Some(!exists),
+            (Self::Tagged { tag, is_set, .. }, Some(droplet), _) => {
+                Some(droplet.has_tag(tag) == *is_set)
+            }
+            (Self::Droplet { exists, .. }, None, Query::Droplet(asked)) if *asked == id => {
+                Some(!exists)
+            }
+            (Self::Droplet { exists, .. }, None, Query::Droplets(tag))
+                if tag.is_none() || !exists =>
+            {
+                Some(!exists)
+            }
             (Self::Tagged { tag, is_set, .. }, None, Query::Droplets(Some(listed))) => {
                 tag.eq_ignore_ascii_case(listed).then_some(!is_set)
             }
@@ -138,11 +159,16 @@ impl Fact {
     fn is_shown_by_balancers(&self, query: &Query, balancers: &[LoadBalancer]) -> Option<bool> {
         let find = |id: &LoadBalancerId| balancers.iter().find(|balancer| balancer.id == *id);
         match (self, query) {
-            (Self::Balancer(id), Query::Balancers(asked)) if asked.as_ref().is_none_or(|asked| asked == id) => {
+            (Self::Balancer(id), Query::Balancers(asked))
+                if asked.as_ref().is_none_or(|asked| asked == id) =>
+            {
                 Some(find(id).is_some())
             }
-            (Self::Member { balancer, id, is_listed }, _) => Some(find(balancer)?.has(*id) == *is_listed),
-            // The opposite says nothing, because a droplet that is off is not listed in spite of its tag.
+            (Self::Member { balancer, id, is_listed }, _) => {
+                Some(find(balancer)?.has(*id) == *is_listed)
+            }
+            // The opposite says nothing, because a droplet that is off is not listed in spite of
+            // its tag.
             (Self::Tagged { id, tag, is_set: false }, _) => {
                 Some(!balancers.iter().find(|balancer| balancer.selects(tag))?.has(*id))
             }
@@ -163,9 +189,15 @@ impl fmt::Display for Fact {
             Self::Tagged { id, tag, is_set: true } => write!(f, "droplet {id} got the tag {tag}"),
             Self::Tagged { id, tag, is_set: false } => write!(f, "droplet {id} lost the tag {tag}"),
             Self::Balancer(id) => write!(f, "load balancer {id} was created"),
-            Self::Member { id, is_listed: true, .. } => write!(f, "droplet {id} joined the load balancer"),
-            Self::Member { id, is_listed: false, .. } => write!(f, "droplet {id} left the load balancer"),
-            Self::Action(id, action) => write!(f, "action {} of droplet {id} was started", action.0),
+            Self::Member { id, is_listed: true, .. } => {
+                write!(f, "droplet {id} joined the load balancer")
+            }
+            Self::Member { id, is_listed: false, .. } => {
+                write!(f, "droplet {id} left the load balancer")
+            }
+            Self::Action(id, action) => {
+                write!(f, "action {} of droplet {id} was started", action.0)
+            }
             Self::Snapshot(name) => write!(f, "the snapshot {name} was taken"),
             Self::SnapshotDeleted(id) => write!(f, "snapshot {id} was deleted"),
         }

@@ -1,8 +1,10 @@
-//! A cloud whose reads show its own writes. DigitalOcean can answer from a state that is a minute old, even right after a newer one.
+//! A cloud whose reads show its own writes. DigitalOcean can answer from a state that is a minute
+//! old, even right after a newer one.
 //!
-//! [`ConsistentCloud`] records what each write has made true (`fact`). It repeats a read while the response contradicts that (`writes`),
-//! until the write is older than [`Timing::longest_lag`]. Then someone has undone it. So a response is at least as new as the last write
-//! that it concerns, and an API that is on time causes no wait. `calls` has the facts of each write.
+//! [`ConsistentCloud`] records what each write has made true (`fact`). It repeats a read while the
+//! response contradicts that (`writes`), until the write is older than [`Timing::longest_lag`].
+//! Then someone has undone it. So a response is at least as new as the last write that it concerns,
+//! and an API that is on time causes no wait. `calls` has the facts of each write.
 
 mod calls;
 mod fact;
@@ -43,13 +45,16 @@ pub(crate) struct ConsistentCloud {
 }
 
 impl ConsistentCloud {
-    /// Returns a handle for watching. While the API is on time, it soon believes that another machine has undone a write.
+    /// Returns a handle for watching. While the API is on time, it soon believes that another
+    /// machine has undone a write.
     pub fn new(cloud: Arc<dyn DynCloud>, timing: &Timing) -> Self {
-        let shared = SharedWrites { writes: Mutex::new(Writes::new(timing)), delayed: Notify::new() };
+        let shared =
+            SharedWrites { writes: Mutex::new(Writes::new(timing)), delayed: Notify::new() };
         Self { cloud, shared: Arc::new(shared), strict_since: None }
     }
 
-    /// Returns a handle for making changes. If one of them is missing, it waits for the longest lag before it believes that.
+    /// Returns a handle for making changes. If one of them is missing, it waits for the longest lag
+    /// before it believes that.
     pub fn strict(&self) -> Self {
         Self { strict_since: Some(self.now()), ..self.clone() }
     }
@@ -64,11 +69,13 @@ impl ConsistentCloud {
         &self.cloud
     }
 
-    /// Treats a droplet from a current response like a write, so that older responses are recognised.
+    /// Treats a droplet from a current response like a write, so that older responses are
+    /// recognised.
     pub fn remember(&self, droplet: &Droplet) {
         let (id, now) = (droplet.id, self.now());
         let booted = (droplet.status != DropletStatus::New).then_some(Fact::Booted(id));
-        let tags = droplet.tags.iter().map(|tag| Fact::Tagged { id, tag: tag.clone(), is_set: true });
+        let tags =
+            droplet.tags.iter().map(|tag| Fact::Tagged { id, tag: tag.clone(), is_set: true });
         for fact in [Fact::Droplet { id, exists: true }].into_iter().chain(booted).chain(tags) {
             self.writes().add(fact, true, now);
         }
@@ -93,18 +100,25 @@ impl ConsistentCloud {
         self.shared.delayed.notified().await;
     }
 
-    /// Waits until no response can list a load balancer's earlier droplets, if some responses are older than others. Unlike for tags,
-    /// the next holder of the lock has no write of its own by which it could tell.
+    /// Waits until no response can list a load balancer's earlier droplets, if some responses are
+    /// older than others. Unlike for tags, the next holder of the lock has no write of its own by
+    /// which it could tell.
     pub async fn settle_load_balancer(&self) {
         self.outwait_old_responses(|fact| matches!(fact, Fact::Member { .. })).await;
     }
 
-    /// Waits until the next command will see the writes. Returns descriptions of those that are not visible yet.
+    /// Waits until the next command will see the writes. Returns descriptions of those that are not
+    /// visible yet.
     pub async fn settle(&self, spec: &ClusterSpec) -> Result<Vec<String>> {
         let queries = self.queries_to_settle(spec);
         future::try_join_all(queries.iter().map(|query| self.sample(query))).await?;
-        let deciding = queries.iter().filter(|query| !matches!(query, Query::Droplets(Some(tag)) if *tag != spec.tag));
-        future::try_join_all(deciding.flat_map(|query| (0..SAMPLES).map(move |_| self.sample(query)))).await?;
+        let deciding = queries
+            .iter()
+            .filter(|query| !matches!(query, Query::Droplets(Some(tag)) if *tag != spec.tag));
+        future::try_join_all(
+            deciding.flat_map(|query| (0..SAMPLES).map(move |_| self.sample(query))),
+        )
+        .await?;
         self.outwait_old_responses(|_| true).await;
         Ok(self.writes().missing().map(Fact::to_string).collect())
     }
@@ -164,15 +178,21 @@ impl ConsistentCloud {
         }
     }
 
-    /// Sends a write that makes these facts true. After an error, neither they nor their opposites are known.
-    async fn write<T>(&self, facts: Vec<Fact>, request: impl Future<Output = Result<T>>) -> Result<T> {
+    /// Sends a write that makes these facts true. After an error, neither they nor their opposites
+    /// are known.
+    async fn write<T>(
+        &self,
+        facts: Vec<Fact>,
+        request: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
         for fact in &facts {
             self.writes().forget_replaced(fact);
         }
         request.await.inspect(|_| self.record(facts))
     }
 
-    /// Repeats a request until its response is not known to be outdated. `content` gets `None` after a 404.
+    /// Repeats a request until its response is not known to be outdated. `content` gets `None`
+    /// after a 404.
     async fn read<T, A: Future<Output = Result<T>>>(
         &self,
         query: Query,
@@ -181,7 +201,12 @@ impl ConsistentCloud {
     ) -> Result<T> {
         let (called_at, started, mut not_found) = (self.now(), Instant::now(), 0);
         loop {
-            let attempt = Attempt { query: &query, called_at, sent_at: self.now(), strict_since: self.strict_since };
+            let attempt = Attempt {
+                query: &query,
+                called_at,
+                sent_at: self.now(),
+                strict_since: self.strict_since,
+            };
             let response = request().await;
             let is_not_found = response.as_ref().is_err_and(CloudError::is_not_found);
             if response.is_err() && !(is_not_found && query.can_be_missing()) {
@@ -190,8 +215,10 @@ impl ConsistentCloud {
             not_found += u32::from(is_not_found);
             let now = self.now();
             let pause = self.writes().check(&attempt, content(response.as_ref().ok()), now);
-            let is_doubtful = is_not_found && not_found < CONFIRMATIONS && !self.was_deleted(&query);
-            let Some(pause) = pause.or_else(|| is_doubtful.then(|| self.writes().shortest_pause())) else {
+            let is_doubtful =
+                is_not_found && not_found < CONFIRMATIONS && !self.was_deleted(&query);
+            let Some(pause) = pause.or_else(|| is_doubtful.then(|| self.writes().shortest_pause()))
+            else {
                 return response;
             };
             if started.elapsed() + pause > NOTICEABLE {

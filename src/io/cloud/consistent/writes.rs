@@ -1,4 +1,5 @@
-//! The recent writes of one client, and what its reads have shown of them. This decides whether a response is outdated.
+//! The recent writes of one client, and what its reads have shown of them. This decides whether a
+//! response is outdated.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -99,7 +100,14 @@ pub struct Writes {
 impl Writes {
     pub fn new(timing: &Timing) -> Self {
         let (longest_lag, step_poll) = (timing.longest_lag(), timing.step_poll);
-        Self { longest_lag, step_poll, sequence: 0, recent: Vec::new(), lag: None, is_uneven: false }
+        Self {
+            longest_lag,
+            step_poll,
+            sequence: 0,
+            recent: Vec::new(),
+            lag: None,
+            is_uneven: false,
+        }
     }
 
     pub fn now(&mut self, server: Timestamp) -> Stamp {
@@ -125,10 +133,17 @@ impl Writes {
         };
         self.recent.retain(|write| !fact.replaces(&write.fact) && is_needed(write));
         let at = (was_shown || !fact.takes_time()).then_some(now);
-        self.recent.push(Write { fact, at, requested_at: now, was_shown, queries: BTreeMap::new() });
+        self.recent.push(Write {
+            fact,
+            at,
+            requested_at: now,
+            was_shown,
+            queries: BTreeMap::new(),
+        });
     }
 
-    /// Returns the facts that a response may still lack, each with the time for which that is possible.
+    /// Returns the facts that a response may still lack, each with the time for which that is
+    /// possible.
     pub fn unsettled(&self, now: Stamp) -> impl Iterator<Item = (&Fact, Duration)> {
         let time_left = move |write: &Write| self.longest_lag.checked_sub(now.since(write.at?));
         self.recent.iter().filter_map(move |write| Some((&write.fact, time_left(write)?)))
@@ -147,12 +162,19 @@ impl Writes {
         self.is_uneven
     }
 
-    /// Compares a response with the writes. Returns how long to wait before the next attempt if it is outdated.
-    pub fn check(&mut self, attempt: &Attempt<'_>, content: Content<'_>, now: Stamp) -> Option<Duration> {
+    /// Compares a response with the writes. Returns how long to wait before the next attempt if it
+    /// is outdated.
+    pub fn check(
+        &mut self,
+        attempt: &Attempt<'_>,
+        content: Content<'_>,
+        now: Stamp,
+    ) -> Option<Duration> {
         let (mut shown, mut pause, shared_pause) = (Vec::new(), None, self.shared_pause(now));
         for index in 0..self.recent.len() {
             let write = &self.recent[index];
-            let is_later = write.at.unwrap_or(write.requested_at).sequence > attempt.called_at.sequence;
+            let is_later =
+                write.at.unwrap_or(write.requested_at).sequence > attempt.called_at.sequence;
             let is_old = write.at.is_some_and(|at| attempt.sent_at.since(at) >= self.longest_lag);
             if is_later || (is_old && !write.is_missing()) {
                 continue;
@@ -174,8 +196,13 @@ impl Writes {
 
     /// Returns the pause with which all waiting reads together send about two requests a second.
     fn shared_pause(&self, now: Stamp) -> Duration {
-        let unsettled = self.recent.iter().filter(|write| write.at.is_some_and(|at| now.since(at) < self.longest_lag));
-        let outdated = unsettled.flat_map(|write| &write.queries).filter(|(_, visibility)| visibility.misses > 0);
+        let unsettled = self
+            .recent
+            .iter()
+            .filter(|write| write.at.is_some_and(|at| now.since(at) < self.longest_lag));
+        let outdated = unsettled
+            .flat_map(|write| &write.queries)
+            .filter(|(_, visibility)| visibility.misses > 0);
         let waiting = outdated.map(|(query, _)| query).collect::<BTreeSet<_>>().len();
         let crowd = u32::try_from(waiting.saturating_sub(FEW_WAITING_READS)).unwrap_or(u32::MAX);
         (self.shortest_pause() * 2).saturating_mul(crowd)
@@ -189,9 +216,11 @@ impl Writes {
         attempt: &Attempt<'_>,
         shared_pause: Duration,
     ) -> Option<Duration> {
-        let (shortest, age) = (self.shortest_pause(), attempt.sent_at.instant.saturating_duration_since(at.instant));
+        let (shortest, age) =
+            (self.shortest_pause(), attempt.sent_at.instant.saturating_duration_since(at.instant));
         let write = &mut self.recent[index];
-        let is_strict = attempt.strict_since.is_some_and(|since| since.sequence < write.requested_at.sequence);
+        let is_strict =
+            attempt.strict_since.is_some_and(|since| since.sequence < write.requested_at.sequence);
         let is_probably_undone = write.may_be_undone() && !is_strict && self.lag.is_none();
         let visibility = write.queries.entry(attempt.query.clone()).or_default();
         visibility.has_regressed |=
@@ -200,7 +229,8 @@ impl Writes {
         if is_probably_undone {
             return (visibility.misses < CONFIRMATIONS).then_some(shortest);
         }
-        let growing = shortest.saturating_mul(2_u32.saturating_pow(visibility.misses - 1)).max(age / 8);
+        let growing =
+            shortest.saturating_mul(2_u32.saturating_pow(visibility.misses - 1)).max(age / 8);
         // Asking again before the usual lag has passed would only use up requests.
         let usual = self.lag.filter(|_| !self.is_uneven).unwrap_or_default().saturating_sub(age);
         let left = self.longest_lag.saturating_sub(attempt.sent_at.since(at));
@@ -209,7 +239,8 @@ impl Writes {
 
     fn record_shown(&mut self, index: usize, attempt: &Attempt<'_>, now: Stamp) {
         let write = &mut self.recent[index];
-        let age = attempt.sent_at.instant.saturating_duration_since(write.at.get_or_insert(now).instant);
+        let age =
+            attempt.sent_at.instant.saturating_duration_since(write.at.get_or_insert(now).instant);
         // A new droplet can take minutes to appear, and late responses lack it from then on.
         if matches!(write.fact, Fact::Droplet { exists: true, .. }) && write.is_missing() {
             write.at = Some(now);
@@ -230,9 +261,15 @@ mod tests {
     use crate::model::cluster::{Droplet, DropletId};
 
     /// Returns true if a response with these droplets counts as outdated.
-    fn is_outdated(writes: &mut Writes, query: &Query, droplets: &[Droplet], strict_since: Stamp) -> bool {
+    fn is_outdated(
+        writes: &mut Writes,
+        query: &Query,
+        droplets: &[Droplet],
+        strict_since: Stamp,
+    ) -> bool {
         let now = writes.now(Timestamp::UNIX_EPOCH);
-        let attempt = Attempt { query, called_at: now, sent_at: now, strict_since: Some(strict_since) };
+        let attempt =
+            Attempt { query, called_at: now, sent_at: now, strict_since: Some(strict_since) };
         writes.check(&attempt, Content::Droplets(droplets), now).is_some()
     }
 

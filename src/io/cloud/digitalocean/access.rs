@@ -7,7 +7,9 @@ use serde_json::Value;
 use super::client::{BALANCERS_PER_PAGE, PER_PAGE};
 use super::{Client, wire};
 use crate::io::cloud::{ApiRequest, Result};
-use crate::model::cluster::{AllowList, DropletId, FirewallRule, FirewallRules, RuleDirection, TrustedSource};
+use crate::model::cluster::{
+    AllowList, DropletId, FirewallRule, FirewallRules, RuleDirection, TrustedSource,
+};
 
 impl Client {
     pub(crate) async fn firewall_rules(&self) -> Result<Vec<FirewallRules>> {
@@ -18,7 +20,11 @@ impl Client {
             return Err(self.connection.invalid_response(&request, 200, "a rule is unreadable"));
         };
         let firewalls = self.parse_all::<wire::Firewall, _>(&request, documents)?;
-        Ok(firewalls.into_iter().zip(rules).map(|(firewall, rules)| FirewallRules { firewall, rules }).collect())
+        Ok(firewalls
+            .into_iter()
+            .zip(rules)
+            .map(|(firewall, rules)| FirewallRules { firewall, rules })
+            .collect())
     }
 
     pub(crate) async fn allow_lists(&self) -> Result<Vec<AllowList>> {
@@ -30,11 +36,15 @@ impl Client {
     pub(crate) async fn reserved_addresses(&self, droplet: DropletId) -> Result<Vec<String>> {
         let mut addresses = Vec::new();
         for (path, key) in [("reserved_ips", "reserved_ips"), ("reserved_ipv6", "reserved_ipv6s")] {
-            let documents = match self.documents(&ApiRequest::get(&[path], "reserved_ip:read"), key, PER_PAGE).await {
+            let documents = match self
+                .documents(&ApiRequest::get(&[path], "reserved_ip:read"), key, PER_PAGE)
+                .await
+            {
                 Err(error) if error.is_not_found() => continue,
                 documents => documents?,
             };
-            let assigned = documents.iter().filter(|document| document["droplet"]["id"] == droplet.0);
+            let assigned =
+                documents.iter().filter(|document| document["droplet"]["id"] == droplet.0);
             addresses.extend(assigned.map(|document| text(&document["ip"])));
         }
         Ok(addresses)

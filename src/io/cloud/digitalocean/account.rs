@@ -16,12 +16,17 @@ impl Client {
         let (status, response) = self.connection.json(&request).await?;
 
         let account = &response["account"];
-        let reason = self.connection.printable(account["status_message"].as_str().unwrap_or_default());
+        let reason =
+            self.connection.printable(account["status_message"].as_str().unwrap_or_default());
         match account["status"].as_str() {
             Some("active") => Ok(AccountStatus::Active),
             Some("warning") => Ok(AccountStatus::Warning { reason }),
             Some("locked") => Ok(AccountStatus::Locked { reason }),
-            _ => Err(self.connection.invalid_response(&request, status, "the status is missing or unknown")),
+            _ => Err(self.connection.invalid_response(
+                &request,
+                status,
+                "the status is missing or unknown",
+            )),
         }
     }
 }

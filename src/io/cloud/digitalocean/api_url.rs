@@ -1,5 +1,5 @@
-//! The URL of the API. The token is sent there, so URLs that would reveal it are rejected: plain HTTP to other machines,
-//! and URLs that are easily mistaken for others.
+//! The URL of the API. The token is sent there, so URLs that would reveal it are rejected: plain
+//! HTTP to other machines, and URLs that are easily mistaken for others.
 
 use std::fmt;
 use std::str::FromStr;
@@ -103,7 +103,8 @@ impl fmt::Display for ApiUrl {
     }
 }
 
-/// Returns true for this machine. The URL parser has normalised the host: `127.1` is `127.0.0.1` here.
+/// Returns true for this machine. The URL parser has normalised the host: `127.1` is `127.0.0.1`
+/// here.
 pub fn is_loopback(host: &str) -> bool {
     let bare = host.strip_prefix('[').and_then(|h| h.strip_suffix(']')).unwrap_or(host);
     host == "localhost" || bare.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_loopback())
@@ -125,7 +126,11 @@ mod tests {
             ("http://[::1]:8080", "http://[::1]:8080"),
             ("  https://api.digitalocean.com\n", "https://api.digitalocean.com"),
         ] {
-            assert_eq!(text.parse::<ApiUrl>().map(|url| url.to_string()), Ok(shown.to_owned()), "{text}");
+            assert_eq!(
+                text.parse::<ApiUrl>().map(|url| url.to_string()),
+                Ok(shown.to_owned()),
+                "{text}"
+            );
         }
         assert_eq!(DEFAULT.parse(), Ok(ApiUrl::default()));
         assert!("http://[::1]".parse::<ApiUrl>().unwrap().is_loopback());

@@ -18,7 +18,10 @@ impl Client {
         self.one::<Document, _>(request, "certificate").await
     }
 
-    pub(crate) async fn order_certificate(&self, new: &NewCertificate) -> Result<AccountCertificate> {
+    pub(crate) async fn order_certificate(
+        &self,
+        new: &NewCertificate,
+    ) -> Result<AccountCertificate> {
         self.one::<Document, _>(ApiRequest::order_certificate(new), "certificate").await
     }
 
@@ -26,7 +29,11 @@ impl Client {
     pub(crate) async fn dns_zones(&self) -> Result<Vec<String>> {
         let request = ApiRequest::get(&["domains"], "domain:read");
         let zones = self.documents(&request, "domains", PER_PAGE).await?;
-        Ok(zones.iter().filter_map(|zone| zone["name"].as_str()).map(str::to_ascii_lowercase).collect())
+        Ok(zones
+            .iter()
+            .filter_map(|zone| zone["name"].as_str())
+            .map(str::to_ascii_lowercase)
+            .collect())
     }
 }
 

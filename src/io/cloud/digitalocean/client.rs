@@ -15,12 +15,14 @@ use super::options::ClientOptions;
 use super::series_names::{droplet_series_name, load_balancer_series_name};
 use super::{AcceptedWrite, ApiUrl, Headers, pages, wire};
 use crate::io::cloud::{
-    Account, ActionId, ApiRequest, Cloud, CloudError, DropletAction, DropletListing, NewDroplet, NewLoadBalancer,
-    RebootMethod, RecentRequests, Result, ServerClock, SnapshotListing, SshKey, TagSummary, Usage, Window,
+    Account, ActionId, ApiRequest, Cloud, CloudError, DropletAction, DropletListing, NewDroplet,
+    NewLoadBalancer, RebootMethod, RecentRequests, Result, ServerClock, SnapshotListing, SshKey,
+    TagSummary, Usage, Window,
 };
 use crate::model::cluster::{
-    BalancerBilling, Certificate, Droplet, DropletId, DropletSeries, Firewall, Health, Image, InvoiceItem,
-    LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
+    BalancerBilling, Certificate, Droplet, DropletId, DropletSeries, Firewall, Health, Image,
+    InvoiceItem, LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent,
+    Size,
 };
 use crate::util::sort::Sort;
 
@@ -43,13 +45,17 @@ impl Client {
         Ok(Self { connection: Connection::new(options)?, balancers: Arc::default() })
     }
 
-    /// Returns the droplet actions among the account's last 200 actions. Deleted droplets are included. Needs the scope
-    /// `actions:read`, which nothing else needs.
+    /// Returns the droplet actions among the account's last 200 actions. Deleted droplets are
+    /// included. Needs the scope `actions:read`, which nothing else needs.
     pub async fn recent_actions(&self) -> Result<Vec<DropletAction>> {
         let request = ApiRequest::get(&["actions"], "actions:read").with("per_page", PER_PAGE);
         let (status, mut response) = self.connection.json(&request).await?;
         let Some(mut actions) = pages::take_items(&mut response, "actions", 0) else {
-            return Err(self.connection.invalid_response(&request, status, "it has no list of actions"));
+            return Err(self.connection.invalid_response(
+                &request,
+                status,
+                "it has no list of actions",
+            ));
         };
         actions.retain(|action| action["resource_type"] == "droplet");
         self.parse_all::<wire::Action, _>(&request, actions)
@@ -65,7 +71,10 @@ impl Client {
     /// Returns the JSON and the headers of a read. Whatever the request says, its method is GET.
     pub(crate) async fn get_with_headers(&self, request: ApiRequest) -> Result<(Value, Headers)> {
         let request = ApiRequest { method: reqwest::Method::GET, ..request };
-        self.connection.json_with_headers(&request).await.map(|(_, value, headers)| (value, headers))
+        self.connection
+            .json_with_headers(&request)
+            .await
+            .map(|(_, value, headers)| (value, headers))
     }
 
     /// Returns the writes from now on, each at the moment when the API accepts it.
@@ -73,12 +82,15 @@ impl Client {
         self.connection.writes.subscribe()
     }
 
-    /// Returns true if other programs with this token seem to have used half of this minute's limit.
+    /// Returns true if other programs with this token seem to have used half of this minute's
+    /// limit.
     pub(crate) fn is_minute_half_used(&self) -> bool {
-        // Responses overtake each other, so the estimate can be too low by the requests that were sent together.
+        // Responses overtake each other, so the estimate can be too low by the requests that were
+        // sent together.
         const CONCURRENT_LISTS: u32 = 10;
         let others = self.connection.others_this_minute();
-        others > 0 && others.saturating_add(CONCURRENT_LISTS) >= self.connection.usage().minute_limit / 2
+        others > 0
+            && others.saturating_add(CONCURRENT_LISTS) >= self.connection.usage().minute_limit / 2
     }
 
     pub(crate) fn is_real_api(&self) -> bool {
@@ -94,8 +106,14 @@ impl Client {
         self.parse_all::<W, T>(&request, items)
     }
 
-    /// Returns the items of a list as JSON. An item that moves to the next page between two requests is returned once.
-    pub(super) async fn documents(&self, request: &ApiRequest, key: &str, per_page: u32) -> Result<Vec<Value>> {
+    /// Returns the items of a list as JSON. An item that moves to the next page between two
+    /// requests is returned once.
+    pub(super) async fn documents(
+        &self,
+        request: &ApiRequest,
+        key: &str,
+        per_page: u32,
+    ) -> Result<Vec<Value>> {
         let mut items = pages::fetch_all(&self.connection, request, key, per_page).await?;
         let mut ids = HashSet::new();
         items.retain(|item| item.get("id").is_none_or(|id| ids.insert(id.to_string())));
@@ -125,30 +143,44 @@ impl Client {
     }
 
     fn remember(&self, (balancer, details): (LoadBalancer, wire::BalancerDetails)) -> LoadBalancer {
-        self.balancers.lock().unwrap_or_else(PoisonError::into_inner).insert(balancer.id.clone(), details);
+        self.balancers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(balancer.id.clone(), details);
         balancer
     }
 
     pub(crate) fn balancer_details(&self, id: &LoadBalancerId) -> wire::BalancerDetails {
-        self.balancers.lock().unwrap_or_else(PoisonError::into_inner).get(id).cloned().unwrap_or_default()
+        self.balancers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(id)
+            .cloned()
+            .unwrap_or_default()
     }
 
     pub(crate) async fn certificate(&self, id: &str) -> Result<Certificate> {
-        self.one::<wire::Certificate, _>(ApiRequest::get(&["certificates", id], "certificate:read"), "certificate")
-            .await
+        self.one::<wire::Certificate, _>(
+            ApiRequest::get(&["certificates", id], "certificate:read"),
+            "certificate",
+        )
+        .await
     }
 
     async fn series(&self, request: ApiRequest, window: Window) -> Result<Vec<LabelledSeries>> {
-        let request = request.with("start", window.start.as_second()).with("end", window.end.as_second());
+        let request =
+            request.with("start", window.start.as_second()).with("end", window.end.as_second());
         let (status, response) = self.connection.json(&request).await?;
-        wire::parse_series(&response).map_err(|message| self.connection.invalid_response(&request, status, &message))
+        wire::parse_series(&response)
+            .map_err(|message| self.connection.invalid_response(&request, status, &message))
     }
 
     async fn start_action(&self, request: ApiRequest) -> Result<ActionId> {
         self.one::<wire::Action, DropletAction>(request, "action").await.map(|action| action.id)
     }
 
-    /// Starts an action that ends in this state: `on` or `off`. Returns `None` if the droplet is already in it.
+    /// Starts an action that ends in this state: `on` or `off`. Returns `None` if the droplet is
+    /// already in it.
     async fn change_power(&self, request: ApiRequest, state: &str) -> Result<Option<ActionId>> {
         match self.start_action(request).await {
             Err(error) if says_already(&error, state) => Ok(None),
@@ -156,7 +188,8 @@ impl Client {
         }
     }
 
-    /// Adds or removes droplets. An error counts as success if the load balancer is as requested afterwards.
+    /// Adds or removes droplets. An error counts as success if the load balancer is as requested
+    /// afterwards.
     async fn change_members(
         &self,
         request: ApiRequest,
@@ -172,7 +205,9 @@ impl Client {
             return Err(error);
         }
         match self.load_balancer(id).await {
-            Ok(balancer) if droplets.iter().all(|droplet| balancer.has(*droplet) == is_member) => Ok(()),
+            Ok(balancer) if droplets.iter().all(|droplet| balancer.has(*droplet) == is_member) => {
+                Ok(())
+            }
             _ => Err(error),
         }
     }
@@ -248,8 +283,10 @@ impl Cloud for Client {
     }
 
     async fn actions(&self, droplet: DropletId) -> Result<Vec<DropletAction>> {
-        let request = ApiRequest::get(&["droplets", &droplet.to_string(), "actions"], "droplet:read");
-        let mut actions: Vec<DropletAction> = self.list::<wire::Action, _>(request, "actions", PER_PAGE).await?;
+        let request =
+            ApiRequest::get(&["droplets", &droplet.to_string(), "actions"], "droplet:read");
+        let mut actions: Vec<DropletAction> =
+            self.list::<wire::Action, _>(request, "actions", PER_PAGE).await?;
         actions.stable_sort_by_key(|action| std::cmp::Reverse(action.started_at));
         Ok(actions)
     }
@@ -281,7 +318,9 @@ impl Cloud for Client {
 
     async fn load_balancers(&self) -> Result<Vec<LoadBalancer>> {
         let request = ApiRequest::get(&["load_balancers"], "load_balancer:read");
-        let all = self.list::<wire::LoadBalancer, _>(request, "load_balancers", BALANCERS_PER_PAGE).await?;
+        let all = self
+            .list::<wire::LoadBalancer, _>(request, "load_balancers", BALANCERS_PER_PAGE)
+            .await?;
         Ok(all.into_iter().map(|balancer| self.remember(balancer)).collect())
     }
 
@@ -299,7 +338,11 @@ impl Cloud for Client {
         Ok(self.remember(self.one::<wire::LoadBalancer, _>(request, "load_balancer").await?))
     }
 
-    async fn create_https_load_balancer(&self, new: &NewLoadBalancer, certificate_id: &str) -> Result<LoadBalancer> {
+    async fn create_https_load_balancer(
+        &self,
+        new: &NewLoadBalancer,
+        certificate_id: &str,
+    ) -> Result<LoadBalancer> {
         let request = ApiRequest::create_https_load_balancer(new, certificate_id);
         Ok(self.remember(self.one::<wire::LoadBalancer, _>(request, "load_balancer").await?))
     }
@@ -317,7 +360,10 @@ impl Cloud for Client {
     }
 
     async fn count_tagged(&self, tag: &str) -> Result<u64> {
-        match self.one::<wire::Tag, TagSummary>(ApiRequest::get(&["tags", tag], "tag:read"), "tag").await {
+        match self
+            .one::<wire::Tag, TagSummary>(ApiRequest::get(&["tags", tag], "tag:read"), "tag")
+            .await
+        {
             Err(error) if error.is_not_found() => Ok(0),
             tag => tag.map(|tag| tag.droplets),
         }
@@ -353,16 +399,21 @@ impl Cloud for Client {
 
     async fn pools(&self) -> Result<Vec<Pool>> {
         let request = ApiRequest::get(&["droplets", "autoscale"], "droplet:read");
-        let pools: Vec<Pool> = self.list::<wire::Pool, _>(request, "autoscale_pools", PER_PAGE).await?;
+        let pools: Vec<Pool> =
+            self.list::<wire::Pool, _>(request, "autoscale_pools", PER_PAGE).await?;
         let with_members = pools.into_iter().map(|pool| async move {
-            let request = ApiRequest::get(&["droplets", "autoscale", &pool.id, "members"], "droplet:read");
+            let request =
+                ApiRequest::get(&["droplets", "autoscale", &pool.id, "members"], "droplet:read");
             let mut members = match self.documents(&request, "droplets", PER_PAGE).await {
                 // It was deleted a moment ago.
                 Err(error) if error.is_not_found() => Vec::new(),
                 members => members?,
             };
-            members.retain(|member| member["status"] != "provisioning" || !member["droplet_id"].is_null());
-            let members = self.parse_all::<wire::PoolMember, (DropletId, Health)>(&request, members)?;
+            members.retain(|member| {
+                member["status"] != "provisioning" || !member["droplet_id"].is_null()
+            });
+            let members =
+                self.parse_all::<wire::PoolMember, (DropletId, Health)>(&request, members)?;
             Ok(Pool { members: members.into_iter().collect(), ..pool })
         });
         future::try_join_all(with_members).await
@@ -378,7 +429,12 @@ impl Cloud for Client {
     }
 
     async fn firewalls(&self) -> Result<Vec<Firewall>> {
-        self.list::<wire::Firewall, _>(ApiRequest::get(&["firewalls"], "firewall:read"), "firewalls", PER_PAGE).await
+        self.list::<wire::Firewall, _>(
+            ApiRequest::get(&["firewalls"], "firewall:read"),
+            "firewalls",
+            PER_PAGE,
+        )
+        .await
     }
 
     async fn assign_to_project(&self, project: &str, id: DropletId) -> Result<()> {
@@ -390,8 +446,12 @@ impl Cloud for Client {
     }
 
     async fn team_name(&self) -> Result<Option<String>> {
-        let (_, response) = self.connection.json(&ApiRequest::get(&["account"], "account:read")).await?;
-        Ok(response["account"]["team"]["name"].as_str().filter(|name| !name.is_empty()).map(str::to_owned))
+        let (_, response) =
+            self.connection.json(&ApiRequest::get(&["account"], "account:read")).await?;
+        Ok(response["account"]["team"]["name"]
+            .as_str()
+            .filter(|name| !name.is_empty())
+            .map(str::to_owned))
     }
 
     async fn droplet_series(
@@ -402,7 +462,8 @@ impl Cloud for Client {
     ) -> Result<Vec<LabelledSeries>> {
         let (name, traffic) = droplet_series_name(series);
         let mut request =
-            ApiRequest::get(&["monitoring", "metrics", "droplet", name], "monitoring:read").with("host_id", id);
+            ApiRequest::get(&["monitoring", "metrics", "droplet", name], "monitoring:read")
+                .with("host_id", id);
         if let Some((interface, direction)) = traffic {
             request = request.with("interface", interface).with("direction", direction);
         }
@@ -416,7 +477,8 @@ impl Cloud for Client {
         window: Window,
     ) -> Result<Vec<LabelledSeries>> {
         let name = load_balancer_series_name(series);
-        let request = ApiRequest::get(&["monitoring", "metrics", "load_balancer", name], "monitoring:read");
+        let request =
+            ApiRequest::get(&["monitoring", "metrics", "load_balancer", name], "monitoring:read");
         self.series(request.with("lb_id", id), window).await
     }
 
@@ -439,5 +501,7 @@ fn ignore_not_found(result: Result<()>) -> Result<()> {
 /// Returns true if the API rejected a request because nothing would change.
 fn says_already(error: &CloudError, state: &str) -> bool {
     let message = error.message.to_lowercase();
-    matches!(error.status, Some(409 | 422)) && message.contains("already") && message.contains(state)
+    matches!(error.status, Some(409 | 422))
+        && message.contains("already")
+        && message.contains(state)
 }

@@ -1,4 +1,5 @@
-//! Sends requests within the rate limits, retries them, and logs them. All clones of a client share one connection.
+//! Sends requests within the rate limits, retries them, and logs them. All clones of a client share
+//! one connection.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -28,7 +29,8 @@ const MAX_MINUTE_WAIT: Duration = Duration::from_secs(70);
 /// This many characters of the token at the end of a text that was cut off are removed as well.
 const MIN_TOKEN_PART: usize = 6;
 
-/// Connections, rate limits, clock and token, which clones share. Each may have its own recent requests.
+/// Connections, rate limits, clock and token, which clones share. Each may have its own recent
+/// requests.
 #[derive(Clone)]
 pub struct Connection {
     http: Arc<Http>,
@@ -68,7 +70,10 @@ impl Connection {
             token: Arc::new(Mutex::new(options.token.clone())),
             clock: ServerClock::new(options.clock.clone()),
             started_at: Instant::now(),
-            rate_limiter: Arc::new(Mutex::new(RateLimiter::new(Usage::default().hour_limit, options.minute_limit))),
+            rate_limiter: Arc::new(Mutex::new(RateLimiter::new(
+                Usage::default().hour_limit,
+                options.minute_limit,
+            ))),
             patience: Arc::default(),
             recent: RecentRequests::default(),
             was_last_write_denied: Arc::default(),
@@ -99,7 +104,10 @@ impl Connection {
 
     pub fn usage(&self) -> Usage {
         let (usage, pause) = self.rate_limiter().usage(self.elapsed());
-        Usage { paused_until: pause.and_then(|pause| self.clock.now().checked_add(pause).ok()), ..usage }
+        Usage {
+            paused_until: pause.and_then(|pause| self.clock.now().checked_add(pause).ok()),
+            ..usage
+        }
     }
 
     pub fn others_this_minute(&self) -> u32 {
@@ -118,7 +126,9 @@ impl Connection {
             Err(_) if may_return_passwords(request) => {
                 Err(self.invalid_response(request, response.status, "it is not valid JSON"))
             }
-            Err(e) => Err(self.invalid_response(request, response.status, &not_json(&response.body, &e))),
+            Err(e) => {
+                Err(self.invalid_response(request, response.status, &not_json(&response.body, &e)))
+            }
         }
     }
 
@@ -130,7 +140,9 @@ impl Connection {
         }
         match serde_json::from_slice::<Value>(&response.body) {
             Ok(_) => Ok(()),
-            Err(e) => Err(self.invalid_response(request, response.status, &not_json(&response.body, &e))),
+            Err(e) => {
+                Err(self.invalid_response(request, response.status, &not_json(&response.body, &e)))
+            }
         }
     }
 
@@ -143,9 +155,15 @@ impl Connection {
                 "not sent, because the account is only watched",
             ));
         }
-        let segments: Vec<&str> = std::iter::once("v2").chain(request.segments.iter().map(String::as_str)).collect();
+        let segments: Vec<&str> =
+            std::iter::once("v2").chain(request.segments.iter().map(String::as_str)).collect();
         let url = self.options.api_url.join(&segments).ok_or_else(|| {
-            failure::error(request, CloudErrorKind::Rejected, None, "this name or ID cannot be part of a URL")
+            failure::error(
+                request,
+                CloudErrorKind::Rejected,
+                None,
+                "this name or ID cannot be part of a URL",
+            )
         })?;
         let started_at = Instant::now();
         let mut attempt = 1;
@@ -155,13 +173,17 @@ impl Connection {
                 Ok(response) => return Ok(response),
                 Err(failure) => failure,
             };
-            if failure.error.kind == CloudErrorKind::InvalidToken && self.has_new_token(&token).await {
+            if failure.error.kind == CloudErrorKind::InvalidToken
+                && self.has_new_token(&token).await
+            {
                 continue;
             }
 
             let is_limited = matches!(failure.error.kind, CloudErrorKind::RateLimited { .. });
-            let retry = if is_limited { self.retry_for_limits(request) } else { self.options.retry };
-            let Some(delay) = retry.delay(attempt, started_at.elapsed(), &failure, fastrand::f64()) else {
+            let retry =
+                if is_limited { self.retry_for_limits(request) } else { self.options.retry };
+            let Some(delay) = retry.delay(attempt, started_at.elapsed(), &failure, fastrand::f64())
+            else {
                 return Err(failure.error);
             };
             if is_limited {
@@ -172,7 +194,8 @@ impl Connection {
         }
     }
 
-    /// Sends a request once, as soon as the rate limits allow. The outer error means that it was not sent.
+    /// Sends a request once, as soon as the rate limits allow. The outer error means that it was
+    /// not sent.
     async fn attempt(
         &self,
         request: &ApiRequest,
@@ -181,9 +204,11 @@ impl Connection {
         attempt: u32,
     ) -> Result<std::result::Result<Response, FailedRequest>> {
         let in_flight = self.wait_for_turn(request).await?;
-        let timeout = if request.is_idempotent { self.options.timeout } else { self.options.create_timeout };
+        let timeout =
+            if request.is_idempotent { self.options.timeout } else { self.options.create_timeout };
         let started_at = Instant::now();
-        let (headers, mut result) = self.http.exchange(request, url.clone(), token, timeout, self.clock.now()).await;
+        let (headers, mut result) =
+            self.http.exchange(request, url.clone(), token, timeout, self.clock.now()).await;
         self.update_limits(request, &headers, result.as_ref().err());
         drop(in_flight);
         if let Err(failure) = &mut result {
@@ -196,14 +221,22 @@ impl Connection {
         let request_id = headers.request_id.map(|id| remove_token(&text::clean(&id), token));
         if request.method != reqwest::Method::GET || result.is_err() {
             let id = request_id.clone();
-            self.recent.add(SentRequest { request: request.to_string(), status: headers.status, id });
+            self.recent.add(SentRequest {
+                request: request.to_string(),
+                status: headers.status,
+                id,
+            });
         }
         if let Ok(response) = &result
             && request.method != reqwest::Method::GET
             && self.writes.receiver_count() > 0
         {
             let response = serde_json::from_slice(&response.body).unwrap_or_default();
-            let _ = self.writes.send(AcceptedWrite { request: request.clone(), response, at: Instant::now() });
+            let _ = self.writes.send(AcceptedWrite {
+                request: request.clone(),
+                response,
+                at: Instant::now(),
+            });
         }
         tracing::trace!(
             %request,
@@ -225,7 +258,9 @@ impl Connection {
             let (wait, total, longest) = match admission {
                 Admission::Send => return Ok(InFlight(self)),
                 Admission::MinuteFull(wait) => (wait, &mut minute_wait, MAX_MINUTE_WAIT),
-                Admission::Paused(wait) => (wait, &mut pause, self.retry_for_limits(request).max_requested_wait),
+                Admission::Paused(wait) => {
+                    (wait, &mut pause, self.retry_for_limits(request).max_requested_wait)
+                }
             };
             if *total + wait > longest {
                 let kind = CloudErrorKind::RateLimited { retry_after: Some(wait) };
@@ -254,17 +289,25 @@ impl Connection {
         self.patience.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn update_limits(&self, request: &ApiRequest, headers: &Headers, failure: Option<&FailedRequest>) {
+    fn update_limits(
+        &self,
+        request: &ApiRequest,
+        headers: &Headers,
+        failure: Option<&FailedRequest>,
+    ) {
         if let Some(date) = headers.date {
             self.clock.sync(date);
         }
         if request.has_own_rate_limit() {
             return;
         }
-        let reset = headers.reset.and_then(|at| Duration::try_from(at.duration_since(self.clock.now())).ok());
+        let reset = headers
+            .reset
+            .and_then(|at| Duration::try_from(at.duration_since(self.clock.now())).ok());
         let (now, mut rate_limiter) = (self.elapsed(), self.rate_limiter());
         match failure {
-            // The other headers of this response are wrong: they say 0 although the hour's limit may not be reached.
+            // The other headers of this response are wrong: they say 0 although the hour's limit
+            // may not be reached.
             Some(failure) if failure.error.status == Some(429) => {
                 // A quota has the same status, but leaves other requests alone.
                 if matches!(failure.error.kind, CloudErrorKind::RateLimited { .. }) {
@@ -277,7 +320,8 @@ impl Connection {
 
     /// Returns an error for a response that cannot be parsed. Removes the token from its message.
     pub fn invalid_response(&self, request: &ApiRequest, status: u16, message: &str) -> CloudError {
-        let mut error = failure::error(request, CloudErrorKind::InvalidResponse, Some(status), message);
+        let mut error =
+            failure::error(request, CloudErrorKind::InvalidResponse, Some(status), message);
         self.remove_token(&mut error);
         error
     }
@@ -301,7 +345,8 @@ impl Connection {
         let is_same = |token: &SecretString| token.expose_secret() == rejected.expose_secret();
         if is_same(&self.token())
             && let Some(source) = self.options.token_source.clone()
-            && let Ok(Some(new)) = unless_hanging("the token".to_owned(), FILE_LIMIT, move || source()).await
+            && let Ok(Some(new)) =
+                unless_hanging("the token".to_owned(), FILE_LIMIT, move || source()).await
             && !is_same(&new)
         {
             *self.token() = new;
@@ -337,7 +382,9 @@ fn remove_token(text: &str, token: &SecretString) -> String {
     }
     let text = text.replace(token, "[token]");
     let end = text.trim_end_matches('…');
-    let cut = (MIN_TOKEN_PART..token.len()).rev().find_map(|length| end.strip_suffix(token.get(..length)?));
+    let cut = (MIN_TOKEN_PART..token.len())
+        .rev()
+        .find_map(|length| end.strip_suffix(token.get(..length)?));
     cut.map_or_else(|| text.clone(), |start| format!("{start}[token]"))
 }
 
@@ -372,7 +419,10 @@ mod tests {
         assert_eq!(started_at.elapsed().as_secs(), 20);
         connection.rate_limiter().pause(connection.elapsed(), Some(Duration::from_secs(31)), None);
         let error = connection.wait_for_turn(&request).await.err().unwrap();
-        assert_eq!(error.kind, CloudErrorKind::RateLimited { retry_after: Some(Duration::from_secs(31)) });
+        assert_eq!(
+            error.kind,
+            CloudErrorKind::RateLimited { retry_after: Some(Duration::from_secs(31)) }
+        );
         assert_eq!(started_at.elapsed().as_secs(), 20, "it fails immediately");
     }
 

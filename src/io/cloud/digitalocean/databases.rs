@@ -10,7 +10,8 @@ use crate::model::cluster::{Database, TrustedSource};
 const SCOPE: &str = "database:read";
 
 impl Client {
-    /// Returns the databases with their trusted sources, or `None` if the token lacks the scope, which nothing else needs.
+    /// Returns the databases with their trusted sources, or `None` if the token lacks the scope,
+    /// which nothing else needs.
     pub(crate) async fn databases(&self) -> Result<Option<Vec<Database>>> {
         match self.list_databases().await {
             Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => Ok(None),
@@ -43,7 +44,11 @@ impl Client {
         match response.as_object_mut().map(|object| object.remove(key).unwrap_or_default()) {
             Some(Value::Array(items)) => Ok(items),
             Some(Value::Null) => Ok(Vec::new()),
-            _ => Err(self.connection.invalid_response(&request, status, &format!("it has no list of {key}"))),
+            _ => Err(self.connection.invalid_response(
+                &request,
+                status,
+                &format!("it has no list of {key}"),
+            )),
         }
     }
 }

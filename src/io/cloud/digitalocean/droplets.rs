@@ -1,4 +1,5 @@
-//! Lists of droplets. Whatever changes something needs all of them with their tags, while watching shows what can be read.
+//! Lists of droplets. Whatever changes something needs all of them with their tags, while watching
+//! shows what can be read.
 
 use std::collections::HashSet;
 
@@ -15,10 +16,13 @@ pub fn droplets_request() -> ApiRequest {
 }
 
 impl Client {
-    /// Returns all droplets as JSON, and the error if those with a GPU are missing. Only a list by tag has both kinds.
+    /// Returns all droplets as JSON, and the error if those with a GPU are missing. Only a list by
+    /// tag has both kinds.
     pub(super) async fn account_documents(&self) -> Result<(Vec<Value>, Option<CloudError>)> {
         let list = async |request| self.documents(&request, "droplets", PER_PAGE).await;
-        let (items, gpus) = future::join(list(droplets_request()), list(droplets_request().with("type", "gpus"))).await;
+        let (items, gpus) =
+            future::join(list(droplets_request()), list(droplets_request().with("type", "gpus")))
+                .await;
         let mut items = items?;
         let error = gpus.map(|gpus| items.extend(gpus)).err();
         let mut ids = HashSet::new();
@@ -53,10 +57,17 @@ impl Client {
         }
     }
 
-    /// Returns an error if droplets lack their tags. The scope is only known to be missing if all of them do.
+    /// Returns an error if droplets lack their tags. The scope is only known to be missing if all
+    /// of them do.
     fn hidden_tags(&self, items: &[Value]) -> Option<CloudError> {
-        let hidden = items.iter().filter(|item| item.get("id").is_some() && item.get("tags").is_none()).count();
-        let message = format!("{hidden} of {} droplets lack their tags, which need the scope tag:read", items.len());
+        let hidden = items
+            .iter()
+            .filter(|item| item.get("id").is_some() && item.get("tags").is_none())
+            .count();
+        let message = format!(
+            "{hidden} of {} droplets lack their tags, which need the scope tag:read",
+            items.len()
+        );
         let mut error = self.connection.invalid_response(&droplets_request(), 200, &message);
         if hidden == items.len() {
             (error.kind, error.status) = (CloudErrorKind::MissingScope { scope: "tag:read" }, None);

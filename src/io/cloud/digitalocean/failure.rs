@@ -1,5 +1,5 @@
-//! Finds out what a failed request means. The status alone is not enough: a busy load balancer answers 403, a full
-//! account 422, and some error bodies are not the documented ones.
+//! Finds out what a failed request means. The status alone is not enough: a busy load balancer
+//! answers 403, a full account 422, and some error bodies are not the documented ones.
 
 use std::time::Duration;
 
@@ -22,13 +22,23 @@ pub struct FailedRequest {
 }
 
 /// Returns an error with this message, made safe to print.
-pub fn error(request: &ApiRequest, kind: CloudErrorKind, status: Option<u16>, message: &str) -> CloudError {
+pub fn error(
+    request: &ApiRequest,
+    kind: CloudErrorKind,
+    status: Option<u16>,
+    message: &str,
+) -> CloudError {
     CloudError { kind, request: request.to_string(), status, message: shorten(message) }
 }
 
 impl FailedRequest {
     /// Returns the meaning of an error response.
-    pub fn from_response(request: &ApiRequest, status: u16, body: &[u8], retry_after: Option<Duration>) -> Self {
+    pub fn from_response(
+        request: &ApiRequest,
+        status: u16,
+        body: &[u8],
+        retry_after: Option<Duration>,
+    ) -> Self {
         let body = Body::parse(body);
         let kind = kind(request, status, &body, retry_after);
         let reason = StatusCode::from_u16(status).ok().and_then(|status| status.canonical_reason());
@@ -44,16 +54,24 @@ impl FailedRequest {
     }
 }
 
-fn kind(request: &ApiRequest, status: u16, body: &Body, retry_after: Option<Duration>) -> CloudErrorKind {
+fn kind(
+    request: &ApiRequest,
+    status: u16,
+    body: &Body,
+    retry_after: Option<Duration>,
+) -> CloudErrorKind {
     let message = body.message.to_lowercase();
     let says = |words: &str| message.contains(words);
-    let reason = if body.format == Format::Html { Reason::Other } else { Reason::of(&body.message) };
+    let reason =
+        if body.format == Format::Html { Reason::Other } else { Reason::of(&body.message) };
     // Only a change can exceed a quota.
     let is_quota = reason == Reason::Quota && request.method != reqwest::Method::GET;
     match status {
         401 if body.format == Format::Html => CloudErrorKind::LoginPage,
         401 => CloudErrorKind::InvalidToken,
-        403 if says("previous actions") || says("can't be updated while") => CloudErrorKind::Temporary,
+        403 if says("previous actions") || says("can't be updated while") => {
+            CloudErrorKind::Temporary
+        }
         // A web page comes from a proxy, which knows nothing about the token or the resource.
         403 if body.format == Format::Html => CloudErrorKind::InvalidResponse,
         403 | 409 | 422 | 429 if reason.blocks_account() => CloudErrorKind::Rejected,
@@ -61,19 +79,27 @@ fn kind(request: &ApiRequest, status: u16, body: &Body, retry_after: Option<Dura
         403 if matches!(reason, Reason::Standard | Reason::Permission) => {
             CloudErrorKind::MissingScope { scope: request.scope }
         }
-        404 | 410 if matches!(body.format, Format::Html | Format::Other) => CloudErrorKind::InvalidResponse,
+        404 | 410 if matches!(body.format, Format::Html | Format::Other) => {
+            CloudErrorKind::InvalidResponse
+        }
         404 | 410 => CloudErrorKind::NotFound,
         // A time to wait shows that waiting helps.
         429 if is_quota && retry_after.is_none() => CloudErrorKind::AccountLimit,
         422 if is_quota && (says("reached") || says("quota")) => CloudErrorKind::AccountLimit,
         429 => CloudErrorKind::RateLimited { retry_after },
         402 => CloudErrorKind::AccountLimit,
-        409 | 422 if ["pending event", "blocking events", "please try again"].into_iter().any(says) => {
+        409 | 422
+            if ["pending event", "blocking events", "please try again"].into_iter().any(says) =>
+        {
             CloudErrorKind::Temporary
         }
-        405..=499 if says("droplet limit") || says("will exceed your") => CloudErrorKind::AccountLimit,
+        405..=499 if says("droplet limit") || says("will exceed your") => {
+            CloudErrorKind::AccountLimit
+        }
         // Sizes that are sold out, retired or limited to some accounts.
-        422 if says("size") && ["available", "invalid size", "restricted"].into_iter().any(says) => {
+        422 if says("size")
+            && ["available", "invalid size", "restricted"].into_iter().any(says) =>
+        {
             CloudErrorKind::SizeUnavailable
         }
         408 | 425 | 500..=599 => CloudErrorKind::Temporary,
@@ -103,11 +129,17 @@ impl Body {
         let text = String::from_utf8_lossy(bytes);
         let text = text.trim();
         if text.is_empty() {
-            return Self { format: Format::Empty, message: "no explanation".to_owned(), is_verbatim: false };
+            return Self {
+                format: Format::Empty,
+                message: "no explanation".to_owned(),
+                is_verbatim: false,
+            };
         }
         let (format, message) = match serde_json::from_str::<Value>(text) {
             Ok(json) => {
-                let field = |name: &str| json.get(name)?.as_str().filter(|text| !text.is_empty()).map(str::to_owned);
+                let field = |name: &str| {
+                    json.get(name)?.as_str().filter(|text| !text.is_empty()).map(str::to_owned)
+                };
                 let message = field("message").or_else(|| field("error")).or_else(|| field("id"));
                 let format = if json.is_object() { Format::Json } else { Format::Other };
                 (format, message.unwrap_or_else(|| text.to_owned()))
@@ -125,7 +157,8 @@ impl Body {
 /// Returns true for a web page, which a proxy or a network login sends instead of the API.
 pub fn is_html(text: &str) -> bool {
     let text = text.trim_start_matches('\u{feff}').trim_start().to_ascii_lowercase();
-    text.starts_with('<') || ["<!doctype", "<html", "<head", "<body"].iter().any(|tag| text.contains(tag))
+    text.starts_with('<')
+        || ["<!doctype", "<html", "<head", "<body"].iter().any(|tag| text.contains(tag))
 }
 
 /// Removes HTML tags; a lone `<` stays.
@@ -160,16 +193,33 @@ mod tests {
 
     fn failure(status: u16, body: &str, retry_after: Option<u64>) -> FailedRequest {
         let request = ApiRequest::get(&["droplets"], "droplet:read");
-        FailedRequest::from_response(&request, status, body.as_bytes(), retry_after.map(Duration::from_secs))
+        FailedRequest::from_response(
+            &request,
+            status,
+            body.as_bytes(),
+            retry_after.map(Duration::from_secs),
+        )
     }
 
     #[test]
     fn known_error_responses_are_recognised() {
         let scope = CloudErrorKind::MissingScope { scope: "droplet:read" };
         for (status, body, kind) in [
-            (401, r#"{"id":"unauthorized","message":"Unable to authenticate you."}"#, CloudErrorKind::InvalidToken),
-            (403, r#"{"id":"Forbidden","message":"You are not authorized to perform this operation"}"#, scope.clone()),
-            (403, r#"{"id":"forbidden","message":"you do not have access for the attempted action"}"#, scope.clone()),
+            (
+                401,
+                r#"{"id":"unauthorized","message":"Unable to authenticate you."}"#,
+                CloudErrorKind::InvalidToken,
+            ),
+            (
+                403,
+                r#"{"id":"Forbidden","message":"You are not authorized to perform this operation"}"#,
+                scope.clone(),
+            ),
+            (
+                403,
+                r#"{"id":"forbidden","message":"you do not have access for the attempted action"}"#,
+                scope.clone(),
+            ),
             (403, "", scope),
             (
                 403,
@@ -189,13 +239,21 @@ mod tests {
                 CloudErrorKind::AccountLimit,
             ),
             (404, "<html><h1>404 Not Found</h1></html>", CloudErrorKind::InvalidResponse),
-            (403, "<!DOCTYPE html><title>Attention Required! | Cloudflare</title>", CloudErrorKind::InvalidResponse),
+            (
+                403,
+                "<!DOCTYPE html><title>Attention Required! | Cloudflare</title>",
+                CloudErrorKind::InvalidResponse,
+            ),
             (
                 400,
                 r#"{"error":"Error validating resource tag: contains invalid characters","messages":null,"root_causes":["x"]}"#,
                 CloudErrorKind::Rejected,
             ),
-            (400, r#"{"id":"bad_request","message":"the resource is not a snapshot"}"#, CloudErrorKind::Rejected),
+            (
+                400,
+                r#"{"id":"bad_request","message":"the resource is not a snapshot"}"#,
+                CloudErrorKind::Rejected,
+            ),
             (
                 422,
                 r#"{"id":"unprocessable_entity","message":"creating this/these droplet(s) will exceed your droplet limit"}"#,
@@ -211,18 +269,42 @@ mod tests {
                 r#"{"id":"unprocessable_entity","message":"there are currently blocking events processing for one or more of the droplets"}"#,
                 CloudErrorKind::Temporary,
             ),
-            (422, r#"{"message":"You specified an invalid image for Droplet creation."}"#, CloudErrorKind::Rejected),
+            (
+                422,
+                r#"{"message":"You specified an invalid image for Droplet creation."}"#,
+                CloudErrorKind::Rejected,
+            ),
             (
                 422,
                 r#"{"message":"You specified an invalid size for Droplet creation."}"#,
                 CloudErrorKind::SizeUnavailable,
             ),
-            (422, r#"{"message":"Size is not available in this region."}"#, CloudErrorKind::SizeUnavailable),
-            (422, r#"{"message":"This size is currently restricted."}"#, CloudErrorKind::SizeUnavailable),
-            (422, r#"{"message":"Something went wrong. Please try again."}"#, CloudErrorKind::Temporary),
+            (
+                422,
+                r#"{"message":"Size is not available in this region."}"#,
+                CloudErrorKind::SizeUnavailable,
+            ),
+            (
+                422,
+                r#"{"message":"This size is currently restricted."}"#,
+                CloudErrorKind::SizeUnavailable,
+            ),
+            (
+                422,
+                r#"{"message":"Something went wrong. Please try again."}"#,
+                CloudErrorKind::Temporary,
+            ),
             (422, "Please try again", CloudErrorKind::Temporary),
-            (422, r#"{"message":"need to provide either a tag or a list of droplets"}"#, CloudErrorKind::Rejected),
-            (500, r#"{"id":"server_error","message":"Unexpected server-side error"}"#, CloudErrorKind::Temporary),
+            (
+                422,
+                r#"{"message":"need to provide either a tag or a list of droplets"}"#,
+                CloudErrorKind::Rejected,
+            ),
+            (
+                500,
+                r#"{"id":"server_error","message":"Unexpected server-side error"}"#,
+                CloudErrorKind::Temporary,
+            ),
             (503, "<html>busy</html>", CloudErrorKind::Temporary),
             (302, "", CloudErrorKind::InvalidResponse),
             (101, "", CloudErrorKind::InvalidResponse),
@@ -234,10 +316,14 @@ mod tests {
     #[test]
     fn a_rate_limit_can_be_retried_after_the_given_time() {
         let body = r#"{"id":"too_many_requests","message":"API Rate limit exceeded."}"#;
-        let create = ApiRequest::post(&["droplets"], "droplet:create", Value::Null).not_idempotent();
+        let create =
+            ApiRequest::post(&["droplets"], "droplet:create", Value::Null).not_idempotent();
         let wait = Some(Duration::from_secs(12));
         let burst = FailedRequest::from_response(&create, 429, body.as_bytes(), wait);
-        assert_eq!((burst.error.kind, burst.can_repeat), (CloudErrorKind::RateLimited { retry_after: wait }, true));
+        assert_eq!(
+            (burst.error.kind, burst.can_repeat),
+            (CloudErrorKind::RateLimited { retry_after: wait }, true)
+        );
         assert!(!FailedRequest::from_response(&create, 503, b"", None).can_repeat);
         let hourly = failure(429, "Too many requests", None).error.kind;
         assert_eq!(hourly, CloudErrorKind::RateLimited { retry_after: None });
@@ -253,8 +339,8 @@ mod tests {
 
     #[test]
     fn an_html_page_is_named_and_not_shown() {
-        let page =
-            "<html>\r\n<head><title>502 Bad Gateway</title></head>\r\n<body><center>nginx</center></body></html>";
+        let page = "<html>\r\n<head><title>502 Bad \
+                    Gateway</title></head>\r\n<body><center>nginx</center></body></html>";
         let inside = format!(r#"{{"id":"bad_gateway","message":{}}}"#, Value::from(page));
         let late = format!("\u{feff}\n<!-- a comment --> {page}");
         let after_text = format!("upstream error {page}");
@@ -263,7 +349,10 @@ mod tests {
             assert_eq!(error.kind, CloudErrorKind::Temporary);
             assert_eq!(error.to_string(), "DigitalOcean is not available: Bad Gateway (HTTP 502)");
         }
-        assert_eq!(failure(521, "<!DOCTYPE html><html></html>", None).error.message, "an HTML page");
+        assert_eq!(
+            failure(521, "<!DOCTYPE html><html></html>", None).error.message,
+            "an HTML page"
+        );
     }
 
     #[test]
@@ -271,7 +360,10 @@ mod tests {
         let words = failure(422, r#"{"message":"size must be < 5 and > 1"}"#, None).error.message;
         assert_eq!(words, "size must be < 5 and > 1");
         let tagged = r#"{"message":"It is 3 < 5,<br>and the <b>limit</b> is reached"}"#;
-        assert_eq!(failure(422, tagged, None).error.message, "It is 3 < 5, and the limit is reached");
+        assert_eq!(
+            failure(422, tagged, None).error.message,
+            "It is 3 < 5, and the limit is reached"
+        );
     }
 
     #[test]

@@ -36,11 +36,13 @@ impl TryFrom<Settings> for Forwarding {
     fn try_from(settings: Settings) -> std::result::Result<Self, String> {
         let rules = &settings.forwarding_rules;
         let on_port = |port| rules.iter().find(|rule| rule.entry_port == port);
-        let rule = on_port(443).or(on_port(80)).or(rules.first()).ok_or("there is no forwarding rule")?;
+        let rule =
+            on_port(443).or(on_port(80)).or(rules.first()).ok_or("there is no forwarding rule")?;
 
         let mut site = None;
         if rule.entry_protocol.starts_with("http") && rule.tls_passthrough != Some(true) {
-            site = Some(Endpoint { port: rule.target_port, uses_tls: rule.target_protocol != "http" });
+            site =
+                Some(Endpoint { port: rule.target_port, uses_tls: rule.target_protocol != "http" });
         }
         Ok(Self {
             site,

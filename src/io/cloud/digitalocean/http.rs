@@ -1,7 +1,8 @@
-//! Exchanges one request for one response. The token goes to the configured address only: redirects are not followed,
-//! and no proxy is used for an API on this machine.
+//! Exchanges one request for one response. The token goes to the configured address only: redirects
+//! are not followed, and no proxy is used for an API on this machine.
 //!
-//! With HTTP/2, all requests share one connection, so a connection that has stopped working must not be used again.
+//! With HTTP/2, all requests share one connection, so a connection that has stopped working must
+//! not be used again.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -22,7 +23,8 @@ use crate::model::cluster::format_duration;
 const MAX_BODY_BYTES: usize = 8 << 20;
 const MAX_ERROR_BODY_BYTES: usize = 64 << 10;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Servers close idle connections later than this, so no request is written to a connection that is being closed.
+/// Servers close idle connections later than this, so no request is written to a connection that is
+/// being closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Connections to the server.
@@ -57,14 +59,20 @@ impl Headers {
         // The API sends seconds; a proxy may send a date.
         let retry_after = text("retry-after").and_then(|text| match text.parse() {
             Ok(seconds) => Some(Duration::from_secs(seconds)),
-            Err(_) => Some(parse_date(text)?.duration_since(date.unwrap_or(now)).try_into().unwrap_or_default()),
+            Err(_) => Some(
+                parse_date(text)?
+                    .duration_since(date.unwrap_or(now))
+                    .try_into()
+                    .unwrap_or_default(),
+            ),
         });
         Self {
             status: Some(status.as_u16()),
             date,
             hour_limit: text("ratelimit-limit").and_then(|text| text.parse().ok()),
             hour_left: text("ratelimit-remaining").and_then(|text| text.parse().ok()),
-            reset: text("ratelimit-reset").and_then(|text| Timestamp::from_second(text.parse().ok()?).ok()),
+            reset: text("ratelimit-reset")
+                .and_then(|text| Timestamp::from_second(text.parse().ok()?).ok()),
             retry_after,
             request_id: text("x-request-id").map(str::to_owned),
         }
@@ -77,10 +85,17 @@ fn parse_date(text: &str) -> Option<Timestamp> {
 
 impl Http {
     pub fn new(options: &ClientOptions) -> Result<Self, CloudError> {
-        let error =
-            |kind, message: String| CloudError { kind, request: "no request".to_owned(), status: None, message };
+        let error = |kind, message: String| CloudError {
+            kind,
+            request: "no request".to_owned(),
+            status: None,
+            message,
+        };
         if authorization(&options.token).is_none() {
-            return Err(error(CloudErrorKind::InvalidToken, "The token is empty or has invalid characters".to_owned()));
+            return Err(error(
+                CloudErrorKind::InvalidToken,
+                "The token is empty or has invalid characters".to_owned(),
+            ));
         }
         let (url, timeout) = (options.api_url.clone(), options.timeout);
         Self::with_clients(move || client_builder(&url, timeout).build())
@@ -94,7 +109,8 @@ impl Http {
         Ok(Self { create_client: Box::new(create_client), client })
     }
 
-    /// Sends a request once. The headers are returned even if the response is an error or breaks off.
+    /// Sends a request once. The headers are returned even if the response is an error or breaks
+    /// off.
     pub async fn exchange(
         &self,
         request: &ApiRequest,
@@ -105,13 +121,18 @@ impl Http {
     ) -> (Headers, Result<Response, FailedRequest>) {
         let client = Arc::clone(&self.client.lock().unwrap_or_else(PoisonError::into_inner));
         let exchanged = exchange(&client, request, url, token, timeout, now).await;
-        if exchanged.1.as_ref().is_err_and(|failure| failure.error.kind == CloudErrorKind::Unreachable) {
+        if exchanged
+            .1
+            .as_ref()
+            .is_err_and(|failure| failure.error.kind == CloudErrorKind::Unreachable)
+        {
             self.replace(&client);
         }
         exchanged
     }
 
-    /// Makes later requests use new connections. Requests in flight can still finish on the old ones.
+    /// Makes later requests use new connections. Requests in flight can still finish on the old
+    /// ones.
     fn replace(&self, client: &Arc<reqwest::Client>) {
         let mut current = self.client.lock().unwrap_or_else(PoisonError::into_inner);
         if Arc::ptr_eq(&current, client)
@@ -122,7 +143,8 @@ impl Http {
     }
 }
 
-/// Requests that the server refuses without processing them are sent again, which is the default of `reqwest`.
+/// Requests that the server refuses without processing them are sent again, which is the default of
+/// `reqwest`.
 fn client_builder(url: &ApiUrl, timeout: Duration) -> ClientBuilder {
     // A dead connection is noticed after a third of the timeout.
     let ping_interval = timeout / 6;
@@ -156,7 +178,10 @@ async fn exchange(
     timeout: Duration,
     now: Timestamp,
 ) -> (Headers, Result<Response, FailedRequest>) {
-    let mut builder = client.request(request.method.clone(), url).header("accept", "application/json").timeout(timeout);
+    let mut builder = client
+        .request(request.method.clone(), url)
+        .header("accept", "application/json")
+        .timeout(timeout);
     if let Some(authorization) = authorization(token) {
         builder = builder.header(AUTHORIZATION, authorization);
     }
@@ -175,13 +200,12 @@ async fn exchange(
     let headers = Headers::parse(status, response.headers(), now);
     let result = if status.is_success() {
         let body = read_body(&mut response, MAX_BODY_BYTES).await;
-        body.map(|body| Response { status: status.as_u16(), body, headers: headers.clone() }).map_err(
-            |(kind, message)| FailedRequest {
+        body.map(|body| Response { status: status.as_u16(), body, headers: headers.clone() })
+            .map_err(|(kind, message)| FailedRequest {
                 error: failure::error(request, kind, Some(status.as_u16()), &message),
                 can_repeat: request.is_idempotent,
                 retry_after: None,
-            },
-        )
+            })
     } else {
         let body = read_error_body(&mut response).await;
         Err(FailedRequest::from_response(request, status.as_u16(), &body, headers.retry_after))
@@ -199,17 +223,26 @@ fn authorization(token: &SecretString) -> Option<HeaderValue> {
     Some(value)
 }
 
-async fn read_body(response: &mut reqwest::Response, max_bytes: usize) -> Result<Vec<u8>, (CloudErrorKind, String)> {
+async fn read_body(
+    response: &mut reqwest::Response,
+    max_bytes: usize,
+) -> Result<Vec<u8>, (CloudErrorKind, String)> {
     let mut body = Vec::new();
     loop {
         match response.chunk().await {
             Ok(Some(chunk)) if body.len() + chunk.len() > max_bytes => {
-                return Err((CloudErrorKind::InvalidResponse, format!("it is longer than {} MiB", max_bytes >> 20)));
+                return Err((
+                    CloudErrorKind::InvalidResponse,
+                    format!("it is longer than {} MiB", max_bytes >> 20),
+                ));
             }
             Ok(Some(chunk)) => body.extend_from_slice(&chunk),
             Ok(None) => return Ok(body),
             Err(e) if e.is_timeout() => {
-                return Err((CloudErrorKind::Unreachable, "the response did not end in time".to_owned()));
+                return Err((
+                    CloudErrorKind::Unreachable,
+                    "the response did not end in time".to_owned(),
+                ));
             }
             Err(e) => {
                 let message = format!("the connection broke during the response: {}", cause(&e));
@@ -230,8 +263,11 @@ async fn read_error_body(response: &mut reqwest::Response) -> Vec<u8> {
 
 fn no_response(request: &ApiRequest, e: &reqwest::Error, waited: Duration) -> FailedRequest {
     let was_sent = !e.is_connect() && !e.is_builder();
-    let message =
-        if was_sent && e.is_timeout() { format!("no response within {}", format_duration(waited)) } else { cause(e) };
+    let message = if was_sent && e.is_timeout() {
+        format!("no response within {}", format_duration(waited))
+    } else {
+        cause(e)
+    };
     FailedRequest {
         error: failure::error(request, CloudErrorKind::Unreachable, None, &message),
         can_repeat: request.is_idempotent || !was_sent,
@@ -285,11 +321,13 @@ mod tests {
     }
 
     impl Test {
-        /// Starts a server that behaves in this way on its first connection, and answers on all others.
+        /// Starts a server that behaves in this way on its first connection, and answers on all
+        /// others.
         async fn start(first: Behaviour) -> Self {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let address = format!("http://{}", listener.local_addr().unwrap());
-            let (url, api_url): (Url, ApiUrl) = (address.parse().unwrap(), address.parse().unwrap());
+            let (url, api_url): (Url, ApiUrl) =
+                (address.parse().unwrap(), address.parse().unwrap());
             let connections = Arc::new(AtomicUsize::new(0));
             let count = Arc::clone(&connections);
             tokio::spawn(async move {
@@ -298,15 +336,19 @@ mod tests {
                     tokio::spawn(serve(stream, if is_first { first } else { Behaviour::Answer }));
                 }
             });
-            let http =
-                Http::with_clients(move || client_builder(&api_url, TIMEOUT).http2_prior_knowledge().build()).unwrap();
+            let http = Http::with_clients(move || {
+                client_builder(&api_url, TIMEOUT).http2_prior_knowledge().build()
+            })
+            .unwrap();
             Self { http, url, connections }
         }
 
         async fn create_droplet(&self, timeout: Duration) -> Result<u16, FailedRequest> {
-            let request = ApiRequest::post(&["droplets"], "droplet:create", Value::Null).not_idempotent();
+            let request =
+                ApiRequest::post(&["droplets"], "droplet:create", Value::Null).not_idempotent();
             let (url, token) = (self.url.clone(), "dop_v1_secret".into());
-            let (_, result) = self.http.exchange(&request, url, &token, timeout, Timestamp::UNIX_EPOCH).await;
+            let (_, result) =
+                self.http.exchange(&request, url, &token, timeout, Timestamp::UNIX_EPOCH).await;
             result.map(|response| response.status)
         }
 

@@ -1,8 +1,9 @@
 //! DigitalOcean's API over HTTP.
 //!
-//! `client` has the calls, `connection` sends them: `rate_limit` delays them, `http` exchanges one request for one
-//! response, `failure` finds out what an error means, and `retry` decides whether to try again. `wire` reads the JSON.
-//! `droplets` combines the lists of droplets, and `scopes` checks the token.
+//! `client` has the calls, `connection` sends them: `rate_limit` delays them, `http` exchanges one
+//! request for one response, `failure` finds out what an error means, and `retry` decides whether
+//! to try again. `wire` reads the JSON. `droplets` combines the lists of droplets, and `scopes`
+//! checks the token.
 
 mod access;
 mod account;

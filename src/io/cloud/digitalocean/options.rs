@@ -26,7 +26,8 @@ pub struct ClientOptions {
     pub create_timeout: Duration,
     /// The number of attempts and the delays between them.
     pub retry: RetryPolicy,
-    /// The requests allowed per minute, which the API does not report. The default rises with a raised hourly limit.
+    /// The requests allowed per minute, which the API does not report. The default rises with a
+    /// raised hourly limit.
     pub minute_limit: u32,
     /// Whether every request but GET is refused without being sent.
     pub only_reads: bool,

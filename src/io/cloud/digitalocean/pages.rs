@@ -1,4 +1,5 @@
-//! Reads lists to their last page. Only the page numbers of the links are used, so every request goes to the configured URL.
+//! Reads lists to their last page. Only the page numbers of the links are used, so every request
+//! goes to the configured URL.
 
 use futures::future;
 use reqwest::Url;
@@ -17,11 +18,17 @@ const PARALLEL_PAGES: u32 = 8;
 const MAX_READS: u32 = 3;
 
 /// Returns all items of a list, which the response has under `key`.
-pub async fn fetch_all(connection: &Connection, request: &ApiRequest, key: &str, per_page: u32) -> Result<Vec<Value>> {
+pub async fn fetch_all(
+    connection: &Connection,
+    request: &ApiRequest,
+    key: &str,
+    per_page: u32,
+) -> Result<Vec<Value>> {
     let mut reads = 1;
     loop {
         let (items, got_shorter) = fetch_once(connection, request, key, per_page).await?;
-        // When an item disappears, the first item of the next page moves to a page that was already read.
+        // When an item disappears, the first item of the next page moves to a page that was already
+        // read.
         if !got_shorter || reads == MAX_READS {
             return Ok(items);
         }
@@ -40,10 +47,15 @@ async fn fetch_once(
     let (mut longest, mut got_shorter) = (0, false);
     let mut pages = 1..=1;
     while *pages.end() <= MAX_PAGES {
-        let requests: Vec<ApiRequest> =
-            pages.clone().map(|page| request.clone().with("page", page).with("per_page", per_page)).collect();
-        let responses = future::try_join_all(requests.iter().map(|request| connection.json(request))).await?;
-        for (((status, mut response), request), page) in responses.into_iter().zip(&requests).zip(pages.clone()) {
+        let requests: Vec<ApiRequest> = pages
+            .clone()
+            .map(|page| request.clone().with("page", page).with("per_page", per_page))
+            .collect();
+        let responses =
+            future::try_join_all(requests.iter().map(|request| connection.json(request))).await?;
+        for (((status, mut response), request), page) in
+            responses.into_iter().zip(&requests).zip(pages.clone())
+        {
             let invalid = |message: &str| connection.invalid_response(request, status, message);
             let Some(here) = take_items(&mut response, key, items.len()) else {
                 return Err(invalid(&format!("it has no list of {key}")));
@@ -60,7 +72,10 @@ async fn fetch_once(
             pages = match next_page(&response, page, items.len(), is_empty) {
                 Ok(None) => return Ok((items, got_shorter)),
                 Ok(Some(next)) if next > page && !is_empty => {
-                    let last = response.pointer("/links/pages/last").and_then(Value::as_str).and_then(page_number);
+                    let last = response
+                        .pointer("/links/pages/last")
+                        .and_then(Value::as_str)
+                        .and_then(page_number);
                     next..=last.unwrap_or(next).clamp(next, next.saturating_add(PARALLEL_PAGES - 1))
                 }
                 Ok(Some(_)) => return Err(invalid("the link to its next page leads back")),
@@ -68,14 +83,21 @@ async fn fetch_once(
             };
         }
     }
-    Err(connection.invalid_response(request, 200, &format!("the list did not end after {MAX_PAGES} pages")))
+    Err(connection.invalid_response(
+        request,
+        200,
+        &format!("the list did not end after {MAX_PAGES} pages"),
+    ))
 }
 
-/// Returns the items of a page that follows `earlier` items. An empty list can lack its key, but only the total proves that it is empty.
+/// Returns the items of a page that follows `earlier` items. An empty list can lack its key, but
+/// only the total proves that it is empty.
 pub fn take_items(response: &mut Value, key: &str, earlier: usize) -> Option<Vec<Value>> {
     match response.get_mut(key).map(Value::take) {
         Some(Value::Array(items)) => Some(items),
-        None | Some(Value::Null) => total(response).filter(|total| *total <= earlier as u64).map(|_| Vec::new()),
+        None | Some(Value::Null) => {
+            total(response).filter(|total| *total <= earlier as u64).map(|_| Vec::new())
+        }
         Some(_) => None,
     }
 }
@@ -85,13 +107,21 @@ fn total(response: &Value) -> Option<u64> {
     response.pointer("/meta/total").and_then(Value::as_u64)
 }
 
-/// Returns the number of the next page, or an error if its link is unreadable. Without any links, the total decides.
-fn next_page(response: &Value, page: u32, items: usize, is_empty: bool) -> std::result::Result<Option<u32>, ()> {
+/// Returns the number of the next page, or an error if its link is unreadable. Without any links,
+/// the total decides.
+fn next_page(
+    response: &Value,
+    page: u32,
+    items: usize,
+    is_empty: bool,
+) -> std::result::Result<Option<u32>, ()> {
     match response.pointer("/links/pages/next") {
         Some(Value::String(link)) if !link.is_empty() => page_number(link).map(Some).ok_or(()),
         None | Some(Value::Null | Value::String(_)) => {
             let has_links = response.pointer("/links/pages").is_some_and(Value::is_object);
-            let has_more = !has_links && !is_empty && total(response).is_some_and(|total| total > items as u64);
+            let has_more = !has_links
+                && !is_empty
+                && total(response).is_some_and(|total| total > items as u64);
             Ok(has_more.then_some(page + 1))
         }
         Some(_) => Err(()),
@@ -119,7 +149,10 @@ mod tests {
     #[test]
     fn the_next_page_is_found_in_every_form_the_api_has() {
         for (response, next) in [
-            (json!({"links": {"pages": {"next": "https://evil.example/v2/l?page=2"}}}), Ok(Some(2))),
+            (
+                json!({"links": {"pages": {"next": "https://evil.example/v2/l?page=2"}}}),
+                Ok(Some(2)),
+            ),
             (json!({"links": {"pages": {"next": "/v2/l?per_page=2&page=7"}}}), Ok(Some(7))),
             (json!({"links": {"pages": {"next": "?page=-1"}}}), Err(())),
             (json!({"links": {"pages": {"next": 2}}}), Err(())),

@@ -40,7 +40,11 @@ impl Patience {
 
     /// Returns a policy that leaves time for one more minute.
     pub fn extend(retry: RetryPolicy) -> RetryPolicy {
-        RetryPolicy { max_requested_wait: LONGEST_WAIT, max_total: retry.max_total + LONGEST_WAIT, ..retry }
+        RetryPolicy {
+            max_requested_wait: LONGEST_WAIT,
+            max_total: retry.max_total + LONGEST_WAIT,
+            ..retry
+        }
     }
 
     /// Announces a wait once, however many requests share it.

@@ -1,6 +1,6 @@
-//! Keeps the process within DigitalOcean's rate limits: 5,000 requests per hour and 250 per minute for each token, both
-//! in sliding windows. Requests are delayed before they are sent. The response headers show how many requests other
-//! programs with the same token make.
+//! Keeps the process within DigitalOcean's rate limits: 5,000 requests per hour and 250 per minute
+//! for each token, both in sliding windows. Requests are delayed before they are sent. The response
+//! headers show how many requests other programs with the same token make.
 //!
 //! Times are given as the time since the client was created.
 
@@ -11,13 +11,15 @@ use crate::io::cloud::{ApiRequest, Usage};
 
 const HOUR: Duration = Duration::from_secs(3600);
 const MINUTE: Duration = Duration::from_secs(60);
-/// The server counts requests when they arrive, so two of different minutes here can arrive in the same minute there.
+/// The server counts requests when they arrive, so two of different minutes here can arrive in the
+/// same minute there.
 const MARGIN: Duration = Duration::from_secs(2);
 /// The minute's limit is 5% of the hour's, which can be raised for a token.
 const HOUR_LIMIT_PER_MINUTE_LIMIT: u32 = 20;
 /// The pause when the hour's limit is reached and the server does not say until when.
 const DEFAULT_PAUSE: Duration = Duration::from_secs(60);
-/// While other programs use up the hour's limit, one request per interval finds out whether there is room again.
+/// While other programs use up the hour's limit, one request per interval finds out whether there
+/// is room again.
 const PROBE_INTERVAL: Duration = Duration::from_secs(30);
 
 impl ApiRequest {
@@ -29,7 +31,8 @@ impl ApiRequest {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Priority {
-    /// Metrics: they leave a fifth of the minute's and 2% of the hour's requests to scaling operations.
+    /// Metrics: they leave a fifth of the minute's and 2% of the hour's requests to scaling
+    /// operations.
     Low,
     /// Everything else.
     Normal,
@@ -97,7 +100,9 @@ impl RateLimiter {
         if self.sent_within(MINUTE, now) >= minute_limit {
             let oldest = self.sent.len().saturating_sub(minute_limit as usize);
             let free_at = self.sent.get(oldest).map_or(now, |at| *at + MINUTE + MARGIN);
-            return Admission::MinuteFull(free_at.saturating_sub(now).max(Duration::from_millis(1)));
+            return Admission::MinuteFull(
+                free_at.saturating_sub(now).max(Duration::from_millis(1)),
+            );
         }
         self.sent.push_back(now);
         self.total += 1;
@@ -111,7 +116,13 @@ impl RateLimiter {
     }
 
     /// Updates the hour's limit from the headers of a response, before its request is finished.
-    pub fn update(&mut self, now: Duration, limit: Option<u32>, left: Option<u32>, reset: Option<Duration>) {
+    pub fn update(
+        &mut self,
+        now: Duration,
+        limit: Option<u32>,
+        left: Option<u32>,
+        reset: Option<Duration>,
+    ) {
         self.forget_old(now);
         if let Some(limit) = limit.filter(|limit| *limit > 0) {
             self.hour_limit = limit;
@@ -121,7 +132,8 @@ impl RateLimiter {
         let sent = u32::try_from(self.sent.len()).unwrap_or(u32::MAX);
         let counted = sent.saturating_sub(self.in_flight.saturating_sub(1));
         self.used_by_others = self.hour_limit.saturating_sub(left).saturating_sub(counted);
-        self.others_expire_at = now.saturating_add(reset.unwrap_or(DEFAULT_PAUSE).clamp(MARGIN, HOUR));
+        self.others_expire_at =
+            now.saturating_add(reset.unwrap_or(DEFAULT_PAUSE).clamp(MARGIN, HOUR));
     }
 
     /// Pauses after a 429. With `retry_after` the minute's limit is reached, without it the hour's.
@@ -150,15 +162,19 @@ impl RateLimiter {
         (usage, requested.max(used_up).filter(|pause| !pause.is_zero()))
     }
 
-    /// Estimates how many requests other programs have sent in the last minute. The API only tells how many they have sent in the hour,
-    /// and when the first of those was. So this is exact within a minute of that one. Later, it assumes that they were either spread
-    /// evenly, or that each earlier minute had half of its limit, which is where read-only commands stop.
+    /// Estimates how many requests other programs have sent in the last minute. The API only tells
+    /// how many they have sent in the hour, and when the first of those was. So this is exact
+    /// within a minute of that one. Later, it assumes that they were either spread evenly, or that
+    /// each earlier minute had half of its limit, which is where read-only commands stop.
     pub fn others_this_minute(&self, now: Duration) -> u32 {
         let age = HOUR.saturating_sub(self.others_expire_at.saturating_sub(now));
         let earlier_minutes =
-            u32::try_from(age.saturating_sub(MARGIN).as_secs() / MINUTE.as_secs()).unwrap_or(u32::MAX);
+            u32::try_from(age.saturating_sub(MARGIN).as_secs() / MINUTE.as_secs())
+                .unwrap_or(u32::MAX);
         let earlier = earlier_minutes.saturating_mul(self.minute_limit() / 2);
-        self.used_by_others.saturating_sub(earlier).max(self.used_by_others / earlier_minutes.saturating_add(1))
+        self.used_by_others
+            .saturating_sub(earlier)
+            .max(self.used_by_others / earlier_minutes.saturating_add(1))
     }
 
     /// The default rises with the hour's limit. Any other value was chosen on purpose.
@@ -169,10 +185,12 @@ impl RateLimiter {
     }
 
     fn hour_left(&self, now: Duration) -> u32 {
-        self.hour_limit.saturating_sub(self.sent_within(HOUR, now).saturating_add(self.used_by_others))
+        self.hour_limit
+            .saturating_sub(self.sent_within(HOUR, now).saturating_add(self.used_by_others))
     }
 
-    /// Returns when our oldest request expires, or when the usage of other programs has to be checked again.
+    /// Returns when our oldest request expires, or when the usage of other programs has to be
+    /// checked again.
     fn hour_free_at(&self) -> Duration {
         let own = self.sent.front().map(|at| *at + HOUR + MARGIN);
         let others = (self.used_by_others > 0).then_some(self.others_expire_at);
@@ -180,7 +198,9 @@ impl RateLimiter {
     }
 
     fn sent_within(&self, window: Duration, now: Duration) -> u32 {
-        let expired = now.checked_sub(window + MARGIN).map_or(0, |start| self.sent.partition_point(|at| *at <= start));
+        let expired = now
+            .checked_sub(window + MARGIN)
+            .map_or(0, |start| self.sent.partition_point(|at| *at <= start));
         u32::try_from(self.sent.len() - expired).unwrap_or(u32::MAX)
     }
 
@@ -249,8 +269,16 @@ mod tests {
         }
         assert_eq!(limiter.admit(at(2), Priority::Normal), Admission::Paused(at(999)));
         assert_eq!(pause(&limiter, 2), Some(at(999)));
-        assert_eq!(limiter.admit(at(1001), Priority::Normal), Admission::Send, "one request checks for room");
-        assert_eq!(limiter.admit(at(1001), Priority::Normal), Admission::Paused(PROBE_INTERVAL), "and only one");
+        assert_eq!(
+            limiter.admit(at(1001), Priority::Normal),
+            Admission::Send,
+            "one request checks for room"
+        );
+        assert_eq!(
+            limiter.admit(at(1001), Priority::Normal),
+            Admission::Paused(PROBE_INTERVAL),
+            "and only one"
+        );
         limiter.update(at(1002), None, Some(4000), Some(at(1000)));
         assert_eq!(limiter.admit(at(1002), Priority::Normal), Admission::Send);
     }
@@ -279,7 +307,11 @@ mod tests {
         limiter.pause(at(0), Some(at(12)), None);
         assert_eq!(limiter.admit(at(2), Priority::Normal), Admission::Paused(at(10)));
         limiter.pause(at(3), Some(at(1)), None);
-        assert_eq!(limiter.admit(at(3), Priority::Normal), Admission::Paused(at(9)), "the longer pause counts");
+        assert_eq!(
+            limiter.admit(at(3), Priority::Normal),
+            Admission::Paused(at(9)),
+            "the longer pause counts"
+        );
         assert_eq!(limiter.admit(at(12), Priority::Normal), Admission::Send);
         limiter.pause(at(20), None, None);
         assert_eq!(pause(&limiter, 20), Some(DEFAULT_PAUSE));

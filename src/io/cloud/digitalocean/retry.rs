@@ -33,8 +33,8 @@ impl Default for RetryPolicy {
 }
 
 impl RetryPolicy {
-    /// Returns the delay before the next attempt, or `None` to give up. `attempt` is the number of attempts so far,
-    /// `elapsed` the time since the first one, and `random` is between 0 and 1.
+    /// Returns the delay before the next attempt, or `None` to give up. `attempt` is the number of
+    /// attempts so far, `elapsed` the time since the first one, and `random` is between 0 and 1.
     pub(super) fn delay(
         &self,
         attempt: u32,
@@ -44,13 +44,19 @@ impl RetryPolicy {
     ) -> Option<Duration> {
         let requested = match failure.error.kind {
             CloudErrorKind::RateLimited { retry_after } => retry_after?,
-            CloudErrorKind::Temporary | CloudErrorKind::Unreachable => failure.retry_after.unwrap_or_default(),
+            CloudErrorKind::Temporary | CloudErrorKind::Unreachable => {
+                failure.retry_after.unwrap_or_default()
+            }
             _ => return None,
         };
-        if !failure.can_repeat || attempt >= self.max_attempts || requested > self.max_requested_wait {
+        if !failure.can_repeat
+            || attempt >= self.max_attempts
+            || requested > self.max_requested_wait
+        {
             return None;
         }
-        let longest = self.base_delay.saturating_mul(2_u32.saturating_pow(attempt - 1)).min(self.max_delay);
+        let longest =
+            self.base_delay.saturating_mul(2_u32.saturating_pow(attempt - 1)).min(self.max_delay);
         let delay = longest.mul_f64(random.clamp(0.0, 1.0)).saturating_add(requested);
         (elapsed.saturating_add(delay) <= self.max_total).then_some(delay)
     }
@@ -62,7 +68,12 @@ mod tests {
     use crate::io::cloud::CloudError;
 
     fn failure(kind: CloudErrorKind, retry_after: Option<u64>) -> FailedRequest {
-        let error = CloudError { kind, request: "GET /v2/droplets".to_owned(), status: None, message: String::new() };
+        let error = CloudError {
+            kind,
+            request: "GET /v2/droplets".to_owned(),
+            status: None,
+            message: String::new(),
+        };
         FailedRequest { error, can_repeat: true, retry_after: retry_after.map(Duration::from_secs) }
     }
 
@@ -75,7 +86,9 @@ mod tests {
     };
 
     fn delay(attempt: u32, elapsed: u64, failure: &FailedRequest) -> Option<u128> {
-        POLICY.delay(attempt, Duration::from_secs(elapsed), failure, 1.0).map(|delay| delay.as_millis())
+        POLICY
+            .delay(attempt, Duration::from_secs(elapsed), failure, 1.0)
+            .map(|delay| delay.as_millis())
     }
 
     #[test]
@@ -89,16 +102,22 @@ mod tests {
 
     #[test]
     fn a_wait_requested_by_the_server_is_added() {
-        let limited = |seconds| CloudErrorKind::RateLimited { retry_after: Some(Duration::from_secs(seconds)) };
+        let limited = |seconds| CloudErrorKind::RateLimited {
+            retry_after: Some(Duration::from_secs(seconds)),
+        };
         assert_eq!(delay(1, 0, &failure(limited(7), None)), Some(7500));
         assert_eq!(delay(1, 0, &failure(CloudErrorKind::Temporary, Some(3))), Some(3500));
         assert_eq!(delay(1, 0, &failure(limited(11), None)), None, "too long");
-        assert_eq!(delay(1, 0, &failure(CloudErrorKind::RateLimited { retry_after: None }, None)), None);
+        assert_eq!(
+            delay(1, 0, &failure(CloudErrorKind::RateLimited { retry_after: None }, None)),
+            None
+        );
     }
 
     #[test]
     fn a_request_that_would_act_twice_is_not_repeated() {
-        let lost = FailedRequest { can_repeat: false, ..failure(CloudErrorKind::Unreachable, None) };
+        let lost =
+            FailedRequest { can_repeat: false, ..failure(CloudErrorKind::Unreachable, None) };
         assert_eq!(delay(1, 0, &lost), None);
     }
 

@@ -1,5 +1,6 @@
-//! Finds out which scopes the token lacks. The API does not list them, but it checks them before anything else. So each scope is
-//! tried with a request that cannot have an effect, because it refers to a resource that does not exist.
+//! Finds out which scopes the token lacks. The API does not list them, but it checks them before
+//! anything else. So each scope is tried with a request that cannot have an effect, because it
+//! refers to a resource that does not exist.
 
 use futures::future;
 use serde_json::json;
@@ -8,7 +9,8 @@ use super::client::Client;
 use crate::io::cloud::{ApiRequest, CloudError, CloudErrorKind, Result};
 use crate::model::cluster::LoadBalancerId;
 
-/// No droplet or snapshot has this id. It is the largest integer that every JSON parser reads exactly.
+/// No droplet or snapshot has this id. It is the largest integer that every JSON parser reads
+/// exactly.
 const NO_DROPLET: u64 = 9_007_199_254_740_991;
 const NO_LOAD_BALANCER: &str = "00000000-0000-4000-8000-000000000000";
 const NO_TAG: &str = "dropscale:scope-check";
@@ -33,7 +35,8 @@ impl Client {
             ("load_balancers", "load_balancer:read"),
             ("snapshots", "snapshot:read"),
         ];
-        let load = ApiRequest::get(&["monitoring", "metrics", "droplet", "load_1"], "monitoring:read");
+        let load =
+            ApiRequest::get(&["monitoring", "metrics", "droplet", "load_1"], "monitoring:read");
         let load = load.with("host_id", NO_DROPLET).with("start", 0).with("end", 0);
         let requests = lists.map(|(list, scope)| ApiRequest::get(&[list], scope));
         self.check_scopes(requests.into_iter().chain([load])).await.missing
@@ -45,7 +48,8 @@ impl Client {
     }
 
     pub(crate) async fn check_write_scopes(&self) -> ScopeCheck {
-        let new_droplet = json!({"name": "scope-check", "region": "nyc3", "size": "none", "image": 1});
+        let new_droplet =
+            json!({"name": "scope-check", "region": "nyc3", "size": "none", "image": 1});
         let no_balancer = LoadBalancerId(NO_LOAD_BALANCER.to_owned());
         // The API also rejects it for lack of forwarding rules.
         let new_balancer = json!({"name": "scope-check", "region": "none"});
@@ -58,12 +62,14 @@ impl Client {
             ApiRequest::tag_droplet(NO_TAG, NO_DROPLET),
             ApiRequest::delete_tag(NO_TAG),
             ApiRequest::attach(&no_balancer, &[NO_DROPLET]),
-            // It also needs `droplet:update`. Without that, `init` needs a new token anyway, which must have both.
+            // It also needs `droplet:update`. Without that, `init` needs a new token anyway, which
+            // must have both.
             ApiRequest::take_snapshot(NO_DROPLET, "scope-check"),
             ApiRequest::post(&["load_balancers"], "load_balancer:create", new_balancer),
         ];
         let mut check = self.check_scopes(requests).await;
-        // Two of the requests also need another scope. If that is missing, nothing is known about theirs.
+        // Two of the requests also need another scope. If that is missing, nothing is known about
+        // theirs.
         for (scope, other) in [("droplet:create", "image:read"), ("tag:create", "droplet:update")] {
             if check.missing.contains(&other) {
                 check.missing.retain(|found| *found != scope);
@@ -92,7 +98,8 @@ impl Client {
 
     async fn check_scopes(&self, requests: impl IntoIterator<Item = ApiRequest>) -> ScopeCheck {
         let requests: Vec<ApiRequest> = requests.into_iter().collect();
-        let results = future::join_all(requests.iter().map(|request| self.connection.execute(request))).await;
+        let results =
+            future::join_all(requests.iter().map(|request| self.connection.execute(request))).await;
 
         let mut check = ScopeCheck::default();
         for (request, result) in requests.iter().zip(results) {
@@ -101,7 +108,9 @@ impl Client {
             match error.kind {
                 CloudErrorKind::MissingScope { scope } => check.missing.push(scope),
                 _ if error.is_transient() => check.failure = Some(error),
-                _ if error.is_account_blocked() || (error.status == Some(403) && is_for_scaling) => {
+                _ if error.is_account_blocked()
+                    || (error.status == Some(403) && is_for_scaling) =>
+                {
                     check.refusal = Some(error);
                 }
                 // The requests are invalid on purpose.

@@ -3,7 +3,9 @@
 use crate::model::cluster::{DropletSeries, LoadBalancerSeries};
 
 /// Returns the API's name of a series, and for bandwidth the interface and the direction.
-pub fn droplet_series_name(series: DropletSeries) -> (&'static str, Option<(&'static str, &'static str)>) {
+pub fn droplet_series_name(
+    series: DropletSeries,
+) -> (&'static str, Option<(&'static str, &'static str)>) {
     match series {
         DropletSeries::Load1 => ("load_1", None),
         DropletSeries::Cpu => ("cpu", None),

@@ -1,4 +1,5 @@
-//! Errors of the cloud. Their text starts with the cause, says what to do, and never contains the token.
+//! Errors of the cloud. Their text starts with the cause, says what to do, and never contains the
+//! token.
 
 mod reason;
 
@@ -10,8 +11,10 @@ pub(super) use reason::Reason;
 
 use crate::model::cluster::{FailureClass, seconds_left};
 
-const SETTLE_BILL: &str = "Check your balance and payment method at https://cloud.digitalocean.com/account/billing";
-const ASK_SUPPORT: &str = "Look for a notice in the control panel, or ask https://cloudsupport.digitalocean.com";
+const SETTLE_BILL: &str =
+    "Check your balance and payment method at https://cloud.digitalocean.com/account/billing";
+const ASK_SUPPORT: &str =
+    "Look for a notice in the control panel, or ask https://cloudsupport.digitalocean.com";
 
 /// The kind of an error, grouped by what can be done about it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,7 +49,8 @@ pub enum CloudErrorKind {
 }
 
 impl CloudErrorKind {
-    /// Returns true if both are the same problem, even if the server asks to wait for different times.
+    /// Returns true if both are the same problem, even if the server asks to wait for different
+    /// times.
     pub fn is_same_problem(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::MissingScope { scope }, Self::MissingScope { scope: other }) => scope == other,
@@ -95,7 +99,9 @@ impl CloudError {
     /// Returns true for authentication and permission errors.
     pub fn is_unauthorized(&self) -> bool {
         match self.kind {
-            CloudErrorKind::InvalidToken | CloudErrorKind::LoginPage | CloudErrorKind::MissingScope { .. } => true,
+            CloudErrorKind::InvalidToken
+            | CloudErrorKind::LoginPage
+            | CloudErrorKind::MissingScope { .. } => true,
             CloudErrorKind::Rejected => self.status == Some(403),
             _ => false,
         }
@@ -128,7 +134,8 @@ impl CloudError {
         }
     }
 
-    /// Returns what went wrong and what to do. The last sentence has no full stop, so that more can be added.
+    /// Returns what went wrong and what to do. The last sentence has no full stop, so that more can
+    /// be added.
     pub fn explain(&self) -> String {
         format!("{self}. {}", self.advice())
     }
@@ -142,20 +149,30 @@ impl CloudError {
             CloudErrorKind::RateLimited { retry_after: Some(wait) } => {
                 return format!("Try again in {}s", seconds_left(*wait));
             }
-            CloudErrorKind::MissingScope { .. } => "Create a token that has it (docs/setup.md lists the scopes)",
+            CloudErrorKind::MissingScope { .. } => {
+                "Create a token that has it (docs/setup.md lists the scopes)"
+            }
             CloudErrorKind::Temporary => "This usually passes within minutes",
-            CloudErrorKind::RateLimited { retry_after: None } => "Wait a few minutes, or poll less often",
+            CloudErrorKind::RateLimited { retry_after: None } => {
+                "Wait a few minutes, or poll less often"
+            }
             CloudErrorKind::InvalidToken => {
-                "Create a new token in the control panel under API, and pass it with --token-file or \
-                 DIGITALOCEAN_ACCESS_TOKEN"
+                "Create a new token in the control panel under API, and pass it with --token-file \
+                 or DIGITALOCEAN_ACCESS_TOKEN"
             }
             CloudErrorKind::NotFound => "Check the name in the configuration",
             CloudErrorKind::AccountLimit => "Ask DigitalOcean to raise it, or delete something",
-            CloudErrorKind::SizeUnavailable => "Set `fallback_sizes` in the configuration to try others",
+            CloudErrorKind::SizeUnavailable => {
+                "Set `fallback_sizes` in the configuration to try others"
+            }
             CloudErrorKind::Rejected if self.status == Some(403) => ASK_SUPPORT,
-            CloudErrorKind::Rejected => "If the message names a setting, correct it in the configuration",
+            CloudErrorKind::Rejected => {
+                "If the message names a setting, correct it in the configuration"
+            }
             CloudErrorKind::Unreachable => "Check the network and the API URL, if you have set one",
-            CloudErrorKind::LoginPage | CloudErrorKind::InvalidResponse => "Check the API URL and any proxy",
+            CloudErrorKind::LoginPage | CloudErrorKind::InvalidResponse => {
+                "Check the API URL and any proxy"
+            }
         };
         advice.to_owned()
     }
@@ -171,17 +188,25 @@ impl fmt::Display for CloudError {
             }
             CloudErrorKind::Temporary => write!(f, "DigitalOcean is not available: {message}"),
             CloudErrorKind::RateLimited { .. } => f.write_str("The API request limit is reached"),
-            CloudErrorKind::InvalidToken if self.status.is_some() => f.write_str("DigitalOcean rejected the token"),
+            CloudErrorKind::InvalidToken if self.status.is_some() => {
+                f.write_str("DigitalOcean rejected the token")
+            }
             CloudErrorKind::InvalidToken => f.write_str(message),
-            CloudErrorKind::LoginPage => f.write_str("The response is a login page, not from DigitalOcean"),
-            CloudErrorKind::MissingScope { scope } => write!(f, "The token lacks the scope {scope}"),
+            CloudErrorKind::LoginPage => {
+                f.write_str("The response is a login page, not from DigitalOcean")
+            }
+            CloudErrorKind::MissingScope { scope } => {
+                write!(f, "The token lacks the scope {scope}")
+            }
             CloudErrorKind::NotFound => write!(f, "DigitalOcean found nothing for {request}"),
             CloudErrorKind::AccountLimit => write!(f, "An account limit is reached: {message}"),
             CloudErrorKind::Rejected | CloudErrorKind::SizeUnavailable => {
                 write!(f, "DigitalOcean rejected {request}: {message}")
             }
             CloudErrorKind::Unreachable => write!(f, "Cannot reach DigitalOcean: {message}"),
-            CloudErrorKind::InvalidResponse => write!(f, "Invalid response to {request}: {message}"),
+            CloudErrorKind::InvalidResponse => {
+                write!(f, "Invalid response to {request}: {message}")
+            }
         }?;
         if let Some(status) = self.status {
             write!(f, " (HTTP {status})")?;
@@ -200,17 +225,27 @@ mod tests {
     use super::*;
 
     fn error(kind: CloudErrorKind, status: u16, message: &str) -> CloudError {
-        CloudError { kind, request: "GET /v2/droplets".to_owned(), status: Some(status), message: message.to_owned() }
+        CloudError {
+            kind,
+            request: "GET /v2/droplets".to_owned(),
+            status: Some(status),
+            message: message.to_owned(),
+        }
     }
 
     #[test]
     fn the_text_starts_with_the_cause_and_ends_with_advice() {
         let rejected = error(CloudErrorKind::InvalidToken, 401, "Unable to authenticate you.");
-        assert!(rejected.explain().starts_with("DigitalOcean rejected the token (HTTP 401). Create a new token"));
+        assert!(
+            rejected
+                .explain()
+                .starts_with("DigitalOcean rejected the token (HTTP 401). Create a new token")
+        );
         let busy = error(CloudErrorKind::Temporary, 503, "Service Unavailable.");
         assert_eq!(
             busy.explain(),
-            "DigitalOcean is not available: Service Unavailable (HTTP 503). This usually passes within minutes"
+            "DigitalOcean is not available: Service Unavailable (HTTP 503). This usually passes \
+             within minutes"
         );
     }
 
@@ -222,7 +257,9 @@ mod tests {
 
     #[test]
     fn missing_scopes_are_different_problems_and_waits_are_not() {
-        let limited = |seconds| CloudErrorKind::RateLimited { retry_after: Some(Duration::from_secs(seconds)) };
+        let limited = |seconds| CloudErrorKind::RateLimited {
+            retry_after: Some(Duration::from_secs(seconds)),
+        };
         assert!(limited(1).is_same_problem(&limited(2)));
         let scope = |scope| CloudErrorKind::MissingScope { scope };
         assert!(!scope("droplet:read").is_same_problem(&scope("tag:read")));

@@ -38,7 +38,8 @@ impl Reason {
 
         // Only whole words count, because "balance" is also part of "load balancer".
         let padded = format!(" {words} ");
-        let says = |phrases: &[&str]| phrases.iter().any(|phrase| padded.contains(&format!(" {phrase} ")));
+        let says =
+            |phrases: &[&str]| phrases.iter().any(|phrase| padded.contains(&format!(" {phrase} ")));
         if says(&["scope", "scopes", "required permission"]) {
             return Self::Permission;
         }
@@ -54,7 +55,14 @@ impl Reason {
         if says(&["quota", "limit", "limits", "maximum", "will exceed"]) {
             return Self::Quota;
         }
-        if says(&["not authorized", "unauthorized", "permission", "permissions", "not have access", "access denied"]) {
+        if says(&[
+            "not authorized",
+            "unauthorized",
+            "permission",
+            "permissions",
+            "not have access",
+            "access denied",
+        ]) {
             return Self::Permission;
         }
         Self::Other
@@ -69,6 +77,7 @@ impl Reason {
 /// Returns the words in lower case, without numbers. A name such as `billing-api` is one word.
 fn words(message: &str) -> String {
     let message = message.to_lowercase().replace("rate-", "rate ");
-    let words = message.split([' ', '_']).map(|word| word.trim_matches(|c: char| !c.is_alphabetic()));
+    let words =
+        message.split([' ', '_']).map(|word| word.trim_matches(|c: char| !c.is_alphabetic()));
     words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
 }

@@ -1,13 +1,13 @@
-//! Groups the droplets of an account. A group is a cluster that is only watched: it has no base droplet, snapshot or clones, so there is
-//! nothing that an operation could start from.
+//! Groups the droplets of an account. A group is a cluster that is only watched: it has no base
+//! droplet, snapshot or clones, so there is nothing that an operation could start from.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
 use crate::model::cluster::{
-    Droplet, DropletId, DropletStatus, LoadBalancer, LoadBalancerId, Membership, Pool, Sign, Tag, TagKind, TagValue,
-    is_reserved_tag, owning_cluster,
+    Droplet, DropletId, DropletStatus, LoadBalancer, LoadBalancerId, Membership, Pool, Sign, Tag,
+    TagKind, TagValue, is_reserved_tag, owning_cluster,
 };
 use crate::util::advice;
 use crate::util::sort::Sort;
@@ -79,30 +79,41 @@ impl Resources {
     /// Returns the groups in their order. Each droplet is listed in exactly one.
     pub fn groups(&self) -> Vec<Group> {
         let mut tagged: BTreeMap<&String, usize> = BTreeMap::new();
-        for tag in self.droplets.values().flat_map(|droplet| &droplet.tags).filter(|tag| !is_reserved_tag(tag)) {
+        for tag in self
+            .droplets
+            .values()
+            .flat_map(|droplet| &droplet.tags)
+            .filter(|tag| !is_reserved_tag(tag))
+        {
             *tagged.entry(tag).or_default() += 1;
         }
         // A load balancer without droplets is billed, too.
-        let balancers = self.balancers.iter().map(|balancer| GroupId::LoadBalancer(balancer.id.clone()));
+        let balancers =
+            self.balancers.iter().map(|balancer| GroupId::LoadBalancer(balancer.id.clone()));
         // A pool without droplets can create some at any time.
-        let empty_pools =
-            self.pools.iter().filter(|pool| !pool.members.keys().any(|id| self.droplets.contains_key(id)));
+        let empty_pools = self
+            .pools
+            .iter()
+            .filter(|pool| !pool.members.keys().any(|id| self.droplets.contains_key(id)));
         let ids = balancers.chain(empty_pools.map(|pool| GroupId::Pool(pool.id.clone())));
-        let mut listed: BTreeMap<GroupId, BTreeSet<DropletId>> = ids.map(|id| (id, BTreeSet::new())).collect();
+        let mut listed: BTreeMap<GroupId, BTreeSet<DropletId>> =
+            ids.map(|id| (id, BTreeSet::new())).collect();
         for droplet in self.droplets.values() {
             listed.entry(self.place(droplet, &tagged)).or_default().insert(droplet.id);
         }
         let group = |(id, listed): (GroupId, BTreeSet<DropletId>)| self.build(id, &listed);
         let mut groups: Vec<Group> = listed.into_iter().map(group).collect();
-        groups.retain(|group| !group.listed.is_empty() || group.manager != Some(Manager::Kubernetes));
+        groups
+            .retain(|group| !group.listed.is_empty() || group.manager != Some(Manager::Kubernetes));
         groups.stable_sort_by_key(|group| (group.id.rank(), group.name.to_lowercase()));
         groups
     }
 
     /// Returns the group with this ID. A deleted group has no members.
     pub fn group(&self, id: &GroupId) -> Group {
-        let listed =
-            (*id != GroupId::Account).then(|| self.groups().into_iter().find(|group| group.id == *id)).flatten();
+        let listed = (*id != GroupId::Account)
+            .then(|| self.groups().into_iter().find(|group| group.id == *id))
+            .flatten();
         listed.unwrap_or_else(|| self.build(id.clone(), &BTreeSet::new()))
     }
 
@@ -112,14 +123,23 @@ impl Resources {
             GroupId::LoadBalancer(LoadBalancerId(id)) | GroupId::Pool(id) => id == name,
             _ => false,
         };
-        let group = self.groups().into_iter().find(|group| group.name.eq_ignore_ascii_case(name) || has_id(group));
+        let group = self
+            .groups()
+            .into_iter()
+            .find(|group| group.name.eq_ignore_ascii_case(name) || has_id(group));
         let pool = || {
             self.pools
                 .iter()
                 .find(|pool| pool.name == name || pool.id == name)
                 .map(|pool| GroupId::Pool(pool.id.clone()))
         };
-        let tag = || self.droplets.values().flat_map(|it| &it.tags).find(|tag| tag.eq_ignore_ascii_case(name)).cloned();
+        let tag = || {
+            self.droplets
+                .values()
+                .flat_map(|it| &it.tags)
+                .find(|tag| tag.eq_ignore_ascii_case(name))
+                .cloned()
+        };
         group.or_else(|| Some(self.group(&pool().or_else(|| tag().map(GroupId::Tag))?)))
     }
 
@@ -131,19 +151,30 @@ impl Resources {
         let pool = || self.pools.iter().find(|pool| pool.members.contains_key(&droplet.id));
         // The rarest shared tag says most about it: `worker` rather than `production`.
         let counts = droplet.tags.iter().filter_map(|tag| Some((tag, *tagged.get(tag)?)));
-        let tag =
-            || counts.min_by_key(|(tag, count)| (*count == 1, *count, *tag)).map(|(tag, _)| GroupId::Tag(tag.clone()));
+        let tag = || {
+            counts
+                .min_by_key(|(tag, count)| (*count == 1, *count, *tag))
+                .map(|(tag, _)| GroupId::Tag(tag.clone()))
+        };
         let balancer = balancer.map(|balancer| GroupId::LoadBalancer(balancer.id.clone()));
-        balancer.or_else(|| pool().map(|pool| GroupId::Pool(pool.id.clone()))).or_else(tag).unwrap_or(GroupId::Others)
+        balancer
+            .or_else(|| pool().map(|pool| GroupId::Pool(pool.id.clone())))
+            .or_else(tag)
+            .unwrap_or(GroupId::Others)
     }
 
     fn build(&self, id: GroupId, listed: &BTreeSet<DropletId>) -> Group {
-        let balancer = self.balancers.iter().find(|it| matches!(&id, GroupId::LoadBalancer(id) if *id == it.id));
+        let balancer = self
+            .balancers
+            .iter()
+            .find(|it| matches!(&id, GroupId::LoadBalancer(id) if *id == it.id));
         let pool = self.pools.iter().find(|it| matches!(&id, GroupId::Pool(id) if *id == it.id));
         let is_member = |droplet: &&Droplet| match &id {
             GroupId::Droplet(id) => *id == droplet.id,
             GroupId::Account => true,
-            GroupId::LoadBalancer(_) => balancer.is_some_and(|balancer| is_behind(droplet, balancer)),
+            GroupId::LoadBalancer(_) => {
+                balancer.is_some_and(|balancer| is_behind(droplet, balancer))
+            }
             GroupId::Pool(_) => pool.is_some_and(|pool| pool.members.contains_key(&droplet.id)),
             GroupId::Tag(tag) => droplet.has_tag(tag),
             GroupId::Others | GroupId::Kubernetes => listed.contains(&droplet.id),
@@ -160,7 +191,8 @@ impl Resources {
             GroupId::Kubernetes => "Kubernetes",
         };
         let members: Vec<DropletId> = droplets.iter().map(|droplet| droplet.id).collect();
-        let manager = if id == GroupId::Account { None } else { self.manager(&droplets, balancer.is_some()) };
+        let manager =
+            if id == GroupId::Account { None } else { self.manager(&droplets, balancer.is_some()) };
         Group {
             name: name.to_owned(),
             listed: members.iter().copied().filter(|id| listed.contains(id)).collect(),
@@ -171,7 +203,8 @@ impl Resources {
         }
     }
 
-    /// A tag such as `production` spans droplets with different managers, so all must agree unless they share a load balancer.
+    /// A tag such as `production` spans droplets with different managers, so all must agree unless
+    /// they share a load balancer.
     fn manager(&self, droplets: &[&Droplet], has_balancer: bool) -> Option<Manager> {
         let holds = |is_true: &dyn Fn(&&Droplet) -> bool| {
             droplets.iter().any(is_true) && (has_balancer || droplets.iter().all(is_true))
@@ -179,7 +212,9 @@ impl Resources {
         if holds(&|droplet| is_node(droplet)) {
             return Some(Manager::Kubernetes);
         }
-        if let Some(pool) = self.pools.iter().find(|pool| holds(&|droplet| pool.members.contains_key(&droplet.id))) {
+        if let Some(pool) =
+            self.pools.iter().find(|pool| holds(&|droplet| pool.members.contains_key(&droplet.id)))
+        {
             return Some(Manager::Pool(pool.clone()));
         }
         let is_ours = |tag: &String| TagKind::of(tag).is_some_and(|kind| kind.shows(Sign::Managed));
@@ -189,26 +224,31 @@ impl Resources {
             _ => None,
         });
         let newest = presences.max_by_key(|it| (it.at, !it.is_on));
-        let host = newest.filter(|presence| presence.is_alive(self.at)).map(|presence| presence.host);
+        let host =
+            newest.filter(|presence| presence.is_alive(self.at)).map(|presence| presence.host);
         holds(&|droplet| droplet.tags.iter().any(is_ours)).then_some(Manager::Dropscale(host))
     }
 
-    /// Returns the command that makes a cluster of a group, unless something else scales it. Without a common purpose, only the
-    /// selected droplet counts.
+    /// Returns the command that makes a cluster of a group, unless something else scales it.
+    /// Without a common purpose, only the selected droplet counts.
     pub fn init_command(&self, group: &Group, selected: Option<DropletId>) -> Option<String> {
         if matches!(group.manager, Some(Manager::Pool(_) | Manager::Kubernetes)) {
             return None;
         }
         let is_alike = !matches!(group.id, GroupId::Others | GroupId::Account);
         let candidates = if is_alike { &group.members[..] } else { selected.as_slice() };
-        let is_clone = |droplet: &Droplet| droplet.tags.iter().any(|tag| owning_cluster(tag).is_some());
+        let is_clone =
+            |droplet: &Droplet| droplet.tags.iter().any(|tag| owning_cluster(tag).is_some());
         let base = candidates
             .iter()
             .filter_map(|id| self.droplets.get(id))
             .find(|it| it.status == DropletStatus::Active && !is_clone(it))?;
-        let mut command = advice::command(["init", "--droplet", &base.argument_among(self.droplets.values())]);
-        if let Some(balancer) =
-            group.balancer.as_ref().filter(|_| self.balancers.iter().filter(|it| is_behind(base, it)).count() > 1)
+        let mut command =
+            advice::command(["init", "--droplet", &base.argument_among(self.droplets.values())]);
+        if let Some(balancer) = group
+            .balancer
+            .as_ref()
+            .filter(|_| self.balancers.iter().filter(|it| is_behind(base, it)).count() > 1)
         {
             command = format!("{command} --load-balancer {}", balancer.id);
         }
@@ -218,7 +258,8 @@ impl Resources {
 
 /// Unlike [`LoadBalancer::sends_to`], this includes droplets that are off.
 fn is_behind(droplet: &Droplet, balancer: &LoadBalancer) -> bool {
-    balancer.has(droplet.id) || matches!(&balancer.membership, Membership::ByTag(tag) if droplet.has_tag(tag))
+    balancer.has(droplet.id)
+        || matches!(&balancer.membership, Membership::ByTag(tag) if droplet.has_tag(tag))
 }
 
 impl GroupId {
@@ -242,7 +283,9 @@ impl Group {
     /// Says what its droplets have in common, and what scales them.
     pub fn describe(&self) -> String {
         let kind = match &self.id {
-            _ if self.balancer.as_ref().is_some_and(LoadBalancer::is_global) => Some("global load balancer".to_owned()),
+            _ if self.balancer.as_ref().is_some_and(LoadBalancer::is_global) => {
+                Some("global load balancer".to_owned())
+            }
             GroupId::Droplet(_) => Some("droplet".to_owned()),
             GroupId::LoadBalancer(_) => Some("load balancer".to_owned()),
             GroupId::Tag(_) => Some("tag".to_owned()),
@@ -278,8 +321,14 @@ mod tests {
     }
 
     fn balancer(name: &str, members: &[u64]) -> LoadBalancer {
-        let (id, members) = (LoadBalancerId(name.to_owned()), members.iter().copied().map(DropletId).collect());
-        LoadBalancer { id, name: name.to_owned(), members, ..LoadBalancer::example(Membership::ById) }
+        let (id, members) =
+            (LoadBalancerId(name.to_owned()), members.iter().copied().map(DropletId).collect());
+        LoadBalancer {
+            id,
+            name: name.to_owned(),
+            members,
+            ..LoadBalancer::example(Membership::ById)
+        }
     }
 
     #[test]
@@ -301,8 +350,12 @@ mod tests {
             &["dropscale:protect"],
             node,
         ]);
-        all.balancers =
-            vec![balancer("b", &[0, 1]), balancer("a", &[1]), balancer("ingress", &[7]), balancer("idle", &[])];
+        all.balancers = vec![
+            balancer("b", &[0, 1]),
+            balancer("a", &[1]),
+            balancer("ingress", &[7]),
+            balancer("idle", &[]),
+        ];
         let members = [(DropletId(2), Health::Healthy)].into();
         all.pools = vec![Pool {
             id: "1".to_owned(),

@@ -29,7 +29,12 @@ impl fmt::Display for Pool {
             None => {}
         }
         self.targets.iter().try_for_each(|(metric, target)| {
-            write!(f, ", {} target {}", if *metric == Metric::Cpu { "CPU" } else { "memory" }, metric.format(*target))
+            write!(
+                f,
+                ", {} target {}",
+                if *metric == Metric::Cpu { "CPU" } else { "memory" },
+                metric.format(*target)
+            )
         })
     }
 }

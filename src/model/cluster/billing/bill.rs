@@ -1,4 +1,5 @@
-//! What a cluster costs in the current month: from the invoice as far as that is known, and otherwise from the lifetimes of its droplets.
+//! What a cluster costs in the current month: from the invoice as far as that is known, and
+//! otherwise from the lifetimes of its droplets.
 
 use std::time::Duration;
 
@@ -8,7 +9,8 @@ use jiff::{Timestamp, ToSpan};
 use serde::Serialize;
 
 use crate::model::cluster::{
-    ClusterSpec, DropletId, LoadBalancer, LoadBalancerId, Member, Observation, Price, clone_number, elapsed,
+    ClusterSpec, DropletId, LoadBalancer, LoadBalancerId, Member, Observation, Price, clone_number,
+    elapsed,
 };
 
 /// The prices of each node of a regional load balancer. The API does not tell them.
@@ -51,7 +53,8 @@ pub struct InvoiceItem {
 }
 
 impl InvoiceItem {
-    /// Returns true if it has the name of a clone of the cluster. Only the name is left of a deleted droplet.
+    /// Returns true if it has the name of a clone of the cluster. Only the name is left of a
+    /// deleted droplet.
     pub(crate) fn was_member(&self, spec: &ClusterSpec) -> bool {
         clone_number(&spec.clone_prefix, self.name()).is_some()
     }
@@ -90,7 +93,8 @@ pub struct BillPart {
 
 impl BillPart {
     fn sum(parts: impl Iterator<Item = Self>) -> Self {
-        let (so_far, forecast) = parts.fold((0.0, 0.0), |sum, part| (sum.0 + part.so_far, sum.1 + part.forecast));
+        let (so_far, forecast) =
+            parts.fold((0.0, 0.0), |sum, part| (sum.0 + part.so_far, sum.1 + part.forecast));
         Self { so_far, forecast }
     }
 }
@@ -111,23 +115,34 @@ impl Month<'_> {
         created_at: Option<Timestamp>,
         price: Price,
     ) -> Option<BillPart> {
-        let items = || self.invoice.iter().filter(|item| is_it(item)).filter_map(|item| item.amount.zip(item.until));
+        let items = || {
+            self.invoice
+                .iter()
+                .filter(|item| is_it(item))
+                .filter_map(|item| item.amount.zip(item.until))
+        };
         let billed: f64 = items().map(|(amount, _)| amount).sum();
         let from = items().map(|(_, until)| until).max().or(created_at)?.max(self.start);
         let hours = |until| elapsed(from, until).as_secs_f64() / 3600.0;
         // The invoice rounds to cents.
         let cap = price.cap().filter(|cap| billed <= cap + 0.01).unwrap_or(f64::INFINITY);
-        let [so_far, forecast] =
-            [self.now, self.end].map(|until| (billed + price.hourly * hours(until)).min(cap).max(billed));
+        let [so_far, forecast] = [self.now, self.end]
+            .map(|until| (billed + price.hourly * hours(until)).min(cap).max(billed));
         Some(BillPart { so_far, forecast })
     }
 }
 
 impl Bill {
-    /// Returns the bill for the month of the observation. Without an invoice, deleted droplets are missing. The load balancer
-    /// is assumed to be older than the month, and not a network load balancer.
-    pub fn new(observation: &Observation, spec: &ClusterSpec, invoice: Option<&[InvoiceItem]>) -> Self {
-        let billing = BalancerBilling { created_at: Some(Timestamp::UNIX_EPOCH), is_network: false };
+    /// Returns the bill for the month of the observation. Without an invoice, deleted droplets are
+    /// missing. The load balancer is assumed to be older than the month, and not a network load
+    /// balancer.
+    pub fn new(
+        observation: &Observation,
+        spec: &ClusterSpec,
+        invoice: Option<&[InvoiceItem]>,
+    ) -> Self {
+        let billing =
+            BalancerBilling { created_at: Some(Timestamp::UNIX_EPOCH), is_network: false };
         Self::calculate(observation, spec, invoice, |_| billing)
     }
 
@@ -139,17 +154,30 @@ impl Bill {
         billing: impl Fn(&LoadBalancerId) -> BalancerBilling,
     ) -> Self {
         let was_member = |item: &InvoiceItem| item.was_member(spec);
-        Self::of_resources(observation, observation.load_balancer.as_slice(), invoice, was_member, billing)
+        Self::of_resources(
+            observation,
+            observation.load_balancer.as_slice(),
+            invoice,
+            was_member,
+            billing,
+        )
     }
 
-    /// Returns the bill for all droplets and load balancers of an account. Other products are missing, so it is never complete.
+    /// Returns the bill for all droplets and load balancers of an account. Other products are
+    /// missing, so it is never complete.
     pub(crate) fn of_account(
         observation: &Observation,
         balancers: &[LoadBalancer],
         invoice: Option<&[InvoiceItem]>,
         billing: impl Fn(&LoadBalancerId) -> BalancerBilling,
     ) -> Self {
-        let bill = Self::of_resources(observation, balancers, invoice, |item| item.droplet.is_some(), billing);
+        let bill = Self::of_resources(
+            observation,
+            balancers,
+            invoice,
+            |item| item.droplet.is_some(),
+            billing,
+        );
         Self { is_complete: false, ..bill }
     }
 
@@ -162,19 +190,26 @@ impl Bill {
         was_member: impl Fn(&InvoiceItem) -> bool,
     ) -> Self {
         let amounts = |is_it: &dyn Fn(&InvoiceItem) -> bool| {
-            let part = |item: &InvoiceItem| item.amount.map(|so_far| BillPart { so_far, forecast: so_far });
+            let part = |item: &InvoiceItem| {
+                item.amount.map(|so_far| BillPart { so_far, forecast: so_far })
+            };
             invoice.iter().filter(|item| is_it(item)).map(part).collect::<Vec<_>>()
         };
         let parts = [
             amounts(&|item| item.droplet.and_then(|id| observation.member(id)).is_some()),
             deleted(invoice, observation, was_member),
-            amounts(&|item| balancers.iter().any(|balancer| item.uuid.as_ref() == Some(&balancer.id.0))),
+            amounts(&|item| {
+                balancers.iter().any(|balancer| item.uuid.as_ref() == Some(&balancer.id.0))
+            }),
         ];
         // A load balancer that is not on the invoice may have had a predecessor.
         let has_balancer = !parts[2].is_empty();
-        let is_complete = parts.iter().flatten().all(Option::is_some) && (has_balancer || balancers.is_empty());
-        let [droplets, deleted, balancer] = parts.map(|parts| BillPart::sum(parts.into_iter().flatten()));
-        let BillPart { so_far, forecast } = BillPart::sum([droplets, deleted, balancer].into_iter());
+        let is_complete =
+            parts.iter().flatten().all(Option::is_some) && (has_balancer || balancers.is_empty());
+        let [droplets, deleted, balancer] =
+            parts.map(|parts| BillPart::sum(parts.into_iter().flatten()));
+        let BillPart { so_far, forecast } =
+            BillPart::sum([droplets, deleted, balancer].into_iter());
         let (deleted_droplets, load_balancer) = (Some(deleted), has_balancer.then_some(balancer));
         Self { month, so_far, forecast, is_complete, droplets, deleted_droplets, load_balancer }
     }
@@ -188,11 +223,17 @@ impl Bill {
     ) -> Self {
         let now = observation.at;
         let first = now.to_zoned_datetime(TimeZone::UTC).date().first_of_month();
-        let midnight = |date: Date| date.to_zoned_datetime(TimeZone::UTC).map_or(now, |time| time.timestamp());
+        let midnight =
+            |date: Date| date.to_zoned_datetime(TimeZone::UTC).map_or(now, |time| time.timestamp());
         let end = first.checked_add(1.month()).map_or(now, midnight);
-        let month = Month { start: midnight(first), now, end, invoice: invoice.unwrap_or_default() };
+        let month =
+            Month { start: midnight(first), now, end, invoice: invoice.unwrap_or_default() };
         let charge = |Member { droplet, .. }: &Member| {
-            month.charge(|item| item.droplet == Some(droplet.id), Some(droplet.created_at), droplet.size.price?)
+            month.charge(
+                |item| item.droplet == Some(droplet.id),
+                Some(droplet.created_at),
+                droplet.size.price?,
+            )
         };
         let existing: Vec<Option<BillPart>> = observation.members.iter().map(charge).collect();
         let deleted = deleted(month.invoice, observation, was_member);
@@ -205,27 +246,42 @@ impl Bill {
             )
         };
         let balancers: Vec<Option<BillPart>> = balancers.iter().map(charge).collect();
-        let is_complete = invoice.is_some() && existing.iter().chain(&deleted).chain(&balancers).all(Option::is_some);
-        let load_balancer =
-            balancers.iter().any(Option::is_some).then(|| BillPart::sum(balancers.into_iter().flatten()));
+        let is_complete = invoice.is_some()
+            && existing.iter().chain(&deleted).chain(&balancers).all(Option::is_some);
+        let load_balancer = balancers
+            .iter()
+            .any(Option::is_some)
+            .then(|| BillPart::sum(balancers.into_iter().flatten()));
         let droplets = BillPart::sum(existing.into_iter().flatten());
         let deleted_droplets = invoice.map(|_| BillPart::sum(deleted.into_iter().flatten()));
         let BillPart { so_far, forecast } =
             BillPart::sum([Some(droplets), deleted_droplets, load_balancer].into_iter().flatten());
-        Self { month: first, so_far, forecast, is_complete, droplets, deleted_droplets, load_balancer }
+        Self {
+            month: first,
+            so_far,
+            forecast,
+            is_complete,
+            droplets,
+            deleted_droplets,
+            load_balancer,
+        }
     }
 }
 
-/// Returns the cost of deleted members. Only their names are left, and an item without any ID may be one.
+/// Returns the cost of deleted members. Only their names are left, and an item without any ID may
+/// be one.
 fn deleted(
     invoice: &[InvoiceItem],
     observation: &Observation,
     was_member: impl Fn(&InvoiceItem) -> bool,
 ) -> Vec<Option<BillPart>> {
     let is_deleted = |item: &&InvoiceItem| {
-        was_member(item) && item.droplet.map_or(item.uuid.is_none(), |id| observation.member(id).is_none())
+        was_member(item)
+            && item.droplet.map_or(item.uuid.is_none(), |id| observation.member(id).is_none())
     };
-    let part = |item: &InvoiceItem| item.droplet.and(item.amount).map(|so_far| BillPart { so_far, forecast: so_far });
+    let part = |item: &InvoiceItem| {
+        item.droplet.and(item.amount).map(|so_far| BillPart { so_far, forecast: so_far })
+    };
     invoice.iter().filter(is_deleted).map(part).collect()
 }
 
@@ -244,7 +300,10 @@ mod tests {
 
     /// Two droplets for $12 a month. The second one was created on the 16th.
     fn observation(now: &str) -> Observation {
-        let droplet = |id, created_at| Droplet { created_at: at(created_at), ..Droplet::example(id, "web001") };
+        let droplet = |id, created_at| Droplet {
+            created_at: at(created_at),
+            ..Droplet::example(id, "web001")
+        };
         let droplets = [droplet(1, "2026-01-01T00:00:00Z"), droplet(2, "2026-11-16T00:00:00Z")];
         let members = droplets.map(|droplet| Member::new(droplet, Role::Clone, true)).to_vec();
         Observation { members, ..Observation::empty(at(now)) }
@@ -269,7 +328,13 @@ mod tests {
         observation.members.truncate(1);
         let until = Some(observation.at);
         let droplet = Some(DropletId(1));
-        let beyond = [InvoiceItem { droplet, uuid: None, description: String::new(), amount: Some(20.0), until }];
+        let beyond = [InvoiceItem {
+            droplet,
+            uuid: None,
+            description: String::new(),
+            amount: Some(20.0),
+            until,
+        }];
         assert_eq!(rounded(Bill::new(&observation, &spec(), Some(&beyond))), (20.0, 26.86, true));
         observation.members[0].droplet.size.price = Some(Price { hourly: 1.0, monthly: 730.0 });
         assert_eq!(rounded(Bill::new(&observation, &spec(), None)), (360.0, 744.0, false));
@@ -296,8 +361,10 @@ mod tests {
         // Twelve hours of two droplets and the load balancer are not on the invoice yet.
         assert_eq!(rounded(bill), (14.14, 31.93, true));
         observation.load_balancer.as_mut().unwrap().nodes = 5;
-        let odd =
-            [InvoiceItem { amount: None, ..invoice[1].clone() }, InvoiceItem { until: None, ..invoice[3].clone() }];
+        let odd = [
+            InvoiceItem { amount: None, ..invoice[1].clone() },
+            InvoiceItem { until: None, ..invoice[3].clone() },
+        ];
         let bill = Bill::new(&observation, &spec(), Some(&odd));
         assert_eq!((bill.load_balancer.unwrap().forecast, bill.is_complete), (60.0, false));
     }

@@ -1,4 +1,5 @@
-//! What droplets cost. A droplet without a known price makes the total a lower bound; it never counts as free.
+//! What droplets cost. A droplet without a known price makes the total a lower bound; it never
+//! counts as free.
 
 use serde::Serialize;
 
@@ -12,7 +13,8 @@ pub struct Price {
 }
 
 impl Price {
-    /// Returns the most that a month can cost. Only the price of 672 hours is known to be such a cap, not that of an average month.
+    /// Returns the most that a month can cost. Only the price of 672 hours is known to be such a
+    /// cap, not that of an average month.
     pub(crate) fn cap(self) -> Option<f64> {
         // Hourly prices are rounded.
         (self.monthly < self.hourly * 700.0).then_some(self.monthly)

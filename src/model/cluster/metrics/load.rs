@@ -15,7 +15,8 @@ pub struct LoadSample {
     pub serving: f64,
     /// The number of droplets whose data is in `values`.
     pub reporting: usize,
-    /// The number of droplets whose data should be there but is missing. Droplets outside of a random sample don't count.
+    /// The number of droplets whose data should be there but is missing. Droplets outside of a
+    /// random sample don't count.
     pub missing: usize,
     /// Means over the serving droplets. [`Metric::Requests`] is per droplet.
     pub values: BTreeMap<Metric, Estimate>,
@@ -25,7 +26,11 @@ impl LoadSample {
     /// The share of the expected data that a metric is calculated from.
     pub fn share_known(&self, metric: Metric) -> f64 {
         let is_complete = self.missing == 0 || metric.scope() == Scope::LoadBalancer;
-        if is_complete { 1.0 } else { self.reporting as f64 / (self.reporting + self.missing) as f64 }
+        if is_complete {
+            1.0
+        } else {
+            self.reporting as f64 / (self.reporting + self.missing) as f64
+        }
     }
 }
 
@@ -43,7 +48,8 @@ impl Estimate {
     pub fn exact(value: f64) -> Self {
         Self { value, margin: 0.0 }
     }
-    /// Estimates the mean of `population` droplets from a random sample of their values. Returns `None` without values.
+    /// Estimates the mean of `population` droplets from a random sample of their values. Returns
+    /// `None` without values.
     pub fn from_sample(values: &[f64], population: usize) -> Option<Self> {
         let count = values.len() as f64;
         let value = values.iter().sum::<f64>() / count;
@@ -54,7 +60,8 @@ impl Estimate {
         }
         // Approximates the 97.5% quantile of Student's t-distribution.
         let quantile = 1.96 + 2.4 / (count - 2.0).max(0.2);
-        // A few droplets at their limit make the distribution skewed, and the usual interval too narrow.
+        // A few droplets at their limit make the distribution skewed, and the usual interval too
+        // narrow.
         let skewness = moment(3).abs() / count / variance.powf(1.5);
         let correction = skewness * (1.0 + 2.0 * quantile * quantile) / (12.0 * count.sqrt());
         let unread = 1.0 - count / population as f64;

@@ -1,5 +1,5 @@
-//! The catalogue of metrics: name, unit, direction, source, and how removing a droplet affects it. Configuration, policy,
-//! screen and JSON output all read it, so a new metric is one entry here.
+//! The catalogue of metrics: name, unit, direction, source, and how removing a droplet affects it.
+//! Configuration, policy, screen and JSON output all read it, so a new metric is one entry here.
 
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -259,7 +259,9 @@ impl Metric {
             Self::Requests => Source::LoadBalancer(&[LoadBalancerSeries::RequestsPerSecond]),
             Self::ResponseTime => Source::LoadBalancer(&[LoadBalancerSeries::ResponseTimeP95]),
             Self::Errors => Source::LoadBalancer(&[LoadBalancerSeries::Responses]),
-            Self::Disk => Source::Droplet(&[DropletSeries::FilesystemFree, DropletSeries::FilesystemSize]),
+            Self::Disk => {
+                Source::Droplet(&[DropletSeries::FilesystemFree, DropletSeries::FilesystemSize])
+            }
             Self::Own(_) => Source::Own,
         }
     }
@@ -361,7 +363,11 @@ impl Unit {
         let decimals = more
             + match self {
                 Self::Plain if value.abs() < 100.0 => 2,
-                Self::Gigabytes | Self::MegabitsPerSecond | Self::PerSecond if value.abs() < 100.0 => 1,
+                Self::Gigabytes | Self::MegabitsPerSecond | Self::PerSecond
+                    if value.abs() < 100.0 =>
+                {
+                    1
+                }
                 _ => 0,
             };
         // -0.0 would show as "-0".

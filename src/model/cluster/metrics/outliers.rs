@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::model::cluster::{DropletId, Health, Member, Metric, Observation, elapsed, format_duration};
+use crate::model::cluster::{
+    DropletId, Health, Member, Metric, Observation, elapsed, format_duration,
+};
 use crate::util::sort::Sort;
 
 /// With fewer droplets, none of them is usual.
@@ -60,7 +62,9 @@ impl Outliers {
 
     /// Like [`Self::new`], but silence counts from the boot.
     pub(crate) fn of(observation: &Observation, stale_after: Duration) -> Self {
-        Self::find_all(&observation.members, observation.at, stale_after, &|member| observation.booted_at(member))
+        Self::find_all(&observation.members, observation.at, stale_after, &|member| {
+            observation.booted_at(member)
+        })
     }
 
     fn find_all(
@@ -69,10 +73,12 @@ impl Outliers {
         stale_after: Duration,
         start: &dyn Fn(&Member) -> Timestamp,
     ) -> Self {
-        let usual: Vec<Usual> = METRICS.into_iter().filter_map(|metric| Usual::new(members, metric)).collect();
+        let usual: Vec<Usual> =
+            METRICS.into_iter().filter_map(|metric| Usual::new(members, metric)).collect();
         let odd = |member: &Member| {
             let silent_since = member.last_sample.unwrap_or_else(|| start(member));
-            let is_silent = member.metrics_fetched_at.is_some() && elapsed(silent_since, at) > stale_after;
+            let is_silent =
+                member.metrics_fetched_at.is_some() && elapsed(silent_since, at) > stale_after;
             let silence = Oddity::Silent(member.last_sample.map(|last| elapsed(last, at)));
             let odd = (is_silent && member.is_sampled).then_some(silence);
             let odd = odd.or_else(|| usual.iter().find_map(|usual| usual.compare(member)))?;
@@ -97,7 +103,8 @@ impl Outliers {
         }
     }
 
-    /// Sorts droplets by their symptoms. Those without any keep their order, so that a choice of them rarely changes.
+    /// Sorts droplets by their symptoms. Those without any keep their order, so that a choice of
+    /// them rarely changes.
     pub fn sickest_first<'a>(&self, members: &'a [Member]) -> Vec<&'a Member> {
         let mut members: Vec<&Member> = members.iter().collect();
         members.stable_sort_by_key(|member| self.rank(member));
@@ -140,12 +147,20 @@ impl Usual {
         for value in &mut values {
             *value = (*value - middle).abs();
         }
-        Some(Self { metric, median: middle, distance: (median(&mut values) * MIN_RATIO).max(MIN_DISTANCE) })
+        Some(Self {
+            metric,
+            median: middle,
+            distance: (median(&mut values) * MIN_RATIO).max(MIN_DISTANCE),
+        })
     }
 
     fn compare(&self, member: &Member) -> Option<Oddity> {
         let value = member.readings.get(&self.metric)?.value;
-        ((value - self.median).abs() > self.distance).then_some(Oddity::Far(self.metric, value, self.median))
+        ((value - self.median).abs() > self.distance).then_some(Oddity::Far(
+            self.metric,
+            value,
+            self.median,
+        ))
     }
 }
 
@@ -156,7 +171,12 @@ impl Oddity {
             Self::Silent(Some(time)) => format!("no metrics for {}", format_duration(time)),
             Self::Silent(None) => "no metrics".to_owned(),
             Self::Far(metric, value, median) => {
-                format!("{} {}, others {}", metric.title(), metric.format(value), metric.format(median))
+                format!(
+                    "{} {}, others {}",
+                    metric.title(),
+                    metric.format(value),
+                    metric.format(median)
+                )
             }
         }
     }
@@ -180,7 +200,9 @@ mod tests {
             member.health = Health::Healthy;
             member.last_sample = Some(Timestamp::UNIX_EPOCH);
             member.metrics_fetched_at = member.last_sample;
-            member.readings.insert(Metric::Cpu, Reading { value: *value, at: Timestamp::UNIX_EPOCH });
+            member
+                .readings
+                .insert(Metric::Cpu, Reading { value: *value, at: Timestamp::UNIX_EPOCH });
             member
         };
         (0..).zip(cpu).map(member).collect()
@@ -196,16 +218,28 @@ mod tests {
         let found = odd(&members(&[45.0, 50.0, 97.0, 48.0, 52.0, 9.0]));
         let expected = [None, None, Some("CPU 97%, others 50%".to_owned()), None, None];
         assert_eq!((&found[..5], found[5].as_deref()), (&expected[..], Some("CPU 9%, others 50%")));
-        assert_eq!(odd(&members(&[45.0, 50.0, 97.0])), [None, None, None], "three droplets have no usual value");
-        assert_eq!(odd(&members(&[10.0, 30.0, 50.0, 70.0, 90.0])), vec![None; 5], "all of them differ");
+        assert_eq!(
+            odd(&members(&[45.0, 50.0, 97.0])),
+            [None, None, None],
+            "three droplets have no usual value"
+        );
+        assert_eq!(
+            odd(&members(&[10.0, 30.0, 50.0, 70.0, 90.0])),
+            vec![None; 5],
+            "all of them differ"
+        );
     }
 
     #[test]
     fn the_sickest_droplet_comes_first() {
         let mut members = members(&[45.0, 50.0, 9.0, 97.0, 48.0, 52.0]);
         (members[1].attached, members[5].health) = (false, Health::Unhealthy);
-        let sorted = Outliers::new(&members, Timestamp::UNIX_EPOCH, STALE_AFTER).sickest_first(&members);
-        assert_eq!(sorted.iter().map(|member| member.droplet.id.0).collect::<Vec<_>>(), [5, 3, 2, 1, 0, 4]);
+        let sorted =
+            Outliers::new(&members, Timestamp::UNIX_EPOCH, STALE_AFTER).sickest_first(&members);
+        assert_eq!(
+            sorted.iter().map(|member| member.droplet.id.0).collect::<Vec<_>>(),
+            [5, 3, 2, 1, 0, 4]
+        );
     }
 
     #[test]
@@ -214,7 +248,11 @@ mod tests {
         members[1].last_sample = None;
         (members[2].last_sample, members[2].metrics_fetched_at) = (None, None);
         let outliers = Outliers::new(&members, Timestamp::from_second(780).unwrap(), STALE_AFTER);
-        let found: Vec<_> = members.iter().map(|member| outliers.find(member).map(Oddity::text)).collect();
-        assert_eq!(found, [Some("no metrics for 13m".to_owned()), Some("no metrics".to_owned()), None]);
+        let found: Vec<_> =
+            members.iter().map(|member| outliers.find(member).map(Oddity::text)).collect();
+        assert_eq!(
+            found,
+            [Some("no metrics for 13m".to_owned()), Some("no metrics".to_owned()), None]
+        );
     }
 }

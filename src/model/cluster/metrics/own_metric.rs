@@ -49,9 +49,11 @@ pub enum MetricOrigin {
 }
 
 impl Metric {
-    /// Returns a user's metric. Its name is never freed, so that metrics can be copied. Only reading a configuration calls this.
+    /// Returns a user's metric. Its name is never freed, so that metrics can be copied. Only
+    /// reading a configuration calls this.
     pub(crate) fn own(name: &str, kind: OwnKind, access: ServerAccess) -> Self {
-        let title = if kind == OwnKind::Total { format!("{name}/droplet") } else { name.to_owned() };
+        let title =
+            if kind == OwnKind::Total { format!("{name}/droplet") } else { name.to_owned() };
         Self::Own(Box::leak(Box::new(OwnMetric { name: name.to_owned(), title, kind, access })))
     }
 

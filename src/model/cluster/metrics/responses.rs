@@ -24,25 +24,34 @@ pub struct Responses {
 }
 
 impl Responses {
-    /// Combines the rates of each class of status codes with the response times in seconds. Steps without responses are missing.
-    pub(crate) fn read(rates: &[LabelledSeries], times: &[LabelledSeries], step: Duration) -> Vec<Self> {
+    /// Combines the rates of each class of status codes with the response times in seconds. Steps
+    /// without responses are missing.
+    pub(crate) fn read(
+        rates: &[LabelledSeries],
+        times: &[LabelledSeries],
+        step: Duration,
+    ) -> Vec<Self> {
         let mut steps: BTreeMap<Timestamp, Self> = BTreeMap::new();
         for series in rates {
-            let is_code = |text: &&String| text.len() == 3 && text.starts_with(['1', '2', '3', '4', '5']);
+            let is_code =
+                |text: &&String| text.len() == 3 && text.starts_with(['1', '2', '3', '4', '5']);
             // Without a class, it would count as successful.
             let Some(code) = series.labels.values().find(is_code) else { continue };
             for sample in series.samples.iter().filter(|sample| sample.value > 0.0) {
                 let count = sample.value * step.as_secs_f64();
-                let sum = steps.entry(sample.at).or_insert(Self { at: sample.at, ..Self::default() });
+                let sum =
+                    steps.entry(sample.at).or_insert(Self { at: sample.at, ..Self::default() });
                 sum.all += count;
                 sum.server_errors += if code.starts_with('5') { count } else { 0.0 };
                 sum.client_errors += if code.starts_with('4') { count } else { 0.0 };
             }
         }
-        for sample in times.iter().flat_map(|series| &series.samples).filter(|sample| sample.value > 0.0) {
-            steps
-                .entry(sample.at)
-                .and_modify(|sum| sum.p95_ms = Some(sum.p95_ms.unwrap_or(0.0).max(sample.value * 1000.0)));
+        for sample in
+            times.iter().flat_map(|series| &series.samples).filter(|sample| sample.value > 0.0)
+        {
+            steps.entry(sample.at).and_modify(|sum| {
+                sum.p95_ms = Some(sum.p95_ms.unwrap_or(0.0).max(sample.value * 1000.0))
+            });
         }
         steps.into_values().collect()
     }

@@ -95,7 +95,8 @@ impl Series {
         &self.samples[self.samples.partition_point(|s| s.at <= since)..]
     }
 
-    /// Returns the mean of the last samples: those after `since` that are less than `window` older than the newest.
+    /// Returns the mean of the last samples: those after `since` that are less than `window` older
+    /// than the newest.
     pub fn recent_mean(&self, since: Timestamp, window: Duration) -> Option<Reading> {
         let at = self.after(since).last()?.at;
         let recent = self.after(since).iter().rev().take_while(|s| elapsed(s.at, at) < window);

@@ -1,4 +1,5 @@
-//! Which version the clones run, and what is recorded about a release. The steps of a release are in the module `release`.
+//! Which version the clones run, and what is recorded about a release. The steps of a release are
+//! in the module `release`.
 
 pub(super) mod proof;
 pub(super) mod record;

@@ -1,5 +1,5 @@
-//! The proof that `deploy` took a snapshot for a cluster. It is a tag that no droplet has, so it needs no further scope and outlives the
-//! release records.
+//! The proof that `deploy` took a snapshot for a cluster. It is a tag that no droplet has, so it
+//! needs no further scope and outlives the release records.
 //!
 //! `dropscale-snapshot:<prefix>:<base droplet>:<image>:<checksum of the name>`
 //!
@@ -36,13 +36,23 @@ impl SnapshotProof {
 
     /// Parses a tag that belongs to this clone prefix.
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
-        if let TagValue::SnapshotProof(proof) = Tag::of(prefix, tag)?.value { Some(proof) } else { None }
+        if let TagValue::SnapshotProof(proof) = Tag::of(prefix, tag)?.value {
+            Some(proof)
+        } else {
+            None
+        }
     }
 
     pub fn from_fields(fields: &str) -> Option<Self> {
-        let [base, image, checksum] = fields.split(':').collect::<Vec<_>>()[..] else { return None };
+        let [base, image, checksum] = fields.split(':').collect::<Vec<_>>()[..] else {
+            return None;
+        };
         let name_checksum = u64::from_str_radix(checksum, 16).ok()?;
-        Some(Self { base: DropletId(base.parse().ok()?), image: image.parse().ok()?, name_checksum })
+        Some(Self {
+            base: DropletId(base.parse().ok()?),
+            image: image.parse().ok()?,
+            name_checksum,
+        })
     }
 
     pub fn tag(&self, prefix: &str) -> String {

@@ -1,7 +1,9 @@
-//! The record of a release: what a person asked for, and the verdict. That of the last release is a tag on the base droplet. Earlier ones
-//! stay in the account as the cluster's history. Earlier versions of dropscale ignore them.
+//! The record of a release: what a person asked for, and the verdict. That of the last release is a
+//! tag on the base droplet. Earlier ones stay in the account as the cluster's history. Earlier
+//! versions of dropscale ignore them.
 //!
-//! `dropscale-deploy:<prefix>:<origin>:<id>:<number>:<unix>:<kind>:<image>:<size>:<previous image>:<size>:<base image>:<options>:<minutes>:<verdict>:<host>`
+//! `dropscale-deploy:<prefix>:<origin>:<id>:<number>:<unix>:<kind>:<image>:<size>:<previous
+//! image>:<size>:<base image>:<options>:<minutes>:<verdict>:<host>`
 
 use std::collections::BTreeMap;
 
@@ -41,7 +43,8 @@ impl ReleaseKind {
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct ReleaseRecord {
-    /// The start of the cluster's first release. A deleted cluster with the same prefix had another one.
+    /// The start of the cluster's first release. A deleted cluster with the same prefix had another
+    /// one.
     #[serde(skip)]
     pub origin: Timestamp,
     /// The number with which the release started.
@@ -113,7 +116,11 @@ impl ReleaseRecord {
 
     /// Parses a tag that belongs to this clone prefix.
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
-        if let TagValue::ReleaseRecord(record) = Tag::of(prefix, tag)?.value { Some(record) } else { None }
+        if let TagValue::ReleaseRecord(record) = Tag::of(prefix, tag)?.value {
+            Some(record)
+        } else {
+            None
+        }
     }
 
     pub(crate) fn from_fields(fields: &str) -> Option<Self> {
@@ -146,7 +153,12 @@ impl ReleaseRecord {
         let version = |version: &Version| format!("{}:{}", version.image, version.size);
         let options = [(self.retires_base, 'r'), (self.returns_base, 'a'), (self.is_strict, 's')];
         let parts = [
-            format!("dropscale-deploy:{prefix}:{}:{}:{}", self.origin.as_second(), self.id, self.number),
+            format!(
+                "dropscale-deploy:{prefix}:{}:{}:{}",
+                self.origin.as_second(),
+                self.id,
+                self.number
+            ),
             format!("{}:{}:{}", self.at.as_second(), self.kind.word(), version(&self.version)),
             self.previous.as_ref().map_or_else(|| ":".to_owned(), version),
             self.base_image.map(|image| image.to_string()).unwrap_or_default(),
@@ -158,12 +170,23 @@ impl ReleaseRecord {
         parts.join(":").chars().take(MAX_TAG_LENGTH).collect()
     }
 
-    /// Returns the last record of each release of a cluster, oldest first. Those after `release` are from interrupted steps.
-    pub(crate) fn history(records: impl Iterator<Item = Self>, origin: Timestamp, release: &Release) -> Vec<Self> {
-        let mut records: Vec<Self> =
-            records.filter(|record| record.origin == origin && record.number <= release.number).collect();
+    /// Returns the last record of each release of a cluster, oldest first. Those after `release`
+    /// are from interrupted steps.
+    pub(crate) fn history(
+        records: impl Iterator<Item = Self>,
+        origin: Timestamp,
+        release: &Release,
+    ) -> Vec<Self> {
+        let mut records: Vec<Self> = records
+            .filter(|record| record.origin == origin && record.number <= release.number)
+            .collect();
         records.stable_sort_by_key(|record| (record.number, record.minutes));
-        records.into_iter().map(|record| (record.id, record)).collect::<BTreeMap<_, _>>().into_values().collect()
+        records
+            .into_iter()
+            .map(|record| (record.id, record))
+            .collect::<BTreeMap<_, _>>()
+            .into_values()
+            .collect()
     }
 }
 
@@ -176,11 +199,18 @@ mod tests {
     fn any_record_fits_a_tag_and_is_read_back() {
         let mut rng = fastrand::Rng::with_seed(1);
         for _ in 0..2000 {
-            let mut version = || Version { image: rng.u64(..1 << 32), size: "s".repeat(rng.usize(1..=28)) };
+            let mut version =
+                || Version { image: rng.u64(..1 << 32), size: "s".repeat(rng.usize(1..=28)) };
             let (in_use, other) = (version(), version());
-            let release =
-                Release { number: rng.u32(..9999), state: ReleaseState::Trial, in_use, other, has_extra: false };
-            let errors = ReleaseFailure::Errors { before: f64::from(rng.u32(..10_000)) / 1e4, since: 1.0 };
+            let release = Release {
+                number: rng.u32(..9999),
+                state: ReleaseState::Trial,
+                in_use,
+                other,
+                has_extra: false,
+            };
+            let errors =
+                ReleaseFailure::Errors { before: f64::from(rng.u32(..10_000)) / 1e4, since: 1.0 };
             let record = ReleaseRecord {
                 kind: rng.choice(ReleaseKind::ALL).unwrap(),
                 previous: rng.bool().then(|| release.in_use.clone()),
@@ -205,7 +235,10 @@ mod tests {
             assert!(tag.len() <= MAX_TAG_LENGTH && record.host.starts_with(&read.host), "{tag}");
             assert_eq!(ReleaseRecord { host: record.host.clone(), ..read }, record);
             assert_eq!(ReleaseRecord::parse(&prefix[1..], &tag), None);
-            assert_eq!(ReleaseRecord::parse(&prefix, &tag[..rng.usize(..tag.rfind(':').unwrap())]), None);
+            assert_eq!(
+                ReleaseRecord::parse(&prefix, &tag[..rng.usize(..tag.rfind(':').unwrap())]),
+                None
+            );
         }
     }
 }

@@ -1,11 +1,13 @@
-//! The versions that were rejected or rolled back. That follows from the records, so it also holds for releases of earlier versions of
-//! dropscale. A rejection ends when a person asks for the version again.
+//! The versions that were rejected or rolled back. That follows from the records, so it also holds
+//! for releases of earlier versions of dropscale. A rejection ends when a person asks for the
+//! version again.
 
 use std::fmt;
 use std::time::Duration;
 
 use crate::model::cluster::{
-    Member, Observation, Release, ReleaseKind, ReleaseRecord, ReleaseState, Verdict, Version, elapsed, format_duration,
+    Member, Observation, Release, ReleaseKind, ReleaseRecord, ReleaseState, Verdict, Version,
+    elapsed, format_duration,
 };
 
 /// Why a snapshot must not return to service unasked. It reads like "rejected 5m ago: …".
@@ -42,14 +44,20 @@ impl fmt::Display for Rejection {
 }
 
 impl Observation {
-    /// Returns why a snapshot was rejected or rolled back, unless it was released again. A failed renewal or resize does not count.
+    /// Returns why a snapshot was rejected or rolled back, unless it was released again. A failed
+    /// renewal or resize does not count.
     pub(crate) fn rejection(&self, image: u64) -> Option<Rejection> {
-        let release = self.release.as_ref().filter(|it| it.in_use.image != image && it.target().image != image)?;
+        let release = self
+            .release
+            .as_ref()
+            .filter(|it| it.in_use.image != image && it.target().image != image)?;
         let (mut rejection, mut tried) = (None, None);
         for (record, before) in self.records_with_version_before() {
             let (asked, in_use) = (record.version.image, before.map(|version| version.image));
             let given_up = match record.kind {
-                ReleaseKind::Release => Some(asked).filter(|_| record.has_failed() && Some(asked) != in_use),
+                ReleaseKind::Release => {
+                    Some(asked).filter(|_| record.has_failed() && Some(asked) != in_use)
+                }
                 ReleaseKind::Cancel => tried.filter(|tried| *tried != asked),
                 ReleaseKind::Undo => in_use.filter(|in_use| *in_use != asked),
                 ReleaseKind::Repair => None,
@@ -59,7 +67,8 @@ impl Observation {
             } else if asked == image {
                 rejection = None;
             }
-            tried = Some(asked).filter(|_| record.kind == ReleaseKind::Release && !record.has_failed());
+            tried =
+                Some(asked).filter(|_| record.kind == ReleaseKind::Release && !record.has_failed());
         }
         // Earlier records may be missing, and the first versions of dropscale wrote none.
         let is_other = release.state == ReleaseState::Rejected && release.other.image == image;
@@ -75,32 +84,50 @@ impl Observation {
         self.image_of(member).and_then(|image| self.rejection(image)).is_some()
     }
 
-    /// Like [`Self::runs_rejected`], but also true if only the records of earlier releases could tell, and those were not read.
+    /// Like [`Self::runs_rejected`], but also true if only the records of earlier releases could
+    /// tell, and those were not read.
     pub(crate) fn may_run_rejected(&self, member: &Member) -> bool {
         let lacks_records = matches!(&self.release_records[..], [only] if only.at != only.origin);
-        let is_earlier = |(image, it): (u64, &Release)| ![it.in_use.image, it.other.image].contains(&image);
+        let is_earlier =
+            |(image, it): (u64, &Release)| ![it.in_use.image, it.other.image].contains(&image);
         self.runs_rejected(member)
-            || (lacks_records && self.image_of(member).zip(self.release.as_ref()).is_some_and(is_earlier))
+            || (lacks_records
+                && self.image_of(member).zip(self.release.as_ref()).is_some_and(is_earlier))
     }
 
     /// Says which rejected version a droplet runs, for the confirmation of what would let it serve.
     pub(crate) fn warn_of_version(&self, member: &Member) -> Option<String> {
         let image = self.image_of(member)?;
-        Some(format!("{} runs {}, which was {}", member.droplet.name, self.image_name(image), self.rejection(image)?))
+        Some(format!(
+            "{} runs {}, which was {}",
+            member.droplet.name,
+            self.image_name(image),
+            self.rejection(image)?
+        ))
     }
 
-    /// Returns the records, oldest first, each with the version that was in use at its start, if that is known.
-    pub(crate) fn records_with_version_before(&self) -> impl Iterator<Item = (&ReleaseRecord, Option<Version>)> {
+    /// Returns the records, oldest first, each with the version that was in use at its start, if
+    /// that is known.
+    pub(crate) fn records_with_version_before(
+        &self,
+    ) -> impl Iterator<Item = (&ReleaseRecord, Option<Version>)> {
         self.release_records.iter().scan(self.version_before_records(), |in_use, record| {
-            let after = if names_version_in_use(record) { Some(record.version.clone()) } else { in_use.clone() };
+            let after = if names_version_in_use(record) {
+                Some(record.version.clone())
+            } else {
+                in_use.clone()
+            };
             Some((record, std::mem::replace(in_use, after)))
         })
     }
 
     /// Only a later record names the version that was in use before the first one.
     fn version_before_records(&self) -> Option<Version> {
-        let mut records = self.release_records.iter().skip_while(|record| !names_version_in_use(record));
-        let Some(first) = records.next() else { return Some(self.release.as_ref()?.in_use.clone()) };
+        let mut records =
+            self.release_records.iter().skip_while(|record| !names_version_in_use(record));
+        let Some(first) = records.next() else {
+            return Some(self.release.as_ref()?.in_use.clone());
+        };
         match first.kind {
             ReleaseKind::Cancel | ReleaseKind::Repair => Some(first.version.clone()),
             ReleaseKind::Undo => None,
@@ -111,7 +138,9 @@ impl Observation {
                     ReleaseKind::Cancel | ReleaseKind::Repair => None,
                 });
                 // Without a previous version, the first one was a renewal.
-                named.unwrap_or_else(|| self.previous_version()).or_else(|| Some(first.version.clone()))
+                named
+                    .unwrap_or_else(|| self.previous_version())
+                    .or_else(|| Some(first.version.clone()))
             }
         }
     }

@@ -1,5 +1,6 @@
-//! Releases: the image and size of a cluster's clones. The one in use is a tag on the base droplet, so that every machine creates the same
-//! clones, whatever its configuration says. Without this tag the configuration counts.
+//! Releases: the image and size of a cluster's clones. The one in use is a tag on the base droplet,
+//! so that every machine creates the same clones, whatever its configuration says. Without this tag
+//! the configuration counts.
 
 use std::collections::BTreeMap;
 
@@ -67,7 +68,11 @@ pub struct Release {
 impl Release {
     /// Parses a tag that belongs to this clone prefix.
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
-        if let TagValue::Release(release) = Tag::of(prefix, tag)?.value { Some(release) } else { None }
+        if let TagValue::Release(release) = Tag::of(prefix, tag)?.value {
+            Some(release)
+        } else {
+            None
+        }
     }
 
     pub(crate) fn from_fields(fields: &str) -> Option<Self> {
@@ -86,10 +91,16 @@ impl Release {
 
     pub fn tag(&self, prefix: &str) -> String {
         let Self { number, state, in_use, other, has_extra } = self;
-        let word = ReleaseState::ALL.into_iter().find(|(known, _)| known == state).map_or("", |(_, word)| word);
+        let word = ReleaseState::ALL
+            .into_iter()
+            .find(|(known, _)| known == state)
+            .map_or("", |(_, word)| word);
         let extra = if *has_extra { ":extra" } else { "" };
         let (image, size) = (in_use.image, &in_use.size);
-        format!("dropscale-release:{prefix}:{number}:{word}:{image}:{size}:{}:{}{extra}", other.image, other.size)
+        format!(
+            "dropscale-release:{prefix}:{number}:{word}:{image}:{size}:{}:{}{extra}",
+            other.image, other.size
+        )
     }
 
     /// The version that the clones get.
@@ -101,7 +112,13 @@ impl Release {
     #[must_use]
     pub fn accepted(&self) -> Self {
         let (in_use, other) = (self.other.clone(), self.in_use.clone());
-        Self { number: self.number + 1, state: ReleaseState::Accepted, in_use, other, has_extra: self.has_extra }
+        Self {
+            number: self.number + 1,
+            state: ReleaseState::Accepted,
+            in_use,
+            other,
+            has_extra: self.has_extra,
+        }
     }
 
     /// The release after the new version has failed, or a person has taken it back.
@@ -115,12 +132,14 @@ impl Release {
     }
 }
 
-/// The tag on the base droplet while clones are replaced, beginning with the release of this number.
+/// The tag on the base droplet while clones are replaced, beginning with the release of this
+/// number.
 pub(crate) fn deploying_tag(prefix: &str, number: u32, at: Timestamp) -> String {
     format!("dropscale:deploying:{prefix}:{number}:{}", at.as_second())
 }
 
-/// Like [`deploying_tag`], for a renewal. Version `4f3f7fc` would finish that without replacing a clone, and cannot read this tag.
+/// Like [`deploying_tag`], for a renewal. Version `4f3f7fc` would finish that without replacing a
+/// clone, and cannot read this tag.
 pub(crate) fn renewing_tag(prefix: &str, number: u32, at: Timestamp) -> String {
     format!("dropscale:renewing:{prefix}:{number}:{}", at.as_second())
 }
@@ -132,7 +151,11 @@ pub fn releasing_tag(prefix: &str, number: u32, at: Timestamp) -> String {
 
 /// Parses the tag of a running release, in any of its forms.
 pub fn parse_releasing(prefix: &str, tag: &str) -> Option<(u32, Timestamp)> {
-    if let TagValue::Releasing(number, at) = Tag::of(prefix, tag)?.value { Some((number, at)) } else { None }
+    if let TagValue::Releasing(number, at) = Tag::of(prefix, tag)?.value {
+        Some((number, at))
+    } else {
+        None
+    }
 }
 
 pub(crate) fn running_from_fields(fields: &str) -> Option<(u32, Timestamp)> {
@@ -146,7 +169,11 @@ pub fn replaces_tag(droplet: DropletId, at: Timestamp) -> String {
 }
 
 pub fn parse_replaces(tag: &str) -> Option<(DropletId, Timestamp)> {
-    if let TagValue::Replaces(droplet, at) = Tag::parse(tag)?.value { Some((droplet, at)) } else { None }
+    if let TagValue::Replaces(droplet, at) = Tag::parse(tag)?.value {
+        Some((droplet, at))
+    } else {
+        None
+    }
 }
 
 pub(crate) fn replaces_from_fields(fields: &str) -> Option<(DropletId, Timestamp)> {
@@ -159,7 +186,8 @@ pub(crate) fn replaces_from_fields(fields: &str) -> Option<(DropletId, Timestamp
 pub struct Trial {
     /// How many health checks in a row each droplet has passed.
     pub passed_checks: BTreeMap<DropletId, usize>,
-    /// The share of responses that were server errors before the droplets were created, from 0 to 1. `None` without requests.
+    /// The share of responses that were server errors before the droplets were created, from 0
+    /// to 1. `None` without requests.
     pub errors_before: Option<f64>,
     /// The same since all of them serve.
     pub errors_since: Option<f64>,
@@ -175,7 +203,8 @@ pub struct Trial {
     pub since: Vec<Responses>,
     /// When the newest droplet first passed its health check.
     pub joined_at: Option<Timestamp>,
-    /// While a version is rolled back, the CPU usage of the droplets that do not run it, in percent.
+    /// While a version is rolled back, the CPU usage of the droplets that do not run it, in
+    /// percent.
     pub good_cpu: Option<f64>,
 }
 
@@ -214,6 +243,10 @@ mod tests {
         let trial = release(1, Trial, [1, 2]);
         assert_eq!(trial.accepted(), release(2, Accepted, [2, 1]));
         assert_eq!(trial.rejected(), release(2, Rejected, [1, 2]));
-        assert_eq!(trial.accepted().rejected(), release(3, Rejected, [1, 2]), "the old version is in use again");
+        assert_eq!(
+            trial.accepted().rejected(),
+            release(3, Rejected, [1, 2]),
+            "the old version is in use again"
+        );
     }
 }

@@ -101,13 +101,17 @@ impl Verdict {
             Self::Fails(ReleaseFailure::ClientErrors { before, since }) => {
                 format!("4xx-{}-{}", parts(before), parts(since))
             }
-            Self::Fails(ReleaseFailure::Slow { before_ms, since_ms }) => format!("slow-{before_ms:.0}-{since_ms:.0}"),
+            Self::Fails(ReleaseFailure::Slow { before_ms, since_ms }) => {
+                format!("slow-{before_ms:.0}-{since_ms:.0}")
+            }
             Self::Fails(ReleaseFailure::NotStarted) => "start".to_owned(),
             Self::Fails(ReleaseFailure::Unhealthy { .. }) => "unhealthy".to_owned(),
             Self::Fails(ReleaseFailure::Stopped { .. }) => "stopped".to_owned(),
             Self::Fails(ReleaseFailure::HealthUnknown { .. }) => "silent".to_owned(),
             Self::Fails(ReleaseFailure::Worker { .. }) => "worker".to_owned(),
-            Self::Fails(ReleaseFailure::Errors { before, since }) => format!("5xx-{}-{}", parts(before), parts(since)),
+            Self::Fails(ReleaseFailure::Errors { before, since }) => {
+                format!("5xx-{}-{}", parts(before), parts(since))
+            }
         }
     }
 
@@ -117,22 +121,32 @@ impl Verdict {
         let mut number = || words.next()?.parse::<u32>().ok().map(f64::from);
         let name = "a new droplet".to_owned();
         Some(match word {
-            "works" => {
-                Self::Works { requests: number()?, since: number()? / 1e4, before: number().map(|parts| parts / 1e4) }
-            }
+            "works" => Self::Works {
+                requests: number()?,
+                since: number()? / 1e4,
+                before: number().map(|parts| parts / 1e4),
+            },
             "tcp" => Self::NotChecked(Unchecked::NoHttp),
             "jobs" => Self::NotChecked(Unchecked::NoLoadBalancer),
             "few" => Self::NotChecked(Unchecked::FewRequests),
             "off" => Self::NotChecked(Unchecked::Off),
             "strict" => Self::Fails(ReleaseFailure::Strict),
-            "4xx" => Self::Fails(ReleaseFailure::ClientErrors { before: number()? / 1e4, since: number()? / 1e4 }),
-            "slow" => Self::Fails(ReleaseFailure::Slow { before_ms: number()?, since_ms: number()? }),
+            "4xx" => Self::Fails(ReleaseFailure::ClientErrors {
+                before: number()? / 1e4,
+                since: number()? / 1e4,
+            }),
+            "slow" => {
+                Self::Fails(ReleaseFailure::Slow { before_ms: number()?, since_ms: number()? })
+            }
             "start" => Self::Fails(ReleaseFailure::NotStarted),
             "unhealthy" => Self::Fails(ReleaseFailure::Unhealthy { name }),
             "stopped" => Self::Fails(ReleaseFailure::Stopped { name }),
             "silent" => Self::Fails(ReleaseFailure::HealthUnknown { name }),
             "worker" => Self::Fails(ReleaseFailure::Worker { name }),
-            "5xx" => Self::Fails(ReleaseFailure::Errors { before: number()? / 1e4, since: number()? / 1e4 }),
+            "5xx" => Self::Fails(ReleaseFailure::Errors {
+                before: number()? / 1e4,
+                since: number()? / 1e4,
+            }),
             _ => return None,
         })
     }
@@ -156,7 +170,11 @@ impl Verdict {
                         format!("no more errors than before ({})", percent(before))
                     }
                     Some(before) => {
-                        format!("no clear rise of errors ({}, {} before)", percent(*since), percent(before))
+                        format!(
+                            "no clear rise of errors ({}, {} before)",
+                            percent(*since),
+                            percent(before)
+                        )
                     }
                 };
                 format!("about {} requests, {errors}", round_count(*requests))
@@ -164,7 +182,9 @@ impl Verdict {
             Self::NotChecked(why @ Unchecked::NoLoadBalancer) => {
                 format!("only `clone.check` can judge it, because {why}")
             }
-            Self::NotChecked(why) => format!("only the health check, because {why}. `clone.check` can check more"),
+            Self::NotChecked(why) => {
+                format!("only the health check, because {why}. `clone.check` can check more")
+            }
             Self::Fails(failure) => failure.to_string(),
         }
     }

@@ -1,8 +1,8 @@
 //! Which version a cluster uses, and which of its droplets run what.
 
 use crate::model::cluster::{
-    ClusterSpec, DropletId, Image, Member, Observation, Problem, Release, ReleaseRecord, ReleaseState, Role, Tag,
-    TagValue, Version,
+    ClusterSpec, DropletId, Image, Member, Observation, Problem, Release, ReleaseRecord,
+    ReleaseState, Role, Tag, TagValue, Version,
 };
 
 impl Observation {
@@ -11,20 +11,25 @@ impl Observation {
         self.members.iter().filter(|m| m.replaces.is_some())
     }
 
-    /// Returns true for a new droplet of a release until its predecessor starts to leave. Until then, both count as one droplet.
+    /// Returns true for a new droplet of a release until its predecessor starts to leave. Until
+    /// then, both count as one droplet.
     pub fn is_extra(&self, member: &Member) -> bool {
         member.replaces.and_then(|id| self.member(id)).is_some_and(|old| !old.is_draining())
     }
 
     /// How many droplets a release may add to the maximum.
     pub fn extra_places(&self) -> usize {
-        usize::from(self.releasing.is_some() && self.release.as_ref().is_some_and(|release| release.has_extra))
+        usize::from(
+            self.releasing.is_some()
+                && self.release.as_ref().is_some_and(|release| release.has_extra),
+        )
     }
 
     /// Returns true if a release has replaced the version of this clone.
     pub fn is_outdated(&self, member: &Member, spec: &ClusterSpec) -> bool {
         let in_use = self.release.as_ref().map(|release| &release.in_use);
-        member.role == Role::Clone && in_use.is_some_and(|version| version.is_of(&member.droplet, spec) == Some(false))
+        member.role == Role::Clone
+            && in_use.is_some_and(|version| version.is_of(&member.droplet, spec) == Some(false))
     }
 
     /// Returns the name of an image, or its id.
@@ -50,7 +55,11 @@ impl Observation {
 
     /// The snapshot with this id, unless it was deleted.
     pub(crate) fn image(&self, id: u64) -> Option<&Image> {
-        self.snapshot.iter().chain(&self.other_snapshot).chain(&*self.snapshots).find(|image| image.id == id)
+        self.snapshot
+            .iter()
+            .chain(&self.other_snapshot)
+            .chain(&*self.snapshots)
+            .find(|image| image.id == id)
     }
 
     /// Names a version, with its size if the last release changes that.
@@ -69,16 +78,25 @@ impl Observation {
         let release = self.release.as_ref()?;
         let last = self.release_records.last();
         last.filter(|record| record.belongs_to(release)).cloned().or_else(|| {
-            let images = [&release.in_use, &release.other].into_iter().filter_map(|version| self.image(version.image));
-            let newest = images.filter(|image| self.is_of_base(image)).max_by_key(|image| (image.created_at, image.id));
+            let images = [&release.in_use, &release.other]
+                .into_iter()
+                .filter_map(|version| self.image(version.image));
+            let newest = images
+                .filter(|image| self.is_of_base(image))
+                .max_by_key(|image| (image.created_at, image.id));
             let tags = self.base_member().into_iter().flat_map(|base| &base.droplet.tags);
             let running = tags.filter_map(|tag| match Tag::parse(tag)?.value {
                 TagValue::Releasing(_, at) => Some(at),
                 _ => None,
             });
             let started_at = running.min();
-            let (base_image, origin) = (newest.map(|image| image.id), last.map_or(self.at, |record| record.origin));
-            Some(ReleaseRecord { origin, base_image, ..ReleaseRecord::implied(release, started_at.unwrap_or(self.at)) })
+            let (base_image, origin) =
+                (newest.map(|image| image.id), last.map_or(self.at, |record| record.origin));
+            Some(ReleaseRecord {
+                origin,
+                base_image,
+                ..ReleaseRecord::implied(release, started_at.unwrap_or(self.at))
+            })
         })
     }
 
@@ -86,8 +104,12 @@ impl Observation {
     pub(crate) fn previous_version(&self) -> Option<Version> {
         let release = self.release.as_ref()?;
         let previous = match release.state {
-            ReleaseState::Accepted if release.other != release.in_use => Some(release.other.clone()),
-            ReleaseState::Accepted | ReleaseState::Trial | ReleaseState::Rejected => self.release_record()?.previous,
+            ReleaseState::Accepted if release.other != release.in_use => {
+                Some(release.other.clone())
+            }
+            ReleaseState::Accepted | ReleaseState::Trial | ReleaseState::Rejected => {
+                self.release_record()?.previous
+            }
         };
         previous.filter(|previous| *previous != release.in_use)
     }
@@ -103,24 +125,34 @@ impl Observation {
         image.droplet.is_some() && image.droplet == self.base
     }
 
-    /// The snapshot whose version the base droplet runs. People change it in place, so this is the newest one that was either taken from
-    /// it and released, or that it was built from.
+    /// The snapshot whose version the base droplet runs. People change it in place, so this is the
+    /// newest one that was either taken from it and released, or that it was built from.
     pub(crate) fn base_image(&self) -> Option<u64> {
         let base = &self.base_member()?.droplet;
         let taken = match self.release_record() {
-            Some(record) => record.base_image.filter(|_| base.created_at.as_second() <= record.at.as_second()),
-            None => self.snapshot.as_ref().filter(|image| self.is_of_base(image)).map(|image| image.id),
+            Some(record) => {
+                record.base_image.filter(|_| base.created_at.as_second() <= record.at.as_second())
+            }
+            None => {
+                self.snapshot.as_ref().filter(|image| self.is_of_base(image)).map(|image| image.id)
+            }
         };
         let built_from = base.image.as_ref().and_then(|image| self.image(image.id));
         let is_newer = |image: &&Image| {
-            taken.is_none_or(|id| self.image(id).is_some_and(|taken| taken.created_at < image.created_at))
+            taken.is_none_or(|id| {
+                self.image(id).is_some_and(|taken| taken.created_at < image.created_at)
+            })
         };
         built_from.filter(is_newer).map(|image| image.id).or(taken)
     }
 
     /// The snapshot whose version a droplet runs, if known.
     pub(crate) fn image_of(&self, member: &Member) -> Option<u64> {
-        if member.role == Role::Base { self.base_image() } else { Some(member.droplet.image.as_ref()?.id) }
+        if member.role == Role::Base {
+            self.base_image()
+        } else {
+            Some(member.droplet.image.as_ref()?.id)
+        }
     }
 
     /// The base droplet, if it gets requests although it does not run the version in use.
@@ -129,11 +161,16 @@ impl Observation {
         self.base_member().filter(|base| base.is_in_rotation() && self.base_image() != Some(in_use))
     }
 
-    /// The clone that autoscaling keeps, because the base droplet alone would serve another version.
+    /// The clone that autoscaling keeps, because the base droplet alone would serve another
+    /// version.
     pub(crate) fn kept_clone(&self, spec: &ClusterSpec) -> Option<DropletId> {
         self.outdated_base()?;
-        let is_current = |member: &&Member| member.role == Role::Clone && !self.is_outdated(member, spec);
+        let is_current =
+            |member: &&Member| member.role == Role::Clone && !self.is_outdated(member, spec);
         // A protected one stays anyway.
-        self.serving().filter(is_current).min_by_key(|clone| !clone.droplet.is_protected(spec)).map(|it| it.droplet.id)
+        self.serving()
+            .filter(is_current)
+            .min_by_key(|clone| !clone.droplet.is_protected(spec))
+            .map(|it| it.droplet.id)
     }
 }

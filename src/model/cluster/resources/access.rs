@@ -27,7 +27,9 @@ impl TrustedSource {
         match self {
             Self::Droplet(id) => *id == droplet.id.to_string(),
             Self::Tag(_) => droplet.tags.iter().any(|tag| self.is_tag(tag)),
-            Self::Addresses(_) => droplet.addresses.iter().any(|address| self.names_address(&address.ip)),
+            Self::Addresses(_) => {
+                droplet.addresses.iter().any(|address| self.names_address(&address.ip))
+            }
             Self::Other => false,
         }
     }
@@ -57,7 +59,11 @@ impl TrustedSource {
     /// Returns true if it contains every address in the private network of this droplet.
     pub fn covers_network_of(&self, droplet: &Droplet) -> bool {
         let Some(network) = self.network() else { return false };
-        droplet.addresses.iter().filter_map(Network::private_around).any(|private| network.contains(private))
+        droplet
+            .addresses
+            .iter()
+            .filter_map(Network::private_around)
+            .any(|private| network.contains(private))
     }
 
     fn network(&self) -> Option<Network> {
@@ -90,13 +96,20 @@ impl Network {
         if address.public {
             return None;
         }
-        Some(Self { start: address.ip.parse().ok()?, prefix_bits: address.netmask?.to_bits().leading_ones() })
+        Some(Self {
+            start: address.ip.parse().ok()?,
+            prefix_bits: address.netmask?.to_bits().leading_ones(),
+        })
     }
 
     fn contains(self, other: Self) -> bool {
         let equal_bits = match (self.start, other.start) {
-            (IpAddr::V4(own), IpAddr::V4(other)) => (own.to_bits() ^ other.to_bits()).leading_zeros(),
-            (IpAddr::V6(own), IpAddr::V6(other)) => (own.to_bits() ^ other.to_bits()).leading_zeros(),
+            (IpAddr::V4(own), IpAddr::V4(other)) => {
+                (own.to_bits() ^ other.to_bits()).leading_zeros()
+            }
+            (IpAddr::V6(own), IpAddr::V6(other)) => {
+                (own.to_bits() ^ other.to_bits()).leading_zeros()
+            }
             _ => return false,
         };
         self.prefix_bits <= other.prefix_bits && self.prefix_bits <= equal_bits
@@ -159,14 +172,18 @@ mod tests {
             let bit = random.u32(0..32);
             let other = start ^ (1 << (31 - bit));
             let as_v4: fn(u32) -> String = |bits| Ipv4Addr::from(bits).to_string();
-            let as_v6: fn(u32) -> String = |bits| Ipv6Addr::from(u128::from(bits) << 96).to_string();
+            let as_v6: fn(u32) -> String =
+                |bits| Ipv6Addr::from(u128::from(bits) << 96).to_string();
             for write in [as_v4, as_v6] {
                 let range = TrustedSource::Addresses(format!("{}/{prefix}", write(start)));
                 assert_eq!(range.names_address(&write(other)), bit >= prefix, "{range:?} {bit}");
             }
         }
         for range in ["", "/", "10.0.0.1/", "10.0.0.1/33", "10.0.0.1/-1", "0.0.0.0/0", "::/1"] {
-            assert!(!TrustedSource::Addresses(range.to_owned()).names_address("10.0.0.1"), "{range}");
+            assert!(
+                !TrustedSource::Addresses(range.to_owned()).names_address("10.0.0.1"),
+                "{range}"
+            );
         }
     }
 }

@@ -128,7 +128,8 @@ pub struct Droplet {
     pub is_from_marketplace: bool,
 }
 
-/// The role of a droplet in its cluster. A clone is recognised by its ownership tag, never by its name.
+/// The role of a droplet in its cluster. A clone is recognised by its ownership tag, never by its
+/// name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
@@ -182,8 +183,8 @@ impl Droplet {
 }
 
 impl Droplet {
-    /// Returns true if it has this tag. The API keeps the upper and lower case that a tag was first created with, so the
-    /// spelling can differ.
+    /// Returns true if it has this tag. The API keeps the upper and lower case that a tag was first
+    /// created with, so the spelling can differ.
     pub fn has_tag(&self, tag: &str) -> bool {
         self.tags.iter().any(|t| t.eq_ignore_ascii_case(tag))
     }
@@ -191,10 +192,14 @@ impl Droplet {
     /// Returns its first public IPv4 address, or any other public one.
     pub fn public_ip(&self) -> Option<&str> {
         let public = || self.addresses.iter().filter(|address| address.public);
-        public().find(|address| address.ip.contains('.')).or_else(|| public().next()).map(|address| address.ip.as_str())
+        public()
+            .find(|address| address.ip.contains('.'))
+            .or_else(|| public().next())
+            .map(|address| address.ip.as_str())
     }
 
-    /// Returns true if it can only be reached from its VPC. That is unknown for a droplet without any address.
+    /// Returns true if it can only be reached from its VPC. That is unknown for a droplet without
+    /// any address.
     pub fn is_private(&self) -> bool {
         !self.addresses.is_empty() && !self.addresses.iter().any(|address| address.public)
     }
@@ -215,14 +220,18 @@ impl Droplet {
     }
 
     /// Returns the argument that selects this droplet among those, whose names need not be unique.
-    pub(crate) fn argument_among<'a>(&self, mut droplets: impl Iterator<Item = &'a Self>) -> String {
+    pub(crate) fn argument_among<'a>(
+        &self,
+        mut droplets: impl Iterator<Item = &'a Self>,
+    ) -> String {
         if droplets.any(|other| other.name == self.name && other.id != self.id) {
             return self.id.to_string();
         }
         advice::name_or_id(&self.name, self.id)
     }
 
-    pub(crate) const INSTALL_AGENT: &str = "curl -sSL https://repos.insights.digitalocean.com/install.sh | sudo bash";
+    pub(crate) const INSTALL_AGENT: &str =
+        "curl -sSL https://repos.insights.digitalocean.com/install.sh | sudo bash";
 
     /// Returns the command that installs DigitalOcean's metrics agent.
     pub fn install_agent_command(&self) -> String {
@@ -234,7 +243,8 @@ impl Droplet {
         OperationTag::parse_pending(self.pending_tag()?)
     }
 
-    /// The tag of the operation that is adding it. One that was left to DigitalOcean may still have its first tag.
+    /// The tag of the operation that is adding it. One that was left to DigitalOcean may still have
+    /// its first tag.
     pub fn pending_tag(&self) -> Option<&String> {
         let left = self.tags.iter().find(|tag| OperationTag::parse_adding(tag).is_some());
         left.or_else(|| self.tags.iter().find(|tag| OperationTag::parse_pending(tag).is_some()))
@@ -249,9 +259,11 @@ impl Droplet {
         matches!(self.status, DropletStatus::Off | DropletStatus::Archive)
     }
 
-    /// Returns true if it must never be removed: it is tagged `dropscale:protect`, or named in the configuration.
+    /// Returns true if it must never be removed: it is tagged `dropscale:protect`, or named in the
+    /// configuration.
     pub fn is_protected(&self, spec: &ClusterSpec) -> bool {
-        self.has_tag(PROTECT_TAG) || spec.protect.iter().any(|p| *p == self.name || *p == self.id.to_string())
+        self.has_tag(PROTECT_TAG)
+            || spec.protect.iter().any(|p| *p == self.name || *p == self.id.to_string())
     }
 
     /// Returns true if dropscale created it for this cluster, or adopted it.

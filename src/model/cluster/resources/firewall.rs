@@ -21,11 +21,12 @@ impl Firewall {
         self.droplets.contains(&droplet.id) || self.tags.iter().any(|tag| droplet.has_tag(tag))
     }
 
-    /// Returns true if it protects every clone until the clone is deleted. Clones leave some load balancers by losing the tag that the
-    /// load balancer selects.
+    /// Returns true if it protects every clone until the clone is deleted. Clones leave some load
+    /// balancers by losing the tag that the load balancer selects.
     pub fn covers_clones(&self, spec: &ClusterSpec, balancer: Option<&LoadBalancer>) -> bool {
         let is_lost = |tag: &String| balancer.is_some_and(|balancer| balancer.selects(tag));
-        let tags = spec.clone.extra_tags.iter().chain([&spec.tag]).filter(|tag| !is_lost(tag)).cloned();
+        let tags =
+            spec.clone.extra_tags.iter().chain([&spec.tag]).filter(|tag| !is_lost(tag)).cloned();
         let mut kept = tags.chain([spec.ownership_tag()]);
         kept.any(|tag| self.tags.iter().any(|own| own.eq_ignore_ascii_case(&tag)))
     }

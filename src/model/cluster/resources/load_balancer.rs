@@ -79,7 +79,8 @@ pub struct LoadBalancer {
     pub membership: Membership,
     /// How it checks the health of its droplets.
     pub health_check: Option<Box<HealthCheck>>,
-    /// Whether it forwards HTTP. One that only forwards TCP or UDP cannot measure requests and response times.
+    /// Whether it forwards HTTP. One that only forwards TCP or UDP cannot measure requests and
+    /// response times.
     pub forwards_http: bool,
     /// How long it lets a request take, if known.
     #[serde(skip)]
@@ -116,9 +117,13 @@ impl LoadBalancer {
     pub fn health_check_command(&self, droplet: &Droplet) -> String {
         let private = droplet.addresses.iter().find(|address| !address.public);
         let address = private.map_or("PRIVATE_IP", |address| &address.ip);
-        let curl = |flags: &str, url: &str| format!("curl {flags} --http1.0 -H Host: {}", shell_words::quote(url));
+        let curl = |flags: &str, url: &str| {
+            format!("curl {flags} --http1.0 -H Host: {}", shell_words::quote(url))
+        };
         let command = match self.health_check.as_deref() {
-            Some(check) if check.protocol == "tcp" => format!("nc -vz {} {}", shell_words::quote(address), check.port),
+            Some(check) if check.protocol == "tcp" => {
+                format!("nc -vz {} {}", shell_words::quote(address), check.port)
+            }
             // The certificate is not for this address, and ALPN may not offer HTTP/1.0.
             Some(check) if check.protocol == "https" => curl("-ik --no-alpn", &check.url(address)),
             Some(check) => curl("-i", &check.url(address)),
@@ -127,7 +132,8 @@ impl LoadBalancer {
         droplet.run_command(&command)
     }
 
-    /// Returns true if it has no region. Its targets can be other load balancers instead of droplets.
+    /// Returns true if it has no region. Its targets can be other load balancers instead of
+    /// droplets.
     pub(crate) fn is_global(&self) -> bool {
         self.region.is_empty()
     }
@@ -141,11 +147,14 @@ impl LoadBalancer {
         matches!(&self.membership, Membership::ByTag(by) if by.eq_ignore_ascii_case(tag))
     }
 
-    /// Returns true if it sends requests to this droplet. A droplet's own tags are newer than the list of ids.
+    /// Returns true if it sends requests to this droplet. A droplet's own tags are newer than the
+    /// list of ids.
     pub fn sends_to(&self, droplet: &Droplet) -> bool {
         match &self.membership {
             Membership::ById => self.has(droplet.id),
-            Membership::ByTag(tag) => droplet.has_tag(tag) && droplet.status == DropletStatus::Active,
+            Membership::ByTag(tag) => {
+                droplet.has_tag(tag) && droplet.status == DropletStatus::Active
+            }
         }
     }
 }

@@ -1,5 +1,5 @@
-//! How long automatic operations wait after a failed one. The wait is a tag on the base droplet, so that every
-//! controller respects it.
+//! How long automatic operations wait after a failed one. The wait is a tag on the base droplet, so
+//! that every controller respects it.
 
 use std::time::Duration;
 
@@ -31,8 +31,15 @@ pub enum FailureClass {
 }
 
 impl FailureClass {
-    const ALL: [Self; 7] =
-        [Self::Boot, Self::Health, Self::Attach, Self::Limit, Self::Refused, Self::Changed, Self::Api];
+    const ALL: [Self; 7] = [
+        Self::Boot,
+        Self::Health,
+        Self::Attach,
+        Self::Limit,
+        Self::Refused,
+        Self::Changed,
+        Self::Api,
+    ];
 
     /// Its name in the backoff tag.
     pub fn word(self) -> &'static str {
@@ -62,7 +69,11 @@ impl FailureClass {
 
     /// Says what failed, how often in a row, and when the next attempt follows.
     pub fn next_try(self, failures: u32, when: &str) -> String {
-        format!("{}, {} in a row: next try {when}", self.describe(), plural(failures as usize, "failure"))
+        format!(
+            "{}, {} in a row: next try {when}",
+            self.describe(),
+            plural(failures as usize, "failure")
+        )
     }
 }
 
@@ -78,7 +89,8 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// The backoff after this many failures in a row, the last of them now. It doubles with each failure.
+    /// The backoff after this many failures in a row, the last of them now. It doubles with each
+    /// failure.
     pub fn after(class: FailureClass, failures: u32, now: Timestamp, timing: &Timing) -> Self {
         let factor = 2_u32.saturating_pow(failures.saturating_sub(1).min(16));
         let wait = timing.backoff.saturating_mul(factor).min(timing.backoff_max);
@@ -90,7 +102,9 @@ impl Backoff {
         let tag = Tag::parse(tag)?;
         match tag.value {
             TagValue::Backoff(backoff) if tag.prefix == Some(prefix) => Some(backoff),
-            TagValue::ReleaseBackoff(backoff) if tag.prefix == prefix.strip_suffix(OF_RELEASE) => Some(backoff),
+            TagValue::ReleaseBackoff(backoff) if tag.prefix == prefix.strip_suffix(OF_RELEASE) => {
+                Some(backoff)
+            }
             _ => None,
         }
     }
@@ -105,11 +119,16 @@ impl Backoff {
     }
 
     pub fn tag(&self, prefix: &str) -> String {
-        format!("dropscale:backoff:{prefix}:{}:{}:{}", self.until.as_second(), self.failures, self.class.word())
+        format!(
+            "dropscale:backoff:{prefix}:{}:{}:{}",
+            self.until.as_second(),
+            self.failures,
+            self.class.word()
+        )
     }
 
-    /// Returns true if it ends later than the longest backoff can, give or take the difference of two clocks. Version `2f7c62e`
-    /// waited for up to an hour.
+    /// Returns true if it ends later than the longest backoff can, give or take the difference of
+    /// two clocks. Version `2f7c62e` waited for up to an hour.
     pub fn ends_too_late(&self, now: Timestamp, longest: Duration) -> bool {
         elapsed(now, self.until) > longest.max(Duration::from_secs(3600)) + Duration::from_secs(60)
     }
@@ -128,9 +147,17 @@ mod tests {
     #[test]
     fn the_backoff_doubles_up_to_15_minutes() {
         for class in FailureClass::ALL {
-            let wait =
-                |failures| Backoff::after(class, failures, NOW, &Timing::default()).remaining(NOW).unwrap().as_secs();
-            assert_eq!([1, 2, 3, 4, 5, u32::MAX].map(wait), [60, 120, 240, 480, 900, 900], "{class:?}");
+            let wait = |failures| {
+                Backoff::after(class, failures, NOW, &Timing::default())
+                    .remaining(NOW)
+                    .unwrap()
+                    .as_secs()
+            };
+            assert_eq!(
+                [1, 2, 3, 4, 5, u32::MAX].map(wait),
+                [60, 120, 240, 480, 900, 900],
+                "{class:?}"
+            );
         }
     }
 
@@ -140,10 +167,18 @@ mod tests {
         let tag = backoff.tag("web");
         assert!(tag.bytes().all(|b| b.is_ascii_alphanumeric() || b"_-:".contains(&b)), "{tag}");
         assert_eq!(Backoff::parse("web", &tag), Some(backoff));
-        assert_eq!(Backoff::parse("web", &format!("{tag}:0000beef")), Some(backoff), "written by an earlier version");
+        assert_eq!(
+            Backoff::parse("web", &format!("{tag}:0000beef")),
+            Some(backoff),
+            "written by an earlier version"
+        );
         assert_eq!(Backoff::parse("web2", &tag), None);
         for tag in ["5:1", "5:1:odd", "5:-1:boot", ":1:boot"] {
-            assert_eq!(Backoff::parse("web", &format!("dropscale:backoff:web:{tag}")), None, "{tag}");
+            assert_eq!(
+                Backoff::parse("web", &format!("dropscale:backoff:web:{tag}")),
+                None,
+                "{tag}"
+            );
         }
     }
 }

@@ -24,7 +24,8 @@ impl Marker {
         format!("scaling-{prefix}-{}", self.at.as_second())
     }
 
-    /// Returns true if it is dated in the future by more than clocks may differ. Such a marker is ignored.
+    /// Returns true if it is dated in the future by more than clocks may differ. Such a marker is
+    /// ignored.
     pub fn is_in_future(self, now: Timestamp) -> bool {
         elapsed(now, self.at) > Duration::from_secs(60)
     }
@@ -69,7 +70,10 @@ mod tests {
     fn a_marker_in_the_future_is_ignored() {
         let interval = Duration::from_secs(120);
         let now = at(1_000_000);
-        assert_eq!(Marker { at: at(1_000_000 - 20) }.remaining(now, interval), Some(Duration::from_secs(100)));
+        assert_eq!(
+            Marker { at: at(1_000_000 - 20) }.remaining(now, interval),
+            Some(Duration::from_secs(100))
+        );
         assert_eq!(Marker { at: at(1_000_000 - 120) }.remaining(now, interval), None);
         assert_eq!(Marker { at: at(1_000_000 + 3600) }.remaining(now, interval), None);
         assert_eq!(Marker { at: at(1_000_000 + 5) }.remaining(now, interval), Some(interval));

@@ -11,7 +11,8 @@ const MAX_HOST: usize = 40;
 /// Returns the name of a machine without its domain, and with the characters that every tag allows.
 pub(crate) fn host_label(name: &str) -> String {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '-';
-    let host: String = name.chars().take_while(|c| *c != '.').filter(|c| is_allowed(*c)).take(MAX_HOST).collect();
+    let host: String =
+        name.chars().take_while(|c| *c != '.').filter(|c| is_allowed(*c)).take(MAX_HOST).collect();
     host.to_ascii_lowercase()
 }
 

@@ -56,7 +56,8 @@ pub(crate) enum Remover {
     Person,
     /// `adopt`. Otherwise dropscale would finish the tag's operation, and might delete the droplet.
     Adopt,
-    /// Any machine, without the lock, once no droplet has the tag and no operation can still be about to use it.
+    /// Any machine, without the lock, once no droplet has the tag and no operation can still be
+    /// about to use it.
     CleanUp,
     /// `init --undo`. The tag must name its cluster.
     Undo,
@@ -69,7 +70,8 @@ pub(crate) enum Sign {
     Base,
     /// The account page shows the droplet's group as managed by dropscale.
     Managed,
-    /// It still says something when no droplet has it: as history, or as state that the base droplet has lost.
+    /// It still says something when no droplet has it: as history, or as state that the base
+    /// droplet has lost.
     Lasting,
 }
 
@@ -116,7 +118,8 @@ impl TagKind {
             Remover::CleanUp => "clean-up",
             Remover::Undo => "`init --undo`",
         });
-        let (fields, removers) = (fields.replace('|', "\\|"), removers.collect::<Vec<_>>().join(", "));
+        let (fields, removers) =
+            (fields.replace('|', "\\|"), removers.collect::<Vec<_>>().join(", "));
         format!("| `{start}{prefix}{fields}` | {carrier} | {meaning} | {end} | {removers} |\n")
     }
 }
@@ -125,8 +128,11 @@ impl TagKind {
 pub fn tags_markdown() -> String {
     let mut text = String::new();
     for (title, kinds) in SECTIONS {
-        let _ =
-            write!(text, "\n## {title}\n\n| tag | on | meaning | ends | also removed by |\n|---|---|---|---|---|\n");
+        let _ = write!(
+            text,
+            "\n## {title}\n\n| tag | on | meaning | ends | also removed by \
+             |\n|---|---|---|---|---|\n"
+        );
         text.extend(kinds.iter().map(TagKind::markdown_row));
     }
     text

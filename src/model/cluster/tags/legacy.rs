@@ -1,27 +1,36 @@
-//! Tags of version `2f7c62e`. It recognised clones by their names, so its clones have no ownership tag. The tags of its unfinished
-//! operations prove that a clone is ours: only dropscale writes them, and only to clones.
+//! Tags of version `2f7c62e`. It recognised clones by their names, so its clones have no ownership
+//! tag. The tags of its unfinished operations prove that a clone is ours: only dropscale writes
+//! them, and only to clones.
 
 use super::operation::binding_value;
-use crate::model::cluster::{ClusterSpec, Droplet, Nonce, OperationTag, TagValue, clone_number, owning_cluster};
+use crate::model::cluster::{
+    ClusterSpec, Droplet, Nonce, OperationTag, TagValue, clone_number, owning_cluster,
+};
 
-/// The tag of a clone that has lost the cluster's tag, and with it its place behind the load balancer, and is being removed.
+/// The tag of a clone that has lost the cluster's tag, and with it its place behind the load
+/// balancer, and is being removed.
 pub fn leaving_tag(cluster_tag: &str) -> String {
     format!("dropscale:leaving:{cluster_tag}")
 }
 
-/// Returns true if an operation of version `2f7c62e` adds or removes this droplet. The tags of later releases have longer nonces: if
-/// their clones have no ownership tag, a person has disowned them.
+/// Returns true if an operation of version `2f7c62e` adds or removes this droplet. The tags of
+/// later releases have longer nonces: if their clones have no ownership tag, a person has disowned
+/// them.
 fn is_in_operation(droplet: &Droplet) -> bool {
-    droplet.draining().or_else(|| droplet.pending()).is_some_and(|operation| operation.nonce.is_of_operation())
+    droplet
+        .draining()
+        .or_else(|| droplet.pending())
+        .is_some_and(|operation| operation.nonce.is_of_operation())
 }
 
 /// Returns true if the droplet may have tags that only version `2f7c62e` writes.
 pub fn is_marked(droplet: &Droplet) -> bool {
-    is_in_operation(droplet) || droplet.tags.iter().any(|tag| matches!(binding_value(tag), Some(TagValue::Leaving)))
+    is_in_operation(droplet)
+        || droplet.tags.iter().any(|tag| matches!(binding_value(tag), Some(TagValue::Leaving)))
 }
 
-/// Returns the tags that a clone lacks because an operation of version `2f7c62e` is unfinished. With them, it looks as if a later
-/// release had worked on it. Empty for all other droplets.
+/// Returns the tags that a clone lacks because an operation of version `2f7c62e` is unfinished.
+/// With them, it looks as if a later release had worked on it. Empty for all other droplets.
 pub fn missing_tags(droplet: &Droplet, spec: &ClusterSpec) -> Vec<String> {
     let is_in_cluster = droplet.has_tag(&spec.tag);
     let is_leaving = !is_in_cluster && droplet.has_tag(&leaving_tag(&spec.tag));
@@ -30,12 +39,16 @@ pub fn missing_tags(droplet: &Droplet, spec: &ClusterSpec) -> Vec<String> {
         return Vec::new();
     }
     let is_owned = droplet.is_owned(spec);
-    let is_clone = clone_number(&spec.clone_prefix, &droplet.name).is_some() && !spec.is_base(droplet);
+    let is_clone =
+        clone_number(&spec.clone_prefix, &droplet.name).is_some() && !spec.is_base(droplet);
     if !is_owned && (!is_clone || droplet.tags.iter().any(|tag| owning_cluster(tag).is_some())) {
         return Vec::new();
     }
     // A tag for this droplet alone, because a finished removal deletes its tag everywhere.
-    let draining = || OperationTag { at: droplet.created_at, nonce: Nonce::new(droplet.id.0).for_clone(0) }.draining();
+    let draining = || {
+        OperationTag { at: droplet.created_at, nonce: Nonce::new(droplet.id.0).for_clone(0) }
+            .draining()
+    };
     let ownership = (!is_owned).then(|| spec.ownership_tag());
     let draining = (is_leaving && droplet.draining().is_none()).then(draining);
     ownership.into_iter().chain(draining).collect()
@@ -53,7 +66,8 @@ mod tests {
 
     #[test]
     fn unfinished_operations_prove_that_a_clone_is_ours() {
-        let (ownership, pending) = ("dropscale:clone:web:web", "dropscale:pending:1763935200:476ba9be24b2df3e");
+        let (ownership, pending) =
+            ("dropscale:clone:web:web", "dropscale:pending:1763935200:476ba9be24b2df3e");
         let draining = "dropscale:draining:1763935200:476ba9be24b2df3e";
         let leaving = "dropscale:leaving:web";
         for tags in [&["web", pending][..], &["web", draining], &[leaving, draining]] {

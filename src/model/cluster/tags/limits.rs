@@ -1,5 +1,5 @@
-//! Limits that a person has set for a while. They apply on every machine. Earlier releases cannot read the tag and change nothing until it
-//! is gone, because they would undo the limits.
+//! Limits that a person has set for a while. They apply on every machine. Earlier releases cannot
+//! read the tag and change nothing until it is gone, because they would undo the limits.
 
 use std::time::Duration;
 
@@ -50,19 +50,26 @@ impl TemporaryLimits {
         let (at, until) = (parse_unix_seconds(parts.next()?)?, parse_unix_seconds(parts.next()?)?);
         let count = |text: &str| if text.is_empty() { Some(Self::OPEN) } else { text.parse().ok() };
         let (min, max) = (count(parts.next()?)?, count(parts.next()?)?);
-        (parts.next().is_none() && (min <= max || max == Self::OPEN)).then_some(Self { at, until, min, max })
+        (parts.next().is_none() && (min <= max || max == Self::OPEN)).then_some(Self {
+            at,
+            until,
+            min,
+            max,
+        })
     }
 
     /// Parses the tags that belong to this clone prefix. The last limits count.
     pub fn parse_all<'a>(prefix: &str, tags: impl IntoIterator<Item = &'a String>) -> Vec<Self> {
-        let mut limits: Vec<Self> = tags.into_iter().filter_map(|tag| Self::parse(prefix, tag)).collect();
+        let mut limits: Vec<Self> =
+            tags.into_iter().filter_map(|tag| Self::parse(prefix, tag)).collect();
         limits.stable_sort();
         limits
     }
 
     pub fn tag(&self, prefix: &str) -> String {
         let Self { at, until, min, max } = *self;
-        let [min, max] = [min, max].map(|count| if count == Self::OPEN { String::new() } else { count.to_string() });
+        let [min, max] = [min, max]
+            .map(|count| if count == Self::OPEN { String::new() } else { count.to_string() });
         format!("dropscale:limits:{prefix}:{}:{}:{min}:{max}", at.as_second(), until.as_second())
     }
 }
@@ -75,7 +82,8 @@ mod tests {
     #[test]
     fn limits_are_read_from_their_tag() {
         let at = |second| Timestamp::from_second(second).unwrap();
-        let limits = TemporaryLimits { at: at(1_763_935_200), until: at(1_764_000_000), min: 4, max: 20 };
+        let limits =
+            TemporaryLimits { at: at(1_763_935_200), until: at(1_764_000_000), min: 4, max: 20 };
         let tag = limits.tag("web");
         assert_eq!(tag, "dropscale:limits:web:1763935200:1764000000:4:20");
         assert_eq!(TemporaryLimits::parse("web", &tag), Some(limits));

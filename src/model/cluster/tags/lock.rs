@@ -1,5 +1,5 @@
-//! The lock on a cluster. Version `2f7c62e` reads a lock only if hexadecimal digits follow the time, so the host's name is written as
-//! such. Version `b6bcf51` separated the host by `:`.
+//! The lock on a cluster. Version `2f7c62e` reads a lock only if hexadecimal digits follow the
+//! time, so the host's name is written as such. Version `b6bcf51` separated the host by `:`.
 
 use std::time::Duration;
 
@@ -16,7 +16,8 @@ pub struct Lock {
     pub at: Timestamp,
     /// The operation that holds it.
     pub nonce: Nonce,
-    /// The machine that the operation runs on, if known. Without its domain, and with the characters that tags allow.
+    /// The machine that the operation runs on, if known. Without its domain, and with the
+    /// characters that tags allow.
     pub host: Option<String>,
     /// The host as it stands in the tag. Its form depends on the release.
     #[serde(skip)]
@@ -44,8 +45,8 @@ impl Lock {
         Self { at, ..self }
     }
 
-    /// The time until a lock expires unless it is renewed. All controllers must agree on it. It is several times longer than the
-    /// slowest request with all its retries.
+    /// The time until a lock expires unless it is renewed. All controllers must agree on it. It is
+    /// several times longer than the slowest request with all its retries.
     pub const LEASE: Duration = Duration::from_secs(300);
 
     /// Parses a tag that belongs to this clone prefix.
@@ -62,7 +63,12 @@ impl Lock {
             None if suffix.is_empty() => None,
             None => Some(parse_hexadecimal(suffix)?),
         };
-        Some(Self { at: parse_unix_seconds(at)?, nonce: Nonce::parse(nonce)?, host, suffix: suffix.to_owned() })
+        Some(Self {
+            at: parse_unix_seconds(at)?,
+            nonce: Nonce::parse(nonce)?,
+            host,
+            suffix: suffix.to_owned(),
+        })
     }
 
     pub fn tag(&self, prefix: &str) -> String {
@@ -77,7 +83,8 @@ impl Lock {
 
 /// Parses text that is written as two hexadecimal digits for each byte.
 fn parse_hexadecimal(digits: &str) -> Option<String> {
-    let bytes = (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok());
+    let bytes =
+        (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok());
     String::from_utf8(bytes.collect::<Option<_>>()?).ok()
 }
 
@@ -93,7 +100,10 @@ mod tests {
     fn a_lock_names_its_machine() {
         let lock = Lock::new(at(1_763_935_200), Nonce::new(1));
         let named = lock.clone().with_host("Bastion_1.example.com");
-        assert_eq!(named.tag("web"), "dropscale:claim:web:1763935200:000000000000000162617374696f6e31");
+        assert_eq!(
+            named.tag("web"),
+            "dropscale:claim:web:1763935200:000000000000000162617374696f6e31"
+        );
         assert_eq!(Lock::parse("web", &named.tag("web")), Some(named));
         assert_eq!(lock.clone().with_host("…").host, None);
         assert!(lock.with_host(&"a".repeat(300)).tag(&"w".repeat(40)).len() < 200);

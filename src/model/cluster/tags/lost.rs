@@ -1,16 +1,19 @@
-//! Tags that the base droplet has lost. Terraform removes all tags that it does not know, and a base droplet can be deleted. The tags
-//! then still exist in the account, whereas dropscale deletes those that it has finished with.
+//! Tags that the base droplet has lost. Terraform removes all tags that it does not know, and a
+//! base droplet can be deleted. The tags then still exist in the account, whereas dropscale deletes
+//! those that it has finished with.
 
 use jiff::Timestamp;
 
 use crate::model::cluster::{
-    ClusterSpec, Observation, Pause, Release, ReleaseRecord, Role, TemporaryLimits, Version, parse_releasing,
+    ClusterSpec, Observation, Pause, Release, ReleaseRecord, Role, TemporaryLimits, Version,
+    parse_releasing,
 };
 
 /// What the base droplet has lost.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct LostTags {
-    /// The tags of a release that the clones confirm. They count as if the base droplet had them, until they are put back.
+    /// The tags of a release that the clones confirm. They count as if the base droplet had them,
+    /// until they are put back.
     pub restorable: Vec<String>,
     /// The version in use according to a release that no clone confirms.
     pub version: Option<Version>,
@@ -21,10 +24,13 @@ pub struct LostTags {
 }
 
 impl LostTags {
-    /// Searches the account's tags that no droplet has. The observation has only what the droplets' own tags say.
+    /// Searches the account's tags that no droplet has. The observation has only what the droplets'
+    /// own tags say.
     pub(crate) fn find(unused: &[String], observation: &Observation, spec: &ClusterSpec) -> Self {
         let ours = observation.members.iter().filter(|member| member.role != Role::Guest);
-        let Some(founded_at) = ours.map(|member| member.droplet.created_at).min() else { return Self::default() };
+        let Some(founded_at) = ours.map(|member| member.droplet.created_at).min() else {
+            return Self::default();
+        };
         let search = TagSearch { unused, observation, prefix: &spec.clone_prefix, founded_at };
         let mut lost = Self::default();
         match (&observation.release, search.newest_release()) {
@@ -35,13 +41,16 @@ impl LostTags {
             }
             (None, release) => {
                 let configured = observation.version_in_use(spec).ok();
-                lost.version = release.map(|release| release.in_use).filter(|lost| Some(lost) != configured.as_ref());
+                lost.version = release
+                    .map(|release| release.in_use)
+                    .filter(|lost| Some(lost) != configured.as_ref());
             }
         }
         lost.pauses = unused.iter().filter_map(|tag| Pause::parse(search.prefix, tag)).collect();
         lost.pauses.retain(|pause| pause.until > observation.at);
         lost.limits = TemporaryLimits::parse_all(search.prefix, unused);
-        lost.limits.retain(|limits| limits.until > observation.at && search.is_since_founding(limits.at));
+        lost.limits
+            .retain(|limits| limits.until > observation.at && search.is_since_founding(limits.at));
         lost
     }
 }
@@ -63,13 +72,14 @@ impl TagSearch<'_> {
         let configured = self.observation.snapshot.as_ref().map(|image| image.id);
         let is_ours = |release: &Release| {
             let image = release.in_use.image;
-            let is_recent = self.earliest_start(release).is_some_and(|at| self.is_since_founding(at));
+            let is_recent =
+                self.earliest_start(release).is_some_and(|at| self.is_since_founding(at));
             is_recent || (Some(image) != configured && self.has_clone_of(image))
         };
         let releases = self.unused.iter().filter_map(|tag| Release::parse(self.prefix, tag));
-        releases
-            .filter(is_ours)
-            .max_by_key(|release| (self.record(release).map(|(_, record)| record.at), release.number))
+        releases.filter(is_ours).max_by_key(|release| {
+            (self.record(release).map(|(_, record)| record.at), release.number)
+        })
     }
 
     /// Without a record, it is only known that a release is younger than its snapshot.
@@ -79,32 +89,39 @@ impl TagSearch<'_> {
     }
 
     fn has_clone_of(&self, image: u64) -> bool {
-        let mut clones = self.observation.members.iter().filter(|member| member.role == Role::Clone);
+        let mut clones =
+            self.observation.members.iter().filter(|member| member.role == Role::Clone);
         clones.any(|clone| self.observation.image_of(clone) == Some(image))
     }
 
     fn is_confirmed(&self, release: &Release) -> bool {
         // A first trial that has its other tags was never on the base droplet: its start failed.
-        let is_failed_start = self.observation.is_first_trial(release) && self.observation.releasing.is_some();
-        let is_running = self.running_tag(release).is_some() || self.observation.releasing.is_some();
+        let is_failed_start =
+            self.observation.is_first_trial(release) && self.observation.releasing.is_some();
+        let is_running =
+            self.running_tag(release).is_some() || self.observation.releasing.is_some();
         (self.has_clone_of(release.in_use.image) && !is_failed_start)
             || (self.has_clone_of(release.other.image) && is_running)
     }
 
     fn record(&self, release: &Release) -> Option<(&String, ReleaseRecord)> {
-        let records = self.unused.iter().filter_map(|tag| Some((tag, ReleaseRecord::parse(self.prefix, tag)?)));
+        let records = self
+            .unused
+            .iter()
+            .filter_map(|tag| Some((tag, ReleaseRecord::parse(self.prefix, tag)?)));
         records.filter(|(_, record)| record.belongs_to(release)).max_by_key(|(_, record)| record.at)
     }
 
     fn running_tag(&self, release: &Release) -> Option<&String> {
-        self.unused
-            .iter()
-            .find(|tag| parse_releasing(self.prefix, tag).is_some_and(|(first, _)| first <= release.number))
+        self.unused.iter().find(|tag| {
+            parse_releasing(self.prefix, tag).is_some_and(|(first, _)| first <= release.number)
+        })
     }
 
     /// The missing tags that belong with a release.
     fn companions(&self, release: &Release) -> Vec<String> {
-        let has_record = self.observation.release_records.iter().any(|record| record.belongs_to(release));
+        let has_record =
+            self.observation.release_records.iter().any(|record| record.belongs_to(release));
         let running = self.running_tag(release).filter(|_| self.observation.releasing.is_none());
         let record = self.record(release).map(|(tag, _)| tag).filter(|_| !has_record);
         running.into_iter().chain(record).cloned().collect()

@@ -1,12 +1,14 @@
-//! The tags that dropscale writes. They say which droplets are ours, and record unfinished work before it starts, so that
-//! any machine can finish it after a crash. Tags may contain letters, digits, `_`, `-` and `:`, at most 255 characters.
-//! A prefix may contain `-`, but no `:`, and only digits follow the last `-` of a marker. So a tag belongs to one prefix only.
+//! The tags that dropscale writes. They say which droplets are ours, and record unfinished work
+//! before it starts, so that any machine can finish it after a crash. Tags may contain letters,
+//! digits, `_`, `-` and `:`, at most 255 characters. A prefix may contain `-`, but no `:`, and only
+//! digits follow the last `-` of a marker. So a tag belongs to one prefix only.
 //!
 //! `table` lists them all, and `tag` parses them.
 //!
-//! Versions can manage a cluster together as long as they understand each other's tags. A version changes nothing while it sees a
-//! `dropscale:` tag that it cannot read. So a later version that locks or operates differently must use new forms of tags,
-//! and must still respect the existing ones. [`legacy`] has the tags that only version `2f7c62e` wrote.
+//! Versions can manage a cluster together as long as they understand each other's tags. A version
+//! changes nothing while it sees a `dropscale:` tag that it cannot read. So a later version that
+//! locks or operates differently must use new forms of tags, and must still respect the existing
+//! ones. [`legacy`] has the tags that only version `2f7c62e` wrote.
 
 pub(super) mod backoff;
 pub(super) mod cooldown;

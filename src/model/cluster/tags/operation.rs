@@ -1,4 +1,5 @@
-//! The tags with which an operation records its work on a clone before it starts, so that any machine can finish it after a crash.
+//! The tags with which an operation records its work on a clone before it starts, so that any
+//! machine can finish it after a crash.
 
 use std::fmt;
 
@@ -31,14 +32,16 @@ impl Nonce {
         self.0.len() == Self::DIGITS
     }
 
-    /// The nonce in the tag of a clone. It starts with that of the operation, which is also in the lock.
+    /// The nonce in the tag of a clone. It starts with that of the operation, which is also in the
+    /// lock.
     #[must_use]
     pub fn for_clone(&self, index: usize) -> Self {
         Self(format!("{}{index:02x}", self.0))
     }
 
     pub(super) fn parse(text: &str) -> Option<Self> {
-        (!text.is_empty() && text.bytes().all(|b| b.is_ascii_hexdigit())).then(|| Self(text.to_owned()))
+        (!text.is_empty() && text.bytes().all(|b| b.is_ascii_hexdigit()))
+            .then(|| Self(text.to_owned()))
     }
 }
 
@@ -83,10 +86,15 @@ impl OperationTag {
 
     /// Parses the tag of a clone that finishes its jobs before it is removed.
     pub(crate) fn parse_finishing(tag: &str) -> Option<Self> {
-        if let TagValue::Finishing(operation) = binding_value(tag)? { Some(operation) } else { None }
+        if let TagValue::Finishing(operation) = binding_value(tag)? {
+            Some(operation)
+        } else {
+            None
+        }
     }
 
-    /// The tag of a clone that finishes its jobs. Earlier versions would remove one with a draining tag at once.
+    /// The tag of a clone that finishes its jobs. Earlier versions would remove one with a draining
+    /// tag at once.
     pub(crate) fn finishing(&self) -> String {
         format!("dropscale:finishing:{}:{}", self.at.as_second(), self.nonce)
     }
@@ -97,16 +105,25 @@ impl OperationTag {
     }
 
     pub(crate) fn parse_preparing(tag: &str) -> Option<Self> {
-        if let TagValue::Preparing(operation) = Tag::parse(tag)?.value { Some(operation) } else { None }
+        if let TagValue::Preparing(operation) = Tag::parse(tag)?.value {
+            Some(operation)
+        } else {
+            None
+        }
     }
 
-    /// The tag that proves that a response about a clone is current. It means nothing to other operations.
+    /// The tag that proves that a response about a clone is current. It means nothing to other
+    /// operations.
     pub(crate) fn last_check(&self) -> String {
         format!("dropscale-check:{}:{}", self.at.as_second(), self.nonce)
     }
 
     pub(crate) fn parse_last_check(tag: &str) -> Option<Self> {
-        if let TagValue::LastCheck(operation) = Tag::parse(tag)?.value { Some(operation) } else { None }
+        if let TagValue::LastCheck(operation) = Tag::parse(tag)?.value {
+            Some(operation)
+        } else {
+            None
+        }
     }
 
     /// Returns true for the tag of a clone that is being added or removed.
@@ -125,8 +142,9 @@ impl OperationTag {
         format!("dropscale:pending:{}:{}", self.at.as_second(), self.nonce)
     }
 
-    /// The tag of a clone whose creation takes longer than an operation waits. Version `2f7c62e` would remove such a clone unless it
-    /// is protected, and `b6bcf51` does nothing while it sees this tag.
+    /// The tag of a clone whose creation takes longer than an operation waits. Version `2f7c62e`
+    /// would remove such a clone unless it is protected, and `b6bcf51` does nothing while it sees
+    /// this tag.
     pub fn adding(&self) -> String {
         format!("dropscale:adding:{}:{}", self.at.as_second(), self.nonce)
     }

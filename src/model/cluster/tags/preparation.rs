@@ -1,5 +1,6 @@
-//! The tag by which the base droplet says that clones need `clone.prepare`, and how long that takes. Earlier versions cannot read it, so
-//! they stop instead of adding clones that are not prepared.
+//! The tag by which the base droplet says that clones need `clone.prepare`, and how long that
+//! takes. Earlier versions cannot read it, so they stop instead of adding clones that are not
+//! prepared.
 
 use std::time::Duration;
 
@@ -20,8 +21,13 @@ pub(crate) fn parse_preparation(text: &str) -> Option<(&str, Duration)> {
 
 impl ClusterSpec {
     /// Returns those of a droplet's tags that say that the clones of this cluster are prepared.
-    pub(crate) fn preparation_tags<'a>(&self, tags: &'a [String]) -> impl Iterator<Item = &'a String> {
-        tags.iter().filter(|tag| parse_preparation(tag).is_some_and(|(prefix, _)| prefix == self.clone_prefix))
+    pub(crate) fn preparation_tags<'a>(
+        &self,
+        tags: &'a [String],
+    ) -> impl Iterator<Item = &'a String> {
+        tags.iter().filter(|tag| {
+            parse_preparation(tag).is_some_and(|(prefix, _)| prefix == self.clone_prefix)
+        })
     }
 }
 

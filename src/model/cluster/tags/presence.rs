@@ -1,5 +1,5 @@
-//! The machines that scale a cluster. Each keeps one tag on the base droplet, so that all others know about it. Earlier releases ignore
-//! the tag.
+//! The machines that scale a cluster. Each keeps one tag on the base droplet, so that all others
+//! know about it. Earlier releases ignore the tag.
 
 use std::time::Duration;
 
@@ -37,7 +37,11 @@ impl Presence {
 
     /// Parses a tag that belongs to this clone prefix.
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
-        if let TagValue::Presence(presence) = Tag::of(prefix, tag)?.value { Some(presence) } else { None }
+        if let TagValue::Presence(presence) = Tag::of(prefix, tag)?.value {
+            Some(presence)
+        } else {
+            None
+        }
     }
 
     pub(super) fn from_fields(fields: &str) -> Option<Self> {
@@ -82,12 +86,18 @@ mod tests {
         let tag = presence.tag("web");
         assert_eq!(tag, "dropscale-seen:web:1763935200:on:2:12:bastion2");
         assert_eq!(Presence::parse("web", &tag), Some(presence.clone()));
-        assert_eq!((Presence::parse("we", &tag), Presence::parse("web", &format!("{tag}:x"))), (None, None));
+        assert_eq!(
+            (Presence::parse("we", &tag), Presence::parse("web", &format!("{tag}:x"))),
+            (None, None)
+        );
         assert!(presence.is_alive(at(2_000)) && !presence.is_alive(at(2_700)));
         let later = |second, is_on| Presence { at: at(second), is_on, ..presence.clone() };
         assert!(later(1_000, true).is_covered_by(&presence));
         assert!(!later(1_200, true).is_covered_by(&presence), "it is renewed");
         assert!(!later(1, false).is_covered_by(&presence), "it has stopped");
-        assert!(later(90_000, false).is_covered_by(&later(1, false)), "what has stopped is not renewed");
+        assert!(
+            later(90_000, false).is_covered_by(&later(1, false)),
+            "what has stopped is not renewed"
+        );
     }
 }

@@ -1,5 +1,6 @@
-//! Scaling records: what scaled the cluster, when and why. Each scaling has one tag, so that a new machine knows about it, too.
-//! Clones get it in their create request. A removal only creates it in the account. Earlier versions ignore the tag.
+//! Scaling records: what scaled the cluster, when and why. Each scaling has one tag, so that a new
+//! machine knows about it, too. Clones get it in their create request. A removal only creates it in
+//! the account. Earlier versions ignore the tag.
 
 use std::fmt;
 use std::time::Duration;
@@ -67,7 +68,8 @@ pub(crate) enum Loss {
 }
 
 impl Loss {
-    const ALL: [Self; 5] = [Self::Failed, Self::Unhealthy, Self::Off, Self::Detached, Self::Various];
+    const ALL: [Self; 5] =
+        [Self::Failed, Self::Unhealthy, Self::Off, Self::Detached, Self::Various];
 
     /// Returns how the reason ends for one droplet, and for several.
     fn endings(self) -> [&'static str; 2] {
@@ -82,12 +84,14 @@ impl Loss {
 }
 
 impl RecordedReason {
-    /// A reason such as `web002-is-off`. Earlier versions show a word that they don't know with spaces, so they get it right, too.
+    /// A reason such as `web002-is-off`. Earlier versions show a word that they don't know with
+    /// spaces, so they get it right, too.
     pub(crate) fn loss(names: &[&str], loss: Loss) -> Self {
         let [one, several] = loss.endings();
         let [name] = names else { return Self::Word(format!("{}-droplets{several}", names.len())) };
         let code = format!("{}{one}", name.replace('.', "_"));
-        let fits = name.len() <= MAX_NAME_LENGTH && code.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
+        let fits = name.len() <= MAX_NAME_LENGTH
+            && code.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
         // With a name like `load`, it would be read as a metric with invalid numbers.
         let read = Self::parse(&code).filter(|read| fits && matches!(read, Self::Word(_)));
         read.unwrap_or_else(|| Self::Word(format!("a-droplet{one}")))
@@ -100,21 +104,31 @@ impl RecordedReason {
     }
 
     fn parse(text: &str) -> Option<Self> {
-        let number = |text: &str| text.replace('_', ".").parse().ok().filter(|value: &f64| value.is_finite());
+        let number = |text: &str| {
+            text.replace('_', ".").parse().ok().filter(|value: &f64| value.is_finite())
+        };
         let parts: Vec<&str> = text.split('-').collect();
         let metric = parts.first().and_then(|key| Metric::from_key(key));
         Some(match (metric, &parts[1..]) {
-            (Some(metric), [value, target]) => Self::Target(metric, number(value)?, number(target)?),
-            (Some(metric), [value, "limit", limit]) => Self::Threshold(metric, number(value)?, number(limit)?),
+            (Some(metric), [value, target]) => {
+                Self::Target(metric, number(value)?, number(target)?)
+            }
+            (Some(metric), [value, "limit", limit]) => {
+                Self::Threshold(metric, number(value)?, number(limit)?)
+            }
             _ => Self::Word(text.to_owned()),
         })
     }
 
     fn code(&self) -> String {
         // Tags cannot contain a decimal point.
-        let number = |value: &f64| ((value * 100.0).round() / 100.0).to_string().replace('.', "_").replace('-', "");
+        let number = |value: &f64| {
+            ((value * 100.0).round() / 100.0).to_string().replace('.', "_").replace('-', "")
+        };
         match self {
-            Self::Target(metric, value, target) => format!("{}-{}-{}", metric.key(), number(value), number(target)),
+            Self::Target(metric, value, target) => {
+                format!("{}-{}-{}", metric.key(), number(value), number(target))
+            }
             Self::Threshold(metric, value, limit) => {
                 format!("{}-{}-limit-{}", metric.key(), number(value), number(limit))
             }
@@ -127,20 +141,39 @@ impl fmt::Display for RecordedReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Target(metric, value, target) => {
-                write!(f, "{} {}, target {}", metric.title(), metric.format(*value), metric.format(*target))
+                write!(
+                    f,
+                    "{} {}, target {}",
+                    metric.title(),
+                    metric.format(*value),
+                    metric.format(*target)
+                )
             }
             Self::Threshold(metric, value, limit) => {
                 let side = if metric.busy() == Busy::High { "above" } else { "below" };
-                write!(f, "{} {} is {side} {}", metric.title(), metric.format(*value), metric.format(*limit))
+                write!(
+                    f,
+                    "{} {} is {side} {}",
+                    metric.title(),
+                    metric.format(*value),
+                    metric.format(*limit)
+                )
             }
             Self::Word(word) => match WORDS.iter().find(|(known, _)| known == word) {
                 Some((_, text)) => f.write_str(text),
                 None => match word.split('-').collect::<Vec<_>>()[..] {
                     // A user's metric, which another configuration may not have.
                     [name, value, target] if target.starts_with(|c: char| c.is_ascii_digit()) => {
-                        write!(f, "{name} {}, target {}", value.replace('_', "."), target.replace('_', "."))
+                        write!(
+                            f,
+                            "{name} {}, target {}",
+                            value.replace('_', "."),
+                            target.replace('_', ".")
+                        )
                     }
-                    _ => f.write_str(&describe_loss(word).unwrap_or_else(|| word.replace('-', " "))),
+                    _ => {
+                        f.write_str(&describe_loss(word).unwrap_or_else(|| word.replace('-', " ")))
+                    }
                 },
             },
         }
@@ -163,13 +196,22 @@ impl Serialize for RecordedReason {
 
 impl ScalingRecord {
     /// An entry of the machine with this name.
-    pub fn new(at: Timestamp, (from, to): (usize, usize), reason: RecordedReason, host: &str) -> Self {
+    pub fn new(
+        at: Timestamp,
+        (from, to): (usize, usize),
+        reason: RecordedReason,
+        host: &str,
+    ) -> Self {
         Self { at, from, to, reason, host: host_label(host) }
     }
 
     /// Parses a tag that belongs to this clone prefix.
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
-        if let TagValue::ScalingRecord(record) = Tag::of(prefix, tag)?.value { Some(record) } else { None }
+        if let TagValue::ScalingRecord(record) = Tag::of(prefix, tag)?.value {
+            Some(record)
+        } else {
+            None
+        }
     }
 
     pub(super) fn from_fields(fields: &str) -> Option<Self> {
@@ -182,7 +224,8 @@ impl ScalingRecord {
 
     /// Parses all tags that belong to this clone prefix, the newest entry last.
     pub fn parse_all<'a>(prefix: &str, tags: impl IntoIterator<Item = &'a str>) -> Vec<Self> {
-        let mut entries: Vec<Self> = tags.into_iter().filter_map(|tag| Self::parse(prefix, tag)).collect();
+        let mut entries: Vec<Self> =
+            tags.into_iter().filter_map(|tag| Self::parse(prefix, tag)).collect();
         entries.stable_sort_by_key(|entry| entry.at);
         entries
     }
@@ -221,10 +264,16 @@ mod tests {
     #[test]
     fn reasons_are_read_from_the_tag() {
         let at_target = RecordedReason::Target(Metric::Cpu, 84.3, 60.0);
-        assert_eq!(entry(0, at_target).tag("web"), "dropscale-log:web:1763935200:3:6:cpu-84_3-60:bastion-2");
+        assert_eq!(
+            entry(0, at_target).tag("web"),
+            "dropscale-log:web:1763935200:3:6:cpu-84_3-60:bastion-2"
+        );
         for (reason, text) in [
             (RecordedReason::Target(Metric::Load, 0.84, 0.6), "Load per vCPU 0.84, target 0.60"),
-            (RecordedReason::Threshold(Metric::FreeMemory, 500.0, 800.0), "Free memory 500 MB is below 800 MB"),
+            (
+                RecordedReason::Threshold(Metric::FreeMemory, 500.0, 800.0),
+                "Free memory 500 MB is below 800 MB",
+            ),
             (RecordedReason::word("manual"), "requested by hand"),
             (RecordedReason::loss(&["web-2.example.com"], Loss::Off), "web-2.example.com is off"),
             (RecordedReason::loss(&["web001", "web002"], Loss::Failed), "2 droplets failed"),
@@ -237,13 +286,18 @@ mod tests {
             assert_eq!(read, entry);
             assert_eq!(read.to_string(), format!("3 → 6: {text} (bastion-2)"));
         }
-        assert_eq!(ScalingRecord::parse("we", &entry(0, RecordedReason::word("manual")).tag("web")), None);
+        assert_eq!(
+            ScalingRecord::parse("we", &entry(0, RecordedReason::word("manual")).tag("web")),
+            None
+        );
     }
 
     #[test]
     fn a_week_is_kept_but_at_most_a_hundred_entries() {
         let entries = |count: i64, step: i64| {
-            (0..count).map(|number| entry(number * step, RecordedReason::word("calm"))).collect::<Vec<_>>()
+            (0..count)
+                .map(|number| entry(number * step, RecordedReason::word("calm")))
+                .collect::<Vec<_>>()
         };
         let now = |second: i64| Timestamp::from_second(1_763_935_200 + second).unwrap();
         assert_eq!(ScalingRecord::expired(&entries(9, 86_400), now(8 * 86_400)).len(), 1);

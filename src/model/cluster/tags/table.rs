@@ -1,4 +1,5 @@
-//! The table of all tags. The parser, the clean-up, `adopt`, `init --undo` and `docs/tags.md` follow from it.
+//! The table of all tags. The parser, the clean-up, `adopt`, `init --undo` and `docs/tags.md`
+//! follow from it.
 
 use std::time::Duration;
 
@@ -9,11 +10,12 @@ use super::tag::TagValue;
 use crate::model::cluster::releases::proof::approval_from_fields;
 use crate::model::cluster::releases::release::{replaces_from_fields, running_from_fields};
 use crate::model::cluster::{
-    Backoff, Lock, Marker, OperationTag, Pause, Presence, Release, ReleaseRecord, ScalingRecord, SnapshotProof,
-    TemporaryLimits,
+    Backoff, Lock, Marker, OperationTag, Pause, Presence, Release, ReleaseRecord, ScalingRecord,
+    SnapshotProof, TemporaryLimits,
 };
 
-/// The start of the tag by which a load balancer from `init` selects droplets. The cluster's tag follows.
+/// The start of the tag by which a load balancer from `init` selects droplets. The cluster's tag
+/// follows.
 pub(crate) const SERVING: &str = "dropscale-serving:";
 
 /// A droplet with this tag is outside the load balancer for a while, and has to be put back.
@@ -34,13 +36,15 @@ pub(crate) const REHEARSAL_TAG: &str = "dropscale-rehearsal";
 /// A droplet with this tag is never removed.
 pub const PROTECT_TAG: &str = "dropscale:protect";
 
-/// A clone with this tag was taken out of the load balancer by a person, and is protected until it is put back. Earlier releases ignore it.
+/// A clone with this tag was taken out of the load balancer by a person, and is protected until it
+/// is put back. Earlier releases ignore it.
 pub const DETACHED_TAG: &str = "dropscale-detached";
 
 /// The tag of a base droplet that a release has taken out of the load balancer.
 pub(crate) const RETIRED_TAG: &str = "dropscale-retired";
 
-/// The first row that can read a tag counts, so the backoff of a release precedes that of the cluster.
+/// The first row that can read a tag counts, so the backoff of a release precedes that of the
+/// cluster.
 pub(super) const SECTIONS: &[(&str, &[TagKind])] = &[
     ("Membership", MEMBERSHIP),
     ("Operations", OPERATIONS),
@@ -54,7 +58,9 @@ const MEMBERSHIP: &[TagKind] = &[
         start: "dropscale:clone:",
         scope: TagScope::Clones,
         fields: "<cluster tag>:<prefix>",
-        read: |fields| fields.rsplit_once(':').map(|(cluster, prefix)| TagValue::Ownership { cluster, prefix }),
+        read: |fields| {
+            fields.rsplit_once(':').map(|(cluster, prefix)| TagValue::Ownership { cluster, prefix })
+        },
         carrier: Carrier::Clone,
         meaning: "The ownership tag: dropscale created or adopted the droplet, and may remove it",
         end: "never",
@@ -146,11 +152,14 @@ const OPERATIONS: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "<seconds>",
         read: |fields| {
-            fields.parse().ok().map(|seconds: u16| TagValue::Preparation(Duration::from_secs(seconds.into())))
+            fields
+                .parse()
+                .ok()
+                .map(|seconds: u16| TagValue::Preparation(Duration::from_secs(seconds.into())))
         },
         carrier: Carrier::Base,
-        meaning: "New clones need [`clone.prepare`](hooks.md#preparing-new-droplets), which takes this long. Machines without \
-                  the setting change nothing",
+        meaning: "New clones need [`clone.prepare`](hooks.md#preparing-new-droplets), which takes \
+                  this long. Machines without the setting change nothing",
         end: "never. A newly measured time replaces it",
         removers: &[Remover::Person, Remover::Undo],
         signs: &[],
@@ -172,7 +181,8 @@ const OPERATIONS: &[TagKind] = &[
         fields: "<time>:<nonce>",
         read: |fields| OperationTag::from_fields(fields).map(TagValue::Preparing),
         carrier: Carrier::Clone,
-        meaning: "`clone.prepare` may be running on this queue worker. It drains once that [has ended](hooks.md#preparing-new-droplets)",
+        meaning: "`clone.prepare` may be running on this queue worker. It drains once that [has \
+                  ended](hooks.md#preparing-new-droplets)",
         end: "when the end of every run is known",
         removers: &[Remover::CleanUp],
         signs: &[],
@@ -194,8 +204,8 @@ const OPERATIONS: &[TagKind] = &[
         fields: "<time>:<nonce>",
         read: |fields| OperationTag::from_fields(fields).map(TagValue::Finishing),
         carrier: Carrier::Clone,
-        meaning: "It [finishes its jobs](hooks.md#draining). Once it is idle, it also gets a draining tag with \
-                  the same nonce, and with the time 0 if it was off",
+        meaning: "It [finishes its jobs](hooks.md#draining). Once it is idle, it also gets a \
+                  draining tag with the same nonce, and with the time 0 if it was off",
         end: "when it is deleted",
         removers: &[Remover::Person, Remover::Adopt, Remover::CleanUp],
         signs: &[],
@@ -271,7 +281,9 @@ const OPERATIONS: &[TagKind] = &[
         start: "dropscale:power-on:",
         scope: TagScope::Droplet,
         fields: "<droplet ID>",
-        read: |fields| fields.parse().is_ok_and(|id: u64| id.to_string() == fields).then_some(TagValue::Flag),
+        read: |fields| {
+            fields.parse().is_ok_and(|id: u64| id.to_string() == fields).then_some(TagValue::Flag)
+        },
         carrier: Carrier::Base,
         meaning: "`init` powered it off for a snapshot, and has to power it on",
         end: "when it is on",
@@ -287,7 +299,8 @@ const RELEASES: &[TagKind] = &[
         fields: "<number>:<state>:<version>:<version>[:extra]",
         read: |fields| Release::from_fields(fields).map(TagValue::Release),
         carrier: Carrier::Base,
-        meaning: "The version in use and the other one. The state is `trial`, `accepted` or `rejected`",
+        meaning: "The version in use and the other one. The state is `trial`, `accepted` or \
+                  `rejected`",
         end: "with a higher number",
         removers: &[Remover::Undo],
         signs: &[Sign::Base, Sign::Lasting],
@@ -296,7 +309,9 @@ const RELEASES: &[TagKind] = &[
         start: "dropscale:deploying:",
         scope: TagScope::Prefix,
         fields: "<number>:<time>",
-        read: |fields| running_from_fields(fields).map(|(number, at)| TagValue::Releasing(number, at)),
+        read: |fields| {
+            running_from_fields(fields).map(|(number, at)| TagValue::Releasing(number, at))
+        },
         carrier: Carrier::Base,
         meaning: "A release is running",
         end: "with the release",
@@ -307,7 +322,9 @@ const RELEASES: &[TagKind] = &[
         start: "dropscale:renewing:",
         scope: TagScope::Prefix,
         fields: "<number>:<time>",
-        read: |fields| running_from_fields(fields).map(|(number, at)| TagValue::Releasing(number, at)),
+        read: |fields| {
+            running_from_fields(fields).map(|(number, at)| TagValue::Releasing(number, at))
+        },
         carrier: Carrier::Base,
         meaning: "The same, for `deploy --renew`",
         end: "with the release",
@@ -318,7 +335,9 @@ const RELEASES: &[TagKind] = &[
         start: "dropscale:releasing:",
         scope: TagScope::Prefix,
         fields: "<number>:<time>",
-        read: |fields| running_from_fields(fields).map(|(number, at)| TagValue::Releasing(number, at)),
+        read: |fields| {
+            running_from_fields(fields).map(|(number, at)| TagValue::Releasing(number, at))
+        },
         carrier: Carrier::Base,
         meaning: "The same, from an old build that keeps no release record",
         end: "with the release",
@@ -340,7 +359,9 @@ const RELEASES: &[TagKind] = &[
         start: "dropscale-replaces:",
         scope: TagScope::Droplet,
         fields: "<droplet ID>:<time>",
-        read: |fields| replaces_from_fields(fields).map(|(droplet, at)| TagValue::Replaces(droplet, at)),
+        read: |fields| {
+            replaces_from_fields(fields).map(|(droplet, at)| TagValue::Replaces(droplet, at))
+        },
         carrier: Carrier::Clone,
         meaning: "It takes the place of this droplet",
         end: "with the release at the latest",
@@ -353,7 +374,8 @@ const RELEASES: &[TagKind] = &[
         fields: "<number>:<time>:<droplet ID>:<snapshot ID>:<checksum of its name>",
         read: approval_from_fields,
         carrier: Carrier::None,
-        meaning: "The confirmed plan lets this release [delete the snapshot](release-rules.md#deleting-old-snapshots)",
+        meaning: "The confirmed plan lets this release [delete the \
+                  snapshot](release-rules.md#deleting-old-snapshots)",
         end: "with the release, or after 30 days",
         removers: &[Remover::Person, Remover::CleanUp, Remover::Undo],
         signs: &[],
@@ -411,7 +433,8 @@ const AUTOSCALING: &[TagKind] = &[
         fields: "<time>:<on|off>:<min>:<max>:<host>",
         read: |fields| Presence::from_fields(fields).map(TagValue::Presence),
         carrier: Carrier::Base,
-        meaning: "This machine scales the cluster, or has stopped. It renews the tag every 20 minutes",
+        meaning: "This machine scales the cluster, or has stopped. It renews the tag every 20 \
+                  minutes",
         end: "after 45 minutes. The newest one stays",
         removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[Sign::Managed],
@@ -436,8 +459,8 @@ const RECORDS: &[TagKind] = &[
         fields: "…:<verdict>:<host>",
         read: |fields| ReleaseRecord::from_fields(fields).map(TagValue::ReleaseRecord),
         carrier: Carrier::Base,
-        meaning: "A release record, for `history`: versions, options, verdict and machine. Only the newest is on \
-                  a droplet",
+        meaning: "A release record, for `history`: versions, options, verdict and machine. Only \
+                  the newest is on a droplet",
         end: "after 20 newer ones",
         removers: &[Remover::Undo],
         signs: &[Sign::Managed, Sign::Lasting],

@@ -6,8 +6,8 @@ use jiff::Timestamp;
 
 use super::kind::{Remover, Sign, TagKind, TagScope};
 use crate::model::cluster::{
-    Backoff, ClusterSpec, DropletId, Lock, Marker, OperationTag, Pause, Presence, Release, ReleaseRecord,
-    ScalingRecord, SnapshotProof, TemporaryLimits,
+    Backoff, ClusterSpec, DropletId, Lock, Marker, OperationTag, Pause, Presence, Release,
+    ReleaseRecord, ScalingRecord, SnapshotProof, TemporaryLimits,
 };
 
 /// The start of the tags that stop a version that cannot read them.
@@ -128,9 +128,9 @@ impl TagValue<'_> {
             | Self::Limits(TemporaryLimits { until, .. })
             | Self::Backoff(Backoff { until, .. })
             | Self::ReleaseBackoff(Backoff { until, .. }) => Some(TagTime::Until(*until)),
-            Self::ApprovedDeletion { started_at, .. } => {
-                Some(TagTime::Until(started_at.checked_add(APPROVAL_LIFETIME).unwrap_or(*started_at)))
-            }
+            Self::ApprovedDeletion { started_at, .. } => Some(TagTime::Until(
+                started_at.checked_add(APPROVAL_LIFETIME).unwrap_or(*started_at),
+            )),
             Self::Flag
             | Self::Ownership { .. }
             | Self::Leaving
@@ -154,24 +154,34 @@ impl ClusterSpec {
         Tag::of(&self.clone_prefix, tag).is_some_and(|tag| tag.kind.shows(Sign::Base))
     }
 
-    /// Returns true for the tags that `init --undo` removes because they contain the cluster's tag. The API keeps the upper and lower
-    /// case that a tag was first created with.
+    /// Returns true for the tags that `init --undo` removes because they contain the cluster's tag.
+    /// The API keeps the upper and lower case that a tag was first created with.
     pub(crate) fn is_named_by_tag(&self, text: &str) -> bool {
-        TagKind::all().filter(|kind| kind.is_removed_by(Remover::Undo)).any(|kind| match kind.scope {
-            TagScope::ClusterTag => text.eq_ignore_ascii_case(&format!("{}{}", kind.start, self.tag)),
-            TagScope::Clones => text.eq_ignore_ascii_case(&self.ownership_tag()),
-            TagScope::Droplet | TagScope::Prefix | TagScope::ReleasePrefix | TagScope::MarkerPrefix => false,
+        TagKind::all().filter(|kind| kind.is_removed_by(Remover::Undo)).any(|kind| {
+            match kind.scope {
+                TagScope::ClusterTag => {
+                    text.eq_ignore_ascii_case(&format!("{}{}", kind.start, self.tag))
+                }
+                TagScope::Clones => text.eq_ignore_ascii_case(&self.ownership_tag()),
+                TagScope::Droplet
+                | TagScope::Prefix
+                | TagScope::ReleasePrefix
+                | TagScope::MarkerPrefix => false,
+            }
         })
     }
 
-    /// Returns true for the other tags that `init --undo` removes. They contain only the prefix, which two clusters can share.
+    /// Returns true for the other tags that `init --undo` removes. They contain only the prefix,
+    /// which two clusters can share.
     pub(crate) fn is_named_by_prefix(&self, text: &str) -> bool {
-        Tag::parse(text)
-            .is_some_and(|tag| tag.prefix == Some(&self.clone_prefix) && tag.kind.is_removed_by(Remover::Undo))
+        Tag::parse(text).is_some_and(|tag| {
+            tag.prefix == Some(&self.clone_prefix) && tag.kind.is_removed_by(Remover::Undo)
+        })
     }
 }
 
-/// Returns true for the tags in which dropscale and `scale.go` store their state. Users must not choose them for a cluster.
+/// Returns true for the tags in which dropscale and `scale.go` store their state. Users must not
+/// choose them for a cluster.
 pub fn is_reserved_tag(tag: &str) -> bool {
     tag.starts_with(BINDING) || TagKind::of(tag).is_some()
 }
@@ -181,14 +191,19 @@ pub fn is_unknown_tag(tag: &str) -> bool {
     tag.starts_with(BINDING) && Tag::parse(tag).is_none()
 }
 
-/// The tag of the clones that dropscale created for a cluster. It is set in the create request and never removed.
+/// The tag of the clones that dropscale created for a cluster. It is set in the create request and
+/// never removed.
 pub fn ownership_tag(cluster_tag: &str, clone_prefix: &str) -> String {
     format!("dropscale:clone:{cluster_tag}:{clone_prefix}")
 }
 
 /// Returns the tag of the cluster to which a droplet with this ownership tag belongs.
 pub fn owning_cluster(tag: &str) -> Option<&str> {
-    if let TagValue::Ownership { cluster, .. } = Tag::parse(tag)?.value { Some(cluster) } else { None }
+    if let TagValue::Ownership { cluster, .. } = Tag::parse(tag)?.value {
+        Some(cluster)
+    } else {
+        None
+    }
 }
 
 /// The tag of a droplet that `init` has powered off and must power on again.

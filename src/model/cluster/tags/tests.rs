@@ -40,7 +40,13 @@ fn only_tags_that_this_version_cannot_read_are_unknown() {
     ] {
         assert!(!is_unknown_tag(known), "{known}");
     }
-    for unknown in ["protect:1763935200", "claim:web:1763935200:00:host:shared", "pending:soon", "replace:5:00", "x"] {
+    for unknown in [
+        "protect:1763935200",
+        "claim:web:1763935200:00:host:shared",
+        "pending:soon",
+        "replace:5:00",
+        "x",
+    ] {
         assert!(is_unknown_tag(&format!("dropscale:{unknown}")), "{unknown}");
     }
 }
@@ -94,8 +100,13 @@ fn examples(prefix: &str) -> Vec<String> {
     let operation = OperationTag { at, nonce: nonce.for_clone(1) };
     let backoff = Backoff { until: at, failures: 2, class: FailureClass::Api };
     let version = |image| Version { image, size: "s-1vcpu-2gb".to_owned() };
-    let release =
-        Release { number: 7, state: ReleaseState::Trial, in_use: version(1), other: version(2), has_extra: true };
+    let release = Release {
+        number: 7,
+        state: ReleaseState::Trial,
+        in_use: version(1),
+        other: version(2),
+        has_extra: true,
+    };
     vec![
         ownership_tag("web", prefix),
         PROTECT_TAG.to_owned(),
@@ -140,7 +151,10 @@ fn what_is_written_for_each_row_is_valid_and_is_read_back() {
     let examples = examples("web-");
     assert_eq!(examples.len(), TagKind::all().count());
     for (text, kind) in examples.iter().zip(TagKind::all()) {
-        assert!(text.len() <= MAX_TAG_LENGTH && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"_-:".contains(&b)));
+        assert!(
+            text.len() <= MAX_TAG_LENGTH
+                && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"_-:".contains(&b))
+        );
         let tag = Tag::parse(text).unwrap();
         assert_eq!((tag.kind.start, tag.kind.scope), (kind.start, kind.scope), "{text}");
         let prefix = tag.prefix.unwrap_or_default();
@@ -161,8 +175,12 @@ fn what_is_written_for_each_row_is_valid_and_is_read_back() {
             TagValue::Backoff(backoff) => backoff.tag(prefix),
             TagValue::Presence(presence) => presence.tag(prefix),
             TagValue::Release(release) => release.tag(prefix),
-            TagValue::Releasing(number, at) if text.contains("deploying") => deploying_tag(prefix, number, at),
-            TagValue::Releasing(number, at) if text.contains("renewing") => renewing_tag(prefix, number, at),
+            TagValue::Releasing(number, at) if text.contains("deploying") => {
+                deploying_tag(prefix, number, at)
+            }
+            TagValue::Releasing(number, at) if text.contains("renewing") => {
+                renewing_tag(prefix, number, at)
+            }
             TagValue::Releasing(number, at) => releasing_tag(prefix, number, at),
             TagValue::ReleaseBackoff(backoff) => backoff.tag(&format!("{prefix}_release")),
             TagValue::Replaces(droplet, at) => replaces_tag(droplet, at),
@@ -180,13 +198,18 @@ fn what_is_written_for_each_row_is_valid_and_is_read_back() {
 #[test]
 fn the_columns_of_a_row_agree() {
     for kind in TagKind::all() {
-        assert_eq!(kind.is_removed_by(Remover::Undo), kind.scope != TagScope::Droplet, "{}", kind.start);
+        assert_eq!(
+            kind.is_removed_by(Remover::Undo),
+            kind.scope != TagScope::Droplet,
+            "{}",
+            kind.start
+        );
         assert!(!kind.shows(Sign::Base) || kind.carrier == Carrier::Base, "{}", kind.start);
     }
 }
 
-/// How the lists before the table answered for a tag, in the cluster `web` with the prefix `web`. Other machines still answer like
-/// this, so it does not learn new kinds.
+/// How the lists before the table answered for a tag, in the cluster `web` with the prefix `web`.
+/// Other machines still answer like this, so it does not learn new kinds.
 struct HandKept<'a>(&'a str);
 
 impl HandKept<'_> {
@@ -195,11 +218,18 @@ impl HandKept<'_> {
     }
 
     fn is_operation(&self, starts: &[&str]) -> bool {
-        starts.iter().any(|start| self.0.strip_prefix(start).and_then(OperationTag::from_fields).is_some())
+        starts
+            .iter()
+            .any(|start| self.0.strip_prefix(start).and_then(OperationTag::from_fields).is_some())
     }
 
     fn is_unfinished(&self) -> bool {
-        self.is_operation(&["dropscale:pending:", "dropscale:adding:", "dropscale:draining:", "dropscale:finishing:"])
+        self.is_operation(&[
+            "dropscale:pending:",
+            "dropscale:adding:",
+            "dropscale:draining:",
+            "dropscale:finishing:",
+        ])
     }
 
     fn is_marker(&self) -> bool {
@@ -215,13 +245,16 @@ impl HandKept<'_> {
     }
 
     fn is_pause_or_limits(&self, prefix: &str) -> bool {
-        self.has("dropscale:pause:", prefix, |rest| super::fields::parse_unix_seconds(rest).is_some())
-            || self.has("dropscale:limits:", prefix, |rest| TemporaryLimits::from_fields(rest).is_some())
+        self.has("dropscale:pause:", prefix, |rest| {
+            super::fields::parse_unix_seconds(rest).is_some()
+        }) || self
+            .has("dropscale:limits:", prefix, |rest| TemporaryLimits::from_fields(rest).is_some())
     }
 
     fn is_releasing(&self, prefix: &str) -> bool {
         let is_valid = |rest: &str| running_from_fields(rest).is_some();
-        self.has("dropscale:deploying:", prefix, is_valid) || self.has("dropscale:releasing:", prefix, is_valid)
+        self.has("dropscale:deploying:", prefix, is_valid)
+            || self.has("dropscale:releasing:", prefix, is_valid)
     }
 
     fn is_release(&self) -> bool {
@@ -245,8 +278,8 @@ impl HandKept<'_> {
     }
 
     fn is_reserved(&self) -> bool {
-        let starts =
-            ["release", "deploy", "replaces", "serving", "seen", "log", "check"].map(|it| format!("dropscale-{it}:"));
+        let starts = ["release", "deploy", "replaces", "serving", "seen", "log", "check"]
+            .map(|it| format!("dropscale-{it}:"));
         let whole = ["detached", "drain-failed", "retired", "rolling", "rebooting", "rehearsal"]
             .map(|it| format!("dropscale-{it}"));
         let mut starts = starts.iter().map(String::as_str).chain(["dropscale:", "scaling-"]);
@@ -268,12 +301,16 @@ impl HandKept<'_> {
     }
 
     fn is_base(&self) -> bool {
-        let is_waiting = self.is_marker() || self.is_backoff("web") || self.is_pause_or_limits("web");
+        let is_waiting =
+            self.is_marker() || self.is_backoff("web") || self.is_pause_or_limits("web");
         is_waiting || self.is_lock("web") || self.is_release() || self.is_releasing("web")
     }
 
     fn is_lasting(&self) -> bool {
-        self.is_release() || self.is_record() || self.is_releasing("web") || self.is_pause_or_limits("web")
+        self.is_release()
+            || self.is_record()
+            || self.is_releasing("web")
+            || self.is_pause_or_limits("web")
     }
 
     fn is_removed_by_adopt(&self) -> bool {
@@ -282,8 +319,13 @@ impl HandKept<'_> {
     }
 
     fn is_written_by_operation(&self) -> bool {
-        let is_on_clone = self.is_unfinished() || self.is_operation(&["dropscale-check:"]) || self.is_replaces();
-        is_on_clone || self.is_lock("web") || self.is_marker() || self.is_releasing("web") || self.is_presence()
+        let is_on_clone =
+            self.is_unfinished() || self.is_operation(&["dropscale-check:"]) || self.is_replaces();
+        is_on_clone
+            || self.is_lock("web")
+            || self.is_marker()
+            || self.is_releasing("web")
+            || self.is_presence()
     }
 
     fn has_deadline(&self) -> bool {
@@ -291,8 +333,13 @@ impl HandKept<'_> {
     }
 
     fn names_prefix(&self) -> bool {
-        let is_log = self.has("dropscale-log:", "web", |rest| ScalingRecord::from_fields(rest).is_some());
-        self.is_base() || self.is_record() || self.is_presence() || is_log || self.is_backoff("web_release")
+        let is_log =
+            self.has("dropscale-log:", "web", |rest| ScalingRecord::from_fields(rest).is_some());
+        self.is_base()
+            || self.is_record()
+            || self.is_presence()
+            || is_log
+            || self.is_backoff("web_release")
     }
 
     fn names_cluster(&self) -> bool {
@@ -329,19 +376,32 @@ fn the_table_answers_like_the_lists_before_it() {
         assert_eq!(is_unknown_tag(&text), old.is_unknown(), "{text}");
         assert_eq!(owning_cluster(&text), old.owning_cluster(), "{text}");
         assert_eq!(OperationTag::is_unfinished(&text), old.is_unfinished(), "{text}");
-        assert_eq!(Backoff::parse("web_release", &text).is_some(), old.is_backoff("web_release"), "{text}");
+        assert_eq!(
+            Backoff::parse("web_release", &text).is_some(),
+            old.is_backoff("web_release"),
+            "{text}"
+        );
         assert_eq!(spec.is_base_tag(&text), old.is_base(), "{text}");
         assert_eq!(spec.is_named_by_tag(&text), old.names_cluster(), "{text}");
         assert_eq!(spec.is_named_by_prefix(&text), old.names_prefix(), "{text}");
         assert_eq!(is(|tag| tag.kind.shows(Sign::Lasting)), old.is_lasting(), "{text}");
-        assert_eq!(is(|tag| tag.kind.is_removed_by(Remover::Adopt)), old.is_removed_by_adopt(), "{text}");
+        assert_eq!(
+            is(|tag| tag.kind.is_removed_by(Remover::Adopt)),
+            old.is_removed_by_adopt(),
+            "{text}"
+        );
         assert_eq!(
             is(|tag| matches!(tag.value.time(), Some(TagTime::Written(_)))),
             old.is_written_by_operation(),
             "{text}"
         );
-        assert_eq!(is(|tag| matches!(tag.value.time(), Some(TagTime::Until(_)))), old.has_deadline(), "{text}");
-        let is_cleaned_up = old.is_written_by_operation() || old.has_deadline() || text == DRAIN_FAILED_TAG;
+        assert_eq!(
+            is(|tag| matches!(tag.value.time(), Some(TagTime::Until(_)))),
+            old.has_deadline(),
+            "{text}"
+        );
+        let is_cleaned_up =
+            old.is_written_by_operation() || old.has_deadline() || text == DRAIN_FAILED_TAG;
         assert_eq!(is(|tag| tag.kind.is_removed_by(Remover::CleanUp)), is_cleaned_up, "{text}");
     }
 }

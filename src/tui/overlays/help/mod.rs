@@ -43,15 +43,25 @@ impl Help {
         let columns = summary::arrange(&summary::sections(context, &self.hints), count.into());
         let rows = columns.iter().map(|lines| rows_of(lines)).max().unwrap_or(0);
         let margin = u16::from(rows + 8 <= area.height);
-        let area = overlay_area(frame, context, area, (count * SUMMARY_COLUMN_WIDTH + 6, rows + 2 + 2 * margin));
+        let area = overlay_area(
+            frame,
+            context,
+            area,
+            (count * SUMMARY_COLUMN_WIDTH + 6, rows + 2 + 2 * margin),
+        );
         let (theme, key) = (context.theme(), |keys, action| context.key(keys, action));
-        let palette = format!("{} finds every action by its name", key(KeyContext::Page, KeyAction::Palette));
-        let more =
-            Line::styled(format!(" {}: all keys and symbols ", key(KeyContext::List, KeyAction::Down)), theme.label);
-        let block =
-            boxed_panel(theme, "Help".bold()).title(note(Span::styled(palette, theme.label))).title_bottom(more);
+        let palette =
+            format!("{} finds every action by its name", key(KeyContext::Page, KeyAction::Palette));
+        let more = Line::styled(
+            format!(" {}: all keys and symbols ", key(KeyContext::List, KeyAction::Down)),
+            theme.label,
+        );
+        let block = boxed_panel(theme, "Help".bold())
+            .title(note(Span::styled(palette, theme.label)))
+            .title_bottom(more);
         let block = block.padding(Padding::symmetric(2, margin));
-        let places = Layout::horizontal(vec![Constraint::Fill(1); count.into()]).split(block.inner(area));
+        let places =
+            Layout::horizontal(vec![Constraint::Fill(1); count.into()]).split(block.inner(area));
         frame.render_widget(block, area);
         for (lines, place) in columns.into_iter().zip(places.iter()) {
             frame.render_widget(Paragraph::new(lines), *place);
@@ -89,8 +99,15 @@ fn heading(lines: &mut Vec<Line<'static>>, title: &'static str) {
     lines.push(title.bold().into());
 }
 
-fn row(context: &Context, (keys, width): (&str, usize), description: impl Into<String>) -> Line<'static> {
-    Line::from(vec![Span::styled(format!("{keys:<width$} "), context.theme().calm).bold(), description.into().into()])
+fn row(
+    context: &Context,
+    (keys, width): (&str, usize),
+    description: impl Into<String>,
+) -> Line<'static> {
+    Line::from(vec![
+        Span::styled(format!("{keys:<width$} "), context.theme().calm).bold(),
+        description.into().into(),
+    ])
 }
 
 impl View for Help {
@@ -99,12 +116,17 @@ impl View for Help {
     }
 
     fn hints(&self, _context: &Context) -> Vec<Hint> {
-        vec![(KeyAction::Back, "close"), (KeyAction::Down, if self.scroll.is_some() { "scroll" } else { "all keys" })]
+        vec![
+            (KeyAction::Back, "close"),
+            (KeyAction::Down, if self.scroll.is_some() { "scroll" } else { "all keys" }),
+        ]
     }
 
     fn handle_key(&mut self, action: KeyAction, _context: &Context) -> Option<Vec<Effect>> {
         let down = |rows| Some(self.scroll.map_or(0, |scroll| scroll.saturating_add(rows)));
-        let up = |rows| self.scroll.filter(|scroll| *scroll > 0).map(|scroll| scroll.saturating_sub(rows));
+        let up = |rows| {
+            self.scroll.filter(|scroll| *scroll > 0).map(|scroll| scroll.saturating_sub(rows))
+        };
         self.scroll = match action {
             KeyAction::Up => up(1),
             KeyAction::Down => down(1),

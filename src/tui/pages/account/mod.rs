@@ -1,4 +1,5 @@
-//! All droplets of the account in their groups, with what is wrong, and what autoscaling would have saved.
+//! All droplets of the account in their groups, with what is wrong, and what autoscaling would have
+//! saved.
 
 mod text;
 
@@ -47,13 +48,17 @@ impl AccountRow<'_> {
 
     /// Opens the cluster that is configured for the group, or else the group itself.
     fn open(&self, context: &Context) -> Effect {
-        Effect::OpenGroup(configured_cluster(context, self.group).unwrap_or(self.index), self.droplet())
+        Effect::OpenGroup(
+            configured_cluster(context, self.group).unwrap_or(self.index),
+            self.droplet(),
+        )
     }
 }
 
 impl AccountPage {
     fn is_folded(&self, group: &Group, context: &Context) -> bool {
-        context.filter.is_empty() && (group.id == GroupId::Kubernetes) != self.toggled.contains(&group.id)
+        context.filter.is_empty()
+            && (group.id == GroupId::Kubernetes) != self.toggled.contains(&group.id)
     }
 
     fn rows<'a>(&self, table: &DropletTable<'a>, context: &Context<'a>) -> Vec<AccountRow<'a>> {
@@ -66,16 +71,22 @@ impl AccountPage {
             .flat_map(|account| &account.listed)
             .map(|place| place + context.state.clusters.len());
         let mut rows = Vec::new();
-        for (index, group) in indices.filter_map(|index| Some((index, context.state.cluster(index).group.as_deref()?)))
+        for (index, group) in indices
+            .filter_map(|index| Some((index, context.state.cluster(index).group.as_deref()?)))
         {
-            let mut places: Vec<usize> = group.listed.iter().filter_map(|id| order.get(id).copied()).collect();
+            let mut places: Vec<usize> =
+                group.listed.iter().filter_map(|id| order.get(id).copied()).collect();
             places.sort_unstable();
             if context.filter.is_empty() || !places.is_empty() {
                 let members = places
                     .into_iter()
                     .filter(|_| !self.is_folded(group, context))
                     .map(|place| Some(table.members()[place]));
-                rows.extend([None].into_iter().chain(members).map(|member| AccountRow { index, group, member }));
+                rows.extend([None].into_iter().chain(members).map(|member| AccountRow {
+                    index,
+                    group,
+                    member,
+                }));
             }
         }
         rows
@@ -102,10 +113,12 @@ impl AccountPage {
         rows: &[AccountRow],
         context: &Context,
     ) {
-        let [header, body] = Layout::vertical([Constraint::Length(1), Constraint::Fill(1)]).areas(area);
+        let [header, body] =
+            Layout::vertical([Constraint::Length(1), Constraint::Fill(1)]).areas(area);
         let visible = self.selection.place(frame, body, context, &ids(rows));
         let placed = || visible.iter().map(|(place, index)| (*place, &rows[*index]));
-        let droplets: Vec<(Rect, &Member)> = placed().filter_map(|(place, row)| Some((place, row.member?))).collect();
+        let droplets: Vec<(Rect, &Member)> =
+            placed().filter_map(|(place, row)| Some((place, row.member?))).collect();
         table.draw_rows(frame, header, &droplets, self.selection.id());
         for (place, row) in placed().filter(|(_, row)| row.member.is_none()) {
             let is_selected = self.selection.id() == Some(row.id());
@@ -115,7 +128,10 @@ impl AccountPage {
             );
         }
         if rows.is_empty() && !context.filter.is_empty() {
-            frame.render_widget(Line::styled("No droplet matches the filter", context.theme().label).centered(), body);
+            frame.render_widget(
+                Line::styled("No droplet matches the filter", context.theme().label).centered(),
+                body,
+            );
         }
         let shown = self.selected(rows).into_iter().chain(placed().map(|(_, row)| *row));
         self.shown = shown.map(|row| (row.index, row.droplet())).collect();
@@ -159,9 +175,18 @@ impl View for AccountPage {
             // These belong to a group, so that no key logs in to the whole account.
             (KeyAction::Page(_), Some(row)) => vec![row.open(context), Effect::Press(action)],
             (KeyAction::Logs, Some(row)) => {
-                vec![row.open(context), Effect::ShowLogs(LogScope { droplet: row.droplet(), ..LogScope::default() })]
+                vec![
+                    row.open(context),
+                    Effect::ShowLogs(LogScope { droplet: row.droplet(), ..LogScope::default() }),
+                ]
             }
-            (KeyAction::Page(_) | KeyAction::Logs | KeyAction::OnlyErrors | KeyAction::LogDroplet, None) => Vec::new(),
+            (
+                KeyAction::Page(_)
+                | KeyAction::Logs
+                | KeyAction::OnlyErrors
+                | KeyAction::LogDroplet,
+                None,
+            ) => Vec::new(),
             _ => return None,
         })
     }
@@ -188,17 +213,22 @@ impl View for AccountPage {
     }
 
     fn copy(&self, context: &Context) -> Vec<(&'static str, String)> {
-        let address =
-            self.droplet().and_then(|id| context.member(id)).map(copyable_texts).into_iter().flatten().take(1);
+        let address = self
+            .droplet()
+            .and_then(|id| context.member(id))
+            .map(copyable_texts)
+            .into_iter()
+            .flatten()
+            .take(1);
         let command = || {
-            context
-                .state
-                .account
-                .as_ref()?
-                .resources
-                .init_command(context.state.cluster(self.shown.first()?.0).group.as_ref()?, self.droplet())
+            context.state.account.as_ref()?.resources.init_command(
+                context.state.cluster(self.shown.first()?.0).group.as_ref()?,
+                self.droplet(),
+            )
         };
-        address.chain(command().map(|command| ("command", command + &context.options.command_flags))).collect()
+        address
+            .chain(command().map(|command| ("command", command + &context.options.command_flags)))
+            .collect()
     }
 
     fn export(&self, context: &Context) -> Option<(String, Records)> {
@@ -209,11 +239,15 @@ impl View for AccountPage {
         let table = DropletTable::of_account(context);
         let rows = self.rows(&table, context);
         let lines = text::summary(context, indented(area));
-        let [top, rest] = Layout::vertical([Constraint::Length(rows_of(&lines)), Constraint::Fill(1)]).areas(area);
+        let [top, rest] =
+            Layout::vertical([Constraint::Length(rows_of(&lines)), Constraint::Fill(1)])
+                .areas(area);
         frame.render_widget(Paragraph::new(lines), indented(top));
         self.selection.update(&ids(&rows));
         // The foot only gets more than its text from rows that the list does not need.
-        let foot = self.selected(&rows).map(|row| text::Foot::new(context, row.group, row.droplet(), area));
+        let foot = self
+            .selected(&rows)
+            .map(|row| text::Foot::new(context, row.group, row.droplet(), area));
         let most = rest.height - foot.as_ref().map_or(0, text::Foot::least_height).min(rest.height);
         let list = Constraint::Length(rows_of(&rows).saturating_add(1).max(2).min(most));
         let [list, below] = Layout::vertical([list, Constraint::Fill(1)]).areas(rest);

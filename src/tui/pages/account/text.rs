@@ -1,4 +1,5 @@
-//! What the page of the account shows besides its droplets: the summary, the headings, and the selected group.
+//! What the page of the account shows besides its droplets: the summary, the headings, and the
+//! selected group.
 
 use std::collections::BTreeSet;
 
@@ -24,8 +25,9 @@ const MAX_CHART: u16 = 20;
 /// Returns what the account has and costs, what is wrong, and what is missing.
 pub fn summary(context: &Context, area: Rect) -> Vec<Line<'static>> {
     let (cluster, theme) = (context.cluster, context.theme());
-    let mut lines: Vec<Line> =
-        Vec::from_iter(connection_problem(cluster).map(|(_, error)| Line::styled(error, theme.error)));
+    let mut lines: Vec<Line> = Vec::from_iter(
+        connection_problem(cluster).map(|(_, error)| Line::styled(error, theme.error)),
+    );
     match cluster.observation.as_ref().zip(context.state.account.as_ref()) {
         Some((observation, account)) => {
             let regions: BTreeSet<&str> =
@@ -33,11 +35,20 @@ pub fn summary(context: &Context, area: Rect) -> Vec<Line<'static>> {
             let regions = short_list(&Vec::from_iter(regions), |region| *region);
             let mut text = match observation.count() {
                 0 => "This account has no droplets".to_owned(),
-                count => format!("{} in {regions} for {}/mo", plural(count, "droplet"), monthly(&observation.cost())),
+                count => format!(
+                    "{} in {regions} for {}/mo",
+                    plural(count, "droplet"),
+                    monthly(&observation.cost())
+                ),
             };
             if let balancers @ [_, ..] = &account.resources.balancers[..] {
-                let cost = Cost::sum(balancers.iter().map(|balancer| account.balancer_price(balancer)));
-                text = format!("{text}, and {} for {}/mo", plural(balancers.len(), "load balancer"), monthly(&cost));
+                let cost =
+                    Cost::sum(balancers.iter().map(|balancer| account.balancer_price(balancer)));
+                text = format!(
+                    "{text}, and {} for {}/mo",
+                    plural(balancers.len(), "load balancer"),
+                    monthly(&cost)
+                );
             }
             let team = account.team.iter().flat_map(|team| [fit(team, 30).bold(), ": ".into()]);
             lines.push(team.chain([text.into()]).collect());
@@ -46,37 +57,55 @@ pub fn summary(context: &Context, area: Rect) -> Vec<Line<'static>> {
         None => {}
     }
     lines.extend(notes(context));
-    let problems: Vec<String> = group_findings(cluster.findings.iter()).iter().map(FindingGroup::what).collect();
+    let problems: Vec<String> =
+        group_findings(cluster.findings.iter()).iter().map(FindingGroup::what).collect();
     if !problems.is_empty() {
         lines.push(Line::from(vec![Span::styled("! ", theme.warning), problems.join("; ").into()]));
     }
-    lines.iter().flat_map(|line| wrap(line, area.width)).take(usize::from(area.height / 3)).collect()
+    lines
+        .iter()
+        .flat_map(|line| wrap(line, area.width))
+        .take(usize::from(area.height / 3))
+        .collect()
 }
 
 /// Returns the name of a group, with what it is and what its listed droplets cost.
-pub fn heading(context: &Context, group: &Group, is_selected: bool, is_folded: bool) -> Line<'static> {
+pub fn heading(
+    context: &Context,
+    group: &Group,
+    is_selected: bool,
+    is_folded: bool,
+) -> Line<'static> {
     let theme = context.theme();
-    let droplets = context
-        .state
-        .account
-        .iter()
-        .flat_map(|account| group.listed.iter().filter_map(|id| account.resources.droplets.get(id)));
+    let droplets = context.state.account.iter().flat_map(|account| {
+        group.listed.iter().filter_map(|id| account.resources.droplets.get(id))
+    });
     let cost = monthly(&Cost::sum(droplets.map(|droplet| droplet.size.price)));
     let count = match (group.listed.len(), group.members.len()) {
         (0, 0) => describe_empty(context, group),
-        (listed, all) if listed < all => Some(format!("{listed} of its {}, {cost}/mo", plural(all, "droplet"))),
+        (listed, all) if listed < all => {
+            Some(format!("{listed} of its {}, {cost}/mo", plural(all, "droplet")))
+        }
         (_, all) => Some(format!("{}, {cost}/mo", plural(all, "droplet"))),
     };
-    let has_gaps = context.state.account.iter().flat_map(|it| &it.gaps).any(|gap| gap.part != Gap::METRICS);
+    let has_gaps =
+        context.state.account.iter().flat_map(|it| &it.gaps).any(|gap| gap.part != Gap::METRICS);
     let kind = match configured_cluster(context, group) {
-        Some(index) => format!("load balancer of the cluster {}", context.state.clusters[index].spec.name),
-        None if group.id == GroupId::Others && has_gaps => "no known load balancer, pool or tag".to_owned(),
+        Some(index) => {
+            format!("load balancer of the cluster {}", context.state.clusters[index].spec.name)
+        }
+        None if group.id == GroupId::Others && has_gaps => {
+            "no known load balancer, pool or tag".to_owned()
+        }
         None => group.describe(),
     };
     let name = fit(&group.name, 30).bold();
     let name = if is_selected { name.patch_style(theme.selected) } else { name };
     let count = count.map(|count| format!("  {count}")).unwrap_or_default();
-    Line::from(vec![name, Span::styled(format!("{}{count}  {kind}", if is_folded { " …" } else { "" }), theme.label)])
+    Line::from(vec![
+        name,
+        Span::styled(format!("{}{count}  {kind}", if is_folded { " …" } else { "" }), theme.label),
+    ])
 }
 
 /// Describes a group without any listed droplet. A global load balancer needs none.
@@ -101,10 +130,18 @@ pub struct Foot<'a> {
 }
 
 impl<'a> Foot<'a> {
-    pub fn new(context: &Context, group: &'a Group, droplet: Option<DropletId>, page: Rect) -> Self {
-        let has_text = configured_cluster(context, group).is_none() && page.height >= MIN_HEIGHT_WITH_FOOT;
-        let lines =
-            savings_line(context, group).into_iter().chain([init_line(context, group, droplet)]).filter(|_| has_text);
+    pub fn new(
+        context: &Context,
+        group: &'a Group,
+        droplet: Option<DropletId>,
+        page: Rect,
+    ) -> Self {
+        let has_text =
+            configured_cluster(context, group).is_none() && page.height >= MIN_HEIGHT_WITH_FOOT;
+        let lines = savings_line(context, group)
+            .into_iter()
+            .chain([init_line(context, group, droplet)])
+            .filter(|_| has_text);
         Self { group, lines: lines.flat_map(|line| wrap(&line, indented(page).width)).collect() }
     }
 
@@ -114,13 +151,19 @@ impl<'a> Foot<'a> {
 
     pub fn draw(self, frame: &mut Frame, area: Rect, context: &Context) {
         if let Some(index) = configured_cluster(context, self.group) {
-            return draw_story(frame, area, &Context { cluster: &context.state.clusters[index], ..*context });
+            return draw_story(
+                frame,
+                area,
+                &Context { cluster: &context.state.clusters[index], ..*context },
+            );
         }
         let [text, chart] =
-            Layout::vertical([Constraint::Length(self.least_height()), Constraint::Fill(1)]).areas(area);
+            Layout::vertical([Constraint::Length(self.least_height()), Constraint::Fill(1)])
+                .areas(area);
         let block = widgets::heading(context.theme(), fit(&self.group.name, 30).bold());
         frame.render_widget(Paragraph::new(self.lines).block(block), indented(text));
-        let savings = context.state.account.as_ref().and_then(|account| account.savings.get(&self.group.id));
+        let savings =
+            context.state.account.as_ref().and_then(|account| account.savings.get(&self.group.id));
         if let Some(Ok(savings)) = savings.map(AsRef::as_ref).filter(|_| chart.height >= 5) {
             draw_needed(
                 frame,
@@ -134,10 +177,19 @@ impl<'a> Foot<'a> {
 }
 
 /// Draws how many droplets autoscaling would have run, below a line for those that run now.
-fn draw_needed(frame: &mut Frame, area: Rect, context: &Context, savings: &Savings, current: usize) {
-    let (theme, serving, chart) = (context.theme(), &savings.outcome.serving, Chart::new(area, context));
+fn draw_needed(
+    frame: &mut Frame,
+    area: Rect,
+    context: &Context,
+    savings: &Savings,
+    current: usize,
+) {
+    let (theme, serving, chart) =
+        (context.theme(), &savings.outcome.serving, Chart::new(area, context));
     let start = |column: usize| column * serving.len() / chart.capacity();
-    let peak = |column| serving.get(start(column)..start(column + 1).max(start(column) + 1))?.iter().flatten().max();
+    let peak = |column| {
+        serving.get(start(column)..start(column + 1).max(start(column) + 1))?.iter().flatten().max()
+    };
     let values: Vec<Option<f64>> =
         (0..chart.capacity()).map(|column| peak(column).map(|count| *count as f64)).collect();
     let top = serving.iter().flatten().copied().fold(current, usize::max) + 1;

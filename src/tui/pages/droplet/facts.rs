@@ -20,10 +20,19 @@ const MAX_DISKS: usize = 3;
 const BAR_WIDTH: u8 = 8;
 
 /// Returns all lines, the most useful first.
-pub fn lines(context: &Context, member: &Member, sample: Option<&LiveSample>) -> Vec<Line<'static>> {
+pub fn lines(
+    context: &Context,
+    member: &Member,
+    sample: Option<&LiveSample>,
+) -> Vec<Line<'static>> {
     // The recording has neither the size nor the addresses.
-    let is_present = context.cluster.observation.as_ref().is_some_and(|seen| seen.member(member.droplet.id).is_some());
-    let detail = context.cluster.detail.as_deref().filter(|detail| detail.droplet == member.droplet.id);
+    let is_present = context
+        .cluster
+        .observation
+        .as_ref()
+        .is_some_and(|seen| seen.member(member.droplet.id).is_some());
+    let detail =
+        context.cluster.detail.as_deref().filter(|detail| detail.droplet == member.droplet.id);
     let detail = detail.filter(|_| !context.live.is_some_and(Live::is_recorded));
     let mut lines = vec![version(context, member)];
     lines.extend(is_present.then(|| machine(context, member)).into_iter().flatten());
@@ -39,8 +48,13 @@ pub fn lines(context: &Context, member: &Member, sample: Option<&LiveSample>) ->
 
 fn version(context: &Context, Member { droplet, .. }: &Member) -> Line<'static> {
     let recorded = || context.recorded?.replay.lane(droplet.id)?.droplet.version.as_deref();
-    let name = droplet.image.as_ref().map(|image| &*image.name).or_else(recorded).unwrap_or(UNKNOWN);
-    fact(context.theme(), "Version", format!("{name}, created {} ago", age(elapsed(droplet.created_at, context.now))))
+    let name =
+        droplet.image.as_ref().map(|image| &*image.name).or_else(recorded).unwrap_or(UNKNOWN);
+    fact(
+        context.theme(),
+        "Version",
+        format!("{name}, created {} ago", age(elapsed(droplet.created_at, context.now))),
+    )
 }
 
 fn join(parts: &[&str]) -> String {
@@ -52,11 +66,14 @@ fn machine(context: &Context, member: &Member) -> [Line<'static>; 3] {
     let role = match member.role {
         _ if context.cluster.group.is_some() => "only watched",
         Role::Base => "base droplet, never removed",
-        Role::Clone if droplet.is_protected(&context.cluster.spec) => "protected clone, never removed",
+        Role::Clone if droplet.is_protected(&context.cluster.spec) => {
+            "protected clone, never removed"
+        }
         Role::Clone => "clone",
         Role::Guest => "unmanaged, never changed by dropscale",
     };
-    let price = size.price.map_or(UNKNOWN.to_owned(), |price| format!("{}/mo", dollars(price.monthly)));
+    let price =
+        size.price.map_or(UNKNOWN.to_owned(), |price| format!("{}/mo", dollars(price.monthly)));
     let memory = match size.memory_mib {
         mib if mib % 1024 == 0 => format!("{} GB", mib / 1024),
         mib => format!("{mib} MB"),
@@ -66,16 +83,23 @@ fn machine(context: &Context, member: &Member) -> [Line<'static>; 3] {
     [
         fact(theme, "Role", role),
         fact(theme, "Size", format!("{} vCPU, {memory}, {price}", size.vcpus)),
-        fact(theme, "Addresses", join(&addresses.iter().map(|address| &*address.ip).collect::<Vec<_>>())),
+        fact(
+            theme,
+            "Addresses",
+            join(&addresses.iter().map(|address| &*address.ip).collect::<Vec<_>>()),
+        ),
     ]
 }
 
 fn labels(context: &Context, member: &Member) -> [Line<'static>; 3] {
     let (theme, droplet) = (context.theme(), &member.droplet);
-    let observed_at = context.cluster.observation.as_ref().map_or(context.now, |observation| observation.at);
-    let last_sample =
-        member.last_sample.map_or_else(|| "none".to_owned(), |at| format!("{} old", age(elapsed(at, observed_at))));
-    let tags: Vec<&str> = droplet.tags.iter().map(String::as_str).filter(|tag| !is_reserved_tag(tag)).collect();
+    let observed_at =
+        context.cluster.observation.as_ref().map_or(context.now, |observation| observation.at);
+    let last_sample = member
+        .last_sample
+        .map_or_else(|| "none".to_owned(), |at| format!("{} old", age(elapsed(at, observed_at))));
+    let tags: Vec<&str> =
+        droplet.tags.iter().map(String::as_str).filter(|tag| !is_reserved_tag(tag)).collect();
     [
         fact(theme, "Plan", format!("{} in {}", droplet.size.slug, droplet.region)),
         fact(theme, "Tags", join(&tags)),
@@ -84,8 +108,13 @@ fn labels(context: &Context, member: &Member) -> [Line<'static>; 3] {
 }
 
 fn list(sample: &LiveSample, parts: &[(Gauge, &str)]) -> String {
-    let value = |gauge: Gauge| sample.get(gauge).map_or(UNKNOWN.to_owned(), |value| gauge.format(value));
-    parts.iter().map(|(gauge, label)| format!("{} {label}", value(*gauge))).collect::<Vec<_>>().join(", ")
+    let value =
+        |gauge: Gauge| sample.get(gauge).map_or(UNKNOWN.to_owned(), |value| gauge.format(value));
+    parts
+        .iter()
+        .map(|(gauge, label)| format!("{} {label}", value(*gauge)))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// Returns what belongs beside the value of a live chart.
@@ -98,16 +127,29 @@ pub fn note(gauge: Gauge, sample: &LiveSample) -> String {
 }
 
 fn live_values(context: &Context, sample: &LiveSample) -> Vec<Line<'static>> {
-    let pressure = [(Gauge::CpuPressure, "CPU"), (Gauge::MemoryPressure, "memory"), (Gauge::IoPressure, "I/O")];
+    let pressure = [
+        (Gauge::CpuPressure, "CPU"),
+        (Gauge::MemoryPressure, "memory"),
+        (Gauge::IoPressure, "I/O"),
+    ];
     let mut lines = vec![
-        fact(context.theme(), "Load", list(sample, &[(Gauge::Load, "per vCPU"), (Gauge::Connections, "connections")])),
+        fact(
+            context.theme(),
+            "Load",
+            list(sample, &[(Gauge::Load, "per vCPU"), (Gauge::Connections, "connections")]),
+        ),
         fact(context.theme(), "Waiting for", list(sample, &pressure)),
     ];
     let mut disks: Vec<_> = sample.disks.iter().collect();
-    disks.stable_sort_by(|a, b| b.is_read_only.cmp(&a.is_read_only).then(b.percent().total_cmp(&a.percent())));
+    disks.stable_sort_by(|a, b| {
+        b.is_read_only.cmp(&a.is_read_only).then(b.percent().total_cmp(&a.percent()))
+    });
     lines.extend(disks.iter().take(MAX_DISKS).map(|it| {
-        let left =
-            if it.is_read_only { "read-only".to_owned() } else { format!("{} left", format_bytes(it.available_bytes)) };
+        let left = if it.is_read_only {
+            "read-only".to_owned()
+        } else {
+            format!("{} left", format_bytes(it.available_bytes))
+        };
         disk(context, &it.path, it.percent(), &left)
     }));
     lines
@@ -115,8 +157,9 @@ fn live_values(context: &Context, sample: &LiveSample) -> Vec<Line<'static>> {
 
 fn disk(context: &Context, path: &str, percent: f64, left: &str) -> Line<'static> {
     let theme = context.theme();
-    let filled =
-        (0..BAR_WIDTH).filter(|part| (f64::from(*part) + 0.5) * 100.0 / f64::from(BAR_WIDTH) < percent).count();
+    let filled = (0..BAR_WIDTH)
+        .filter(|part| (f64::from(*part) + 0.5) * 100.0 / f64::from(BAR_WIDTH) < percent)
+        .count();
     Line::from(vec![
         Span::styled(format!("{:<11} ", format!("Disk {path}")), theme.label),
         Span::styled("━".repeat(filled), value::style(context, Metric::Disk, percent, false)),
@@ -130,8 +173,9 @@ fn disk(context: &Context, path: &str, percent: f64, left: &str) -> Line<'static
 fn quantities(context: &Context, detail: &DropletDetail) -> Vec<Line<'static>> {
     let disks = detail.file_systems().into_iter().filter(|it| it.size > 0.0);
     let left = |free| format!("{} left", Unit::Gigabytes.format(free));
-    let mut lines: Vec<Line> =
-        disks.map(|it| disk(context, &it.path, it.used / it.size * 100.0, &left(it.size - it.used))).collect();
+    let mut lines: Vec<Line> = disks
+        .map(|it| disk(context, &it.path, it.used / it.size * 100.0, &left(it.size - it.used)))
+        .collect();
     for group in &detail.series {
         let title = match group.quantity {
             Quantity::FreeDisk | Quantity::DiskSize => continue,
@@ -142,7 +186,11 @@ fn quantities(context: &Context, detail: &DropletDetail) -> Vec<Line<'static>> {
             let label = series.labels.values().cloned().collect::<Vec<_>>().join(" ");
             Some(format!("{} {label}", group.unit.format(series.samples.last()?.value)))
         };
-        lines.push(fact(context.theme(), title, group.all.iter().filter_map(part).collect::<Vec<_>>().join(", ")));
+        lines.push(fact(
+            context.theme(),
+            title,
+            group.all.iter().filter_map(part).collect::<Vec<_>>().join(", "),
+        ));
     }
     lines
 }
@@ -163,14 +211,18 @@ fn actions(context: &Context, detail: &DropletDetail) -> Vec<Line<'static>> {
         lines.push(Line::from(vec![
             Span::styled(format!("{symbol} "), style),
             format!("{} ", action.kind).into(),
-            Span::styled(format!("{result}  {}", date(action.started_at, &context.options.zone)), theme.label),
+            Span::styled(
+                format!("{result}  {}", date(action.started_at, &context.options.zone)),
+                theme.label,
+            ),
         ]));
     }
     if detail.actions.is_empty() {
         let text = if detail.actions_at.is_some() { "None recently" } else { UNKNOWN };
         lines.push(Line::styled(text, theme.label));
     }
-    let problem = |text: &String| Line::from(vec![Span::styled("! ", theme.warning), text.clone().into()]);
+    let problem =
+        |text: &String| Line::from(vec![Span::styled("! ", theme.warning), text.clone().into()]);
     lines.extend(detail.problems.iter().map(problem));
     lines
 }

@@ -23,8 +23,8 @@ use crate::tui::status::Status;
 use crate::tui::view::{Context, Effect, Hint, Settings, View};
 use crate::tui::widgets::live::{draw_chart, move_in_time, notices, time_hints};
 use crate::tui::widgets::{
-    Charts, draw_programs, droplet_metrics, indented, panel, public_address, rows_of, scrollbar, scrolled_text, value,
-    wrap,
+    Charts, draw_programs, droplet_metrics, indented, panel, public_address, rows_of, scrollbar,
+    scrolled_text, value, wrap,
 };
 use crate::util::sort::Sort;
 
@@ -54,7 +54,8 @@ pub struct DropletPage {
 /// Returns what can be copied of a droplet, the most useful text first.
 pub fn copyable_texts(member: &Member) -> Vec<(&'static str, String)> {
     let droplet = &member.droplet;
-    let private = droplet.addresses.iter().find(|address| !address.public).map(|address| address.ip.clone());
+    let private =
+        droplet.addresses.iter().find(|address| !address.public).map(|address| address.ip.clone());
     let texts = [
         ("public address", public_address(member).map(str::to_owned)),
         ("private address", private),
@@ -62,7 +63,10 @@ pub fn copyable_texts(member: &Member) -> Vec<(&'static str, String)> {
         ("id", Some(droplet.id.to_string())),
         ("tags", Some(droplet.tags.join(",")).filter(|tags| !tags.is_empty())),
     ];
-    texts.into_iter().filter_map(|(label, text)| Some((label, crate::util::text::clean(&text?).into_owned()))).collect()
+    texts
+        .into_iter()
+        .filter_map(|(label, text)| Some((label, crate::util::text::clean(&text?).into_owned())))
+        .collect()
 }
 
 impl DropletPage {
@@ -77,10 +81,17 @@ impl DropletPage {
     /// Returns what is wrong with the droplet, for the top of the page.
     fn headline(&self, context: &Context, width: u16) -> Vec<Line<'static>> {
         let is_present = context.past().is_none();
-        let findings = context.cluster.findings.iter().filter(|finding| is_present && finding.droplet == Some(self.id));
+        let findings = context
+            .cluster
+            .findings
+            .iter()
+            .filter(|finding| is_present && finding.droplet == Some(self.id));
         let findings = findings.map(|finding| {
             let (symbol, style) = context.theme().level(finding.level());
-            Line::from(vec![Span::styled(format!("{symbol} "), style), context.complete(&finding.text()).into()])
+            Line::from(vec![
+                Span::styled(format!("{symbol} "), style),
+                context.complete(&finding.text()).into(),
+            ])
         });
         notices(context, Some(self.id), MAX_NOTICES)
             .into_iter()
@@ -89,17 +100,30 @@ impl DropletPage {
             .collect()
     }
 
-    fn draw_facts(&mut self, frame: &mut Frame, area: Rect, context: &Context, member: &Member, lines: &[Line]) {
+    fn draw_facts(
+        &mut self,
+        frame: &mut Frame,
+        area: Rect,
+        context: &Context,
+        member: &Member,
+        lines: &[Line],
+    ) {
         let theme = context.theme();
         let is_recorded = context.live.is_some_and(Live::is_recorded);
-        let status = (!is_recorded).then(|| [" ".into(), Status::of_droplet(member, context.cluster).span(theme)]);
+        let status = (!is_recorded)
+            .then(|| [" ".into(), Status::of_droplet(member, context.cluster).span(theme)]);
         let mut block = panel(
             theme,
-            [member.droplet.name.clone().bold()].into_iter().chain(status.into_iter().flatten()).collect::<Line>(),
+            [member.droplet.name.clone().bold()]
+                .into_iter()
+                .chain(status.into_iter().flatten())
+                .collect::<Line>(),
         );
         if context.live.is_none() {
-            let hint =
-                format!(" {}: programs and logs, over SSH ", context.key(KeyContext::Page, KeyAction::Page("live")));
+            let hint = format!(
+                " {}: programs and logs, over SSH ",
+                context.key(KeyContext::Page, KeyAction::Page("live"))
+            );
             block = block.title_bottom(Line::styled(hint, theme.label).right_aligned());
         }
         let inner = block.inner(area);
@@ -120,12 +144,20 @@ impl View for DropletPage {
 
     fn hints(&self, context: &Context) -> Vec<Hint> {
         let is_possible = |kind: &&OperationKind| {
-            let change = Change::of_key(kind.key, Some(self.id)).filter(|change| change.droplet() == Some(self.id));
-            change.and_then(|change| context.cluster.plan_change(&change)).is_some_and(|plan| plan.is_ok())
+            let change = Change::of_key(kind.key, Some(self.id))
+                .filter(|change| change.droplet() == Some(self.id));
+            change
+                .and_then(|change| context.cluster.plan_change(&change))
+                .is_some_and(|plan| plan.is_ok())
         };
-        let changes = OperationKind::ALL.into_iter().chain([OperationKind::REBOOT]).filter(is_possible);
+        let changes =
+            OperationKind::ALL.into_iter().chain([OperationKind::REBOOT]).filter(is_possible);
         let changes = changes.map(|kind| (KeyAction::Operate(kind.key), kind.button));
-        let others = [(KeyAction::Copy, "copy"), (KeyAction::ShorterRange, ""), (KeyAction::LongerRange, "time range")];
+        let others = [
+            (KeyAction::Copy, "copy"),
+            (KeyAction::ShorterRange, ""),
+            (KeyAction::LongerRange, "time range"),
+        ];
         [(KeyAction::Ssh, "ssh"), (KeyAction::Logs, "logs")]
             .into_iter()
             .chain(time_hints(context).iter().copied())
@@ -142,7 +174,9 @@ impl View for DropletPage {
         let is_shortest = !self.shows_history || context.settings.range <= Settings::RANGES[0].1;
         let is_switch = (action == KeyAction::LongerRange && !self.shows_history)
             || (action == KeyAction::ShorterRange && is_shortest);
-        if is_switch && self.member(context).and_then(|member| live_sample(context, member)).is_some() {
+        if is_switch
+            && self.member(context).and_then(|member| live_sample(context, member)).is_some()
+        {
             self.shows_history = action == KeyAction::LongerRange;
             return Some(Vec::new());
         }
@@ -191,13 +225,23 @@ impl View for DropletPage {
         let member = self.member(context)?;
         let series: Vec<_> = Metric::ALL
             .into_iter()
-            .filter_map(|metric| Some((metric, value::series(context.cluster, metric, Some(member))?)))
+            .filter_map(|metric| {
+                Some((metric, value::series(context.cluster, metric, Some(member))?))
+            })
             .collect();
-        let mut times: Vec<_> =
-            series.iter().flat_map(|(_, series)| series.samples()).map(|sample| sample.at).collect();
+        let mut times: Vec<_> = series
+            .iter()
+            .flat_map(|(_, series)| series.samples())
+            .map(|sample| sample.at)
+            .collect();
         times.sort_unstable();
         times.dedup();
-        let row = |at| [json!(at)].into_iter().chain(series.iter().map(|(_, series)| json!(series.at(at)))).collect();
+        let row = |at| {
+            [json!(at)]
+                .into_iter()
+                .chain(series.iter().map(|(_, series)| json!(series.at(at))))
+                .collect()
+        };
         let names = ["at"].into_iter().chain(series.iter().map(|(metric, _)| metric.key()));
         Some((member.droplet.name.clone(), Records::new(names, times.into_iter().map(row))))
     }
@@ -206,9 +250,11 @@ impl View for DropletPage {
         let Some(member) = self.member(context) else { return };
         let sample = live_sample(context, member).filter(|_| !self.shows_history);
         let headline = self.headline(context, indented(area).width);
-        let [top, area] =
-            Layout::vertical([Constraint::Length(rows_of(&headline).min(area.height / 3)), Constraint::Fill(1)])
-                .areas(area);
+        let [top, area] = Layout::vertical([
+            Constraint::Length(rows_of(&headline).min(area.height / 3)),
+            Constraint::Fill(1),
+        ])
+        .areas(area);
         frame.render_widget(Paragraph::new(headline), indented(top));
         let has_logs = sample.is_some()
             && top.height + area.height >= MIN_HEIGHT_WITH_LOGS
@@ -224,16 +270,26 @@ impl View for DropletPage {
             self.logs = None;
         }
         let [charts, side] = if area.width >= WIDE {
-            Layout::horizontal([Constraint::Fill(1), Constraint::Length((area.width * 2 / 5).clamp(42, 66))])
-                .areas(area)
+            Layout::horizontal([
+                Constraint::Fill(1),
+                Constraint::Length((area.width * 2 / 5).clamp(42, 66)),
+            ])
+            .areas(area)
         } else {
-            Layout::vertical([Constraint::Length(area.height * 2 / 5), Constraint::Fill(1)]).areas(area)
+            Layout::vertical([Constraint::Length(area.height * 2 / 5), Constraint::Fill(1)])
+                .areas(area)
         };
         let places = place_charts(charts, GAUGES.len());
         // Beside the charts, the borders line up with those of the first one.
-        let programs = sample
-            .map_or(0, |_| if area.width >= WIDE && places.len() > 1 { places[0].height } else { side.height * 2 / 5 });
-        let [programs, facts] = Layout::vertical([Constraint::Length(programs), Constraint::Fill(1)]).areas(side);
+        let programs = sample.map_or(0, |_| {
+            if area.width >= WIDE && places.len() > 1 {
+                places[0].height
+            } else {
+                side.height * 2 / 5
+            }
+        });
+        let [programs, facts] =
+            Layout::vertical([Constraint::Length(programs), Constraint::Fill(1)]).areas(side);
         if let Some(sample) = sample {
             for (gauge, place) in GAUGES.into_iter().zip(places) {
                 draw_chart(frame, place, context, gauge, Some(member), facts::note(gauge, sample));
@@ -253,7 +309,8 @@ impl View for DropletPage {
 /// Returns the places of as many charts as fit. The first one is the largest.
 fn place_charts(area: Rect, count: usize) -> Vec<Rect> {
     let columns = usize::from(area.width / MIN_CHART.0).clamp(1, 2);
-    let rows = (count - 1).div_ceil(columns).min(usize::from(area.height / MIN_CHART.1).saturating_sub(1));
+    let rows =
+        (count - 1).div_ceil(columns).min(usize::from(area.height / MIN_CHART.1).saturating_sub(1));
     let heights = [Constraint::Fill(5)].into_iter().chain(vec![Constraint::Fill(4); rows]);
     let mut left = count;
     let split = |(index, row): (usize, &Rect)| {

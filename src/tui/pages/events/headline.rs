@@ -16,7 +16,8 @@ pub fn headline(context: &Context, incident: Option<&Incident>) -> Option<Line<'
     }
     let past = context.recorded?;
     let Some([first, _]) = past.replay.covered.first() else {
-        let why = past.problem.as_deref().map(|problem| format!("  ({problem})")).unwrap_or_default();
+        let why =
+            past.problem.as_deref().map(|problem| format!("  ({problem})")).unwrap_or_default();
         return Some(Line::from(vec!["Nothing was recorded yet".bold(), why.into()]));
     };
     let period = [*first, context.now.max(*first)].map(Timestamp::as_second);
@@ -31,6 +32,7 @@ pub fn headline(context: &Context, incident: Option<&Incident>) -> Option<Line<'
 }
 
 fn day_and_time(at: Timestamp, context: &Context) -> String {
-    let [then, now] = [at, context.now].map(|time| time.to_zoned_datetime(context.options.zone.clone()));
+    let [then, now] =
+        [at, context.now].map(|time| time.to_zoned_datetime(context.options.zone.clone()));
     then.strftime(if then.date() == now.date() { "%H:%M" } else { "%a %-d %b, %H:%M" }).to_string()
 }

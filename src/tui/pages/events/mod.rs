@@ -1,5 +1,5 @@
-//! Everything that happened, the newest first, below the traffic and the droplets of the same time. It opens on the last incident. The
-//! selected event and the cursor move together.
+//! Everything that happened, the newest first, below the traffic and the droplets of the same time.
+//! It opens on the last incident. The selected event and the cursor move together.
 
 mod headline;
 mod recorded;
@@ -28,7 +28,9 @@ use crate::tui::export::Records;
 use crate::tui::overlays::{EventDetails, Filter};
 use crate::tui::report::markdown;
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
-use crate::tui::widgets::{RowSelection, Timeline, draw_moment, indented, note, panel, rows_of, sample_near, wrap};
+use crate::tui::widgets::{
+    RowSelection, Timeline, draw_moment, indented, note, panel, rows_of, sample_near, wrap,
+};
 use crate::util::text::{add_flags, contains_ignoring_case};
 
 #[derive(Default)]
@@ -48,7 +50,8 @@ struct Source {
     filter: String,
 }
 
-/// From this height on, there is room for the timeline, and from this one on for a droplet below the events.
+/// From this height on, there is room for the timeline, and from this one on for a droplet below
+/// the events.
 const MIN_HEIGHT: u16 = 17;
 const TALL: u16 = 32;
 
@@ -70,14 +73,26 @@ pub fn last_event_lines(
     is_shown: impl Fn(&Event) -> bool,
 ) -> Vec<Line<'static>> {
     let rows = join_operations(last_events(context, RECENT_EVENTS));
-    rows.iter().filter(|row| is_shown(&row.event)).take(count.into()).map(|row| row.line(context, width)).collect()
+    rows.iter()
+        .filter(|row| is_shown(&row.event))
+        .take(count.into())
+        .map(|row| row.line(context, width))
+        .collect()
 }
 
 /// Draws the last events of some kind, in a panel if there is room for its border.
-pub fn draw_last_events(frame: &mut Frame, area: Rect, context: &Context, is_shown: impl Fn(&Event) -> bool) {
+pub fn draw_last_events(
+    frame: &mut Frame,
+    area: Rect,
+    context: &Context,
+    is_shown: impl Fn(&Event) -> bool,
+) {
     let has_border = area.height >= MIN_HEIGHT_WITH_BORDER;
-    let block =
-        if has_border { panel(context.theme(), "Events".bold()) } else { Block::new().padding(Padding::horizontal(1)) };
+    let block = if has_border {
+        panel(context.theme(), "Events".bold())
+    } else {
+        Block::new().padding(Padding::horizontal(1))
+    };
     let (inner, events) = (block.inner(area), last_events(context, RECENT_EVENTS));
     let is_empty = events.is_empty();
     let mut rows = join_operations(events.into_iter().filter(is_shown));
@@ -110,7 +125,9 @@ fn matches(event: &Event, context: &Context) -> bool {
 /// Returns the moment that shows a row best.
 fn moment_of(row: &EventRow, context: &Context) -> Timestamp {
     match row.place {
-        Place::Heading(index) => incidents(context).get(index).map_or(row.event.at, |incident| incident.worst_at),
+        Place::Heading(index) => {
+            incidents(context).get(index).map_or(row.event.at, |incident| incident.worst_at)
+        }
         Place::Alone | Place::Within(_) => row.event.at,
     }
 }
@@ -126,7 +143,8 @@ impl EventsPage {
     }
 
     fn rows(&self, context: &Context) -> Rc<[EventRow]> {
-        let (generation, replay) = (context.state.generation, context.recorded.map(|past| &past.replay));
+        let (generation, replay) =
+            (context.state.generation, context.recorded.map(|past| &past.replay));
         let is_current = |source: &Source| {
             (source.generation, source.replay.as_ref().map(Arc::as_ptr), &*source.filter)
                 == (generation, replay.map(Arc::as_ptr), context.filter)
@@ -140,23 +158,33 @@ impl EventsPage {
             } else {
                 rows.retain(|row| row.events().any(|event| matches(event, context)));
             }
-            (Source { generation, replay: replay.cloned(), filter: context.filter.to_owned() }, rows.into())
+            (
+                Source { generation, replay: replay.cloned(), filter: context.filter.to_owned() },
+                rows.into(),
+            )
         });
         Rc::clone(rows)
     }
 
     fn selected(&self, context: &Context) -> Option<EventRow> {
         let rows = self.rows(context);
-        let last_incident = rows.iter().find(|row| !self.has_moved && matches!(row.place, Place::Heading(_)));
-        last_incident.or_else(|| rows.iter().find(|row| Some(row.event.id) == self.selection.id())).cloned()
+        let last_incident =
+            rows.iter().find(|row| !self.has_moved && matches!(row.place, Place::Heading(_)));
+        last_incident
+            .or_else(|| rows.iter().find(|row| Some(row.event.id) == self.selection.id()))
+            .cloned()
     }
 
     /// Selects the last incident, with as many of its rows on the screen as fit.
     fn show_last_incident(&mut self, context: &Context, ids: &[u64], height: u16) {
-        let Some(heading) = self.selected(context).filter(|row| !self.has_moved && row.incident().is_some()) else {
+        let Some(heading) =
+            self.selected(context).filter(|row| !self.has_moved && row.incident().is_some())
+        else {
             return;
         };
-        if let Some(last) = self.rows(context).iter().rfind(|row| row.incident() == heading.incident()) {
+        if let Some(last) =
+            self.rows(context).iter().rfind(|row| row.incident() == heading.incident())
+        {
             self.selection.select(last.event.id);
             self.selection.visible_rows(ids, height.into());
         }
@@ -165,7 +193,8 @@ impl EventsPage {
 
     /// Returns the moment that is shown, unless that is the present.
     fn cursor(&self, context: &Context) -> Option<Timestamp> {
-        let opened = || self.selected(context).filter(|row| !self.has_moved && row.incident().is_some());
+        let opened =
+            || self.selected(context).filter(|row| !self.has_moved && row.incident().is_some());
         context.settings.cursor.or_else(|| Some(moment_of(&opened()?, context)))
     }
 
@@ -173,7 +202,8 @@ impl EventsPage {
     fn move_cursor(&mut self, cursor: Option<Timestamp>, context: &Context) -> Vec<Effect> {
         self.has_moved = true;
         let rows = self.rows(context);
-        let earlier = rows.iter().rev().filter(|row| cursor.is_none_or(|at| moment_of(row, context) <= at));
+        let earlier =
+            rows.iter().rev().filter(|row| cursor.is_none_or(|at| moment_of(row, context) <= at));
         // Of those with the same time, this is the highest one in the list.
         if let Some(row) = earlier.max_by_key(|row| moment_of(row, context)) {
             self.selection.select(row.event.id);
@@ -195,10 +225,15 @@ impl EventsPage {
     /// Returns the droplet that is worth a panel at the cursor, and that moment.
     fn subject(&self, context: &Context) -> Option<(DropletId, Timestamp)> {
         let (past, at, row) = (context.recorded?, self.cursor(context)?, self.selected(context));
-        let named = row.as_ref().filter(|row| moment_of(row, context) == at).and_then(EventRow::droplet);
-        let suspects =
-            row.and_then(|row| incidents(context).get(row.incident()?)).into_iter().flat_map(|it| &it.droplets);
-        let has_record = |id: &DropletId| sample_near(past, at, Some(*id)).is_some() || past.final_logs(*id).is_some();
+        let named =
+            row.as_ref().filter(|row| moment_of(row, context) == at).and_then(EventRow::droplet);
+        let suspects = row
+            .and_then(|row| incidents(context).get(row.incident()?))
+            .into_iter()
+            .flat_map(|it| &it.droplets);
+        let has_record = |id: &DropletId| {
+            sample_near(past, at, Some(*id)).is_some() || past.final_logs(*id).is_some()
+        };
         let busiest = || Some(sample_near(past, at, None)?.0);
         Some((named.into_iter().chain(suspects.copied()).find(has_record).or_else(busiest)?, at))
     }
@@ -206,27 +241,36 @@ impl EventsPage {
     /// Returns the effect that plays the recorded sample at the cursor.
     fn play(&self, context: &Context) -> Option<Effect> {
         let (droplet, at) = self.subject(context)?;
-        Some(Effect::Play(sample_near(context.recorded?, at, Some(droplet))?.1.second, Some(droplet)))
+        Some(Effect::Play(
+            sample_near(context.recorded?, at, Some(droplet))?.1.second,
+            Some(droplet),
+        ))
     }
 
     /// Draws all but the list of events, and returns its area.
     fn draw_around(&mut self, frame: &mut Frame, area: Rect, context: &Context) -> Rect {
-        let text = headline(context, self.incident(context)).map(|line| wrap(&line, indented(area).width));
+        let text =
+            headline(context, self.incident(context)).map(|line| wrap(&line, indented(area).width));
         let (text, subject) = (text.unwrap_or_default(), self.subject(context));
         let rows = rows_of(&text).min(MAX_HEADLINE_ROWS);
         self.timeline.show(context, self.cursor(context));
         let room = if area.height < MIN_HEIGHT { 0 } else { (area.height - rows) * 9 / 16 };
-        let heights =
-            [Constraint::Length(rows), Constraint::Length(self.timeline.height(context, room)), Constraint::Fill(1)];
+        let heights = [
+            Constraint::Length(rows),
+            Constraint::Length(self.timeline.height(context, room)),
+            Constraint::Fill(1),
+        ];
         let [top, timeline, below] = Layout::vertical(heights).areas(area);
         frame.render_widget(Paragraph::new(text), indented(top));
-        let marked = subject
-            .map(|(id, _)| id)
-            .or_else(|| self.selected(context)?.droplet().filter(|_| self.cursor(context).is_some()));
+        let marked = subject.map(|(id, _)| id).or_else(|| {
+            self.selected(context)?.droplet().filter(|_| self.cursor(context).is_some())
+        });
         self.timeline.draw(frame, timeline, context, marked);
         let Some((past, subject)) = context.recorded.zip(subject) else { return below };
         let [list, panel] = match area {
-            _ if area.width >= WIDE => Layout::horizontal([Constraint::Fill(4), Constraint::Fill(3)]).areas(below),
+            _ if area.width >= WIDE => {
+                Layout::horizontal([Constraint::Fill(4), Constraint::Fill(3)]).areas(below)
+            }
             _ if area.height >= TALL => Layout::vertical([Constraint::Fill(1); 2]).areas(below),
             _ => return below,
         };
@@ -240,8 +284,10 @@ impl EventsPage {
             Place::Heading(index) => {
                 let Some(incident) = incidents(context).get(index) else { return Vec::new() };
                 let [from, to] = incident.period.map(Timestamp::as_second);
-                let events =
-                    all_events(context).into_iter().rev().filter(|it| (from..=to + 1).contains(&it.at.as_second()));
+                let events = all_events(context)
+                    .into_iter()
+                    .rev()
+                    .filter(|it| (from..=to + 1).contains(&it.at.as_second()));
                 EventDetails::of_incident(row.event, incident.headline(), events.collect())
             }
             Place::Alone | Place::Within(_) => EventDetails::new(row.event, row.end),
@@ -253,7 +299,8 @@ impl EventsPage {
 impl View for EventsPage {
     fn hints(&self, context: &Context) -> Vec<Hint> {
         let play = self.play(context).map(|_| (KeyAction::Page("live"), "replay"));
-        let is_kept = self.log_scope(context).droplet.is_some_and(|id| context.kept_lines(id).is_some());
+        let is_kept =
+            self.log_scope(context).droplet.is_some_and(|id| context.kept_lines(id).is_some());
         let usual = [
             (KeyAction::Logs, if is_kept { "final logs" } else { "logs" }),
             (KeyAction::Open, "details"),
@@ -279,7 +326,8 @@ impl View for EventsPage {
             KeyAction::Page("live") => self.play(context).map(|effect| vec![effect]),
             KeyAction::Filter => Some(vec![Effect::Show(Box::new(Filter::new(context)))]),
             KeyAction::Left | KeyAction::Right => {
-                let cursor = self.timeline.moved(self.cursor(context), action == KeyAction::Right, context);
+                let cursor =
+                    self.timeline.moved(self.cursor(context), action == KeyAction::Right, context);
                 Some(self.move_cursor(cursor, context))
             }
             _ => self.selection.handle_key(action, &ids).then(|| self.follow_selection(context)),
@@ -297,10 +345,15 @@ impl View for EventsPage {
 
     fn log_scope(&self, context: &Context) -> LogScope {
         // The cursor can also be between two events.
-        let row =
-            self.selected(context).filter(|row| context.settings.cursor.is_none_or(|at| at == moment_of(row, context)));
-        let Some(row) = row else { return LogScope { moment: context.settings.cursor, ..LogScope::default() } };
-        let shown = || self.subject(context).map(|(id, _)| id).filter(|id| context.kept_lines(*id).is_some());
+        let row = self
+            .selected(context)
+            .filter(|row| context.settings.cursor.is_none_or(|at| at == moment_of(row, context)));
+        let Some(row) = row else {
+            return LogScope { moment: context.settings.cursor, ..LogScope::default() };
+        };
+        let shown = || {
+            self.subject(context).map(|(id, _)| id).filter(|id| context.kept_lines(*id).is_some())
+        };
         LogScope {
             droplet: row.droplet().or_else(shown),
             moment: Some(moment_of(&row, context)),
@@ -313,7 +366,12 @@ impl View for EventsPage {
     }
 
     fn report(&self, context: &Context) -> Option<String> {
-        Some(markdown(context, self.timeline.period(context), self.incident(context), &all_events(context)))
+        Some(markdown(
+            context,
+            self.timeline.period(context),
+            self.incident(context),
+            &all_events(context),
+        ))
     }
 
     fn copy(&self, context: &Context) -> Vec<(&'static str, String)> {
@@ -326,7 +384,9 @@ impl View for EventsPage {
     }
 
     fn export(&self, context: &Context) -> Option<(String, Records)> {
-        let row = |event: Event| vec![json!(event.at), json!(event.level()), json!(event.text()), json!(event.count)];
+        let row = |event: Event| {
+            vec![json!(event.at), json!(event.level()), json!(event.text()), json!(event.count)]
+        };
         let events = all_events(context).into_iter().filter(|event| matches(event, context));
         Some(("events".to_owned(), Records::new(["at", "level", "text", "count"], events.map(row))))
     }
@@ -336,7 +396,11 @@ impl View for EventsPage {
         let ids: Vec<u64> = rows.iter().map(|row| row.event.id).collect();
         let area = self.draw_around(frame, area, context);
         let filter = context.filter.trim();
-        let title = if filter.is_empty() { "Events".to_owned() } else { format!("Events matching {filter:?}") };
+        let title = if filter.is_empty() {
+            "Events".to_owned()
+        } else {
+            format!("Events matching {filter:?}")
+        };
         let count = match incidents(context).len() {
             count @ 1.. if filter.is_empty() => plural(count, "incident"),
             _ => rows.len().to_string(),

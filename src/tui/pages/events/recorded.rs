@@ -31,11 +31,16 @@ pub fn all_events(context: &Context) -> Vec<Event> {
 pub fn last_events(context: &Context, count: usize) -> Vec<Event> {
     let own = context.cluster.all_events().map(Cow::into_owned);
     let Some(replay) = context.recorded.map(|past| &past.replay) else { return own.collect() };
-    let starts: Vec<i64> =
-        replay.events.iter().filter(|event| event.operation.is_some()).map(|event| event.at).collect();
+    let starts: Vec<i64> = replay
+        .events
+        .iter()
+        .filter(|event| event.operation.is_some())
+        .map(|event| event.at)
+        .collect();
     let is_repeated = |event: &Event| {
         let at = event.at.as_second();
-        let is_change = matches!(event.kind, EventKind::Scaled(_) | EventKind::ServingChanged { .. });
+        let is_change =
+            matches!(event.kind, EventKind::Scaled(_) | EventKind::ServingChanged { .. });
         is_change
             && starts[..starts.partition_point(|start| *start <= at)]
                 .last()
@@ -43,8 +48,12 @@ pub fn last_events(context: &Context, count: usize) -> Vec<Event> {
     };
     let recorded = &replay.events[replay.events.len().saturating_sub(count)..];
     let recorded = number(RECORDED, recorded.iter().map(|event| (time(event.at), restore(event))));
-    let kept = number(FINAL_LOGS, replay.last_words.iter().map(|words| (time(words.at), describe_kept(words))));
-    let mut all: Vec<Event> = own.filter(|event| !is_repeated(event)).chain(recorded).chain(kept).collect();
+    let kept = number(
+        FINAL_LOGS,
+        replay.last_words.iter().map(|words| (time(words.at), describe_kept(words))),
+    );
+    let mut all: Vec<Event> =
+        own.filter(|event| !is_repeated(event)).chain(recorded).chain(kept).collect();
     all.stable_sort_by_key(|event| Reverse(event.at.as_second()));
     all
 }
@@ -56,7 +65,8 @@ pub fn is_of_final_logs(event: &Event) -> bool {
 
 /// Returns the title of an incident as an event.
 pub fn heading(incident: &Incident) -> Event {
-    let (level, droplet, text) = (incident.level, incident.droplets.first().copied(), incident.title.clone());
+    let (level, droplet, text) =
+        (incident.level, incident.droplets.first().copied(), incident.title.clone());
     Event {
         id: id(HEADING, incident.at, 0),
         at: incident.at,
@@ -70,7 +80,12 @@ pub fn steps(incident: &Incident) -> Vec<Event> {
     let steps = incident.steps.iter();
     number(
         STEP,
-        steps.map(|it| (it.at, EventKind::Finding { level: it.level, droplet: it.droplet, text: it.text.clone() })),
+        steps.map(|it| {
+            (
+                it.at,
+                EventKind::Finding { level: it.level, droplet: it.droplet, text: it.text.clone() },
+            )
+        }),
     )
 }
 
@@ -109,7 +124,9 @@ fn restore(event: &RecordedEvent) -> EventKind {
         return EventKind::Finding { level: event.level, droplet, text: event.text.clone() };
     };
     let (kind, outcome) = match event.level {
-        Level::Info if kind == OperationKind::DOWN => (OperationKind::START_DRAINING, Outcome::Done(text)),
+        Level::Info if kind == OperationKind::DOWN => {
+            (OperationKind::START_DRAINING, Outcome::Done(text))
+        }
         Level::Done => (kind, Outcome::Done(text)),
         Level::Info | Level::Warning => (kind, Outcome::Refused(text)),
         Level::Error => (kind, Outcome::Failed(text)),

@@ -1,4 +1,5 @@
-//! The rows of a list of events. An operation is one row, and an incident has its rows below a heading.
+//! The rows of a list of events. An operation is one row, and an incident has its rows below a
+//! heading.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -56,7 +57,9 @@ impl EventRow {
 
     /// Returns the symbol, the text, and what is added if there is room.
     fn parts(&self, context: &Context) -> ((&'static str, Style), String, &str) {
-        let (EventKind::OperationStarted { kind, reason, .. }, Some(end)) = (&self.event.kind, &self.end) else {
+        let (EventKind::OperationStarted { kind, reason, .. }, Some(end)) =
+            (&self.event.kind, &self.end)
+        else {
             return (symbol(context, &self.event), self.event.text(), "");
         };
         match &end.kind {
@@ -80,12 +83,20 @@ impl EventRow {
             line.push_span(Span::styled("│ ", theme.border));
         }
         line.push_span(Span::styled(format!("{symbol} "), style));
-        let count = if self.event.count > 1 { format!(" ×{}", self.event.count) } else { String::new() };
+        let count =
+            if self.event.count > 1 { format!(" ×{}", self.event.count) } else { String::new() };
         let room = usize::from(width).saturating_sub(line.width() + count.width());
         let text = fit(&context.complete(&text), room);
         let has_rest = !rest.is_empty() && text.width() + rest.width() + 2 <= room;
-        line.push_span(if matches!(self.place, Place::Heading(_)) { text.bold() } else { text.into() });
-        line.push_span(Span::styled(if has_rest { format!("  {}", fit(rest, room)) } else { count }, theme.label));
+        line.push_span(if matches!(self.place, Place::Heading(_)) {
+            text.bold()
+        } else {
+            text.into()
+        });
+        line.push_span(Span::styled(
+            if has_rest { format!("  {}", fit(rest, room)) } else { count },
+            theme.label,
+        ));
         line
     }
 }
@@ -94,9 +105,14 @@ impl EventRow {
 fn symbol(context: &Context, event: &Event) -> (&'static str, Style) {
     let theme = context.theme();
     match &event.kind {
-        EventKind::OperationStarted { kind, .. } if kind.direction == ScalingAction::Up => ("▲", theme.capacity),
-        EventKind::OperationStarted { kind, .. } if kind.direction == ScalingAction::Down => ("▼", theme.capacity),
-        EventKind::Scaled(ScalingRecord { from, to, .. }) | EventKind::ServingChanged { from, to } => {
+        EventKind::OperationStarted { kind, .. } if kind.direction == ScalingAction::Up => {
+            ("▲", theme.capacity)
+        }
+        EventKind::OperationStarted { kind, .. } if kind.direction == ScalingAction::Down => {
+            ("▼", theme.capacity)
+        }
+        EventKind::Scaled(ScalingRecord { from, to, .. })
+        | EventKind::ServingChanged { from, to } => {
             (if to > from { "▲" } else { "▼" }, theme.capacity)
         }
         _ => theme.level(event.level()),
@@ -108,7 +124,9 @@ pub fn join_operations(events: impl IntoIterator<Item = Event>) -> Vec<EventRow>
     let (mut rows, mut ends) = (Vec::<Option<EventRow>>::new(), BTreeMap::<&str, usize>::new());
     for event in events {
         let end = match &event.kind {
-            EventKind::OperationStarted { kind, .. } => ends.remove(kind.key).and_then(|index| rows[index].take()),
+            EventKind::OperationStarted { kind, .. } => {
+                ends.remove(kind.key).and_then(|index| rows[index].take())
+            }
             EventKind::OperationEnded { kind, .. } => {
                 ends.insert(kind.key, rows.len());
                 None
@@ -120,10 +138,13 @@ pub fn join_operations(events: impl IntoIterator<Item = Event>) -> Vec<EventRow>
     rows.into_iter().flatten().collect()
 }
 
-/// Puts the rows of each incident below its heading. Its steps replace the findings that say the same in more words.
+/// Puts the rows of each incident below its heading. Its steps replace the findings that say the
+/// same in more words.
 pub fn fold(rows: Vec<EventRow>, incidents: &[Incident]) -> Vec<EventRow> {
     let within = |at: Timestamp| {
-        let index = incidents.partition_point(|it| it.period[0].as_second() <= at.as_second()).checked_sub(1)?;
+        let index = incidents
+            .partition_point(|it| it.period[0].as_second() <= at.as_second())
+            .checked_sub(1)?;
         (at.as_second() <= incidents[index].period[1].as_second() + 1).then_some(index)
     };
     let mut all = Vec::with_capacity(rows.len());
@@ -131,9 +152,12 @@ pub fn fold(rows: Vec<EventRow>, incidents: &[Incident]) -> Vec<EventRow> {
         let (event, index) = (&row.event, within(row.event.at));
         let is_finding = matches!(
             event.kind,
-            EventKind::Finding { .. } | EventKind::FindingResolved { .. } | EventKind::Recommendation { .. }
+            EventKind::Finding { .. }
+                | EventKind::FindingResolved { .. }
+                | EventKind::Recommendation { .. }
         );
-        let is_told = index.is_some_and(|index| incidents[index].tells_of(event.at, event.kind.droplet()));
+        let is_told =
+            index.is_some_and(|index| incidents[index].tells_of(event.at, event.kind.droplet()));
         if !is_finding || !is_told || is_of_final_logs(event) {
             all.push(EventRow { place: index.map_or(Place::Alone, Place::Within), ..row });
         }
@@ -141,7 +165,9 @@ pub fn fold(rows: Vec<EventRow>, incidents: &[Incident]) -> Vec<EventRow> {
     for (index, incident) in incidents.iter().enumerate() {
         all.push(EventRow { place: Place::Heading(index), ..EventRow::new(heading(incident)) });
         all.extend(
-            steps(incident).into_iter().map(|step| EventRow { place: Place::Within(index), ..EventRow::new(step) }),
+            steps(incident)
+                .into_iter()
+                .map(|step| EventRow { place: Place::Within(index), ..EventRow::new(step) }),
         );
     }
     all.stable_sort_by_key(|row| {

@@ -1,4 +1,5 @@
-//! The lines of the log page. While it is paused, new lines wait, so that nothing moves or disappears.
+//! The lines of the log page. While it is paused, new lines wait, so that nothing moves or
+//! disappears.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -30,7 +31,9 @@ pub struct LineFilter {
 impl LineFilter {
     fn matches(&self, line: &LogLine) -> bool {
         (line.severity == Severity::Error || !self.has_only_errors)
-            && [&line.text, &line.source, &line.origin.name].iter().any(|text| contains_ignoring_case(text, &self.text))
+            && [&line.text, &line.source, &line.origin.name]
+                .iter()
+                .any(|text| contains_ignoring_case(text, &self.text))
     }
 }
 
@@ -88,13 +91,15 @@ impl LogBuffer {
     }
 }
 
-/// Drops the oldest lines of the droplets that have the most, so that a flood does not push the others out.
+/// Drops the oldest lines of the droplets that have the most, so that a flood does not push the
+/// others out.
 fn trim<T>(lines: &mut VecDeque<T>, droplet: fn(&T) -> DropletId) {
     if lines.len() <= MAX_LINES {
         return;
     }
     let mut counts = BTreeMap::<DropletId, usize>::new();
-    let count = |line: &T| *counts.entry(droplet(line)).and_modify(|count| *count += 1).or_default();
+    let count =
+        |line: &T| *counts.entry(droplet(line)).and_modify(|count| *count += 1).or_default();
     // Each line with the number of newer ones from its droplet.
     let ranks: Vec<(usize, usize)> = lines.iter().rev().map(count).zip(0..).collect();
     let first_dropped = *ranks.clone().select_nth_unstable(MAX_LINES).1;

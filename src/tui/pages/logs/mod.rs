@@ -62,7 +62,9 @@ impl LogsPage {
         let query = LogQuery {
             source: context.cluster.spec.logs.clone(),
             since: scope.moment.unwrap_or(context.now).checked_sub(PAST).unwrap_or_default(),
-            end: scope.moment.map_or(LogEnd::Never, |at| LogEnd::At(at.checked_add(AFTER_MOMENT).unwrap_or(at))),
+            end: scope
+                .moment
+                .map_or(LogEnd::Never, |at| LogEnd::At(at.checked_add(AFTER_MOMENT).unwrap_or(at))),
             grep: String::new(),
             max_past_lines: MAX_LINES,
         };
@@ -74,13 +76,19 @@ impl LogsPage {
 
     /// Returns the request for the panel of one droplet.
     pub fn tail_request(droplet: DropletId, context: &Context) -> LogRequest {
-        let (_, request) = Self::open(LogScope { droplet: Some(droplet), ..LogScope::default() }, context);
-        LogRequest { query: LogQuery { max_past_lines: tail::TAIL_LINES, ..request.query }, ..request }
+        let (_, request) =
+            Self::open(LogScope { droplet: Some(droplet), ..LogScope::default() }, context);
+        LogRequest {
+            query: LogQuery { max_past_lines: tail::TAIL_LINES, ..request.query },
+            ..request
+        }
     }
 
     fn apply_filter(&mut self, context: &Context) {
-        let filter =
-            LineFilter { text: context.filter.trim().to_lowercase(), has_only_errors: self.scope.has_only_errors };
+        let filter = LineFilter {
+            text: context.filter.trim().to_lowercase(),
+            has_only_errors: self.scope.has_only_errors,
+        };
         if self.buffer.set_filter(filter) && self.selection.take().is_some() {
             self.pause();
         }
@@ -109,33 +117,49 @@ impl LogsPage {
     }
 
     fn open_current(&self) -> Vec<Effect> {
-        self.current().map(|line| Effect::Show(Box::new(LineDetails::new(line.clone())))).into_iter().collect()
+        self.current()
+            .map(|line| Effect::Show(Box::new(LineDetails::new(line.clone()))))
+            .into_iter()
+            .collect()
     }
 
-    /// Returns the moment one step earlier. In a busy log the step is shorter, so that it passes over no line.
+    /// Returns the moment one step earlier. In a busy log the step is shorter, so that it passes
+    /// over no line.
     fn before(&self, moment: Timestamp) -> Option<Timestamp> {
-        let oldest = self.buffer.all().next().and_then(|line| line.at.checked_sub(AFTER_MOMENT).ok());
+        let oldest =
+            self.buffer.all().next().and_then(|line| line.at.checked_sub(AFTER_MOMENT).ok());
         moment.checked_sub(STEP).ok().max(oldest.filter(|at| *at < moment))
     }
 
     fn go_to(&self, moment: Option<Timestamp>, context: &Context) -> Vec<Effect> {
-        vec![Effect::ShowLogs(LogScope { moment: moment.filter(|at| *at < context.now), ..self.scope })]
+        vec![Effect::ShowLogs(LogScope {
+            moment: moment.filter(|at| *at < context.now),
+            ..self.scope
+        })]
     }
 
     /// Returns the droplets to choose from, those with the most errors first.
     fn choose_droplet(&self, context: &Context) -> List {
         let (scope, counts) = (self.scope, self.buffer.count_errors());
-        let errors =
-            |member: &Member| counts.iter().find(|(origin, _)| origin.id == member.droplet.id).map(|(_, count)| *count);
-        let mut members: Vec<&Member> = context.cluster.observation.iter().flat_map(|seen| &seen.members).collect();
+        let errors = |member: &Member| {
+            counts
+                .iter()
+                .find(|(origin, _)| origin.id == member.droplet.id)
+                .map(|(_, count)| *count)
+        };
+        let mut members: Vec<&Member> =
+            context.cluster.observation.iter().flat_map(|seen| &seen.members).collect();
         members.stable_sort_by_key(|member| std::cmp::Reverse(errors(member)));
         let entry = |label: &str, errors: Option<usize>, droplet| {
             let detail = errors.map_or_else(String::new, |count| plural(count, "error"));
-            ListEntry::new(label, detail, move || vec![Effect::ShowLogs(LogScope { droplet, ..scope })])
+            ListEntry::new(label, detail, move || {
+                vec![Effect::ShowLogs(LogScope { droplet, ..scope })]
+            })
         };
         let all = scope.droplet.map(|_| entry("All droplets", None, None));
-        let each =
-            members.into_iter().map(|member| entry(&member.droplet.name, errors(member), Some(member.droplet.id)));
+        let each = members
+            .into_iter()
+            .map(|member| entry(&member.droplet.name, errors(member), Some(member.droplet.id)));
         List::new("Logs of", all.into_iter().chain(each).collect()).with_filter()
     }
 
@@ -157,12 +181,17 @@ impl LogsPage {
         match (self.pending, self.scope.moment) {
             _ if self.selection.is_some() && (self.scope.moment.is_none() || waiting > 0) => {
                 let sign = if waiting == MAX_LINES { "≥" } else { "" };
-                Span::styled(format!(" paused, {sign}{}", plural(waiting, "new line")), theme.warning)
+                Span::styled(
+                    format!(" paused, {sign}{}", plural(waiting, "new line")),
+                    theme.warning,
+                )
             }
             (Some(pending @ 1..), _) => {
                 Span::styled(format!(" waiting for {}", plural(pending, "droplet")), theme.label)
             }
-            (_, Some(at)) => Span::styled(format!(" at {}", date(at, &context.options.zone)), theme.warning),
+            (_, Some(at)) => {
+                Span::styled(format!(" at {}", date(at, &context.options.zone)), theme.warning)
+            }
             _ if self.subject(context).is_none() => Span::default(),
             _ => Span::styled(" ● following", theme.ok),
         }
@@ -170,7 +199,9 @@ impl LogsPage {
 
     fn explain_emptiness(&self, context: &Context) -> String {
         match self.buffer.all().len() {
-            0 if self.subject(context).is_none() => "The droplet was removed, so its logs are gone".to_owned(),
+            0 if self.subject(context).is_none() => {
+                "The droplet was removed, so its logs are gone".to_owned()
+            }
             0 if self.pending != Some(0) => "Connecting …".to_owned(),
             0 => "No lines were received".to_owned(),
             count => format!("No match in the last {}", plural(count, "line")),
@@ -195,7 +226,10 @@ impl LogsPage {
     fn draw_lines(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let (indices, height) = (self.indices(), usize::from(area.height));
         if indices.is_empty() {
-            frame.render_widget(Line::styled(self.explain_emptiness(context), context.theme().label).centered(), area);
+            frame.render_widget(
+                Line::styled(self.explain_emptiness(context), context.theme().label).centered(),
+                area,
+            );
         }
         let first = match &mut self.selection {
             Some(selection) => selection.visible_rows(&indices, height).start,
@@ -220,7 +254,10 @@ impl View for LogsPage {
         };
         vec![
             (KeyAction::Filter, "filter"),
-            (KeyAction::OnlyErrors, if self.scope.has_only_errors { "all lines" } else { "errors" }),
+            (
+                KeyAction::OnlyErrors,
+                if self.scope.has_only_errors { "all lines" } else { "errors" },
+            ),
             (KeyAction::LogDroplet, "droplet"),
             follow,
             (KeyAction::Open, "details"),
@@ -233,18 +270,28 @@ impl View for LogsPage {
         self.apply_filter(context);
         match (action, self.scope.moment) {
             (KeyAction::Open, _) => return Some(self.open_current()),
-            (KeyAction::Filter, _) => return Some(vec![Effect::Show(Box::new(Filter::new(context)))]),
-            (KeyAction::LogDroplet, _) => return Some(vec![Effect::Show(Box::new(self.choose_droplet(context)))]),
+            (KeyAction::Filter, _) => {
+                return Some(vec![Effect::Show(Box::new(Filter::new(context)))]);
+            }
+            (KeyAction::LogDroplet, _) => {
+                return Some(vec![Effect::Show(Box::new(self.choose_droplet(context)))]);
+            }
             (KeyAction::Refresh, at) => return Some(self.go_to(at, context)),
             (KeyAction::Left, at) => {
                 return Some(self.go_to(self.before(at.unwrap_or(context.now)), context));
             }
-            (KeyAction::Right, Some(at)) => return Some(self.go_to(at.checked_add(STEP).ok(), context)),
+            (KeyAction::Right, Some(at)) => {
+                return Some(self.go_to(at.checked_add(STEP).ok(), context));
+            }
             (KeyAction::Last, Some(_)) => return Some(self.go_to(None, context)),
             (KeyAction::OnlyErrors, _) => self.scope.has_only_errors = !self.scope.has_only_errors,
             (KeyAction::Last | KeyAction::Pause, _) if self.selection.is_some() => self.resume(),
             // The first key selects the last line.
-            (KeyAction::Pause | KeyAction::Up | KeyAction::PageUp, _) if self.selection.is_none() => _ = self.pause(),
+            (KeyAction::Pause | KeyAction::Up | KeyAction::PageUp, _)
+                if self.selection.is_none() =>
+            {
+                _ = self.pause()
+            }
             _ if self.selection.is_some() || action == KeyAction::First => {
                 let indices = self.indices();
                 return self.pause().handle_key(action, &indices).then(Vec::new);
@@ -278,19 +325,31 @@ impl View for LogsPage {
 
     /// The last line changes too quickly to count as a choice.
     fn droplet(&self) -> Option<DropletId> {
-        self.scope.droplet.or_else(|| self.selection.as_ref().and(self.current()).map(|line| line.origin.id))
+        self.scope
+            .droplet
+            .or_else(|| self.selection.as_ref().and(self.current()).map(|line| line.origin.id))
     }
 
     fn copy(&self, _context: &Context) -> Vec<(&'static str, String)> {
-        let text = |line: &LogLine| ("line", format!("{} {} {}", line.at, line.origin.name, line.text));
+        let text =
+            |line: &LogLine| ("line", format!("{} {} {}", line.at, line.origin.name, line.text));
         self.current().map(text).into_iter().collect()
     }
 
     fn export(&self, _context: &Context) -> Option<(String, Records)> {
         let row = |line: &LogLine| {
-            vec![json!(line.at), json!(line.origin.name), json!(line.source), json!(line.severity), json!(line.text)]
+            vec![
+                json!(line.at),
+                json!(line.origin.name),
+                json!(line.source),
+                json!(line.severity),
+                json!(line.text),
+            ]
         };
-        let records = Records::new(["at", "droplet", "source", "level", "text"], self.buffer.matching().map(row));
+        let records = Records::new(
+            ["at", "droplet", "source", "level", "text"],
+            self.buffer.matching().map(row),
+        );
         Some(("logs".to_owned(), records))
     }
 
@@ -309,7 +368,10 @@ impl View for LogsPage {
             errors::draw(frame, charts, context, &self.buffer, self.scope.droplet.is_none());
         }
         let status = self.status(context).into_right_aligned_line();
-        frame.render_widget(heading(context.theme(), self.title(context).bold()).title(status), indented(title));
+        frame.render_widget(
+            heading(context.theme(), self.title(context).bold()).title(status),
+            indented(title),
+        );
         frame.render_widget(Paragraph::new(notices), indented(notice_area));
         self.draw_lines(frame, indented(lines), context);
     }

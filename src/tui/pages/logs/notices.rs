@@ -25,16 +25,18 @@ pub struct Notices {
 
 impl Notices {
     pub fn add(&mut self, origin: Arc<LogOrigin>, mut notice: LogNotice) {
-        let (replaces_all, kind) = (matches!(notice, LogNotice::Connected | LogNotice::Removed), discriminant(&notice));
-        for (_, old) in
-            self.all.extract_if(.., |(other, old)| *other == origin && (replaces_all || discriminant(old) == kind))
-        {
+        let (replaces_all, kind) =
+            (matches!(notice, LogNotice::Connected | LogNotice::Removed), discriminant(&notice));
+        for (_, old) in self.all.extract_if(.., |(other, old)| {
+            *other == origin && (replaces_all || discriminant(old) == kind)
+        }) {
             add_skipped(&mut notice, &old);
         }
         if notice != LogNotice::Connected {
             self.all.push((origin, notice));
         }
-        let removed = self.all.iter().enumerate().filter(|(_, (_, notice))| *notice == LogNotice::Removed);
+        let removed =
+            self.all.iter().enumerate().filter(|(_, (_, notice))| *notice == LogNotice::Removed);
         if let Some((oldest, _)) = removed.rev().nth(MAX_REMOVED) {
             self.all.remove(oldest);
         }
@@ -44,9 +46,9 @@ impl Notices {
     pub fn lines(&self, theme: &Theme) -> Vec<Line<'static>> {
         let mut groups: Vec<(LogNotice, Vec<&str>)> = Vec::new();
         for (origin, notice) in &self.all {
-            let group = groups
-                .iter_mut()
-                .find_map(|(other, names)| (add_skipped(other, notice) || other == notice).then_some(names));
+            let group = groups.iter_mut().find_map(|(other, names)| {
+                (add_skipped(other, notice) || other == notice).then_some(names)
+            });
             match group {
                 Some(names) => names.push(&origin.name),
                 None => groups.push((notice.clone(), vec![&origin.name])),
@@ -54,8 +56,9 @@ impl Notices {
         }
         groups.stable_sort_by_key(|(notice, _)| Reverse(level(notice)));
         let all = MAX_DROPLETS + self.left_out;
-        let limit = (self.left_out > 0)
-            .then(|| (Level::Info, format!("{MAX_DROPLETS} of {all} droplets, the least healthy first")));
+        let limit = (self.left_out > 0).then(|| {
+            (Level::Info, format!("{MAX_DROPLETS} of {all} droplets, the least healthy first"))
+        });
         let texts = groups.into_iter().map(|(notice, mut names)| {
             names.sort_unstable();
             (level(&notice), format!("{}: {notice}", short_list(&names, |name| *name)))

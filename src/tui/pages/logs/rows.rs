@@ -26,13 +26,17 @@ impl LogColumns {
 
     pub fn row(&self, context: &Context, line: &LogLine, width: usize) -> Line<'static> {
         let theme = context.theme();
-        let mut row = Line::from(Span::styled(clock(line.at, &context.options.zone) + " ", theme.label));
+        let mut row =
+            Line::from(Span::styled(clock(line.at, &context.options.zone) + " ", theme.label));
         let (name, source) = (self.name.min(width / 6), self.source.min(width / 10));
         if name > 0 {
             row.push_span(droplet_name(theme, &line.origin, name));
         }
         if source > 0 {
-            row.push_span(Span::styled(format!("{:source$} ", fit(&line.source, source)), theme.label));
+            row.push_span(Span::styled(
+                format!("{:source$} ", fit(&line.source, source)),
+                theme.label,
+            ));
         }
         let (symbol, style) = match line.severity {
             Severity::Info => (" ", Style::new()),
@@ -54,7 +58,8 @@ pub fn droplet_name(theme: &Theme, origin: &LogOrigin, width: usize) -> Span<'st
 }
 
 fn highlight(text: &str, wanted: &str, style: Style) -> [Span<'static>; 3] {
-    let (start, end) = find_ignoring_ascii_case(text, wanted).map_or((0, 0), |start| (start, start + wanted.len()));
+    let (start, end) = find_ignoring_ascii_case(text, wanted)
+        .map_or((0, 0), |start| (start, start + wanted.len()));
     let span = |part: &str| Span::styled(part.to_owned(), style);
     [span(&text[..start]), span(&text[start..end]).bold().underlined(), span(&text[end..])]
 }

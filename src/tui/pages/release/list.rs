@@ -25,14 +25,20 @@ struct Entry {
 impl Comparison<'_> {
     /// Says what a snapshot is good for now.
     fn role(&self, image: u64) -> Option<String> {
-        let (seen, key) = (self.observation, self.context.key(KeyContext::Page, KeyAction::TakeBack));
+        let (seen, key) =
+            (self.observation, self.context.key(KeyContext::Page, KeyAction::TakeBack));
         if image == self.release.in_use.image {
             Some("in use".to_owned())
-        } else if Deployment::is_undo_advisable(seen) && Deployment::undo(seen)?.version().image == image {
+        } else if Deployment::is_undo_advisable(seen)
+            && Deployment::undo(seen)?.version().image == image
+        {
             Some(format!("{key} rolls back to it"))
         } else {
             let unused = unused_snapshots(seen, &self.context.cluster.spec);
-            unused.iter().any(|it| it.id == image).then(|| "its snapshot is no longer needed".to_owned())
+            unused
+                .iter()
+                .any(|it| it.id == image)
+                .then(|| "its snapshot is no longer needed".to_owned())
         }
     }
 
@@ -47,7 +53,10 @@ impl Comparison<'_> {
                 let word = if past.is_renewal { past.outcome() } else { "rejected" };
                 (
                     Span::styled("✗ ", theme.error),
-                    [Some(if is_current { word.to_owned() } else { format!("{word}: {why}") }), None],
+                    [
+                        Some(if is_current { word.to_owned() } else { format!("{word}: {why}") }),
+                        None,
+                    ],
                 )
             }
             _ if past.rejection.is_some() => {
@@ -59,33 +68,47 @@ impl Comparison<'_> {
             Some(works @ Verdict::Works { .. }) if is_current => {
                 (Span::styled("✓ ", theme.ok), [role, Some(works.reason())])
             }
-            Some(Verdict::Works { .. }) => (Span::styled("✓ ", theme.ok), [role.or(Some("worked".to_owned())), None]),
-            None if record.kind != ReleaseKind::Release => {
-                (Span::styled("· ", theme.label), [role, Some(format!("{} {}", record.kind.word(), past.outcome()))])
+            Some(Verdict::Works { .. }) => {
+                (Span::styled("✓ ", theme.ok), [role.or(Some("worked".to_owned())), None])
             }
+            None if record.kind != ReleaseKind::Release => (
+                Span::styled("· ", theme.label),
+                [role, Some(format!("{} {}", record.kind.word(), past.outcome()))],
+            ),
             _ => (Span::styled("· ", theme.label), [role, Some(past.outcome().to_owned())]),
         };
         let text = parts.into_iter().flatten().collect::<Vec<_>>().join("; ");
-        Entry { at: Some(record.at), name: past.snapshot.clone(), symbol, text, host: record.host.clone() }
+        Entry {
+            at: Some(record.at),
+            name: past.snapshot.clone(),
+            symbol,
+            text,
+            host: record.host.clone(),
+        }
     }
 
     fn entries(&self) -> Vec<Entry> {
         let (seen, all) = (self.observation, PastRelease::all(self.observation));
-        let has = |releases: &[PastRelease], image| releases.iter().any(|past| past.record.version.image == image);
-        let entry =
-            |(index, past): (usize, &PastRelease)| self.entry(past, !has(&all[index + 1..], past.record.version.image));
+        let has = |releases: &[PastRelease], image| {
+            releases.iter().any(|past| past.record.version.image == image)
+        };
+        let entry = |(index, past): (usize, &PastRelease)| {
+            self.entry(past, !has(&all[index + 1..], past.record.version.image))
+        };
         // The first version was never released.
-        let first = [Some(self.release.in_use.clone()), seen.previous_version()].into_iter().flatten();
-        let first = first.filter(|version| !has(&all, version.image)).take(1).filter_map(|version| {
-            let (name, text) = (seen.image_name(version.image), self.role(version.image)?);
-            Some(Entry {
-                at: None,
-                name,
-                symbol: Span::styled("✓ ", self.context.theme().ok),
-                text,
-                host: String::new(),
-            })
-        });
+        let first =
+            [Some(self.release.in_use.clone()), seen.previous_version()].into_iter().flatten();
+        let first =
+            first.filter(|version| !has(&all, version.image)).take(1).filter_map(|version| {
+                let (name, text) = (seen.image_name(version.image), self.role(version.image)?);
+                Some(Entry {
+                    at: None,
+                    name,
+                    symbol: Span::styled("✓ ", self.context.theme().ok),
+                    text,
+                    host: String::new(),
+                })
+            });
         all.iter().enumerate().rev().map(entry).chain(first).collect()
     }
 

@@ -11,7 +11,8 @@ use crate::tui::view::Context;
 
 const MAX_EXTRAPOLATION: f64 = 4.0;
 
-/// Returns the limit of a metric for the next droplet in one direction: `CPU above 60% (about 330 req/s)`.
+/// Returns the limit of a metric for the next droplet in one direction:
+/// `CPU above 60% (about 330 req/s)`.
 fn condition(context: &Context, decision: &Decision, rule: &Rule, is_up: bool) -> Option<String> {
     let (now, shared) = (decision.current.max(1) as f64, rule.need.filter(Need::is_shared));
     let limit = match (shared, rule.need) {
@@ -38,11 +39,18 @@ fn requests_at(context: &Context, need: &Need, load: f64) -> Option<f64> {
 }
 
 /// Returns the conditions for one more or one less, in a single line if that fits.
-fn direction(context: &Context, decision: &Decision, is_up: bool, width: u16) -> Vec<Line<'static>> {
+fn direction(
+    context: &Context,
+    decision: &Decision,
+    is_up: bool,
+    width: u16,
+) -> Vec<Line<'static>> {
     let (theme, policy, now) = (context.theme(), &context.cluster.policy, decision.current);
     let (sign, action, joint) =
         if is_up { ("▲", ScalingAction::Up, "or") } else { ("▼", ScalingAction::Down, "and") };
-    let start = |count: &str| format!("{sign} {count:<0$}  ", (now + 1).max(decision.desired).to_string().len());
+    let start = |count: &str| {
+        format!("{sign} {count:<0$}  ", (now + 1).max(decision.desired).to_string().len())
+    };
     let never = match policy.mode {
         _ if is_up && decision.count >= policy.max => Some("the maximum is reached"),
         _ if !is_up && now <= policy.min.max(1) => Some("the minimum is reached"),
@@ -60,11 +68,16 @@ fn direction(context: &Context, decision: &Decision, is_up: bool, width: u16) ->
     } else {
         now - 1
     };
-    let mut parts: Vec<String> =
-        decision.rules.iter().filter_map(|rule| condition(context, decision, rule, is_up)).collect();
+    let mut parts: Vec<String> = decision
+        .rules
+        .iter()
+        .filter_map(|rule| condition(context, decision, rule, is_up))
+        .collect();
     parts.iter_mut().skip(1).for_each(|part| *part = format!("{joint} {part}"));
     let duration = if is_up { policy.stabilization_up } else { policy.stabilization_down };
-    if let Some(last) = parts.last_mut().filter(|_| !duration.is_zero() && !policy.targets.is_empty()) {
+    if let Some(last) =
+        parts.last_mut().filter(|_| !duration.is_zero() && !policy.targets.is_empty())
+    {
         *last = format!("{last} for {}", format_duration(duration));
     }
     let start = Span::styled(start(&count.to_string()), theme.capacity).bold();
@@ -82,13 +95,16 @@ pub fn panel(context: &Context, decision: &Decision, width: u16) -> Panel {
     let (cluster, theme) = (context.cluster, context.theme());
     let item = |text: String| Line::from(vec![Span::styled("· ", theme.label), text.into()]);
     let mut lines = [true, false].map(|is_up| direction(context, decision, is_up, width)).concat();
-    // With autoscaling on, the headline has them. During an operation, only that operation is in the way.
+    // With autoscaling on, the headline has them. During an operation, only that operation is in
+    // the way.
     if !cluster.auto && !cluster.is_operating() {
         let refusal = |refusal: &Refusal| item(context.complete(&cluster.explain(refusal)));
         lines.extend(decision.blocked_by.iter().map(refusal));
     }
     let next = cluster.observation.as_ref().and_then(|seen| cluster.policy.next_limits(seen));
-    lines.extend(next.map(|(at, limits)| item(format!("{limits} from {}", at.strftime("%a %H:%M %Z")))));
+    lines.extend(
+        next.map(|(at, limits)| item(format!("{limits} from {}", at.strftime("%a %H:%M %Z")))),
+    );
     let note = format!("cooldown {}", format_duration(cluster.policy.scaling_interval));
     Panel { note, ..Panel::new("What would change it", lines) }
 }

@@ -1,4 +1,5 @@
-//! Why the cluster has this many droplets, what would change that, and what autoscaling saves. It also lists all problems.
+//! Why the cluster has this many droplets, what would change that, and what autoscaling saves. It
+//! also lists all problems.
 
 mod conditions;
 mod costs;
@@ -20,7 +21,9 @@ use crate::model::policy::{Decision, Reason, Rule, ScalingAction};
 use crate::tui::export::Records;
 use crate::tui::status::{connection_problem, problems};
 use crate::tui::view::{Context, Effect, Hint, Target, View};
-use crate::tui::widgets::{Autoscaler, Charts, TimeCursor, indented, note, panel, rows_of, scrollbar, wrap};
+use crate::tui::widgets::{
+    Autoscaler, Charts, TimeCursor, indented, note, panel, rows_of, scrollbar, wrap,
+};
 
 /// From this width on, two panels are in a row.
 const WIDE: u16 = 110;
@@ -57,8 +60,11 @@ fn headline(context: &Context, width: u16) -> Vec<Line<'static>> {
     let mut autoscaler = Autoscaler::new(context);
     let decision = context.cluster.decision.as_deref().filter(|_| autoscaler.is_steady);
     if let Some(Decision { serving, .. }) = decision.filter(|decision| is_right(decision)) {
-        autoscaler.title =
-            format!("{} {} right", plural(*serving, "droplet"), if *serving == 1 { "is" } else { "are" });
+        autoscaler.title = format!(
+            "{} {} right",
+            plural(*serving, "droplet"),
+            if *serving == 1 { "is" } else { "are" }
+        );
         autoscaler.style = context.theme().ok;
     }
     // Panels have these.
@@ -69,11 +75,19 @@ fn headline(context: &Context, width: u16) -> Vec<Line<'static>> {
 
 /// Returns true if the droplets that serve are known to be enough.
 fn is_right(decision: &Decision) -> bool {
-    let is_known = matches!(decision.reason, Reason::Target { .. } | Reason::Between | Reason::NotAllCalm { .. });
+    let is_known = matches!(
+        decision.reason,
+        Reason::Target { .. } | Reason::Between | Reason::NotAllCalm { .. }
+    );
     let mut needs = decision.rules.iter().filter_map(|rule| rule.need);
-    let is_short = needs
-        .any(|need| need.explain_patience().is_some() || (need.is_shared() && need.plain_count() > decision.current));
-    is_known && !is_short && decision.wanted == ScalingAction::NoChange && decision.serving == decision.current
+    let is_short = needs.any(|need| {
+        need.explain_patience().is_some()
+            || (need.is_shared() && need.plain_count() > decision.current)
+    });
+    is_known
+        && !is_short
+        && decision.wanted == ScalingAction::NoChange
+        && decision.serving == decision.current
 }
 
 fn problem_list(context: &Context) -> Panel {
@@ -96,22 +110,40 @@ fn last_changes(context: &Context, count: u16, width: u16) -> Panel {
 /// Returns the panels below the chart, with their places on a page of any height.
 fn arrange(context: &Context, Rect { width, height, .. }: Rect) -> Vec<(Rect, Panel)> {
     let left = if width >= WIDE { width * 5 / 8 } else { width };
-    let (text_width, decision) = (left.saturating_sub(AROUND_TEXT), context.cluster.decision.as_deref());
-    let needs = decision.map(|decision| needs::panel(context, decision, text_width)).unwrap_or_default();
+    let (text_width, decision) =
+        (left.saturating_sub(AROUND_TEXT), context.cluster.decision.as_deref());
+    let needs =
+        decision.map(|decision| needs::panel(context, decision, text_width)).unwrap_or_default();
     let right = if left < width { (width - left).saturating_sub(AROUND_TEXT) } else { text_width };
-    let conditions = decision.map(|decision| conditions::panel(context, decision, right)).unwrap_or_default();
+    let conditions =
+        decision.map(|decision| conditions::panel(context, decision, right)).unwrap_or_default();
     let changes = last_changes(context, (height / 6).max(3), text_width);
-    let pairs = [[problem_list(context), Panel::default()], [needs, conditions], [changes, costs::panel(context)]];
+    let pairs = [
+        [problem_list(context), Panel::default()],
+        [needs, conditions],
+        [changes, costs::panel(context)],
+    ];
     let (mut placed, mut y) = (Vec::new(), 0);
     for mut pair in pairs {
         let is_split = left < width && pair.iter().all(|panel| !panel.lines.is_empty());
         let columns = if is_split { [(0, left), (left, width - left)] } else { [(0, width); 2] };
         for (panel, (_, width)) in pair.iter_mut().zip(columns) {
-            panel.lines = panel.lines.iter().flat_map(|line| wrap(line, width.saturating_sub(AROUND_TEXT))).collect();
+            panel.lines = panel
+                .lines
+                .iter()
+                .flat_map(|line| wrap(line, width.saturating_sub(AROUND_TEXT)))
+                .collect();
         }
         let tallest = rows_of(&pair[0].lines).max(rows_of(&pair[1].lines));
-        for (panel, (x, width)) in pair.into_iter().zip(columns).filter(|(panel, _)| !panel.lines.is_empty()) {
-            let area = Rect::new(x, y, width, if is_split { tallest } else { rows_of(&panel.lines) }.saturating_add(2));
+        for (panel, (x, width)) in
+            pair.into_iter().zip(columns).filter(|(panel, _)| !panel.lines.is_empty())
+        {
+            let area = Rect::new(
+                x,
+                y,
+                width,
+                if is_split { tallest } else { rows_of(&panel.lines) }.saturating_add(2),
+            );
             y = if is_split && x == 0 { y } else { area.bottom() };
             placed.push((area, panel));
         }
@@ -121,19 +153,34 @@ fn arrange(context: &Context, Rect { width, height, .. }: Rect) -> Vec<(Rect, Pa
 
 impl WhyPage {
     /// Draws the part of the panels that is scrolled to.
-    fn draw_panels(&mut self, frame: &mut Frame, area: Rect, context: &Context, panels: Vec<(Rect, Panel)>) {
-        let (theme, total) = (context.theme(), panels.last().map_or(0, |(place, _)| place.bottom()));
+    fn draw_panels(
+        &mut self,
+        frame: &mut Frame,
+        area: Rect,
+        context: &Context,
+        panels: Vec<(Rect, Panel)>,
+    ) {
+        let (theme, total) =
+            (context.theme(), panels.last().map_or(0, |(place, _)| place.bottom()));
         let mut page = Buffer::empty(Rect::new(0, 0, area.width, total));
         for (place, Panel { title, note: text, lines }) in panels {
             let block = panel(theme, title.bold()).title(note(Span::styled(text, theme.label)));
             Paragraph::new(lines).block(block).render(place, &mut page);
         }
         self.scroll = self.scroll.min(total.saturating_sub(area.height));
-        let visible = page.content.into_iter().skip(usize::from(self.scroll) * usize::from(area.width));
+        let visible =
+            page.content.into_iter().skip(usize::from(self.scroll) * usize::from(area.width));
         for (position, cell) in area.positions().zip(visible) {
             frame.buffer_mut()[position] = cell;
         }
-        scrollbar(frame, theme, indented(area), self.scroll.into(), area.height.into(), total.into());
+        scrollbar(
+            frame,
+            theme,
+            indented(area),
+            self.scroll.into(),
+            area.height.into(),
+            total.into(),
+        );
     }
 }
 
@@ -173,7 +220,8 @@ impl View for WhyPage {
     fn export(&self, context: &Context) -> Option<(String, Records)> {
         let decision = context.cluster.decision.as_deref()?;
         let row = |rule: &Rule| {
-            let [value, down, up, target] = [rule.value, rule.down, rule.up, rule.target].map(|value| json!(value));
+            let [value, down, up, target] =
+                [rule.value, rule.down, rule.up, rule.target].map(|value| json!(value));
             vec![json!(decision.at), json!(rule.metric), value, down, up, target, json!(rule.vote)]
         };
         let names = ["at", "metric", "value", "scale_down", "scale_up", "target", "vote"];
@@ -184,8 +232,16 @@ impl View for WhyPage {
         let (headline, panels) = (headline(context, indented(area).width), arrange(context, area));
         let text = panels.last().map_or(0, |(place, _)| place.bottom());
         let spare = area.height.saturating_sub(rows_of(&headline)).saturating_sub(text);
-        let chart = if spare >= MIN_CHART || area.height >= MIN_HEIGHT_WITH_CHART { spare.max(MIN_CHART) } else { 0 };
-        let heights = [Constraint::Length(rows_of(&headline)), Constraint::Length(chart), Constraint::Fill(1)];
+        let chart = if spare >= MIN_CHART || area.height >= MIN_HEIGHT_WITH_CHART {
+            spare.max(MIN_CHART)
+        } else {
+            0
+        };
+        let heights = [
+            Constraint::Length(rows_of(&headline)),
+            Constraint::Length(chart),
+            Constraint::Fill(1),
+        ];
         let [top, chart, rest] = Layout::vertical(heights).areas(area);
         frame.render_widget(Paragraph::new(headline), indented(top));
         if !chart.is_empty() {

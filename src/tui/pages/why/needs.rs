@@ -1,4 +1,5 @@
-//! A row for everything that asks for droplets. A bar ends at the whole number that stands beside it.
+//! A row for everything that asks for droplets. A bar ends at the whole number that stands beside
+//! it.
 
 use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
@@ -46,15 +47,22 @@ fn metric_row<'a>(context: &Context, decision: &Decision, rule: &'a Rule) -> Row
     let remark = |text: &str, style| Demand::Remark(Span::styled(text.to_owned(), style));
     let demand = match (rule.vote, rule.need) {
         (Vote::Unknown, _) => {
-            let missing = format!("no data from {}", plural(rule.serving.saturating_sub(rule.known), "droplet"));
+            let missing = format!(
+                "no data from {}",
+                plural(rule.serving.saturating_sub(rule.known), "droplet")
+            );
             remark(rule.explain_unknown().unwrap_or(&missing), theme.warning)
         }
         (Vote::Ignored, _) => remark("impossible on this size, ignored", theme.warning),
-        (_, Some(need)) if need.is_shared() => Demand::Droplets(need.plain_count().min(need.droplets)),
+        (_, Some(need)) if need.is_shared() => {
+            Demand::Droplets(need.plain_count().min(need.droplets))
+        }
         (Vote::Up, Some(need)) => Demand::Droplets(need.droplets),
         (_, Some(need)) => match need.explain_patience() {
             Some(why) => remark(why, theme.warning),
-            None if need.recent >= decision.current => remark(&format!("keeps {}", need.recent), theme.text),
+            None if need.recent >= decision.current => {
+                remark(&format!("keeps {}", need.recent), theme.text)
+            }
             None => remark("asks for no more", theme.label),
         },
         (_, None) if rule.target.is_some() => remark("no data", theme.label),
@@ -64,7 +72,8 @@ fn metric_row<'a>(context: &Context, decision: &Decision, rule: &'a Rule) -> Row
         Some(need) => Some(format!(", up to {}", metric.format(need.limit()))),
         None => rule.target.map(|target| format!(", target {}", metric.format(target))),
     };
-    let detail = decision.format_value(rule).unwrap_or_else(|| UNKNOWN.to_owned()) + &limit.unwrap_or_default();
+    let detail = decision.format_value(rule).unwrap_or_else(|| UNKNOWN.to_owned())
+        + &limit.unwrap_or_default();
     Row { label: metric.title(), detail, demand }
 }
 
@@ -72,15 +81,25 @@ fn metric_row<'a>(context: &Context, decision: &Decision, rule: &'a Rule) -> Row
 fn reserve_rows(decision: &Decision, need: &Need) -> Vec<Row<'static>> {
     let mut rows = Vec::new();
     if need.forecast.is_none() && need.droplets > need.plain_count() {
-        rows.push(Row::new("Peaks", format!("room for {} swings", need.metric.title()), need.droplets));
+        rows.push(Row::new(
+            "Peaks",
+            format!("room for {} swings", need.metric.title()),
+            need.droplets,
+        ));
     }
     // An earlier need only keeps droplets, and never adds any.
     let kept = need.recent.min(decision.current);
     if kept > need.droplets {
         rows.push(match need.forecast {
-            Some(forecast) if forecast.later.is_some() => Row::new("Later", "may be needed soon".to_owned(), kept),
+            Some(forecast) if forecast.later.is_some() => {
+                Row::new("Later", "may be needed soon".to_owned(), kept)
+            }
             Some(_) => Row::new("Patience", "too early to scale down".to_owned(), kept),
-            None => Row::new("Recently", format!("needed {} ago", age(elapsed(need.recent_at, decision.at))), kept),
+            None => Row::new(
+                "Recently",
+                format!("needed {} ago", age(elapsed(need.recent_at, decision.at))),
+                kept,
+            ),
         });
     }
     rows
@@ -88,26 +107,42 @@ fn reserve_rows(decision: &Decision, need: &Need) -> Vec<Row<'static>> {
 
 fn forecast_row(context: &Context, decision: &Decision) -> Option<Row<'static>> {
     let forecast = decision.any_forecast()?;
-    let time = forecast.at.to_zoned_datetime(context.options.zone.clone()).strftime("%H:%M").to_string();
+    let time =
+        forecast.at.to_zoned_datetime(context.options.zone.clone()).strftime("%H:%M").to_string();
     let kind = if forecast.is_usual { "usually" } else { "perhaps" };
-    let mut row = Row::new("Forecast", format!("{kind} +{:.0}% by {time}", forecast.growth * 100.0), forecast.droplets);
+    let mut row = Row::new(
+        "Forecast",
+        format!("{kind} +{:.0}% by {time}", forecast.growth * 100.0),
+        forecast.droplets,
+    );
     if context.cluster.policy.forecast == ForecastMode::Advise {
-        row.demand = Demand::Remark(Span::styled(format!("advises {}", forecast.droplets), context.theme().label));
+        row.demand = Demand::Remark(Span::styled(
+            format!("advises {}", forecast.droplets),
+            context.theme().label,
+        ));
     }
     Some(row)
 }
 
 fn rows<'a>(context: &Context, decision: &'a Decision) -> Vec<Row<'a>> {
-    let mut rows: Vec<Row> = decision.rules.iter().map(|rule| metric_row(context, decision, rule)).collect();
+    let mut rows: Vec<Row> =
+        decision.rules.iter().map(|rule| metric_row(context, decision, rule)).collect();
     let needs = decision.rules.iter().filter_map(|rule| rule.need).filter(Need::is_shared);
-    rows.extend(needs.max_by_key(|need| (need.recent, need.droplets)).iter().flat_map(|it| reserve_rows(decision, it)));
+    rows.extend(
+        needs
+            .max_by_key(|need| (need.recent, need.droplets))
+            .iter()
+            .flat_map(|it| reserve_rows(decision, it)),
+    );
     rows.extend(forecast_row(context, decision));
     if let Reason::Surge { surge } = decision.reason {
         rows.push(Row::new("Fast path", format!("live CPU {:.0}%", surge.cpu), surge.droplets));
     }
     if !context.cluster.policy.targets.is_empty() {
         let limits = context.cluster.observation.as_ref().and_then(|seen| seen.temporary_limits());
-        let until = limits.filter(|it| it.min > 0).map(|it| it.until.to_zoned_datetime(context.options.zone.clone()));
+        let until = limits
+            .filter(|it| it.min > 0)
+            .map(|it| it.until.to_zoned_datetime(context.options.zone.clone()));
         let detail = until.map(|until| until.strftime("until %a %H:%M").to_string());
         rows.push(Row::new("Minimum", detail.unwrap_or_default(), context.cluster.policy.min));
     }
@@ -118,36 +153,48 @@ fn rows<'a>(context: &Context, decision: &'a Decision) -> Vec<Row<'a>> {
 pub fn panel(context: &Context, decision: &Decision, width: u16) -> Panel {
     let (theme, rows) = (context.theme(), rows(context, decision));
     let widest = |width: fn(&Row) -> usize| rows.iter().map(width).max().unwrap_or(0);
-    let (labels, details) = (widest(|row| row.label.width()).min(MAX_LABEL), widest(|row| row.detail.width()));
+    let (labels, details) =
+        (widest(|row| row.label.width()).min(MAX_LABEL), widest(|row| row.detail.width()));
     let room = usize::from(width).saturating_sub(labels + details + 4);
     let most = rows.iter().map(Row::droplets).max().unwrap_or(0);
     let line = |(index, row): (usize, &Row)| {
         let is_decisive = index == 0 && most > 0;
         let end = match &row.demand {
             Demand::Droplets(count) => {
-                let length = room.saturating_sub(COUNT_WIDTH).min(MAX_BAR) * count / most.max(decision.current).max(1);
+                let length = room.saturating_sub(COUNT_WIDTH).min(MAX_BAR) * count
+                    / most.max(decision.current).max(1);
                 let style = if is_decisive { theme.capacity } else { theme.calm };
                 vec![Span::styled("━".repeat(length.max(1)), style), format!(" {count}").bold()]
             }
-            Demand::Thresholds(rule) => track(context, rule, room.saturating_sub(THRESHOLDS_WIDTH).clamp(4, MAX_BAR)),
+            Demand::Thresholds(rule) => {
+                track(context, rule, room.saturating_sub(THRESHOLDS_WIDTH).clamp(4, MAX_BAR))
+            }
             Demand::Remark(text) => vec![text.clone()],
         };
-        let (label, detail) = if is_decisive { (Style::new().bold(), theme.text) } else { (theme.text, theme.label) };
+        let (label, detail) =
+            if is_decisive { (Style::new().bold(), theme.text) } else { (theme.text, theme.label) };
         let label = Span::styled(format!("{:<labels$}  ", fit(row.label, labels)), label);
-        [label, Span::styled(format!("{:<details$}  ", row.detail), detail)].into_iter().chain(end).collect()
+        [label, Span::styled(format!("{:<details$}  ", row.detail), detail)]
+            .into_iter()
+            .chain(end)
+            .collect()
     };
     let lines = rows.iter().enumerate().map(line).collect::<Vec<Line>>();
     if context.cluster.policy.targets.is_empty() {
         Panel::new("Thresholds", lines)
     } else {
-        Panel { note: "the highest decides".to_owned(), ..Panel::new("What asks for how many", lines) }
+        Panel {
+            note: "the highest decides".to_owned(),
+            ..Panel::new("What asks for how many", lines)
+        }
     }
 }
 
 /// Returns a line with both thresholds, and the value between or beyond them.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "limited to the width")]
 fn track(context: &Context, rule: &Rule, width: usize) -> Vec<Span<'static>> {
-    let (theme, limits) = (context.theme(), MetricLimits::new(rule.metric, &context.cluster.policy));
+    let (theme, limits) =
+        (context.theme(), MetricLimits::new(rule.metric, &context.cluster.policy));
     let top = limits.top(rule.value.unwrap_or(0.0));
     let column = |value: f64| ((value / top * width as f64).round() as usize).min(width - 1);
     let mut line = vec![Span::styled("─", theme.border); width];

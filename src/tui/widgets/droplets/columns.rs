@@ -23,13 +23,16 @@ pub enum ColumnSet {
 }
 
 impl DropletTable<'_> {
-    /// Returns the columns that fit, with their widths. The first metrics share what is left for their charts.
+    /// Returns the columns that fit, with their widths. The first metrics share what is left for
+    /// their charts.
     pub(super) fn columns(&self, width: u16) -> Vec<(Column, u16)> {
         // Names are host names, so they are ASCII.
-        let longest = self.members.iter().map(|member| member.droplet.name.len()).max().unwrap_or(0);
+        let longest =
+            self.members.iter().map(|member| member.droplet.name.len()).max().unwrap_or(0);
         let is_account = self.column_set == ColumnSet::Account;
-        let name =
-            u16::try_from(longest + 2 * usize::from(is_account)).unwrap_or(u16::MAX).clamp(8, (width / 4).clamp(8, 28));
+        let name = u16::try_from(longest + 2 * usize::from(is_account))
+            .unwrap_or(u16::MAX)
+            .clamp(8, (width / 4).clamp(8, 28));
         let prices = self.members.iter().filter_map(|member| member.droplet.size.price);
         let price = prices.map(|price| dollars(price.monthly).len()).fold(5, usize::max);
         let fixed = |column: &Column| match column {
@@ -49,7 +52,8 @@ impl DropletTable<'_> {
         let mut columns = self.chosen_columns(width);
         columns.retain(|column| *column != Column::Name);
         columns.insert(0, Column::Name);
-        let total = |columns: &[Column]| columns.iter().map(|column| fixed(column) + SPACING).sum::<u16>();
+        let total =
+            |columns: &[Column]| columns.iter().map(|column| fixed(column) + SPACING).sum::<u16>();
         while columns.len() > 1 && total(&columns) > width + SPACING {
             columns.pop();
         }
@@ -65,17 +69,28 @@ impl DropletTable<'_> {
         let share = left / u16::try_from(charts.len()).unwrap_or(1).max(1);
         columns
             .iter()
-            .map(|column| (*column, fixed(column) + if charts.contains(&column) { share } else { 0 }))
+            .map(|column| {
+                (*column, fixed(column) + if charts.contains(&column) { share } else { 0 })
+            })
             .collect()
     }
 
     fn chosen_columns(&self, width: u16) -> Vec<Column> {
         let metrics = [Metric::Cpu, Metric::Memory, Metric::Disk].map(Column::Metric).into_iter();
         match self.column_set {
-            ColumnSet::Chosen => self.context.settings.columns.clone().unwrap_or_else(|| self.usual_columns(width)),
-            ColumnSet::Live => [Column::Status].into_iter().chain(metrics).chain([Column::Program]).collect(),
+            ColumnSet::Chosen => {
+                self.context.settings.columns.clone().unwrap_or_else(|| self.usual_columns(width))
+            }
+            ColumnSet::Live => {
+                [Column::Status].into_iter().chain(metrics).chain([Column::Program]).collect()
+            }
             ColumnSet::Account => {
-                let has_metrics = !self.context.state.account.as_ref().is_some_and(|account| account.lacks_metrics());
+                let has_metrics = !self
+                    .context
+                    .state
+                    .account
+                    .as_ref()
+                    .is_some_and(|account| account.lacks_metrics());
                 [Column::Status]
                     .into_iter()
                     .chain(metrics.filter(|_| has_metrics))
@@ -111,7 +126,8 @@ impl DropletTable<'_> {
             || self.context.cluster.group.is_some()
             || self.members.iter().all(|member| member.is_sampled);
         let is_shown = |metric: &Metric| {
-            metric.scope() == Scope::Droplet && (decisive.contains(metric) || is_basic(metric) && has_all)
+            metric.scope() == Scope::Droplet
+                && (decisive.contains(metric) || is_basic(metric) && has_all)
         };
         let room = match width {
             ..70 => 1,

@@ -35,7 +35,8 @@ pub(super) fn sort<'a>(
     outliers: &Outliers,
 ) -> Vec<&'a Member> {
     let key = |member| SortKey::new(member, column, context, outliers);
-    let mut keyed: Vec<(SortKey, &Member)> = members.into_iter().map(|member| (key(member), member)).collect();
+    let mut keyed: Vec<(SortKey, &Member)> =
+        members.into_iter().map(|member| (key(member), member)).collect();
     keyed.stable_sort_by(|(a, _), (b, _)| a.compare(b, context.settings.is_reversed));
     keyed.into_iter().map(|(_, member)| member).collect()
 }
@@ -63,24 +64,37 @@ impl SortKey {
         match column {
             Column::Name => Self::Text(member.droplet.name.to_lowercase()),
             Column::Version => Self::Text(version(member, context).unwrap_or_default()),
-            Column::Program => {
-                Self::Text(busiest_program(member, context).map(|it| it.name.to_string()).unwrap_or_default())
-            }
+            Column::Program => Self::Text(
+                busiest_program(member, context).map(|it| it.name.to_string()).unwrap_or_default(),
+            ),
             Column::Role => Self::Text(member.role.word().to_owned()),
-            Column::Address => Self::Address(public_address(member).and_then(|address| address.parse().ok())),
+            Column::Address => {
+                Self::Address(public_address(member).and_then(|address| address.parse().ok()))
+            }
             // The worst first.
-            Column::Status => Self::Number(Some(-f64::from(Status::of_droplet(member, context.cluster).level as u8))),
+            Column::Status => Self::Number(Some(-f64::from(
+                Status::of_droplet(member, context.cluster).level as u8,
+            ))),
             Column::Note => {
                 // Most droplets are healthy, and there may be thousands.
-                let status =
-                    if member.serves() { Level::Info } else { Status::of_droplet(member, context.cluster).level };
-                let anomalies = context.live.into_iter().flat_map(|live| live.anomalies_of(member.droplet.id));
+                let status = if member.serves() {
+                    Level::Info
+                } else {
+                    Status::of_droplet(member, context.cluster).level
+                };
+                let anomalies =
+                    context.live.into_iter().flat_map(|live| live.anomalies_of(member.droplet.id));
                 let level = anomalies.map(level).fold(status, Level::max);
-                let importance =
-                    if level >= Level::Warning { level as u8 } else { outliers.find(member).is_some().into() };
+                let importance = if level >= Level::Warning {
+                    level as u8
+                } else {
+                    outliers.find(member).is_some().into()
+                };
                 Self::Number(Some(-f64::from(importance)))
             }
-            Column::Metric(metric) => Self::Number(Value::of_droplet(context, metric, member).get()),
+            Column::Metric(metric) => {
+                Self::Number(Value::of_droplet(context, metric, member).get())
+            }
             Column::Age => Self::Number(Some(-(member.droplet.created_at.as_millisecond() as f64))),
             Column::Price => Self::Number(member.droplet.size.price.map(|price| price.monthly)),
         }

@@ -20,13 +20,17 @@ fn with<'a>(more: &[&'a str]) -> Vec<&'a str> {
 }
 
 fn add_certificate(api: &Api, name: &str, domains: &[&str], age_days: i64) {
-    api.world.with(|world| world.add_certificate(name, domains, world.now_ms() - age_days * 86_400_000));
+    api.world
+        .with(|world| world.add_certificate(name, domains, world.now_ms() - age_days * 86_400_000));
 }
 
 /// There is one load balancer with the only certificate, and DNS is unchanged.
 fn assert_has_https(api: &Api) {
     api.world.with(|world| {
-        assert_eq!((world.certificates().len(), world.balancers().len(), world.images().len()), (1, 1, 1));
+        assert_eq!(
+            (world.certificates().len(), world.balancers().len(), world.images().len()),
+            (1, 1, 1)
+        );
         let tls = world.tls_settings(&world.balancers()[0].id);
         assert_eq!(tls.certificate_id.as_ref(), Some(&world.certificates()[0].id));
         assert!(tls.redirects_http && world.moved_domains().is_empty());
@@ -41,7 +45,8 @@ fn assert_nothing_is_billed(api: &Api) {
 fn hurried(path: &'static str, jump: Duration) -> Api {
     let scenario = account(PLAIN).world.with(|world| world.scenario().clone());
     let clock = SkippingClock::late_by(Duration::ZERO);
-    let api = Api::serve(SharedWorld::new(&scenario, 1, Arc::<SkippingClock>::clone(&clock)).unwrap());
+    let api =
+        Api::serve(SharedWorld::new(&scenario, 1, Arc::<SkippingClock>::clone(&clock)).unwrap());
     api.world.with(|world| {
         world.after_each_call(move |call, _| {
             if call.path.contains(path) {
@@ -79,7 +84,8 @@ fn kill_after_order(api: &Api, home: &Home, requests: u64) -> String {
         });
     });
 
-    let mut child = home.command(api, &SHOP).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    let mut child =
+        home.command(api, &SHOP).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     let path = executed.recv_timeout(Duration::from_secs(120));
     child.kill().unwrap();
     child.wait().unwrap();
@@ -95,7 +101,10 @@ fn kill_and_repeat(requests: u64) -> String {
 
     let (code, document, err) = home.run(&api, &SHOP);
     assert_eq!((code, &document["test"]), (0, &json!(TEST)), "{path}: {err}");
-    assert!(document["next"].to_string().contains("point shop.example.com to 192.0.2.80"), "{document}");
+    assert!(
+        document["next"].to_string().contains("point shop.example.com to 192.0.2.80"),
+        "{document}"
+    );
     assert!(!err.contains("warning"), "{path}: {err}");
     assert_has_https(&api);
     path
@@ -118,7 +127,11 @@ fn a_run_that_is_killed_at_any_request_continues_with_the_same_certificate() {
 
 #[test]
 fn an_order_with_a_bad_response_is_not_repeated() {
-    for fault in [ApiFault::ErrorAfter(ApiError::new(500, "error")), ApiFault::InvalidResponse, ApiFault::Duplicated] {
+    for fault in [
+        ApiFault::ErrorAfter(ApiError::new(500, "error")),
+        ApiFault::InvalidResponse,
+        ApiFault::Duplicated,
+    ] {
         let api = account(PLAIN);
         api.world.with(|world| {
             world.inject(move |call| match (call.method, call.path.as_str()) {
@@ -147,7 +160,10 @@ fn only_the_setting_in_our_request_keeps_the_domain_from_moving() {
     let mut body = planned(&with(&["--dry-run"]));
     assert_eq!(body["disable_lets_encrypt_dns_records"].take(), true);
     let body = body.to_string();
-    let headers = format!("host: localhost\r\nauthorization: bearer simulated\r\ncontent-length: {}\r\n", body.len());
+    let headers = format!(
+        "host: localhost\r\nauthorization: bearer simulated\r\ncontent-length: {}\r\n",
+        body.len()
+    );
     forward(
         api.url.trim_start_matches("http://"),
         &Asked { line: "POST /v2/load_balancers".to_owned(), headers, body },
@@ -177,9 +193,14 @@ fn a_certificate_is_reused_if_it_is_valid_and_covers_every_domain() {
 fn an_uploaded_certificate_serves_a_domain_whose_dns_is_elsewhere() {
     let api = account(PLAIN);
     add_certificate(&api, "bought", &[], 80);
-    let (code, _, err) =
-        Home::new().run(&api, &["init", "--yes", "--certificate", "bought", "--domain", "example.org"]);
-    assert!(code == 0 && err.contains("did not check whether bought covers") && err.contains("expires on"), "{err}");
+    let (code, _, err) = Home::new()
+        .run(&api, &["init", "--yes", "--certificate", "bought", "--domain", "example.org"]);
+    assert!(
+        code == 0
+            && err.contains("did not check whether bought covers")
+            && err.contains("expires on"),
+        "{err}"
+    );
     assert_has_https(&api);
 }
 
@@ -208,8 +229,12 @@ fn a_missing_scope_costs_nothing() {
         ("certificate:read", 4, "lacks the scope certificate:create"),
         ("certificate:read certificate:create", 1, "example.org is not managed by DigitalOcean"),
     ] {
-        let scopes = format!("{} image:create load_balancer:create {more}", dropscale::doctor::SCOPES);
-        let api = account(&format!("{PLAIN}\naccount.scopes = {:?}", scopes.split_whitespace().collect::<Vec<_>>()));
+        let scopes =
+            format!("{} image:create load_balancer:create {more}", dropscale::doctor::SCOPES);
+        let api = account(&format!(
+            "{PLAIN}\naccount.scopes = {:?}",
+            scopes.split_whitespace().collect::<Vec<_>>()
+        ));
         let (code, _, err) = Home::new().run(&api, &with(&["--domain", "example.org"]));
         assert!(code == expected && err.contains(message), "{code}: {err}");
         assert_nothing_is_billed(&api);
@@ -218,7 +243,9 @@ fn a_missing_scope_costs_nothing() {
 
 #[test]
 fn a_certificate_that_is_not_issued_costs_nothing_and_is_not_ordered_again() {
-    for (state, message) in [("error", "doctl compute certificate delete"), ("pending", "is still pending")] {
+    for (state, message) in
+        [("error", "doctl compute certificate delete"), ("pending", "is still pending")]
+    {
         let api = hurried("/certificates/", Duration::from_secs(300));
         let server = rewritten(&api, move |_, body| {
             for certificate in items(body, "certificates") {
@@ -263,8 +290,13 @@ fn the_move_is_not_advised_while_the_droplet_is_unhealthy() {
 #[test]
 fn a_terminal_asks_until_the_domain_can_get_a_certificate() {
     let api = account(PLAIN);
-    let shown = on_terminal(&Home::new().command(&api, &["init"]), "\nshop\nexample.org\nshop.example.com\n\ny\n");
-    for part in ["Invalid domain", "is not in this account's DNS", "Order a free certificate", TEST, "AAAA"] {
+    let shown = on_terminal(
+        &Home::new().command(&api, &["init"]),
+        "\nshop\nexample.org\nshop.example.com\n\ny\n",
+    );
+    for part in
+        ["Invalid domain", "is not in this account's DNS", "Order a free certificate", TEST, "AAAA"]
+    {
         assert!(shown.contains(part), "{part:?} is missing from\n{shown}");
     }
     assert_has_https(&api);

@@ -20,10 +20,10 @@ use crate::simulated_api::Api;
 /// An account with one droplet that is ready at once, and these settings.
 fn account(settings: &str) -> Api {
     let text = format!(
-        "description = \"a test\"\nhistory = \"10m\"\nlimits = {{ hour = 0, minute = 0 }}\n\
-         snapshot = {{ time = \"0s\" }}\nload_balancer = {{ healthy_after = \"0s\", starts_in = \"0s\" }}\n\
-         boot = {{ time = \"0s\", ready_after = \"0s\", shutdown = \"0s\" }}\nmetrics = {{ step = \"1s\", lag = \"0s\" }}\n\
-         {settings}\n[workload]\nbase = 40.0\n"
+        "description = \"a test\"\nhistory = \"10m\"\nlimits = {{ hour = 0, minute = 0 \
+         }}\nsnapshot = {{ time = \"0s\" }}\nload_balancer = {{ healthy_after = \"0s\", starts_in \
+         = \"0s\" }}\nboot = {{ time = \"0s\", ready_after = \"0s\", shutdown = \"0s\" \
+         }}\nmetrics = {{ step = \"1s\", lag = \"0s\" }}\n{settings}\n[workload]\nbase = 40.0\n"
     );
     Api::of(&Scenario::parse(&text, "test").unwrap())
 }
@@ -63,7 +63,11 @@ fn read(path: &Path) -> String {
 fn one_command_turns_a_droplet_into_a_cluster_that_can_be_scaled() {
     let (api, home) = (account(PLAIN), Home::new());
     let (code, document, err) = home.run(&api, &["init", "--yes"]);
-    assert_eq!((code, &document["success"], &document["ip"]), (0, &json!(true), &json!("192.0.2.80")), "{err}");
+    assert_eq!(
+        (code, &document["success"], &document["ip"]),
+        (0, &json!(true), &json!("192.0.2.80")),
+        "{err}"
+    );
     assert_eq!(fs::metadata(home.config()).unwrap().permissions().mode() & 0o777, 0o600);
     let text = read(&home.config());
     assert!(text.lines().count() < 15 && !text.contains("simulated"), "{text}");
@@ -87,7 +91,10 @@ fn the_maximum_fits_the_account_and_the_load_balancer() {
     ] {
         let (api, home) = (account(&settings), Home::new());
         let (code, _, err) = home.run(&api, &["init", "--yes", "--droplet", "web-1"]);
-        assert!(code == 0 && err.contains(&format!("the proposed maximum is only {max}")), "{settings}: {err}");
+        assert!(
+            code == 0 && err.contains(&format!("the proposed maximum is only {max}")),
+            "{settings}: {err}"
+        );
         assert_eq!(parse_str(&read(&home.config()), "test").unwrap().cluster().policy.max, max);
         let (code, document, _) = home.run(&api, &["doctor"]);
         assert_eq!((code, &document["checks"]), (0, &json!([])), "{settings}");
@@ -107,7 +114,8 @@ fn nothing_is_created_in_a_dry_run_or_without_confirmation() {
     let (api, home) = (account(PLAIN), Home::new());
     let (code, document, _) = home.run(&api, &["init", "--dry-run"]);
     let requests = document["plan"]["requests"].as_array().unwrap();
-    let paths: Vec<&str> = requests.iter().map(|request| request["path"].as_str().unwrap()).collect();
+    let paths: Vec<&str> =
+        requests.iter().map(|request| request["path"].as_str().unwrap()).collect();
     let id = api.id("web-1");
     let action = format!("/v2/droplets/{id}/actions");
     assert_eq!(
@@ -134,21 +142,27 @@ fn nothing_is_created_in_a_dry_run_or_without_confirmation() {
 fn without_a_terminal_init_alone_writes_a_template_and_needs_no_account() {
     let (api, home) = (account(PLAIN), Home::new());
     let (code, document, err) = home.run(&api, &["init"]);
-    assert_eq!((code, &document["success"], &document["file"]), (0, &json!(true), &json!(home.config())), "{err}");
+    assert_eq!(
+        (code, &document["success"], &document["file"]),
+        (0, &json!(true), &json!(home.config())),
+        "{err}"
+    );
     assert_eq!(read(&home.config()), dropscale::config::example_file());
     assert!(api.requests().is_empty());
 }
 
 #[test]
 fn a_droplet_is_only_powered_off_with_its_own_flag() {
-    for (flag, expected) in [(None, vec!["snapshot"]), (Some("--power-off"), vec!["shutdown", "snapshot", "power_on"])]
+    for (flag, expected) in
+        [(None, vec!["snapshot"]), (Some("--power-off"), vec!["shutdown", "snapshot", "power_on"])]
     {
         let (api, home) = (account(PLAIN), Home::new());
         let arguments: Vec<&str> = ["init", "--yes"].into_iter().chain(flag).collect();
         assert_eq!(home.run(&api, &arguments).0, 0);
         let id = api.id("web-1");
         api.world.with(|world| {
-            let mut actions: Vec<&str> = world.actions(id).unwrap().iter().map(|action| action.kind).collect();
+            let mut actions: Vec<&str> =
+                world.actions(id).unwrap().iter().map(|action| action.kind).collect();
             actions.reverse();
             assert_eq!(actions, expected);
             assert_eq!(world.droplet(id).unwrap().status(), "active");
@@ -160,13 +174,18 @@ fn a_droplet_is_only_powered_off_with_its_own_flag() {
 fn a_token_without_the_scopes_for_a_step_is_refused_before_anything_changes() {
     let basic = dropscale::doctor::SCOPES.split_whitespace();
     let with = |more: &'static str| basic.clone().chain([more]).collect::<Vec<_>>();
-    for (scopes, missing) in
-        [(with("image:create"), "load_balancer:create"), (with("load_balancer:create"), "image:create")]
-    {
-        let (api, home) = (account(&format!("{PLAIN}\naccount = {{ scopes = {scopes:?} }}")), Home::new());
+    for (scopes, missing) in [
+        (with("image:create"), "load_balancer:create"),
+        (with("load_balancer:create"), "image:create"),
+    ] {
+        let (api, home) =
+            (account(&format!("{PLAIN}\naccount = {{ scopes = {scopes:?} }}")), Home::new());
         let (code, _, err) = home.run(&api, &["init", "--yes", "--power-off"]);
         assert!(code == 4 && err.contains(&format!("lacks the scope {missing}")), "{err}");
-        assert!(err.rsplit("tokens/new").next().unwrap().contains(missing), "the new token must have it: {err}");
+        assert!(
+            err.rsplit("tokens/new").next().unwrap().contains(missing),
+            "the new token must have it: {err}"
+        );
         api.world.with(|world| {
             let base = world.droplets().next().unwrap();
             assert_eq!((base.status(), base.tags.len(), world.balancers().len()), ("active", 0, 0));
@@ -175,8 +194,10 @@ fn a_token_without_the_scopes_for_a_step_is_refused_before_anything_changes() {
     }
     // Scaling an existing cluster does not need them.
     let scopes = with("actions:read");
-    let (api, home) =
-        (account(&format!("cluster = {{ clones = 1 }}\naccount = {{ scopes = {scopes:?} }}")), Home::new());
+    let (api, home) = (
+        account(&format!("cluster = {{ clones = 1 }}\naccount = {{ scopes = {scopes:?} }}")),
+        Home::new(),
+    );
     let (code, _, err) = home.run(&api, &["init", "--yes"]);
     assert_eq!(code, 0, "{err}");
 }
@@ -184,8 +205,10 @@ fn a_token_without_the_scopes_for_a_step_is_refused_before_anything_changes() {
 #[test]
 fn new_droplets_get_the_ssh_key_of_the_account_only_if_there_is_no_choice() {
     for (count, expected) in [(0, &[][..]), (1, &["289794"]), (2, &[])] {
-        let (api, home) =
-            (account(&format!("cluster = {{ clones = 1 }}\naccount = {{ ssh_keys = {count} }}")), Home::new());
+        let (api, home) = (
+            account(&format!("cluster = {{ clones = 1 }}\naccount = {{ ssh_keys = {count} }}")),
+            Home::new(),
+        );
         assert_eq!(home.run(&api, &["init", "--yes"]).0, 0);
         let config = parse_str(&read(&home.config()), "config.toml").unwrap();
         assert_eq!(config.cluster().spec.clone.ssh_keys, expected, "{count} keys");
@@ -196,7 +219,11 @@ fn new_droplets_get_the_ssh_key_of_the_account_only_if_there_is_no_choice() {
 fn an_existing_cluster_is_found_and_not_changed() {
     let (api, home) = (account("cluster = { clones = 2, foreign = true }"), Home::new());
     let (code, document, err) = home.run(&api, &["init", "--yes"]);
-    assert_eq!((code, &document["done"], &document["cluster"]), (0, &json!([]), &json!("web")), "{err}");
+    assert_eq!(
+        (code, &document["done"], &document["cluster"]),
+        (0, &json!([]), &json!("web")),
+        "{err}"
+    );
     assert!(api.is_unchanged());
     let config = parse_str(&read(&home.config()), "config.toml").unwrap();
     let spec = &config.cluster().spec;
@@ -214,14 +241,22 @@ fn another_cluster_is_added_to_the_file_and_changes_nothing_for_the_first() {
     let (code, document, _) = home.run(&api, &["init", "--yes"]);
     assert!(code == 0 && document["msg"].as_str().unwrap().contains("--droplet"), "{document}");
     assert_eq!(read(&home.config()), first);
-    let (code, document, err) = home.run(&api, &["init", "--yes", "--droplet", "other-001", "--cluster", "api"]);
+    let (code, document, err) =
+        home.run(&api, &["init", "--yes", "--droplet", "other-001", "--cluster", "api"]);
     assert_eq!((code, &document["cluster"]), (0, &json!("api")), "{err}");
     let both = read(&home.config());
     assert!(both.contains(first.trim_end()), "{both}");
-    assert_eq!(parse_str(&both, "config.toml").unwrap().cluster().spec.name, "web", "commands without --cluster");
+    assert_eq!(
+        parse_str(&both, "config.toml").unwrap().cluster().spec.name,
+        "web",
+        "commands without --cluster"
+    );
     assert_eq!(document["has_metrics_agent"], false);
     let (code, document, _) = home.run(&api, &["doctor", "--cluster", "api"]);
-    assert!(code == 1 && document["checks"][0]["solution"].to_string().contains("install.sh"), "{document}");
+    assert!(
+        code == 1 && document["checks"][0]["solution"].to_string().contains("install.sh"),
+        "{document}"
+    );
 }
 
 #[test]
@@ -249,12 +284,14 @@ fn a_wrong_name_is_found_before_anything_is_created() {
 fn the_env_file_of_scale_go_becomes_a_configuration() {
     let (api, home) = (account("cluster = { size = \"s-1vcpu-2gb\", clones = 1 }"), Home::new());
     let file = home.0.path().join("scale.env");
-    let variables = "API_TOKEN=simulated\nBASE_DROPLET=web-base\nSNAPSHOT='web-snapshot'\nCLUSTER_TAG=web\nCLONE_PREFIX=auto\n\
-                     LOAD_BALANCER=web-lb\nMAX_DROPLETS_IN_CLUSTER=8\n";
+    let variables = "API_TOKEN=simulated\nBASE_DROPLET=web-base\nSNAPSHOT='web-snapshot'\n\
+                     CLUSTER_TAG=web\nCLONE_PREFIX=auto\nLOAD_BALANCER=web-lb\n\
+                     MAX_DROPLETS_IN_CLUSTER=8\n";
     let convert = |more: &str| {
         fs::write(&file, format!("{variables}{more}")).unwrap();
         let _ = fs::remove_file(home.config());
-        let mut command = home.command(&api, &["init", "--yes", "--from-env", file.to_str().unwrap()]);
+        let mut command =
+            home.command(&api, &["init", "--yes", "--from-env", file.to_str().unwrap()]);
         let output = command.env_remove("DIGITALOCEAN_ACCESS_TOKEN").output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         let text = read(&home.config());
@@ -263,11 +300,17 @@ fn the_env_file_of_scale_go_becomes_a_configuration() {
     };
     let cluster = convert("");
     assert_eq!((cluster.spec.clone_prefix.as_str(), cluster.policy.max), ("auto", 8));
-    let up = [(Metric::Load, 0.35), (Metric::FreeMemory, 800.0), (Metric::OutboundBandwidth, 2.5)].into();
-    assert_eq!((cluster.policy.targets.len(), &cluster.policy.scale_up), (0, &up), "the thresholds of scale.go");
+    let up = [(Metric::Load, 0.35), (Metric::FreeMemory, 800.0), (Metric::OutboundBandwidth, 2.5)]
+        .into();
+    assert_eq!(
+        (cluster.policy.targets.len(), &cluster.policy.scale_up),
+        (0, &up),
+        "the thresholds of scale.go"
+    );
     let cluster = convert("SCALE_UP_WHEN_LOAD=0.7\nSCALING_INTERVAL=300\n");
     assert_eq!((cluster.policy.targets.len(), cluster.policy.scaling_interval.as_secs()), (0, 300));
-    let loads = [&cluster.policy.scale_up, &cluster.policy.scale_down].map(|t| t[&Metric::Load].to_string());
+    let loads = [&cluster.policy.scale_up, &cluster.policy.scale_down]
+        .map(|t| t[&Metric::Load].to_string());
     assert_eq!(loads, ["0.7", "0.15"]);
 }
 
@@ -275,15 +318,16 @@ fn the_env_file_of_scale_go_becomes_a_configuration() {
 fn nothing_is_created_with_a_name_that_is_only_in_the_env_file() {
     let (api, home) = (account("cluster = { clones = 1 }"), Home::new());
     let file = home.0.path().join("scale.env");
-    let variables =
-        "BASE_DROPLET=web-base\nSNAPSHOT=web-snapshot\nCLUSTER_TAG=web\nCLONE_PREFIX=web\nLOAD_BALANCER=web-lb\n";
+    let variables = "BASE_DROPLET=web-base\nSNAPSHOT=web-snapshot\nCLUSTER_TAG=web\n\
+                     CLONE_PREFIX=web\nLOAD_BALANCER=web-lb\n";
     for (line, message) in [
         ("LOAD_BALANCER=web_lb", "there is no load balancer \"web_lb\" (did you mean \"web-lb\"?)"),
         ("SNAPSHOT=<name>", "there is no snapshot \"<name>\""),
         ("CLUSTER_TAG=${NAME}", "line 6: CLUSTER_TAG refers to ${NAME}, which no line before sets"),
     ] {
         fs::write(&file, format!("{variables}{line}\n")).unwrap();
-        let (code, _, err) = home.run(&api, &["init", "--yes", "--from-env", file.to_str().unwrap()]);
+        let (code, _, err) =
+            home.run(&api, &["init", "--yes", "--from-env", file.to_str().unwrap()]);
         assert!(code == 2 && err.contains(message), "{line}: {err}");
     }
     assert!(api.is_unchanged() && !home.config().exists());
@@ -302,7 +346,8 @@ fn a_droplet_of_an_autoscale_pool_is_not_the_base_because_the_pool_may_destroy_i
 
 #[test]
 fn a_token_that_may_not_read_autoscale_pools_is_enough() {
-    let forbidden = "faults = [{ kind = \"error\", status = 403, path = \"/v2/droplets/autoscale\" }]";
+    let forbidden =
+        "faults = [{ kind = \"error\", status = 403, path = \"/v2/droplets/autoscale\" }]";
     let (api, home) = (account(&format!("{PLAIN}\n{forbidden}")), Home::new());
     let (code, document, err) = home.run(&api, &["init", "--yes"]);
     assert_eq!((code, &document["base_droplet"]), (0, &json!("web-1")), "{err}");
@@ -335,7 +380,9 @@ fn several_droplets_are_listed_and_a_misspelt_one_is_corrected() {
 /// Runs a command that must succeed with these answers, and returns what the terminal shows.
 fn on_terminal(plain: &Command, answers: &str) -> String {
     use portable_pty::{CommandBuilder, PtySize, native_pty_system};
-    let pair = native_pty_system().openpty(PtySize { rows: 50, cols: 200, pixel_width: 0, pixel_height: 0 }).unwrap();
+    let pair = native_pty_system()
+        .openpty(PtySize { rows: 50, cols: 200, pixel_width: 0, pixel_height: 0 })
+        .unwrap();
     let mut command = CommandBuilder::new(plain.get_program());
     command.env_clear();
     for (name, value) in plain.get_envs() {
@@ -378,8 +425,14 @@ fn an_old_snapshot_is_replaced_on_a_terminal_and_kept_with_a_warning_in_scripts(
 
     for (answer, snapshot) in [("n", "web-snapshot"), ("", "web-snapshot-2")] {
         let home = Home::new();
-        on_terminal(&home.command(&api, &["init", "--api-url", &server.address]), &format!("{answer}\n\ny\n"));
-        assert_eq!(parse_str(&read(&home.config()), "test").unwrap().cluster().spec.snapshot, snapshot);
+        on_terminal(
+            &home.command(&api, &["init", "--api-url", &server.address]),
+            &format!("{answer}\n\ny\n"),
+        );
+        assert_eq!(
+            parse_str(&read(&home.config()), "test").unwrap().cluster().spec.snapshot,
+            snapshot
+        );
     }
 }
 

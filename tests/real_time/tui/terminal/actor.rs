@@ -1,5 +1,5 @@
-//! Runs the interface with a fake worker: this test binary starts itself again. The worker logs its commands and ticks to a
-//! file.
+//! Runs the interface with a fake worker: this test binary starts itself again. The worker logs its
+//! commands and ticks to a file.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -39,7 +39,8 @@ pub enum Role {
     Many,
     /// Only the clock changes.
     Ageing,
-    /// The same state is published again and again, while the clock quickly advances by ten seconds.
+    /// The same state is published again and again, while the clock quickly advances by ten
+    /// seconds.
     Repeating,
     /// Everything changes all the time.
     Restless,
@@ -104,8 +105,12 @@ fn play() {
     let role = ROLES.into_iter().find(|other| format!("{other:?}") == role).unwrap();
     let (publish, state) = watch::channel(Arc::new(state(role, 0)));
     let (commands, received) = mpsc::channel(16);
-    let clock =
-        TestClock { role, started_at: Instant::now(), calls: AtomicU32::new(0), journal: journal.clone().into() };
+    let clock = TestClock {
+        role,
+        started_at: Instant::now(),
+        calls: AtomicU32::new(0),
+        journal: journal.clone().into(),
+    };
     let work = move || work(role, journal.as_ref(), &publish, received);
     thread::Builder::new().name("work".to_owned()).spawn(work).unwrap();
     let options = Options {
@@ -170,7 +175,12 @@ fn state(role: Role, tick: u32) -> AppState {
     state
 }
 
-fn work(role: Role, journal: &Path, publish: &watch::Sender<Arc<AppState>>, mut received: mpsc::Receiver<Command>) {
+fn work(
+    role: Role,
+    journal: &Path,
+    publish: &watch::Sender<Arc<AppState>>,
+    mut received: mpsc::Receiver<Command>,
+) {
     let mut journal = OpenOptions::new().create(true).append(true).open(journal).unwrap();
     for tick in 1.. {
         while let Ok(command) = received.try_recv() {

@@ -52,7 +52,8 @@ impl Cloud {
     fn new(interval: &str) -> Self {
         let scenario = Scenario::parse(QUICK, "quick").unwrap();
         let home = tempfile::tempdir().unwrap();
-        std::fs::write(home.path().join("config.toml"), CONFIG.replace("INTERVAL", interval)).unwrap();
+        std::fs::write(home.path().join("config.toml"), CONFIG.replace("INTERVAL", interval))
+            .unwrap();
         Self { api: Api::of(&scenario), home }
     }
 
@@ -76,7 +77,8 @@ impl Cloud {
 
     /// Returns the journal.
     fn journal(&self) -> Vec<serde_json::Value> {
-        let text = std::fs::read_to_string(self.home.path().join("dropscale/journal.jsonl")).unwrap_or_default();
+        let text = std::fs::read_to_string(self.home.path().join("dropscale/journal.jsonl"))
+            .unwrap_or_default();
         assert!(!text.contains("simulated"), "the journal contains the token");
         text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
     }
@@ -87,7 +89,8 @@ impl Cloud {
     }
 }
 
-/// The terminal does not read for this long. Meanwhile, autoscaling adds this many clones. Then a signal ends the program.
+/// The terminal does not read for this long. Meanwhile, autoscaling adds this many clones. Then a
+/// signal ends the program.
 fn autoscaling_continues(unread: Duration, clones: usize) {
     let cloud = Cloud::new("10s");
     let before = cloud.members();
@@ -116,7 +119,11 @@ fn autoscaling_continues(unread: Duration, clones: usize) {
     pty.assert_modes_restored();
     pty.read(true);
     pty.drain();
-    assert!(!pty.text().contains("web002"), "the terminal was full, so it shows no progress: {}", pty.text());
+    assert!(
+        !pty.text().contains("web002"),
+        "the terminal was full, so it shows no progress: {}",
+        pty.text()
+    );
 }
 
 #[test]
@@ -155,7 +162,8 @@ fn scaling_up(start: impl FnOnce(&Cloud) -> Pty) -> (Cloud, Pty) {
     // The lock is kept until the program has seen the new droplet.
     pty.wait_for("the new droplet", |_| {
         let api = &cloud.api;
-        api.droplets().len() == 3 && api.requests().contains(&format!("GET /v2/droplets/{}", api.id("web002")))
+        api.droplets().len() == 3
+            && api.requests().contains(&format!("GET /v2/droplets/{}", api.id("web002")))
     });
     (cloud, pty)
 }
@@ -195,8 +203,12 @@ fn ssh_gets_no_token_and_the_lock_is_released_if_the_terminal_is_gone_meanwhile(
 fn ctrl_c_at_a_confirmation_changes_nothing() {
     let cloud = Cloud::new("10s");
     cloud.api.tag("web-base", "scaling-web-1700000000");
-    let tags =
-        || cloud.api.world.with(|world| world.tags().iter().map(|(tag, _)| (*tag).to_owned()).collect::<Vec<_>>());
+    let tags = || {
+        cloud
+            .api
+            .world
+            .with(|world| world.tags().iter().map(|(tag, _)| (*tag).to_owned()).collect::<Vec<_>>())
+    };
     let before = tags();
     for command in [&["up"][..], &["down"], &["doctor", "--fix"]] {
         let mut pty = cloud.start_with(command);
@@ -249,10 +261,14 @@ fn operations_of_the_interface_are_in_the_journal_and_in_the_log() {
     assert!(log.matches("Scale-up finished").count() == 2 && !log.contains("simulated"), "{log}");
     let journal = cloud.journal();
     let requested = journal.iter().rfind(|record| record["event"] == "ended").unwrap();
-    let fields = ["kind", "outcome", "reason", "droplet_name"].map(|key| requested[key].as_str().unwrap());
+    let fields =
+        ["kind", "outcome", "reason", "droplet_name"].map(|key| requested[key].as_str().unwrap());
     assert_eq!(fields, ["up", "done", "requested by hand", "web003"]);
     let requests = journal.iter().filter_map(|record| record["requests"].as_array()).flatten();
-    assert!(requests.into_iter().any(|request| request["request"] == "POST /v2/droplets"), "{journal:#?}");
+    assert!(
+        requests.into_iter().any(|request| request["request"] == "POST /v2/droplets"),
+        "{journal:#?}"
+    );
     let evaluation = journal.iter().find(|record| record["event"] == "evaluation").unwrap();
     assert!(evaluation["decision"]["rules"][0]["value"].as_f64().unwrap() > 0.8, "{evaluation:#?}");
 }

@@ -41,7 +41,8 @@ fn a_clone_is_added_and_removed() {
     let mut pty = start_with(&["--scenario", scenario.to_str().unwrap()]);
     pty.expect_drawn();
     pty.expect("web001");
-    // Autoscaling could change the cluster before the confirmation, which then has to be read again.
+    // Autoscaling could change the cluster before the confirmation, which then has to be read
+    // again.
     pty.keys("a");
     pty.expect("auto off here");
     pty.keys("u");
@@ -50,7 +51,8 @@ fn a_clone_is_added_and_removed() {
     pty.expect("web002 is serving");
     pty.wait_for("the refresh after the operation", |pty| {
         let text = pty.text();
-        text.lines().any(|line| line.contains("web002") && line.contains("healthy")) && !text.contains("Scaling up")
+        text.lines().any(|line| line.contains("web002") && line.contains("healthy"))
+            && !text.contains("Scaling up")
     });
     pty.keys("d");
     pty.expect("Remove clone web002");
@@ -105,7 +107,8 @@ fn a_runaway_process_is_named_with_its_droplet() {
     let mut name = None;
     pty.wait_for("the droplet's name", |pty| {
         let text = pty.text();
-        name = text.split_once("Started a runaway process on ").map(|(_, rest)| rest[..6].to_owned());
+        name =
+            text.split_once("Started a runaway process on ").map(|(_, rest)| rest[..6].to_owned());
         name.as_ref().is_some_and(|name| name.ends_with(|c: char| c.is_ascii_digit()))
     });
     pty.keys("p");

@@ -1,4 +1,5 @@
-//! What the interface writes: nothing if nothing has changed, otherwise complete frames that fit the terminal.
+//! What the interface writes: nothing if nothing has changed, otherwise complete frames that fit
+//! the terminal.
 
 use std::time::Duration;
 
@@ -54,7 +55,11 @@ fn a_paused_display_reports_an_outage() {
     pty.expect("API failing");
     assert!(pty.text().contains("PAUSED"), "{}", pty.text());
     assert!(!pty.text().contains("Next attempt"), "the page is paused: {}", pty.text());
-    assert!(pty.bytes() < bytes + 600, "only the header and a message are written: {}", pty.bytes() - bytes);
+    assert!(
+        pty.bytes() < bytes + 600,
+        "only the header and a message are written: {}",
+        pty.bytes() - bytes
+    );
     pty.keys(" ");
     pty.expect("Next attempt");
     assert!(!pty.text().contains("PAUSED"), "{}", pty.text());
@@ -149,7 +154,10 @@ fn any_size_is_drawn() {
     let widths = [1, 2, 59, 60, 80, 110, 300];
     let heights = [1, 2, 15, 16, 24, 100];
     // Each width with some of the heights.
-    let some = widths.iter().enumerate().flat_map(|(i, &width)| (0..3).map(move |j| (width, heights[(i + 2 * j) % 6])));
+    let some = widths
+        .iter()
+        .enumerate()
+        .flat_map(|(i, &width)| (0..3).map(move |j| (width, heights[(i + 2 * j) % 6])));
     check_sizes(&mut pty, some.chain([(1, 1), (300, 100), (500, 3), (500, 200)]));
 }
 

@@ -41,7 +41,8 @@ fn assert_toggled(pty: &Pty, times: usize) {
     assert_eq!((pty.count(ON), pty.count(OFF)), (times, times));
     for mode in MODES {
         let expected = if matches!(mode, 1000 | 1006) { times } else { 0 };
-        let toggled = [format!("\x1b[?{mode}h"), format!("\x1b[?{mode}l")].map(|bytes| pty.count(&bytes));
+        let toggled =
+            [format!("\x1b[?{mode}h"), format!("\x1b[?{mode}l")].map(|bytes| pty.count(&bytes));
         assert_eq!(toggled, [expected; 2], "mode {mode}");
     }
 }
@@ -76,7 +77,9 @@ fn the_mouse_is_turned_off_after_quitting_and_after_signals() {
     assert_eq!(pty.wait_for_end(), 0);
     pty.assert_restored();
     assert_toggled(&pty, 1);
-    for (signal, code) in [(Signal::TERM, 143), (Signal::INT, 130), (Signal::HUP, 129), (Signal::QUIT, 131)] {
+    for (signal, code) in
+        [(Signal::TERM, 143), (Signal::INT, 130), (Signal::HUP, 129), (Signal::QUIT, 131)]
+    {
         let (mut pty, _journal) = start((120, 36));
         pty.signal(signal);
         assert_eq!(pty.wait_for_end(), code);
@@ -108,7 +111,8 @@ fn the_mouse_is_off_between_ctrl_z_and_fg() {
     pty.expect("ready>");
     pty.keys(&format!("{}\n", actor::shell_line(Role::Calm, &journal)));
     pty.expect_drawn();
-    let is_in_shell = |pty: &mut Pty| !pty.is_fullscreen() && pty.text().trim_end().ends_with("ready>");
+    let is_in_shell =
+        |pty: &mut Pty| !pty.is_fullscreen() && pty.text().trim_end().ends_with("ready>");
     pty.keys("\x1a");
     pty.wait_for("the shell", is_in_shell);
     assert!(!pty.uses_the_mouse());
@@ -162,7 +166,8 @@ fn a_click_opens_a_confirmation_and_another_one_confirms_it() {
     pty.expect("Add clone web004");
     pty.click("[ Cancel ]");
     pty.wait_for("the confirmation to close", |pty| !pty.text().contains("Cancel"));
-    // A slow connection delivers several clicks at once. None of them confirms what was not drawn yet.
+    // A slow connection delivers several clicks at once. None of them confirms what was not drawn
+    // yet.
     let place = "\x1b[<0;2;24M\x1b[<0;2;24m";
     pty.keys(&place.repeat(5));
     pty.expect("Add clone web004");
@@ -210,7 +215,9 @@ fn the_wheel_scrolls_what_is_in_front() {
     pty.expect("web-base");
     // The mouse is below the smaller screen.
     pty.resize(80, 16);
-    pty.wait_for("the smaller screen", |pty| pty.text().lines().nth(15).is_some_and(|line| line.contains("q quit")));
+    pty.wait_for("the smaller screen", |pty| {
+        pty.text().lines().nth(15).is_some_and(|line| line.contains("q quit"))
+    });
     pty.keys("\x1b[<0;40;20M\x1b[<0;40;20m");
     pty.repaint();
     pty.expect("NAME");

@@ -14,7 +14,8 @@ use rustix::fs::{Mode, OFlags, open};
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 use vt100::MouseProtocolMode;
 
-/// How long a test waits for a condition. It normally takes milliseconds, but the night of the demo takes long on a busy machine.
+/// How long a test waits for a condition. It normally takes milliseconds, but the night of the demo
+/// takes long on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The sequences around each frame.
@@ -73,11 +74,16 @@ impl Pty {
         let mut reader = pair.master.try_clone_reader().unwrap();
         let writer = pair.master.take_writer().unwrap();
         let child = pair.slave.spawn_command(command).unwrap();
-        let parser = vt100::Parser::new(NonZeroU16::new(rows).unwrap(), NonZeroU16::new(columns).unwrap(), 0);
+        let parser = vt100::Parser::new(
+            NonZeroU16::new(rows).unwrap(),
+            NonZeroU16::new(columns).unwrap(),
+            0,
+        );
         let received = Arc::new(Mutex::new(Received { raw: Vec::new(), screen: parser }));
         let reading = Arc::new(AtomicBool::new(true));
         let closing = Arc::new(AtomicBool::new(false));
-        let (output, may_read, must_end) = (Arc::clone(&received), Arc::clone(&reading), Arc::clone(&closing));
+        let (output, may_read, must_end) =
+            (Arc::clone(&received), Arc::clone(&reading), Arc::clone(&closing));
         let reader = thread::spawn(move || {
             let mut chunk = [0; 16 * 1024];
             while !must_end.load(Ordering::SeqCst) {
@@ -140,7 +146,11 @@ impl Pty {
             let end = rest.find(|c: char| !(c.is_ascii_digit() || c == ';'))?;
             rest[end..].starts_with('m').then(|| rest[..end].to_owned())
         });
-        sequences.flat_map(|codes| codes.split(';').filter_map(|code| code.parse().ok()).collect::<Vec<_>>()).collect()
+        sequences
+            .flat_map(|codes| {
+                codes.split(';').filter_map(|code| code.parse().ok()).collect::<Vec<_>>()
+            })
+            .collect()
     }
 
     /// Returns true while the alternate screen is used.
@@ -162,16 +172,23 @@ impl Pty {
     pub fn wait_for(&mut self, what: &str, mut condition: impl FnMut(&mut Self) -> bool) {
         let deadline = Instant::now() + TIMEOUT;
         while !condition(self) {
-            assert!(Instant::now() < deadline, "timeout: waited for {what}. The screen shows:\n{}", self.text());
+            assert!(
+                Instant::now() < deadline,
+                "timeout: waited for {what}. The screen shows:\n{}",
+                self.text()
+            );
             thread::sleep(Duration::from_millis(3));
         }
     }
 
-    /// Waits until the program has handled all input so far: Ctrl-L comes after it, and repaints the screen.
+    /// Waits until the program has handled all input so far: Ctrl-L comes after it, and repaints
+    /// the screen.
     pub fn repaint(&mut self) {
         let before = self.bytes();
         self.keys("\x0c");
-        self.wait_for("the screen to be repainted", |pty| pty.since(before).contains(CLEAR) && pty.frame().is_some());
+        self.wait_for("the screen to be repainted", |pty| {
+            pty.since(before).contains(CLEAR) && pty.frame().is_some()
+        });
     }
 
     /// Sends a key, and waits until it has changed the screen.
@@ -183,7 +200,9 @@ impl Pty {
             before.is_some()
         });
         self.keys(key);
-        self.wait_for("the screen to change", |pty| pty.frame().is_some_and(|text| Some(text) != before));
+        self.wait_for("the screen to change", |pty| {
+            pty.frame().is_some_and(|text| Some(text) != before)
+        });
     }
 
     /// Returns the text on the screen, unless a frame is incomplete.
@@ -194,7 +213,8 @@ impl Pty {
     /// Waits until a signal has stopped the program.
     pub fn wait_for_stop(&mut self) {
         self.wait_for("the program to stop", |pty| {
-            let status = waitpid(Some(pty.pid()), WaitOptions::UNTRACED | WaitOptions::NOHANG).unwrap();
+            let status =
+                waitpid(Some(pty.pid()), WaitOptions::UNTRACED | WaitOptions::NOHANG).unwrap();
             status.is_some_and(|(_, status)| status.stopped())
         });
     }
@@ -216,7 +236,9 @@ impl Pty {
     pub fn click_on(&mut self, text: &str) -> String {
         self.expect(text);
         let screen = self.text();
-        let find = |(row, line): (usize, &str)| Some((line[..line.find(text)?].chars().count() + 1, row + 1));
+        let find = |(row, line): (usize, &str)| {
+            Some((line[..line.find(text)?].chars().count() + 1, row + 1))
+        };
         let (column, row) = screen.lines().enumerate().find_map(find).unwrap();
         let place = format!("{column};{row}");
         format!("\x1b[<0;{place}M\x1b[<0;{place}m")
@@ -242,16 +264,19 @@ impl Pty {
         self.reading.store(reading, Ordering::SeqCst);
     }
 
-    /// Fills the system's buffers for the terminal, so that the program's next output blocks unless it is read.
+    /// Fills the system's buffers for the terminal, so that the program's next output blocks unless
+    /// it is read.
     pub fn fill(&self) {
         let path = self.master.as_ref().unwrap().tty_name().unwrap();
-        let terminal = open(path, OFlags::WRONLY | OFlags::NONBLOCK | OFlags::NOCTTY, Mode::empty()).unwrap();
+        let terminal =
+            open(path, OFlags::WRONLY | OFlags::NONBLOCK | OFlags::NOCTTY, Mode::empty()).unwrap();
         while rustix::io::write(&terminal, &[0; 256]).is_ok() {}
     }
 
     /// Closes the terminal, like a lost connection.
     pub fn hang_up(&mut self) {
-        // The reading thread also has the terminal open. It ends after its next read, which this key causes.
+        // The reading thread also has the terminal open. It ends after its next read, which this
+        // key causes.
         self.closing.store(true, Ordering::SeqCst);
         self.keys("\x0c");
         self.reader.take().unwrap().join().unwrap();
@@ -288,7 +313,9 @@ impl Pty {
     /// Returns true if Ctrl-C has ended the program, which a shell shows as exit code 130.
     pub fn is_interrupted(&mut self) -> bool {
         let status = self.child.try_wait().unwrap();
-        status.is_some_and(|status| status.signal().is_some_and(|signal| signal.starts_with("Interrupt")))
+        status.is_some_and(|status| {
+            status.signal().is_some_and(|signal| signal.starts_with("Interrupt"))
+        })
     }
 
     /// Reads the rest of the output, unless reading is paused.
@@ -298,7 +325,9 @@ impl Pty {
         }
         self.after = Some(self.modes());
         self.slave = None;
-        self.wait_for("the rest of the output", |pty| pty.reader.as_ref().is_none_or(JoinHandle::is_finished));
+        self.wait_for("the rest of the output", |pty| {
+            pty.reader.as_ref().is_none_or(JoinHandle::is_finished)
+        });
         self.reader.take().unwrap().join().unwrap();
     }
 
@@ -308,7 +337,11 @@ impl Pty {
         self.received(|r| {
             assert!(!r.screen.screen().hide_cursor(), "the cursor is hidden");
             assert!(!r.screen.screen().bracketed_paste(), "bracketed paste is on");
-            assert_eq!(r.screen.screen().mouse_protocol_mode(), MouseProtocolMode::None, "the mouse is on");
+            assert_eq!(
+                r.screen.screen().mouse_protocol_mode(),
+                MouseProtocolMode::None,
+                "the mouse is on"
+            );
         });
         self.assert_modes_restored();
     }
@@ -318,7 +351,8 @@ impl Pty {
         assert_eq!(self.before, self.modes());
     }
 
-    /// Returns the modes of the terminal. After the end of the program, they do not change any more.
+    /// Returns the modes of the terminal. After the end of the program, they do not change any
+    /// more.
     pub fn modes(&self) -> String {
         self.after.clone().unwrap_or_else(|| termios(self.master.as_ref().unwrap().as_ref()))
     }
@@ -327,7 +361,8 @@ impl Pty {
     pub fn writes_of(&self, thread: &str) -> Option<usize> {
         let tasks = std::fs::read_dir(format!("/proc/{}/task", self.pid().as_raw_pid())).ok()?;
         let read = |task: &Path, file| std::fs::read_to_string(task.join(file)).ok();
-        let has_name = |task: &PathBuf| read(task, "comm").is_some_and(|name| name.trim() == thread);
+        let has_name =
+            |task: &PathBuf| read(task, "comm").is_some_and(|name| name.trim() == thread);
         let task = tasks.flatten().map(|task| task.path()).find(has_name)?;
         read(&task, "io")?.lines().find_map(|line| line.strip_prefix("syscw: "))?.parse().ok()
     }
@@ -348,5 +383,8 @@ fn termios(master: &dyn MasterPty) -> String {
 /// Returns the complete lines of a file that another process writes.
 pub fn lines(file: &Path) -> Vec<String> {
     let text = std::fs::read_to_string(file).unwrap_or_default();
-    text.split_inclusive('\n').filter_map(|line| line.strip_suffix('\n')).map(ToOwned::to_owned).collect()
+    text.split_inclusive('\n')
+        .filter_map(|line| line.strip_suffix('\n'))
+        .map(ToOwned::to_owned)
+        .collect()
 }

@@ -56,7 +56,9 @@ fn keys_that_tmux_sends_together_with_escape_all_count() {
 
 #[test]
 fn signals_restore_the_terminal() {
-    for (signal, code) in [(Signal::TERM, 143), (Signal::INT, 130), (Signal::HUP, 129), (Signal::QUIT, 131)] {
+    for (signal, code) in
+        [(Signal::TERM, 143), (Signal::INT, 130), (Signal::HUP, 129), (Signal::QUIT, 131)]
+    {
         let (mut pty, _journal) = start(Role::Calm);
         pty.signal(signal);
         assert_eq!(pty.wait_for_end(), code);
@@ -118,7 +120,10 @@ fn the_linux_console_gets_only_eight_colours() {
     pty.keys("u");
     pty.expect("Cancel");
     let codes = pty.styles();
-    assert!(codes.iter().all(|code| matches!(code, 0 | 1 | 2 | 7 | 30..=37 | 39..=47 | 49)), "{codes:?}");
+    assert!(
+        codes.iter().all(|code| matches!(code, 0 | 1 | 2 | 7 | 30..=37 | 39..=47 | 49)),
+        "{codes:?}"
+    );
     assert!(codes.iter().any(|code| matches!(code, 31..=37)), "{codes:?}");
 }
 
@@ -144,7 +149,9 @@ fn a_stopped_process_restores_the_terminal_until_it_continues() {
     pty.wait_for_stop();
     let frames = pty.count("\x1b[?2026h");
     pty.signal(Signal::CONT);
-    pty.wait_for("a complete frame", |pty| pty.is_fullscreen() && pty.count("\x1b[?2026h") > frames);
+    pty.wait_for("a complete frame", |pty| {
+        pty.is_fullscreen() && pty.count("\x1b[?2026h") > frames
+    });
     pty.expect("web-base");
     pty.keys("q");
     assert_eq!(pty.wait_for_end(), 0);
@@ -163,7 +170,8 @@ fn ctrl_z_and_fg_switch_between_shell_and_interface() {
     pty.keys(&format!("{}\n", actor::shell_line(Role::Calm, &journal)));
     pty.expect_drawn();
     // Keys that are sent earlier may still be read by the program.
-    let is_in_shell = |pty: &mut Pty| !pty.is_fullscreen() && pty.text().trim_end().ends_with("ready>");
+    let is_in_shell =
+        |pty: &mut Pty| !pty.is_fullscreen() && pty.text().trim_end().ends_with("ready>");
     pty.keys("\x1a");
     pty.wait_for("the shell", is_in_shell);
     assert_eq!(pty.modes(), shell_modes);
@@ -203,7 +211,11 @@ fn confirmed_changes_reach_the_worker() {
     pty.expect("Remove clone web003");
     pty.keys("\t\r");
     pty.wait_for("the command", |_| lines(&journal).len() == 2);
-    assert!(lines(&journal)[1].contains("Down(Droplets([DropletId(1003)]))"), "{:?}", lines(&journal));
+    assert!(
+        lines(&journal)[1].contains("Down(Droplets([DropletId(1003)]))"),
+        "{:?}",
+        lines(&journal)
+    );
 }
 
 #[test]
@@ -272,7 +284,9 @@ fn a_terminal_that_does_not_read_blocks_neither_the_worker_nor_signals() {
     let (mut pty, journal) = start(Role::Restless);
     pty.read(false);
     // Fills the buffers of the system, until no key is handled any more.
-    let handled = |journal: &TempPath| lines(journal).iter().filter(|line| line.starts_with("Refresh")).count();
+    let handled = |journal: &TempPath| {
+        lines(journal).iter().filter(|line| line.starts_with("Refresh")).count()
+    };
     let mut sent = (0, 0);
     pty.wait_for("a stuck write", |pty| {
         if handled(&journal) > sent.0 || sent.1 == 0 {
@@ -320,6 +334,9 @@ fn without_a_terminal_there_is_an_error() {
     let output = command.output().unwrap();
     assert_eq!(output.status.code(), Some(1));
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(stderr.contains("standard input is not a terminal") && stderr.contains("dropscale status"), "{stderr}");
+    assert!(
+        stderr.contains("standard input is not a terminal") && stderr.contains("dropscale status"),
+        "{stderr}"
+    );
     assert!(!String::from_utf8_lossy(&output.stdout).contains('\x1b'));
 }

@@ -15,7 +15,8 @@ impl Checker {
         self.replacements = 0;
     }
 
-    /// Records a change that excuses nothing, unless it changes the limits or erases the tags of a reboot.
+    /// Records a change that excuses nothing, unless it changes the limits or erases the tags of a
+    /// reboot.
     pub fn account_changed(&mut self, what: &str, world: &World) {
         self.step(now_of(world), &format!("people: {what}"));
         let had_extra = self.has_extra();
@@ -41,10 +42,13 @@ impl Checker {
 
     /// Applies temporary limits. Controllers learn about a change a little later.
     pub(super) fn follow_limits(&mut self, now: Timestamp) {
-        let all =
-            TemporaryLimits::parse_all(&self.spec.clone_prefix, self.droplets.values().flat_map(|seen| &seen.tags));
+        let all = TemporaryLimits::parse_all(
+            &self.spec.clone_prefix,
+            self.droplets.values().flat_map(|seen| &seen.tags),
+        );
         let current = all.last().filter(|limits| !elapsed(now, limits.until).is_zero());
-        let limits = current.map_or((self.configured.min, self.configured.max), |limits| (limits.min, limits.max));
+        let limits = current
+            .map_or((self.configured.min, self.configured.max), |limits| (limits.min, limits.max));
         if limits != (self.policy.min, self.policy.max) {
             (self.policy.min, self.policy.max) = limits;
             self.disturbed = now;
@@ -53,15 +57,20 @@ impl Checker {
 
     /// The droplets that count towards the maximum.
     pub(super) fn members(&self) -> impl Iterator<Item = &Seen> {
-        let is_member = |(id, seen): &(&u64, &Seen)| seen.tags.contains(&self.spec.tag) || self.ours.contains(id);
+        let is_member = |(id, seen): &(&u64, &Seen)| {
+            seen.tags.contains(&self.spec.tag) || self.ours.contains(id)
+        };
         self.droplets.iter().filter(is_member).map(|(_, seen)| seen)
     }
 
     pub(super) fn check_maximum(&self, now: Timestamp) -> Option<String> {
-        let (count, max) = (self.members().count(), self.policy.max + usize::from(self.has_extra()));
-        let (cost, limit) = (self.monthly_cost(), self.configured.max_monthly_cost.unwrap_or(u32::MAX));
-        ((count > max || cost > limit) && self.is_calm(now) && self.are_new_found)
-            .then(|| format!("{count} droplets for ${cost}, more than the maximum of {max} for ${limit}"))
+        let (count, max) =
+            (self.members().count(), self.policy.max + usize::from(self.has_extra()));
+        let (cost, limit) =
+            (self.monthly_cost(), self.configured.max_monthly_cost.unwrap_or(u32::MAX));
+        ((count > max || cost > limit) && self.is_calm(now) && self.are_new_found).then(|| {
+            format!("{count} droplets for ${cost}, more than the maximum of {max} for ${limit}")
+        })
     }
 
     pub(super) fn monthly_cost(&self) -> u32 {
@@ -72,6 +81,7 @@ impl Checker {
     pub(super) fn count_replacement(&mut self, new: &Seen) -> Option<String> {
         self.replacements += usize::from(new.tags.iter().any(|tag| parse_replaces(tag).is_some()));
         let most = 2 * self.configured.max.max(self.members().count()) + 6;
-        (self.replacements > most).then(|| format!("one release has created {} droplets", self.replacements))
+        (self.replacements > most)
+            .then(|| format!("one release has created {} droplets", self.replacements))
     }
 }

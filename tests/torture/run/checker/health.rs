@@ -12,40 +12,60 @@ use super::reboots::acts_on;
 use super::seen::Seen;
 
 impl Checker {
-    /// Returns true if controllers can know which droplets respond. The API reports health checks with a delay.
+    /// Returns true if controllers can know which droplets respond. The API reports health checks
+    /// with a delay.
     fn is_health_known(&self, now: Timestamp) -> bool {
         if self.series.are_results_late {
             return false;
         }
-        elapsed(self.health_changed, now) > self.spec.timing.metrics_step * 3 + self.spec.timing.health + self.grace
+        elapsed(self.health_changed, now)
+            > self.spec.timing.metrics_step * 3 + self.spec.timing.health + self.grace
     }
 
-    pub(super) fn check_minimum(&self, call: &Call, before: &BTreeMap<u64, Seen>, now: Timestamp) -> Option<String> {
-        // A draining clone serves until it leaves the load balancer. A worker takes no more jobs as soon as it is marked.
+    pub(super) fn check_minimum(
+        &self,
+        call: &Call,
+        before: &BTreeMap<u64, Seen>,
+        now: Timestamp,
+    ) -> Option<String> {
+        // A draining clone serves until it leaves the load balancer. A worker takes no more jobs as
+        // soon as it is marked.
         let is_out = |d: &Seen| if self.has_jobs { d.has_operation() } else { d.is_pending() };
-        let serves = |(id, d): &(&u64, &Seen)| d.attached && d.answers && !(is_out(d) && self.ours.contains(id));
+        let serves = |(id, d): &(&u64, &Seen)| {
+            d.attached && d.answers && !(is_out(d) && self.ours.contains(id))
+        };
         // The status of a droplet does not show that it reboots.
         let stopped = acts_on(call).filter(|_| self.reboots.contains_key(&call.caller));
         let had = before.iter().filter(serves).count();
-        let has = self.droplets.iter().filter(serves).filter(|(id, _)| Some(**id) != stopped).count();
+        let has =
+            self.droplets.iter().filter(serves).filter(|(id, _)| Some(**id) != stopped).count();
         // A change that the load balancer rejects at first is retried.
-        let is_calm = elapsed(self.disturbed, now) > self.grace + self.spec.timing.attach && self.is_health_known(now);
-        (has < had && has < self.policy.min && is_calm)
-            .then(|| format!("{has} serve after {} {}, fewer than the minimum", call.method, call.path))
+        let is_calm = elapsed(self.disturbed, now) > self.grace + self.spec.timing.attach
+            && self.is_health_known(now);
+        (has < had && has < self.policy.min && is_calm).then(|| {
+            format!("{has} serve after {} {}, fewer than the minimum", call.method, call.path)
+        })
     }
 
-    /// Nothing returns a clone to the load balancer if people have taken it out, and then confirmed its removal.
+    /// Nothing returns a clone to the load balancer if people have taken it out, and then confirmed
+    /// its removal.
     pub(super) fn follow_confirmed_removals(&mut self, call: &Call, before: &BTreeMap<u64, Seen>) {
         let kind = usize::try_from(call.caller / 1000).ok().and_then(|actor| self.kinds.get(actor));
-        if matches!(kind, Some(ActorKind::Terminal)) && call.path.starts_with("/v2/tags/dropscale:draining:") {
-            let is_taken_out = |id| before.get(&id).is_some_and(|was| !was.attached && !was.has_operation());
-            let is_given_up = |id: &u64| is_taken_out(*id) && self.droplets.get(id).is_some_and(Seen::has_operation);
+        if matches!(kind, Some(ActorKind::Terminal))
+            && call.path.starts_with("/v2/tags/dropscale:draining:")
+        {
+            let is_taken_out =
+                |id| before.get(&id).is_some_and(|was| !was.attached && !was.has_operation());
+            let is_given_up = |id: &u64| {
+                is_taken_out(*id) && self.droplets.get(id).is_some_and(Seen::has_operation)
+            };
             self.given_up.extend(self.joined.iter().copied().filter(is_given_up));
             self.joined.retain(|id| !is_given_up(id));
         }
     }
 
-    /// A clone that left the load balancer must serve again if the others fail before it is shut down. A drained worker cannot.
+    /// A clone that left the load balancer must serve again if the others fail before it is shut
+    /// down. A drained worker cannot.
     pub(super) fn check_shutdown(
         &mut self,
         call: &Call,
@@ -53,19 +73,22 @@ impl Checker {
         now: Timestamp,
     ) -> Option<String> {
         // A droplet that a person has taken out stays out after its reboot.
-        let is_out = |id: &u64| self.is_of_reboot(call) && !before.get(id).is_some_and(Seen::is_rebooting);
+        let is_out =
+            |id: &u64| self.is_of_reboot(call) && !before.get(id).is_some_and(Seen::is_rebooting);
         let id = acts_on(call).filter(|id| !is_out(id))?;
         let is_working = before.get(&id).is_some_and(|d| d.answers && d.status == "active");
         let is_alone = !self.in_rotation(before).any(|d| d.answers);
         // `scale.go` takes no lock, and may have deleted the other one after the last check.
         let is_known = self.is_health_known(now) && self.is_calm(now);
         let is_last_healthy = !self.has_jobs && is_working && is_alone && is_known;
-        self.tally.removed_last_healthy += u64::from(is_last_healthy && self.given_up.contains(&id));
+        self.tally.removed_last_healthy +=
+            u64::from(is_last_healthy && self.given_up.contains(&id));
         (is_last_healthy && self.joined.contains(&id))
             .then(|| format!("droplet {id} is shut down although no other droplet is healthy"))
     }
 
-    /// Nothing is removed automatically while most droplets fail, unless a version that is being rolled back explains that.
+    /// Nothing is removed automatically while most droplets fail, unless a version that is being
+    /// rolled back explains that.
     pub(super) fn check_mass_failure(
         &self,
         call: &Call,
@@ -73,7 +96,8 @@ impl Checker {
         now: Timestamp,
     ) -> Option<String> {
         let kind = self.kinds.get(usize::try_from(call.caller / 1000).ok()?);
-        let is_automatic = matches!(kind, Some(ActorKind::Watch | ActorKind::Timer | ActorKind::Earlier));
+        let is_automatic =
+            matches!(kind, Some(ActorKind::Watch | ActorKind::Timer | ActorKind::Earlier));
         let is_removal = if self.has_jobs {
             self.find_marked(before).is_some()
         } else {
@@ -85,17 +109,20 @@ impl Checker {
         let checked: Vec<&Seen> = self.in_rotation(before).collect();
         let failing = checked.iter().filter(|d| !d.answers).count();
         let tags = || before.values().flat_map(|d| &d.tags);
-        let release =
-            tags().filter_map(|tag| Release::parse(&self.spec.clone_prefix, tag)).max_by_key(|release| release.number);
+        let release = tags()
+            .filter_map(|tag| Release::parse(&self.spec.clone_prefix, tag))
+            .max_by_key(|release| release.number);
         let is_running = tags().any(|tag| tag.starts_with("dropscale:deploying:"));
         let bad = release
             .filter(|release| is_running && release.state == ReleaseState::Rejected)
             .map(|release| release.other.image);
         let is_bad = |d: &Seen| Some(d.image) == bad && d.tags.contains(&self.spec.ownership_tag());
         // A rejected droplet that has replaced none yet may always leave again.
-        let is_additional = |d: &Seen| is_bad(d) && d.tags.iter().any(|tag| parse_replaces(tag).is_some());
+        let is_additional =
+            |d: &Seen| is_bad(d) && d.tags.iter().any(|tag| parse_replaces(tag).is_some());
         // So may a failing new worker whose predecessor is still there.
-        let has_predecessor = |tag: &String| parse_replaces(tag).is_some_and(|(old, _)| before.contains_key(&old.0));
+        let has_predecessor =
+            |tag: &String| parse_replaces(tag).is_some_and(|(old, _)| before.contains_key(&old.0));
         let marked = self.find_marked(before).and_then(|id| before.get(&id));
         let is_discarded = marked.is_some_and(|d| !d.answers && d.tags.iter().any(has_predecessor));
         let others = || checked.iter().filter(|d| !is_bad(d));
@@ -107,8 +134,12 @@ impl Checker {
     }
 
     /// The droplets that should get requests.
-    pub(super) fn in_rotation<'a>(&'a self, droplets: &'a BTreeMap<u64, Seen>) -> impl Iterator<Item = &'a Seen> {
-        let is_in_rotation = |(id, seen): &(&u64, &Seen)| seen.is_in_rotation(self.ours.contains(id));
+    pub(super) fn in_rotation<'a>(
+        &'a self,
+        droplets: &'a BTreeMap<u64, Seen>,
+    ) -> impl Iterator<Item = &'a Seen> {
+        let is_in_rotation =
+            |(id, seen): &(&u64, &Seen)| seen.is_in_rotation(self.ours.contains(id));
         droplets.iter().filter(is_in_rotation).map(|(_, seen)| seen)
     }
 }

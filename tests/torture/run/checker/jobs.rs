@@ -19,7 +19,10 @@ impl Checker {
     /// Records whether `clone.check` fails everywhere.
     pub fn set_check_broken(&mut self, is_broken: bool, world: &World) {
         if is_broken != self.is_check_broken {
-            self.step(now_of(world), if is_broken { "the check is broken" } else { "the check works again" });
+            self.step(
+                now_of(world),
+                if is_broken { "the check is broken" } else { "the check works again" },
+            );
             (self.is_check_broken, self.health_changed) = (is_broken, now_of(world));
             self.droplets = self.look_at(world);
         }
@@ -27,7 +30,9 @@ impl Checker {
 
     pub(super) fn follow_drains(&mut self) {
         for (id, seen) in &self.droplets {
-            self.asked.extend(seen.tags.iter().filter(|tag| is_finishing_tag(tag)).map(|tag| (*id, nonce(tag))));
+            self.asked.extend(
+                seen.tags.iter().filter(|tag| is_finishing_tag(tag)).map(|tag| (*id, nonce(tag))),
+            );
         }
     }
 
@@ -45,14 +50,24 @@ impl Checker {
         self.droplets.iter().find(|(id, is)| self.has_jobs && is_marked(id, is)).map(|(id, _)| *id)
     }
 
-    /// A release that has no room removes one worker without a successor, and no other one while that still has jobs.
-    pub(super) fn check_room(&mut self, call: &Call, before: &BTreeMap<u64, Seen>, now: Timestamp) -> Option<String> {
+    /// A release that has no room removes one worker without a successor, and no other one while
+    /// that still has jobs.
+    pub(super) fn check_room(
+        &mut self,
+        call: &Call,
+        before: &BTreeMap<u64, Seen>,
+        now: Timestamp,
+    ) -> Option<String> {
         // The removals of other controllers can also be those of scaling.
         let kind = self.kinds.get(usize::try_from(call.caller / 1000).ok()?);
         let is_release = kind == Some(&ActorKind::Releaser) || call.caller == HELPER;
-        let id = self.find_marked(before).filter(|id| is_release && !self.requested.contains(id))?;
-        let replaced = |seen: &Seen| seen.tags.iter().find_map(|tag| parse_replaces(tag)).map(|(old, _)| old.0);
-        let is_paired = replaced(&before[&id]).is_some() || before.values().any(|new| replaced(new) == Some(id));
+        let id =
+            self.find_marked(before).filter(|id| is_release && !self.requested.contains(id))?;
+        let replaced = |seen: &Seen| {
+            seen.tags.iter().find_map(|tag| parse_replaces(tag)).map(|(old, _)| old.0)
+        };
+        let is_paired = replaced(&before[&id]).is_some()
+            || before.values().any(|new| replaced(new) == Some(id));
         let is_calm = elapsed(self.disturbed, now) > self.grace + self.spec.timing.attach;
         if is_paired || self.members().count() < self.policy.max || !is_calm {
             return None;
@@ -60,6 +75,11 @@ impl Checker {
         self.tally.made_room += 1;
         let other = self.made_room.replace(id).filter(|other| self.ours.contains(other))?;
         let is_busy = before.get(&other)?.is_finishing();
-        is_busy.then(|| format!("droplet {id} drains without a successor, although droplet {other} makes room already"))
+        is_busy.then(|| {
+            format!(
+                "droplet {id} drains without a successor, although droplet {other} makes room \
+                 already"
+            )
+        })
     }
 }

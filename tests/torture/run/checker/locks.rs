@@ -1,4 +1,5 @@
-//! One controller operates at a time, and keeps its lock until it has looked for the droplets that it created.
+//! One controller operates at a time, and keeps its lock until it has looked for the droplets that
+//! it created.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,20 +27,29 @@ impl Checker {
         if call.method != "GET" {
             return;
         }
-        let has_tag = |id: &u64, tag: &str| self.droplets.get(id).is_some_and(|droplet| droplet.tags.contains(tag));
-        // With a lock that is too old, an operation only checks that the cluster's list shows its droplets to others.
-        let is_too_old = |lock: &Lock| call.at_ms - lock.at.as_millisecond() >= USABLE_FOR_MS;
-        let is_last_check = call.path.starts_with(&format!("/v2/droplets?tag_name={}", self.spec.tag))
-            && self.claims().iter().any(|lock| caller_of(&lock.nonce) == call.caller && is_too_old(lock));
-        let asks = |id: &u64| match call.path.strip_prefix("/v2/droplets?tag_name=dropscale:pending:") {
-            Some(rest) => {
-                let tag = rest.split('&').next().unwrap_or(rest);
-                has_tag(id, &format!("dropscale:pending:{tag}"))
-            }
-            None => is_last_check || call.path == format!("/v2/droplets/{id}"),
+        let has_tag = |id: &u64, tag: &str| {
+            self.droplets.get(id).is_some_and(|droplet| droplet.tags.contains(tag))
         };
+        // With a lock that is too old, an operation only checks that the cluster's list shows its
+        // droplets to others.
+        let is_too_old = |lock: &Lock| call.at_ms - lock.at.as_millisecond() >= USABLE_FOR_MS;
+        let is_last_check =
+            call.path.starts_with(&format!("/v2/droplets?tag_name={}", self.spec.tag))
+                && self
+                    .claims()
+                    .iter()
+                    .any(|lock| caller_of(&lock.nonce) == call.caller && is_too_old(lock));
+        let asks =
+            |id: &u64| match call.path.strip_prefix("/v2/droplets?tag_name=dropscale:pending:") {
+                Some(rest) => {
+                    let tag = rest.split('&').next().unwrap_or(rest);
+                    has_tag(id, &format!("dropscale:pending:{tag}"))
+                }
+                None => is_last_check || call.path == format!("/v2/droplets/{id}"),
+            };
         let asked = |(caller, id): &(u32, u64)| *caller == call.caller && asks(id);
-        let unasked: BTreeSet<_> = self.unasked.iter().filter(|droplet| !asked(droplet)).copied().collect();
+        let unasked: BTreeSet<_> =
+            self.unasked.iter().filter(|droplet| !asked(droplet)).copied().collect();
         self.unasked = unasked;
     }
 
@@ -67,7 +77,10 @@ impl Checker {
         let holds = |claim: &Lock| locks.contains(claim) && !claim.is_expired(now);
         self.operating.retain(|_, claim| holds(claim));
         if let Some((other, claim)) = self.operating.iter().find(|(other, _)| **other != caller) {
-            return Some(format!("{caller} operates although {other} does under its claim of {}", claim.at));
+            return Some(format!(
+                "{caller} operates although {other} does under its claim of {}",
+                claim.at
+            ));
         }
         match locks.iter().find(|claim| caller_of(&claim.nonce) == caller && holds(claim)) {
             Some(own) => self.operating.insert(caller, own.clone()),
@@ -81,19 +94,27 @@ impl Checker {
         let tag = call.path.strip_prefix("/v2/tags/").filter(|_| call.method == "DELETE")?;
         let is_own = caller_of(&Lock::parse(&self.spec.clone_prefix, tag)?.nonce) == call.caller;
         let is_renewed = self.claims().iter().any(|claim| caller_of(&claim.nonce) == call.caller);
-        let (caller, id) =
-            self.unasked.iter().find(|(caller, id)| *caller == call.caller && self.droplets.contains_key(id))?;
-        (is_own && !is_renewed).then(|| format!("{caller} gave up its claim and never asked after droplet {id}"))
+        let (caller, id) = self
+            .unasked
+            .iter()
+            .find(|(caller, id)| *caller == call.caller && self.droplets.contains_key(id))?;
+        (is_own && !is_renewed)
+            .then(|| format!("{caller} gave up its claim and never asked after droplet {id}"))
     }
 
-    /// Returns true if a request is part of an operation, and not of locking, cleaning up or reporting a worker idle.
+    /// Returns true if a request is part of an operation, and not of locking, cleaning up or
+    /// reporting a worker idle.
     pub(super) fn is_operation(&self, call: &Call, before: &BTreeMap<u64, Seen>) -> bool {
         let is_tag = call.path.starts_with("/v2/tags");
         let gained = |(id, is): (&u64, &Seen)| {
             let is_of_operation = |tag: &String| is_operation_tag(tag) && !self.is_report(*id, tag);
             before.get(id).is_some_and(|was| is.tags.difference(&was.tags).any(is_of_operation))
         };
-        if is_tag { joins_by_tag(call) || self.droplets.iter().any(gained) } else { *before != self.droplets }
+        if is_tag {
+            joins_by_tag(call) || self.droplets.iter().any(gained)
+        } else {
+            *before != self.droplets
+        }
     }
 }
 

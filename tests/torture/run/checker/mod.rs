@@ -1,5 +1,6 @@
-//! Checks the world after every request that was carried out. It knows from the requests who created each droplet, and not
-//! from names. People and the old function may do anything; for a moment after it, our controllers cannot know it yet.
+//! Checks the world after every request that was carried out. It knows from the requests who
+//! created each droplet, and not from names. People and the old function may do anything; for a
+//! moment after it, our controllers cannot know it yet.
 
 mod bounds;
 mod health;
@@ -40,7 +41,8 @@ pub struct Checker {
     replacements: usize,
     /// How long a controller may not know about other changes.
     grace: Duration,
-    /// Whether the API can find new droplets immediately. Otherwise a controller may replace one that appears later.
+    /// Whether the API can find new droplets immediately. Otherwise a controller may replace one
+    /// that appears later.
     are_new_found: bool,
     verbose: bool,
     droplets: BTreeMap<u64, Seen>,
@@ -60,7 +62,8 @@ pub struct Checker {
     operating: BTreeMap<u32, Lock>,
     /// New droplets that the controller which created them has not seen yet.
     unasked: BTreeSet<(u32, u64)>,
-    /// The droplets that have been behind the load balancer, and must return to it if nothing else serves.
+    /// The droplets that have been behind the load balancer, and must return to it if nothing else
+    /// serves.
     joined: BTreeSet<u64>,
     /// Those that need not, because people have taken them out and confirmed their removal.
     given_up: BTreeSet<u64>,
@@ -132,10 +135,15 @@ impl Checker {
             self.health_changed = now_of(world);
         }
         let is_clone = |seen: &Seen| seen.tags.contains(&self.spec.ownership_tag());
-        self.ours = self.droplets.iter().filter(|(_, seen)| is_clone(seen)).map(|(id, _)| *id).collect();
+        self.ours =
+            self.droplets.iter().filter(|(_, seen)| is_clone(seen)).map(|(id, _)| *id).collect();
         let is_other = |seen: &&Seen| !seen.tags.contains(&self.spec.tag);
-        self.others =
-            self.droplets.iter().filter(|(_, seen)| is_other(seen)).map(|(id, seen)| (*id, seen.clone())).collect();
+        self.others = self
+            .droplets
+            .iter()
+            .filter(|(_, seen)| is_other(seen))
+            .map(|(id, seen)| (*id, seen.clone()))
+            .collect();
     }
 
     /// Records that a person changed a droplet.
@@ -148,7 +156,10 @@ impl Checker {
         self.health_changed = now;
         self.droplets = self.look_at(world);
         // People add and remove the ownership tag on purpose.
-        let is_clone = self.droplets.get(&droplet).is_some_and(|seen| seen.tags.contains(&self.spec.ownership_tag()));
+        let is_clone = self
+            .droplets
+            .get(&droplet)
+            .is_some_and(|seen| seen.tags.contains(&self.spec.ownership_tag()));
         if is_clone {
             self.ours.insert(droplet)
         } else {
@@ -189,7 +200,9 @@ impl Checker {
             }
             return;
         }
-        if let Some(fault) = self.check_deleted_snapshot(call, world).or_else(|| self.check_action(call, world)) {
+        if let Some(fault) =
+            self.check_deleted_snapshot(call, world).or_else(|| self.check_action(call, world))
+        {
             self.fault(now, &fault);
         }
         self.check(call, &before, now);
@@ -210,7 +223,10 @@ impl Checker {
         faults.extend(self.check_made(call, &made, now));
         faults.extend(made.first().and_then(|(_, new)| self.count_replacement(new)));
         for (id, seen) in &after {
-            if before.get(id).is_some_and(|was| seen.tags.difference(&was.tags).any(|tag| is_check_tag(tag))) {
+            if before
+                .get(id)
+                .is_some_and(|was| seen.tags.difference(&was.tags).any(|tag| is_check_tag(tag)))
+            {
                 self.checked.insert(*id, now);
             }
             // A change that the load balancer rejects at first is retried.

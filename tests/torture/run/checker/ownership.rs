@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dropscale::cluster::{Backoff, DETACHED_TAG, OperationTag, PROTECT_TAG, ReleaseRecord, parse_replaces};
+use dropscale::cluster::{
+    Backoff, DETACHED_TAG, OperationTag, PROTECT_TAG, ReleaseRecord, parse_replaces,
+};
 use dropscale::simulator::{Call, World};
 use jiff::Timestamp;
 
@@ -24,12 +26,16 @@ impl Checker {
         }
     }
 
-    /// Checks that an adopted droplet has lost the operation tags that `adopt` could know. They would get it deleted.
+    /// Checks that an adopted droplet has lost the operation tags that `adopt` could know. They
+    /// would get it deleted.
     pub fn check_adopted(&mut self, id: u64, known: &BTreeSet<String>, world: &World) {
         let Some(seen) = self.droplets.get(&id) else { return };
         self.tally.rescued += u64::from(known.iter().any(|tag| is_finishing_tag(tag)));
         if let Some(tag) = seen.tags.intersection(known).find(|tag| is_operation_tag(tag)) {
-            self.fault(now_of(world), &format!("{} (droplet {id}) was adopted with the tag {tag}", seen.name));
+            self.fault(
+                now_of(world),
+                &format!("{} (droplet {id}) was adopted with the tag {tag}", seen.name),
+            );
         }
     }
 
@@ -53,15 +59,24 @@ impl Checker {
         };
         // However late the API is, a change before the last check is known.
         let is_unknown = self.is_fresh(id, now) && self.touched.get(&id) >= self.checked.get(&id);
-        (!is_unknown).then(|| format!("{} (droplet {id}) was deleted although {why}: {seen:?}", seen.name))
+        (!is_unknown)
+            .then(|| format!("{} (droplet {id}) was deleted although {why}: {seen:?}", seen.name))
     }
 
-    pub(super) fn check_made(&mut self, call: &Call, made: &[(&u64, &Seen)], now: Timestamp) -> Option<String> {
+    pub(super) fn check_made(
+        &mut self,
+        call: &Call,
+        made: &[(&u64, &Seen)],
+        now: Timestamp,
+    ) -> Option<String> {
         let (id, seen) = made.first()?;
         self.tally.created += 1;
         self.ours.extend(made.iter().map(|(id, _)| **id));
         if !seen.tags.contains(&self.spec.ownership_tag()) {
-            return Some(format!("{} (droplet {id}) was created without the ownership tag", seen.name));
+            return Some(format!(
+                "{} (droplet {id}) was created without the ownership tag",
+                seen.name
+            ));
         }
         if made.len() == 1 {
             self.unasked.insert((call.caller, **id));
@@ -77,7 +92,8 @@ impl Checker {
         self.check_maximum(now)
     }
 
-    /// Only clones of a running operation may be changed, and the tags of the base droplet that are meant for it.
+    /// Only clones of a running operation may be changed, and the tags of the base droplet that are
+    /// meant for it.
     pub(super) fn check_changed(&self, id: u64, was: &Seen, is: &Seen) -> Option<String> {
         let prefix = &self.spec.clone_prefix;
         let is_for_base = |tag: &str| {
@@ -96,13 +112,23 @@ impl Checker {
             _ if is_check_tag(tag) => was.tags.contains(tag) || (is_clone && is.has_operation()),
             _ if tag == UNPREPARED_TAG => was.tags.contains(tag) && is.is_pending(),
             _ if tag.starts_with("dropscale-preparing:") => {
-                was.tags.contains(tag) || (is.is_pending() && (is_clone || self.touched.contains_key(&id)))
+                was.tags.contains(tag)
+                    || (is.is_pending() && (is_clone || self.touched.contains_key(&id)))
             }
-            // The drain command runs without the lock, and can fail long after a person has kept the worker.
-            _ if tag == "dropscale-drain-failed" => (is_clone && is.is_finishing()) || self.touched.contains_key(&id),
-            _ if is_requested && [PROTECT_TAG, DETACHED_TAG, BALANCER_TAG, "dropscale-retired"].contains(&tag) => true,
+            // The drain command runs without the lock, and can fail long after a person has kept
+            // the worker.
+            _ if tag == "dropscale-drain-failed" => {
+                (is_clone && is.is_finishing()) || self.touched.contains_key(&id)
+            }
+            _ if is_requested
+                && [PROTECT_TAG, DETACHED_TAG, BALANCER_TAG, "dropscale-retired"]
+                    .contains(&tag) =>
+            {
+                true
+            }
             _ if is_reboot_tag(tag) => {
-                self.was_asked_to_reboot(id) && (is_base || is_clone || self.touched.contains_key(&id))
+                self.was_asked_to_reboot(id)
+                    && (is_base || is_clone || self.touched.contains_key(&id))
             }
             _ if is_rebooting && tag == BALANCER_TAG => true,
             // It gets back what the reboot took, even if a person has disowned it meanwhile.
@@ -119,10 +145,16 @@ impl Checker {
         if let Some(tag) = changed.find(|tag| !is_allowed(tag)) {
             return Some(format!("{} (droplet {id}) got or lost the tag {tag}", is.name));
         }
-        let is_in_operation = is_requested || is_rebooting || (is_clone && (was.has_operation() || is.has_operation()));
+        let is_in_operation = is_requested
+            || is_rebooting
+            || (is_clone && (was.has_operation() || is.has_operation()));
         // A load balancer that selects by a tag gains and loses members when they boot and stop.
-        (was.attached != is.attached && was.status == is.status && !is_in_operation)
-            .then(|| format!("{} (droplet {id}) joined or left the load balancer outside an operation", is.name))
+        (was.attached != is.attached && was.status == is.status && !is_in_operation).then(|| {
+            format!(
+                "{} (droplet {id}) joined or left the load balancer outside an operation",
+                is.name
+            )
+        })
     }
 
     /// The base droplet stays, and so does everything outside the cluster.
@@ -130,7 +162,8 @@ impl Checker {
         if !self.droplets.values().any(|d| d.name == self.spec.base_droplet) {
             return Some("the base droplet is gone".to_owned());
         }
-        let (id, other) = self.others.iter().find(|(id, other)| self.droplets.get(id) != Some(other))?;
+        let (id, other) =
+            self.others.iter().find(|(id, other)| self.droplets.get(id) != Some(other))?;
         Some(format!("{} (droplet {id}) is not of the cluster, and was touched", other.name))
     }
 }

@@ -1,5 +1,5 @@
-//! A droplet is rebooted once, and only if a person asks for that. Nothing removes it meanwhile, and it comes back.
-//! A series only goes on, or succeeds, after its last droplet has worked again.
+//! A droplet is rebooted once, and only if a person asks for that. Nothing removes it meanwhile,
+//! and it comes back. A series only goes on, or succeeds, after its last droplet has worked again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,7 +36,13 @@ impl Checker {
     }
 
     /// Records that a series works on a droplet. It may reboot each one once.
-    pub fn series_reaches(&mut self, clock: &impl Clock, caller: u32, droplet: u64, method: RebootMethod) {
+    pub fn series_reaches(
+        &mut self,
+        clock: &impl Clock,
+        caller: u32,
+        droplet: u64,
+        method: RebootMethod,
+    ) {
         if self.series.started.insert((caller, droplet)) {
             self.check_series_proven(clock, caller);
             self.asks_for_reboot(clock, caller, droplet, method);
@@ -56,7 +62,8 @@ impl Checker {
     pub fn follow_series(&mut self, call: &Call, world: &World) {
         let Some(id) = self.series.unproven.get(&call.caller) else { return };
         let Ok(droplet) = world.droplet(*id) else { return };
-        let works = if self.has_jobs { passes_check(droplet) } else { droplet.is_ready(world.now_ms()) };
+        let works =
+            if self.has_jobs { passes_check(droplet) } else { droplet.is_ready(world.now_ms()) };
         if works {
             self.series.unproven.remove(&call.caller);
             self.tally.series_returned += 1;
@@ -65,23 +72,35 @@ impl Checker {
 
     pub fn check_series_proven(&mut self, clock: &impl Clock, caller: u32) {
         if let Some(id) = self.series.unproven.remove(&caller) {
-            self.fault(clock.now(), &format!("a series goes on although droplet {id} has not worked since its reboot"));
+            self.fault(
+                clock.now(),
+                &format!("a series goes on although droplet {id} has not worked since its reboot"),
+            );
         }
     }
 
     /// Records that a person has asked this caller to reboot a droplet.
-    pub fn asks_for_reboot(&mut self, clock: &impl Clock, caller: u32, droplet: u64, method: RebootMethod) {
+    pub fn asks_for_reboot(
+        &mut self,
+        clock: &impl Clock,
+        caller: u32,
+        droplet: u64,
+        method: RebootMethod,
+    ) {
         let action = if method == RebootMethod::Graceful { "reboot" } else { "power_cycle" };
         self.note(clock, &format!("people: {action} {droplet}, as {caller}"));
         self.reboots.insert(caller, Reboot { droplet, action: Some(action) });
     }
 
-    /// Returns true if a request starts an action as part of a reboot. [`Self::check_action`] decides about those.
+    /// Returns true if a request starts an action as part of a reboot. [`Self::check_action`]
+    /// decides about those.
     pub fn is_of_reboot(&self, call: &Call) -> bool {
-        let is_asked = |id| self.reboots.get(&call.caller).is_some_and(|reboot| reboot.droplet == id);
+        let is_asked =
+            |id| self.reboots.get(&call.caller).is_some_and(|reboot| reboot.droplet == id);
         // An earlier version does not know the tag, and can be removing the droplet like any other.
         let is_recovered = |seen: &Seen| seen.is_rebooting() && !seen.has_operation();
-        acts_on(call).is_some_and(|id| is_asked(id) || self.droplets.get(&id).is_some_and(is_recovered))
+        acts_on(call)
+            .is_some_and(|id| is_asked(id) || self.droplets.get(&id).is_some_and(is_recovered))
     }
 
     pub(super) fn was_asked_to_reboot(&self, id: u64) -> bool {
@@ -93,7 +112,8 @@ impl Checker {
     pub(super) fn check_action(&mut self, call: &Call, world: &World) -> Option<String> {
         let id = acts_on(call)?;
         let action = world.all_actions().find(|action| action.droplet == id)?;
-        let is_new = action.started_at_ms == world.now_ms() && !["power_on", "snapshot"].contains(&action.kind);
+        let is_new = action.started_at_ms == world.now_ms()
+            && !["power_on", "snapshot"].contains(&action.kind);
         let is_removal = action.kind == "shutdown" && !self.is_of_reboot(call);
         if !is_new || is_removal {
             return None;
@@ -104,15 +124,27 @@ impl Checker {
         (!is_asked).then(|| format!("nobody has asked for the {} of droplet {id}", action.kind))
     }
 
-    /// A reboot starts no removal, and nothing does while it lasts. Earlier versions do not know its tag.
-    pub(super) fn check_reboot_removes_nothing(&self, call: &Call, before: &BTreeMap<u64, Seen>) -> Option<String> {
-        let is_earlier = self.kinds.get(usize::try_from(call.caller / 1000).ok()?) == Some(&ActorKind::Earlier);
+    /// A reboot starts no removal, and nothing does while it lasts. Earlier versions do not know
+    /// its tag.
+    pub(super) fn check_reboot_removes_nothing(
+        &self,
+        call: &Call,
+        before: &BTreeMap<u64, Seen>,
+    ) -> Option<String> {
+        let is_earlier =
+            self.kinds.get(usize::try_from(call.caller / 1000).ok()?) == Some(&ActorKind::Earlier);
         let is_removed = |(id, was): &(&u64, &Seen)| {
-            let is_concerned = self.reboots.contains_key(&call.caller) || (was.is_rebooting() && !is_earlier);
+            let is_concerned =
+                self.reboots.contains_key(&call.caller) || (was.is_rebooting() && !is_earlier);
             let is_deleted = call.path == format!("/v2/droplets/{id}");
-            is_concerned && !was.has_operation() && self.droplets.get(id).map_or(is_deleted, Seen::has_operation)
+            is_concerned
+                && !was.has_operation()
+                && self.droplets.get(id).map_or(is_deleted, Seen::has_operation)
         };
-        before.iter().find(is_removed).map(|(id, _)| format!("droplet {id} is removed during a reboot"))
+        before
+            .iter()
+            .find(is_removed)
+            .map(|(id, _)| format!("droplet {id} is removed during a reboot"))
     }
 
     /// Every reboot has ended. The base droplet is back, as `check_clone` demands of the clones.
@@ -122,7 +154,10 @@ impl Checker {
             let by_people = self.touched.contains_key(id) || self.requested.contains(id);
             let is_out = is_base && !by_people && !seen.is_in_rotation(false);
             if is_out || (seen.is_rebooting() && (is_base || self.ours.contains(id))) {
-                return Err(format!("{} (droplet {id}) is not back from its reboot: {seen:?}", seen.name));
+                return Err(format!(
+                    "{} (droplet {id}) is not back from its reboot: {seen:?}",
+                    seen.name
+                ));
             }
         }
         Ok(())
@@ -131,5 +166,10 @@ impl Checker {
 
 /// Returns the droplet on which a request starts an action.
 pub(super) fn acts_on(call: &Call) -> Option<u64> {
-    call.path.strip_prefix("/v2/droplets/")?.strip_suffix("/actions").filter(|_| call.method == "POST")?.parse().ok()
+    call.path
+        .strip_prefix("/v2/droplets/")?
+        .strip_suffix("/actions")
+        .filter(|_| call.method == "POST")?
+        .parse()
+        .ok()
 }

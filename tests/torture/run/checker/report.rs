@@ -31,7 +31,8 @@ impl Checker {
         let since = at.as_millisecond() - EPOCH * 1000;
         let line = format!("{:>6}.{:03}  {what}", since / 1000, since % 1000);
         for byte in line.bytes() {
-            self.tally.fingerprint = (self.tally.fingerprint ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+            self.tally.fingerprint =
+                (self.tally.fingerprint ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
         }
         if self.verbose {
             println!("{line}");

@@ -17,7 +17,8 @@ pub(super) struct Seen {
     pub status: &'static str,
     /// Whether it is behind the load balancer. A worker only needs the cluster's tag.
     pub attached: bool,
-    /// Whether it responds to requests, which the load balancer notices later, or passes `clone.check`.
+    /// Whether it responds to requests, which the load balancer notices later, or passes
+    /// `clone.check`.
     pub answers: bool,
     /// Its price in dollars.
     pub monthly: u32,
@@ -45,14 +46,17 @@ impl Seen {
         self.tags.iter().any(|tag| OperationTag::parse_adding(tag).is_some())
     }
 
-    /// Returns true if it should get requests. An operation tag means nothing on a droplet that is not ours.
+    /// Returns true if it should get requests. An operation tag means nothing on a droplet that is
+    /// not ours.
     pub fn is_in_rotation(&self, is_ours: bool) -> bool {
         self.attached && self.status == "active" && !(is_ours && self.has_operation())
     }
 }
 
 pub(super) fn is_operation_tag(tag: &str) -> bool {
-    OperationTag::parse_pending(tag).is_some() || OperationTag::parse_draining(tag).is_some() || is_finishing_tag(tag)
+    OperationTag::parse_pending(tag).is_some()
+        || OperationTag::parse_draining(tag).is_some()
+        || is_finishing_tag(tag)
 }
 
 pub(super) fn is_finishing_tag(tag: &str) -> bool {
@@ -74,20 +78,39 @@ pub(super) fn now_of(world: &World) -> Timestamp {
 impl Checker {
     /// Returns the current droplets.
     pub(super) fn look_at(&self, world: &World) -> BTreeMap<u64, Seen> {
-        let balancer = world.balancers().iter().find(|balancer| balancer.name == world.scenario().load_balancer.name);
+        let balancer = world
+            .balancers()
+            .iter()
+            .find(|balancer| balancer.name == world.scenario().load_balancer.name);
         let see = |d: &Droplet| {
             let (attached, answers) = if self.has_jobs {
                 let is_member = d.tags.contains(&self.spec.tag);
                 (is_member, passes_check(d) && !(is_member && self.is_check_broken))
             } else {
-                (balancer.is_some_and(|balancer| balancer.members.contains_key(&d.id)), d.is_ready(world.now_ms()))
+                (
+                    balancer.is_some_and(|balancer| balancer.members.contains_key(&d.id)),
+                    d.is_ready(world.now_ms()),
+                )
             };
             // Each machine that scales has one on the base droplet.
-            let is_record = |tag: &str| tag.starts_with("dropscale-seen:") || tag.starts_with("dropscale-log:");
+            let is_record =
+                |tag: &str| tag.starts_with("dropscale-seen:") || tag.starts_with("dropscale-log:");
             let tags = d.tags.iter().filter(|tag| !is_record(tag)).cloned().collect();
-            #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "whole dollars")]
+            #[expect(
+                clippy::cast_possible_truncation,
+                clippy::cast_sign_loss,
+                reason = "whole dollars"
+            )]
             let monthly = d.size.price_monthly as u32;
-            Seen { name: d.name.clone(), tags, status: d.status(), attached, answers, monthly, image: d.image }
+            Seen {
+                name: d.name.clone(),
+                tags,
+                status: d.status(),
+                attached,
+                answers,
+                monthly,
+                image: d.image,
+            }
         };
         world.droplets().map(|d| (d.id, see(d))).collect()
     }

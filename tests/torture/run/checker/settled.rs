@@ -1,4 +1,5 @@
-//! The expected final state: nothing is unfinished, no operation tag remains, and every clone serves unless a person changed it.
+//! The expected final state: nothing is unfinished, no operation tag remains, and every clone
+//! serves unless a person changed it.
 
 use dropscale::cluster::{OperationTag, PROTECT_TAG, Release, Version};
 use dropscale::simulator::World;
@@ -23,15 +24,23 @@ impl Checker {
         let ours = self.droplets.iter().filter(|(id, _)| self.ours.contains(id));
         // With changing traffic, there can always be a new one.
         for (id, seen) in ours.filter(|(_, seen)| !is_being_created(seen)) {
-            self.check_clone(*id, seen).map_err(|why| format!("{} (droplet {id}) {why}: {seen:?}", seen.name))?;
+            self.check_clone(*id, seen)
+                .map_err(|why| format!("{} (droplet {id}) {why}: {seen:?}", seen.name))?;
         }
         self.check_reboots_ended()?;
         self.check_count(world)?;
         let is_used = |tag: &str| self.droplets.values().any(|d| d.tags.contains(tag));
         let is_stray = |tag: &str| {
-            tag.starts_with("dropscale:claim:") || is_check_tag(tag) || (is_operation_tag(tag) && !is_used(tag))
+            tag.starts_with("dropscale:claim:")
+                || is_check_tag(tag)
+                || (is_operation_tag(tag) && !is_used(tag))
         };
-        if self.droplets.values().flat_map(|seen| &seen.tags).any(|tag| tag.starts_with("dropscale:deploying:")) {
+        if self
+            .droplets
+            .values()
+            .flat_map(|seen| &seen.tags)
+            .any(|tag| tag.starts_with("dropscale:deploying:"))
+        {
             return Err("a release has not ended".to_owned());
         }
         match world.tags().into_iter().find(|(tag, _)| is_stray(tag)) {
@@ -45,7 +54,9 @@ impl Checker {
         if seen.has_operation() && !(by_people && seen.tags.contains(PROTECT_TAG)) {
             return Err("is not settled");
         }
-        if !by_people && (!seen.attached || seen.status != "active" || !seen.tags.contains(&self.spec.tag)) {
+        if !by_people
+            && (!seen.attached || seen.status != "active" || !seen.tags.contains(&self.spec.tag))
+        {
             return Err("is billed and does not serve");
         }
         Ok(())
@@ -53,39 +64,65 @@ impl Checker {
 
     fn version_in_use(&self) -> Option<Version> {
         let tags = self.droplets.values().flat_map(|seen| &seen.tags);
-        tags.filter_map(|tag| Release::parse(&self.spec.clone_prefix, tag)).max().map(|release| release.in_use)
+        tags.filter_map(|tag| Release::parse(&self.spec.clone_prefix, tag))
+            .max()
+            .map(|release| release.in_use)
     }
 
     /// Returns true if the account, the spending limit and the snapshot in use allow another clone.
     fn can_add(&self, world: &World) -> bool {
         let in_use = self.version_in_use();
-        let has_image = world
-            .images()
+        let has_image = world.images().iter().any(|image| {
+            in_use.as_ref().map_or(image.name == self.spec.snapshot, |v| v.image == image.id)
+        });
+        let price = SIZES
             .iter()
-            .any(|image| in_use.as_ref().map_or(image.name == self.spec.snapshot, |v| v.image == image.id));
-        let price =
-            SIZES.iter().find(|(slug, _)| in_use.as_ref().is_none_or(|version| version.size == *slug)).unwrap().1;
-        let is_affordable = self.policy.max_monthly_cost.is_none_or(|limit| self.monthly_cost() + price <= limit);
-        has_image && is_affordable && world.droplets().count() < world.scenario().account.droplet_limit
+            .find(|(slug, _)| in_use.as_ref().is_none_or(|version| version.size == *slug))
+            .unwrap()
+            .1;
+        let is_affordable =
+            self.policy.max_monthly_cost.is_none_or(|limit| self.monthly_cost() + price <= limit);
+        has_image
+            && is_affordable
+            && world.droplets().count() < world.scenario().account.droplet_limit
     }
 
     fn check_count(&self, world: &World) -> Result<(), String> {
         let (min, max) = (self.policy.min, self.policy.max);
         let serving = self.in_rotation(&self.droplets).filter(|d| d.answers).count();
-        let describe = || self.droplets.values().filter(|d| d.tags.contains(&self.spec.tag)).collect::<Vec<_>>();
+        let describe = || {
+            self.droplets.values().filter(|d| d.tags.contains(&self.spec.tag)).collect::<Vec<_>>()
+        };
         let is_base = |d: &&Seen| d.name == self.spec.base_droplet;
-        let clones = self.droplets.iter().filter(|(id, d)| self.ours.contains(id) && !is_base(d)).map(|(_, d)| d);
-        // A clone without the cluster's tag may still be behind a load balancer that selects by another one.
-        let clones: Vec<&Seen> = clones.filter(|d| d.is_in_rotation(true) && d.tags.contains(&self.spec.tag)).collect();
+        let clones = self
+            .droplets
+            .iter()
+            .filter(|(id, d)| self.ours.contains(id) && !is_base(d))
+            .map(|(_, d)| d);
+        // A clone without the cluster's tag may still be behind a load balancer that selects by
+        // another one.
+        let clones: Vec<&Seen> =
+            clones.filter(|d| d.is_in_rotation(true) && d.tags.contains(&self.spec.tag)).collect();
         // After a release, autoscaling keeps the only clone that runs its version.
-        let is_current = |d: &Seen| d.answers && self.version_in_use().is_some_and(|version| version.image == d.image);
-        let is_last = |d: &Seen| is_current(d) && clones.iter().filter(|other| is_current(other)).count() == 1;
+        let is_current = |d: &Seen| {
+            d.answers && self.version_in_use().is_some_and(|version| version.image == d.image)
+        };
+        let is_last = |d: &Seen| {
+            is_current(d) && clones.iter().filter(|other| is_current(other)).count() == 1
+        };
         let is_removable = clones.iter().any(|d| !d.tags.contains(PROTECT_TAG) && !is_last(d));
         if clones.len() + 1 > max && is_removable && serving > min {
-            return Err(format!("there are {} clones, more than the maximum: {:?}", clones.len(), describe()));
+            return Err(format!(
+                "there are {} clones, more than the maximum: {:?}",
+                clones.len(),
+                describe()
+            ));
         }
         if serving < min && self.can_add(world) && self.members().count() < max {
-            return Err(format!("{serving} droplets serve, fewer than the minimum: {:?}", describe()));
+            return Err(format!(
+                "{serving} droplets serve, fewer than the minimum: {:?}",
+                describe()
+            ));
         }
         Ok(())
     }

@@ -1,5 +1,5 @@
-//! No snapshot that is needed or foreign is ever deleted. The checker knows who took each one, and reads no proof.
-//! Nor is one deleted that no confirmed plan for the released version has named.
+//! No snapshot that is needed or foreign is ever deleted. The checker knows who took each one, and
+//! reads no proof. Nor is one deleted that no confirmed plan for the released version has named.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -41,7 +41,8 @@ impl KnownSnapshots {
 impl Checker {
     pub fn remember_snapshots(&mut self, call: &Call, world: &World) {
         if deleted_snapshot(call).is_some() {
-            self.snapshots.names = world.images().iter().map(|image| (image.id, image.name.clone())).collect();
+            self.snapshots.names =
+                world.images().iter().map(|image| (image.id, image.name.clone())).collect();
         }
     }
 
@@ -51,28 +52,42 @@ impl Checker {
         self.tally.snapshots_deleted += 1;
         let unnoticed_ms = i64::try_from((self.grace + LISTS_VALID_FOR).as_millis()).unwrap();
         let is_known = |at_ms: i64| world.now_ms() - at_ms > unnoticed_ms;
-        let is_run =
-            world.droplets().any(|it| it.image == id && (self.ours.contains(&it.id) || is_known(it.created_at_ms)));
+        let is_run = world
+            .droplets()
+            .any(|it| it.image == id && (self.ours.contains(&it.id) || is_known(it.created_at_ms)));
         let tags = world.droplets().flat_map(|droplet| &droplet.tags);
         let release = tags.filter_map(|tag| Release::parse(&self.spec.clone_prefix, tag)).max();
         // People can erase the tag of the release during its last step.
-        let is_released = |image: u64| release.as_ref().is_none_or(|release| release.in_use.image == image);
-        let is_named = self.snapshots.named.iter().any(|(image, named)| is_released(*image) && named.contains(&id));
+        let is_released =
+            |image: u64| release.as_ref().is_none_or(|release| release.in_use.image == image);
+        let is_named = self
+            .snapshots
+            .named
+            .iter()
+            .any(|(image, named)| is_released(*image) && named.contains(&id));
         let keep = kept_by(call.caller, self.snapshots.seed);
         let newer = self.snapshots.taken.range(id + 1..).count();
         let why = [
             (!is_named, "no confirmed plan named"),
             (!self.snapshots.taken.contains(&id), "deploy did not take"),
-            (keep.is_none_or(|keep| newer < keep && !self.snapshots.rejected.contains(&id)), "is to be kept"),
+            (
+                keep.is_none_or(|keep| newer < keep && !self.snapshots.rejected.contains(&id)),
+                "is to be kept",
+            ),
             (name == CONFIGURED, "the configuration names"),
             (
                 self.snapshots.claimed.get(&id).is_some_and(|at_ms| is_known(*at_ms)),
                 "was renamed or released elsewhere",
             ),
             (is_run, "a droplet runs"),
-            (release.is_some_and(|it| [it.in_use.image, it.other.image].contains(&id)), "is in use or the way back"),
+            (
+                release.is_some_and(|it| [it.in_use.image, it.other.image].contains(&id)),
+                "is in use or the way back",
+            ),
         ];
-        why.into_iter().find(|(is_true, _)| *is_true).map(|(_, why)| format!("snapshot {id} was deleted, which {why}"))
+        why.into_iter()
+            .find(|(is_true, _)| *is_true)
+            .map(|(_, why)| format!("snapshot {id} was deleted, which {why}"))
     }
 }
 

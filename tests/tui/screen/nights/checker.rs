@@ -1,6 +1,8 @@
-//! Holds each sentence of a headline against the truth. A sentence that it does not know is a fault.
+//! Holds each sentence of a headline against the truth. A sentence that it does not know is a
+//! fault.
 //!
-//! Traffic has to match sample by sample. The times of droplets get the margins of their measurement.
+//! Traffic has to match sample by sample. The times of droplets get the margins of their
+//! measurement.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -15,9 +17,11 @@ use crate::sample::pairs;
 
 /// How late a change of health is seen: the next sample, its delay, and the next fetch.
 const LATE_S: i64 = STEP_S + 60 + STEP_S;
-/// How much of a gap a recording can miss: a quiet cluster is noted after two minutes and two polls.
+/// How much of a gap a recording can miss: a quiet cluster is noted after two minutes and two
+/// polls.
 const BLIND_S: i64 = 240;
-/// How far back a headline looks for removals and for a rise, and how far ahead for a failed droplet.
+/// How far back a headline looks for removals and for a rise, and how far ahead for a failed
+/// droplet.
 const REMOVAL_S: i64 = 16 * 60;
 const RISE_S: i64 = 3600;
 const AFTERMATH_S: i64 = 1800;
@@ -38,7 +42,8 @@ thread_local! {
 
 /// Returns what is wrong with the headlines of a night.
 pub fn check(truth: &Truth, morning: &mut Morning, tally: &mut Tally) -> Vec<String> {
-    let mut headlines: Vec<(String, Period)> = morning.incidents.iter().map(|it| (it.headline(), period(it))).collect();
+    let mut headlines: Vec<(String, Period)> =
+        morning.incidents.iter().map(|it| (it.headline(), period(it))).collect();
     if headlines.is_empty() {
         headlines.push((morning.headlines().replacen("  ", ". ", 1), truth.night));
     }
@@ -47,15 +52,21 @@ pub fn check(truth: &Truth, morning: &mut Morning, tally: &mut Tally) -> Vec<Str
     for (headline, period) in headlines {
         let mut checker = Checker { truth, tally, period, starts: Vec::new() };
         for (index, sentence) in headline.trim_end_matches('.').split(". ").enumerate() {
-            let is_true = if index == 0 { checker.title(sentence) } else { checker.sentence(sentence) };
+            let is_true =
+                if index == 0 { checker.title(sentence) } else { checker.sentence(sentence) };
             if !is_true {
-                faults.push(format!("false or unknown in {:?}: {sentence}", period.map(|at| at - truth.night[0])));
+                faults.push(format!(
+                    "false or unknown in {:?}: {sentence}",
+                    period.map(|at| at - truth.night[0])
+                ));
             }
         }
     }
 
     let closing = closing_headline(&morning.incidents, Timestamp::UNIX_EPOCH).unwrap_or_default();
-    if closing.contains("stayed below") && morning.incidents.iter().any(|it| it.title.starts_with("Errors")) {
+    if closing.contains("stayed below")
+        && morning.incidents.iter().any(|it| it.title.starts_with("Errors"))
+    {
         faults.push(format!("the closing notification denies errors: {closing}"));
     }
     faults
@@ -68,9 +79,11 @@ fn period(incident: &Incident) -> Period {
 /// Returns the clear outages that the service could see, and that no incident tells.
 pub fn missed_outages(truth: &Truth, incidents: &[Incident]) -> Vec<String> {
     let is_visible = |[from, to]: Period| {
-        to + LATE_S < truth.night[1] && truth.seconds(Fact::Unmeasured, [from - LATE_S, to + LATE_S]) == 0
+        to + LATE_S < truth.night[1]
+            && truth.seconds(Fact::Unmeasured, [from - LATE_S, to + LATE_S]) == 0
     };
-    let tells_errors = |at| incidents.iter().any(|it| it.title.starts_with("Errors") && is_within(at, period(it)));
+    let tells_errors =
+        |at| incidents.iter().any(|it| it.title.starts_with("Errors") && is_within(at, period(it)));
     let tells_slowness = |at| {
         let mut slow = incidents.iter().filter(|it| it.headline().contains("Slow responses"));
         slow.any(|it| is_within(at, with_slow_samples(truth, period(it))))
@@ -79,7 +92,8 @@ pub fn missed_outages(truth: &Truth, incidents: &[Incident]) -> Vec<String> {
     let mut missed = Vec::new();
     for run in truth.traffic.windows(3).filter(|run| is_visible([run[0].at, run[2].at])) {
         let at = run[0].at;
-        let has_errors = run[0].error_percent > 25.0 || run.iter().all(|it| it.error_percent > ERROR_PERCENT);
+        let has_errors =
+            run[0].error_percent > 25.0 || run.iter().all(|it| it.error_percent > ERROR_PERCENT);
         if has_errors && !tells_errors(at) {
             missed.push(format!("no incident for the errors at {}", at - truth.night[0]));
         }
@@ -89,13 +103,17 @@ pub fn missed_outages(truth: &Truth, incidents: &[Incident]) -> Vec<String> {
     }
     for id in truth.ids() {
         for &[start, end] in truth.periods(Fact::Broken(id)) {
-            let mut near =
-                incidents.iter().filter(|it| period(it)[0] <= end + LATE_S && period(it)[1] >= start - LATE_S);
+            let mut near = incidents
+                .iter()
+                .filter(|it| period(it)[0] <= end + LATE_S && period(it)[1] >= start - LATE_S);
             if end - start > LATE_S
                 && is_visible([start, end])
                 && !near.any(|it| it.droplets.iter().any(|it| it.0 == id))
             {
-                missed.push(format!("no incident for the failure of {id} at {}", start - truth.night[0]));
+                missed.push(format!(
+                    "no incident for the failure of {id} at {}",
+                    start - truth.night[0]
+                ));
             }
         }
     }
@@ -146,9 +164,12 @@ impl Checker<'_> {
             let full = pattern.replace("WHO", WHO).replace("TIME", TIME).replace("FAILED", FAILED);
             Regex::new(&format!("^{}$", full.replace("NUMBER", "([0-9.]+)"))).unwrap()
         };
-        let found = PATTERNS.with_borrow_mut(|all| all.entry(pattern).or_insert_with(compile).captures(text))?;
+        let found = PATTERNS
+            .with_borrow_mut(|all| all.entry(pattern).or_insert_with(compile).captures(text))?;
         *self.tally.entry(pattern).or_default() += 1;
-        Some(std::array::from_fn(|index| found.get(index + 1).map_or("", |it| it.as_str()).to_owned()))
+        Some(std::array::from_fn(|index| {
+            found.get(index + 1).map_or("", |it| it.as_str()).to_owned()
+        }))
     }
 
     fn says(&mut self, text: &str, pattern: &'static str) -> bool {
@@ -181,27 +202,37 @@ impl Checker<'_> {
         if count.starts_with("all ") && !truth.ids().filter(stayed).all(&holds) {
             return false;
         }
-        truth.ids().filter(|id| holds(*id)).count() >= count.trim_start_matches("all ").parse().unwrap()
+        truth.ids().filter(|id| holds(*id)).count()
+            >= count.trim_start_matches("all ").parse().unwrap()
     }
 
     fn title(&mut self, text: &str) -> bool {
-        if let Some(claim) =
-            self.read(text, "Errors for (at least )?TIME( so far)?(?: in NUMBER bursts)?, up to NUMBER%")
-        {
+        if let Some(claim) = self.read(
+            text,
+            "Errors for (at least )?TIME( so far)?(?: in NUMBER bursts)?, up to NUMBER%",
+        ) {
             return self.harm(&claim, |it| it.error_percent, [ERROR_PERCENT; 2]);
         }
-        if let Some(claim) =
-            self.read(text, "Slow responses for (at least )?TIME( so far)?(?: in NUMBER bursts)?, up to NUMBER ms")
-        {
+        if let Some(claim) = self.read(
+            text,
+            "Slow responses for (at least )?TIME( so far)?(?: in NUMBER bursts)?, up to NUMBER ms",
+        ) {
             return self.harm(&claim, |it| it.response_ms, [SLOW_MS, 5000.0]);
         }
-        if let Some([who, verb, rest]) = self.read(&text.replace("All ", "all "), "WHO FAILED,? (.+)") {
+        if let Some([who, verb, rest]) =
+            self.read(&text.replace("All ", "all "), "WHO FAILED,? (.+)")
+        {
             return self.failed_droplets(&who, failure(&verb), &rest);
         }
         if self.says(text, "No incidents since [0-9:]+") {
-            let is_watched =
-                self.truth.periods(Fact::Unmeasured).iter().all(|[start, end]| end - start <= BLIND_S + STEP_S);
-            return is_watched && self.no_droplet_failed() && self.samples(0).iter().all(|it| it.error_percent < 25.0);
+            let is_watched = self
+                .truth
+                .periods(Fact::Unmeasured)
+                .iter()
+                .all(|[start, end]| end - start <= BLIND_S + STEP_S);
+            return is_watched
+                && self.no_droplet_failed()
+                && self.samples(0).iter().all(|it| it.error_percent < 25.0);
         }
         if self.says(text, "No incident was seen since [0-9:]+") {
             // `missed_outages` checks what should have been seen.
@@ -209,23 +240,31 @@ impl Checker<'_> {
         }
 
         self.starts = vec![[self.period[0]; 2]];
-        if let Some([max, time]) =
-            self.read(text, "Autoscaling hit the maximum of NUMBER droplets for (?:at least )?TIME(?: so far)?")
-        {
+        if let Some([max, time]) = self.read(
+            text,
+            "Autoscaling hit the maximum of NUMBER droplets for (?:at least )?TIME(?: so far)?",
+        ) {
             let at_max_s = self.truth.seconds(Fact::AtMaximum, self.period);
             return max == self.truth.max.to_string() && seconds(&time) <= at_max_s + BLIND_S;
         }
         if let Some([version]) = self.read(text, "The release of ([a-z]+) failed") {
             return self.was_rejected(&version);
         }
-        if let Some([kind, count]) = self.read(text, "An? ([-a-z ]+) failed(?: NUMBER times in TIME)?") {
+        if let Some([kind, count]) =
+            self.read(text, "An? ([-a-z ]+) failed(?: NUMBER times in TIME)?")
+        {
             return self.failed_operations(&kind).len() >= count.parse().unwrap_or(1);
         }
         false
     }
 
     /// A sample may count as bad above the first limit, and has to above the second.
-    fn harm(&mut self, claim: &[String; 5], value: fn(&TrafficSample) -> f64, [may, must]: [f64; 2]) -> bool {
+    fn harm(
+        &mut self,
+        claim: &[String; 5],
+        value: fn(&TrafficSample) -> f64,
+        [may, must]: [f64; 2],
+    ) -> bool {
         let [at_least, time, so_far, bursts, peak] = claim;
         let all = self.truth.samples(self.period);
         let samples = self.samples(0);
@@ -237,9 +276,13 @@ impl Checker<'_> {
         let possible = all.iter().filter(|it| value(it) > may && it.at <= first_certain);
         self.starts = possible.map(|it| [it.at - STEP_S, it.at]).collect();
 
-        let runs = all.chunk_by(|a, b| (value(a) > may) == (value(b) > may) && (value(a) > must) == (value(b) > must));
-        let most_bursts: usize =
-            runs.filter(|run| value(&run[0]) > may).map(|run| if value(&run[0]) > must { 1 } else { run.len() }).sum();
+        let runs = all.chunk_by(|a, b| {
+            (value(a) > may) == (value(b) > may) && (value(a) > must) == (value(b) > must)
+        });
+        let most_bursts: usize = runs
+            .filter(|run| value(&run[0]) > may)
+            .map(|run| if value(&run[0]) > must { 1 } else { run.len() })
+            .sum();
         let last = self.truth.samples([self.truth.night[1] - LATE_S, i64::MAX]);
 
         seconds(time) <= bad_s(&all, may)
@@ -253,10 +296,12 @@ impl Checker<'_> {
     fn failed_droplets(&mut self, who: &str, fact: fn(u64) -> Fact, rest: &str) -> bool {
         let truth = self.truth;
         let near = self.widened(LATE_S, 0);
-        let failures = truth.ids().flat_map(|id| truth.touching(fact(id), [near[0], self.period[0] + TICK_S]));
+        let failures =
+            truth.ids().flat_map(|id| truth.touching(fact(id), [near[0], self.period[0] + TICK_S]));
         self.starts = failures.map(|[start, _]| [start; 2]).collect();
 
-        let each = rest.strip_prefix("among them ").map_or_else(|| format!("{who} {rest}"), str::to_owned);
+        let each =
+            rest.strip_prefix("among them ").map_or_else(|| format!("{who} {rest}"), str::to_owned);
         let mut rest = each;
         while let Some([name, extent, others]) = self.read(&rest, "WHO ([^,]+), (?:and )?(web.+)") {
             if !self.extent(&name, fact, &extent) {
@@ -265,7 +310,8 @@ impl Checker<'_> {
             rest = others;
         }
         let Some([name, extent]) = self.read(&rest, "WHO ([^,]+)") else { return false };
-        self.extent(&name, fact, &extent) && self.holds_for(who, |id| !truth.touching(fact(id), near).is_empty())
+        self.extent(&name, fact, &extent)
+            && self.holds_for(who, |id| !truth.touching(fact(id), near).is_empty())
     }
 
     fn extent(&mut self, who: &str, fact: fn(u64) -> Fact, text: &str) -> bool {
@@ -277,23 +323,32 @@ impl Checker<'_> {
         }
         if let Some([count, time]) = self.read(text, "NUMBER times in TIME") {
             return seconds(&time) <= length_s
-                && self.holds_for(who, |id| truth.touching(fact(id), near).len() >= count.parse().unwrap());
+                && self.holds_for(who, |id| {
+                    truth.touching(fact(id), near).len() >= count.parse().unwrap()
+                });
         }
-        let Some([at_least, time, so_far]) = self.read(text, "for (at least )?TIME( so far)?") else { return false };
+        let Some([at_least, time, so_far]) = self.read(text, "for (at least )?TIME( so far)?")
+        else {
+            return false;
+        };
         let claimed_s = seconds(&time);
         let margin_s = if self.has_gap() { LATE_S } else { 2 * STEP_S };
         claimed_s <= length_s
             && self.holds_for(who, |id| {
                 // A recovery between two samples cannot be seen.
                 let periods = truth.touching(fact(id), near);
-                let runs =
-                    periods.chunk_by(|a, b| b[0] - a[1] < 2 * STEP_S).map(|run| [run[0][0], run[run.len() - 1][1]]);
+                let runs = periods
+                    .chunk_by(|a, b| b[0] - a[1] < 2 * STEP_S)
+                    .map(|run| [run[0][0], run[run.len() - 1][1]]);
                 let runs: Vec<Period> = runs.collect();
-                if !so_far.is_empty() && runs.last().is_none_or(|[_, end]| *end < truth.night[1] - LATE_S - BLIND_S) {
+                if !so_far.is_empty()
+                    && runs.last().is_none_or(|[_, end]| *end < truth.night[1] - LATE_S - BLIND_S)
+                {
                     return false;
                 }
                 if !at_least.is_empty() {
-                    return claimed_s <= runs.iter().map(|[start, end]| end - start + margin_s).sum();
+                    return claimed_s
+                        <= runs.iter().map(|[start, end]| end - start + margin_s).sum();
                 }
                 // A failure that ends with the night or with the droplet is only late at its start.
                 runs.iter()
@@ -319,31 +374,48 @@ impl Checker<'_> {
         }
         if let Some([denials]) = self.read(text, "Nothing stands out: (.+)") {
             let near = self.widened(BLIND_S - TICK_S, -BLIND_S);
-            let none_left = self.truth.ids().filter_map(|id| self.truth.deleted_at(id)).all(|at| !is_within(at, near));
+            let none_left = self
+                .truth
+                .ids()
+                .filter_map(|id| self.truth.deleted_at(id))
+                .all(|at| !is_within(at, near));
             return none_left && self.denials(&denials);
         }
         if self.says(text, "Autoscaling changed nothing") {
             let truth = self.truth;
             let own = truth.ids().filter(|id| !truth.deleted_by_hand.contains(id));
-            let mut changes = own.flat_map(|id| [truth.created_at(id), truth.deleted_at(id)]).flatten();
+            let mut changes =
+                own.flat_map(|id| [truth.created_at(id), truth.deleted_at(id)]).flatten();
             return !changes.any(|at| is_within(at, self.widened(STEP_S, 0)));
         }
-        if let Some([version]) = self.read(text, "dropscale rejected ([a-z]+) and rolled back to web-snapshot") {
+        if let Some([version]) =
+            self.read(text, "dropscale rejected ([a-z]+) and rolled back to web-snapshot")
+        {
             return self.was_rejected(&version);
         }
-        if let Some([added, removed]) = self.read(text, "dropscale added WHO(?: and removed WHO)?") {
-            let is_added = |id| self.truth.created_at(id).is_some_and(|at| is_within(at, self.widened(0, TICK_S)));
+        if let Some([added, removed]) = self.read(text, "dropscale added WHO(?: and removed WHO)?")
+        {
+            let is_added = |id| {
+                self.truth.created_at(id).is_some_and(|at| is_within(at, self.widened(0, TICK_S)))
+            };
             return self.holds_for(&added, is_added)
-                && (removed.is_empty() || self.clause("", &format!("dropscale removed {removed}")));
+                && (removed.is_empty()
+                    || self.clause("", &format!("dropscale removed {removed}")));
         }
         self.measurement(text).unwrap_or_else(|| self.clause("", text))
     }
 
-    /// The sentence has the form of a title, and has to be true for a period that overlaps the errors.
+    /// The sentence has the form of a title, and has to be true for a period that overlaps the
+    /// errors.
     fn slowness_beside_errors(&mut self, text: &str) -> bool {
         let truth = self.truth;
         let [from, to] = self.period;
-        let earlier = truth.traffic.iter().rev().filter(|it| it.at < from).take_while(|it| it.response_ms > SLOW_MS);
+        let earlier = truth
+            .traffic
+            .iter()
+            .rev()
+            .filter(|it| it.at < from)
+            .take_while(|it| it.response_ms > SLOW_MS);
         // A slowdown that began in an earlier incident is told there.
         let first_pause = truth.traffic.iter().find(|it| it.at >= from && it.response_ms <= 5000.0);
         let starts: Vec<i64> = earlier.chain(first_pause).map(|it| it.at).chain([from]).collect();
@@ -352,16 +424,24 @@ impl Checker<'_> {
 
         *self.tally.entry("Slow responses, beside errors").or_default() += 1;
         pairs(starts, ends).any(|(start, end)| {
-            Checker { truth, tally: &mut Tally::new(), period: [start, end], starts: Vec::new() }.title(text)
+            Checker { truth, tally: &mut Tally::new(), period: [start, end], starts: Vec::new() }
+                .title(text)
         })
     }
 
     /// Checks a sentence about the metrics, or about their absence.
     fn measurement(&mut self, text: &str) -> Option<bool> {
         if let Some([until]) = self.read(text, "Errors stayed below 5%( up to the last sample)?") {
-            let end = if until.is_empty() { self.period[1] } else { self.period[1].min(self.truth.night[1] - 1) };
+            let end = if until.is_empty() {
+                self.period[1]
+            } else {
+                self.period[1].min(self.truth.night[1] - 1)
+            };
             return Some(
-                self.truth.samples([self.period[0] - STEP_S, end]).iter().all(|it| it.error_percent <= ERROR_PERCENT),
+                self.truth
+                    .samples([self.period[0] - STEP_S, end])
+                    .iter()
+                    .all(|it| it.error_percent <= ERROR_PERCENT),
             );
         }
         if let Some([peak]) = self.read(text, "Errors reached NUMBER%") {
@@ -376,9 +456,12 @@ impl Checker<'_> {
         if let Some([time]) = self.read(text, "Nothing was recorded for TIME of it") {
             return Some(self.is_gap(seconds(&time)));
         }
-        if let Some([time]) = self.read(text, "(?:Errors|Response times) were not measured for TIME of it") {
+        if let Some([time]) =
+            self.read(text, "(?:Errors|Response times) were not measured for TIME of it")
+        {
             return Some(
-                self.has_gap() && seconds(&time) <= self.truth.seconds(Fact::Unmeasured, self.period) + LATE_S,
+                self.has_gap()
+                    && seconds(&time) <= self.truth.seconds(Fact::Unmeasured, self.period) + LATE_S,
             );
         }
         if self.says(text, "Whether users got errors is not known") {
@@ -416,7 +499,8 @@ impl Checker<'_> {
             return self.samples(0).iter().all(|it| it.error_percent <= ERROR_PERCENT);
         }
         if self.says(text, "no release") {
-            let released = truth.versions.iter().filter(|(_, name)| ["good", "bad"].contains(&name.as_str()));
+            let released =
+                truth.versions.iter().filter(|(_, name)| ["good", "bad"].contains(&name.as_str()));
             let canary_at = released.filter_map(|(id, _)| truth.created_at(*id)).min();
             return canary_at.is_none_or(|at| !is_within(at, self.widened(LATE_S, 0)));
         }
@@ -429,8 +513,10 @@ impl Checker<'_> {
 
     /// A shorter failure can lie between the two samples that the service reads.
     fn no_droplet_failed(&self) -> bool {
-        let mut failures = self.truth.ids().flat_map(|id| self.truth.touching(Fact::Broken(id), self.period));
-        failures.all(|[start, end]| end - start <= 2 * STEP_S || start + LATE_S > self.truth.night[1])
+        let mut failures =
+            self.truth.ids().flat_map(|id| self.truth.touching(Fact::Broken(id), self.period));
+        failures
+            .all(|[start, end]| end - start <= 2 * STEP_S || start + LATE_S > self.truth.night[1])
     }
 
     /// Returns true if the release was asked for, and its version got no droplet afterwards.
@@ -444,7 +530,9 @@ impl Checker<'_> {
 
     fn failed_operations(&self, kind: &str) -> Vec<i64> {
         let all = self.truth.failed_operations.iter();
-        all.filter(|(at, name)| name == kind && is_within(*at, self.period)).map(|(at, _)| *at).collect()
+        all.filter(|(at, name)| name == kind && is_within(*at, self.period))
+            .map(|(at, _)| *at)
+            .collect()
     }
 
     /// Returns true if something that happened within a period fits its place in the story.
@@ -453,9 +541,9 @@ impl Checker<'_> {
         match lead {
             "Before that, " => starts.any(|[_, latest]| from <= latest + 60),
             "Then " => starts.any(|[earliest, _]| to >= earliest - 60),
-            "At the same time, " => {
-                starts.any(|[earliest, latest]| from <= latest + LATE_S + STEP_S && to >= earliest - LATE_S - STEP_S)
-            }
+            "At the same time, " => starts.any(|[earliest, latest]| {
+                from <= latest + LATE_S + STEP_S && to >= earliest - LATE_S - STEP_S
+            }),
             _ => true,
         }
     }
@@ -472,30 +560,39 @@ impl Checker<'_> {
         }
         if let Some([from, to]) = self.read(text, "requests rose from NUMBER/s to NUMBER/s") {
             let samples = truth.samples(self.widened(RISE_S, 0));
-            let Some(peak) = samples.iter().rfind(|it| is_rounded(&to, it.requests_per_s)) else { return false };
+            let Some(peak) = samples.iter().rfind(|it| is_rounded(&to, it.requests_per_s)) else {
+                return false;
+            };
             let earlier = samples.iter().filter(|it| it.at < peak.at);
-            let was_low =
-                earlier.clone().any(|it| (it.requests_per_s - number(&from)).abs() <= 0.5 + it.requests_per_s * 0.06);
-            let mut climbs = samples
-                .windows(2)
-                .filter(|it| it[0].requests_per_s < number(&from) * 1.3 && it[1].requests_per_s > number(&from) * 1.1);
+            let was_low = earlier.clone().any(|it| {
+                (it.requests_per_s - number(&from)).abs() <= 0.5 + it.requests_per_s * 0.06
+            });
+            let mut climbs = samples.windows(2).filter(|it| {
+                it[0].requests_per_s < number(&from) * 1.3
+                    && it[1].requests_per_s > number(&from) * 1.1
+            });
             return was_low && climbs.any(|it| self.is_in_order(lead, [it[0].at, it[1].at]));
         }
         if let Some([max]) = self.read(text, "autoscaling hit the maximum of NUMBER droplets") {
             let periods = truth.touching(Fact::AtMaximum, near);
-            return max == truth.max.to_string() && periods.iter().any(|it| self.is_in_order(lead, *it));
+            return max == truth.max.to_string()
+                && periods.iter().any(|it| self.is_in_order(lead, *it));
         }
         if let Some([version]) = self.read(text, "the release of ([a-z]+) started") {
             // It waits for an operation that is running.
             let canaries = truth.versions.iter().filter(|(_, name)| **name == version);
-            let latest = canaries.filter_map(|(id, _)| truth.created_at(*id)).min().unwrap_or(truth.night[1]);
-            return truth
-                .release
-                .is_some_and(|(at, name)| name == version && self.is_in_order(lead, [at - 60, latest]));
+            let latest = canaries
+                .filter_map(|(id, _)| truth.created_at(*id))
+                .min()
+                .unwrap_or(truth.night[1]);
+            return truth.release.is_some_and(|(at, name)| {
+                name == version && self.is_in_order(lead, [at - 60, latest])
+            });
         }
         if let Some([kind, count]) = self.read(text, "an? ([-a-z ]+) failed(?: NUMBER times)?") {
             let times = self.failed_operations(&kind);
-            return times.iter().filter(|at| self.is_in_order(lead, [**at; 2])).count() >= count.parse().unwrap_or(1);
+            return times.iter().filter(|at| self.is_in_order(lead, [**at; 2])).count()
+                >= count.parse().unwrap_or(1);
         }
         self.departure(lead, text)
     }
@@ -506,11 +603,15 @@ impl Checker<'_> {
         let deleted_at = |id| truth.deleted_at(id).filter(|at| is_within(*at, near));
         if let Some([who]) = self.read(text, "dropscale removed WHO") {
             // The deletion is the last step of a removal.
-            let is_removed = |id| deleted_at(id).is_some_and(|at| self.is_in_order(lead, [at - BLIND_S, at]));
-            return self.holds_for(&who, |id| is_removed(id) && !truth.deleted_by_hand.contains(&id));
+            let is_removed =
+                |id| deleted_at(id).is_some_and(|at| self.is_in_order(lead, [at - BLIND_S, at]));
+            return self
+                .holds_for(&who, |id| is_removed(id) && !truth.deleted_by_hand.contains(&id));
         }
         if let Some([who]) = self.read(text, "WHO (?:was|were) deleted") {
-            return self.holds_for(&who, |id| deleted_at(id).is_some_and(|at| self.is_in_order(lead, [at; 2])));
+            return self.holds_for(&who, |id| {
+                deleted_at(id).is_some_and(|at| self.is_in_order(lead, [at; 2]))
+            });
         }
         let Some([who]) = self.read(text, "WHO stopped serving") else { return false };
         self.holds_for(&who, |id| {

@@ -15,9 +15,16 @@ fn assert_tells(headlines: &str, present: &[&str], absent: &[&str]) {
 }
 
 /// Lets the load balancer report this for some minutes, whatever the droplets do.
-async fn report(night: &Night, minutes: u32, requests_per_second: f64, error_share: f64, p95_s: f64) {
+async fn report(
+    night: &Night,
+    minutes: u32,
+    requests_per_second: f64,
+    error_share: f64,
+    p95_s: f64,
+) {
     let responses_per_second = requests_per_second * (1.0 - error_share);
-    let traffic = Traffic { requests_per_second, responses_per_second, p95_s, ..Traffic::default() };
+    let traffic =
+        Traffic { requests_per_second, responses_per_second, p95_s, ..Traffic::default() };
     night.world.with(|world| world.measure_traffic(move |_| traffic));
     night.pass(minutes).await;
 }
@@ -32,7 +39,11 @@ async fn a_scale_down_before_errors_is_named() {
     report(&night, 8, 170.0, 0.27, 0.1).await;
     report(&night, 4, 170.0, 0.0, 0.1).await;
     let headlines = night.morning().await.headlines();
-    assert_tells(&headlines, &["27%", "dropscale removed web003"], &["stands out", "changed nothing"]);
+    assert_tells(
+        &headlines,
+        &["27%", "dropscale removed web003"],
+        &["stands out", "changed nothing"],
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -40,10 +51,15 @@ async fn a_slow_climb_is_a_rise_in_traffic() {
     let night = Night::new(SCENARIO, CONFIG, 1);
     report(&night, 6, 100.0, 0.0, 0.1).await;
     for step in 1..=27 {
-        report(&night, 2, 100.0 + f64::from(step) * 10.0, if step > 24 { 0.1 } else { 0.0 }, 0.1).await;
+        report(&night, 2, 100.0 + f64::from(step) * 10.0, if step > 24 { 0.1 } else { 0.0 }, 0.1)
+            .await;
     }
     report(&night, 4, 370.0, 0.0, 0.1).await;
-    assert_tells(&night.morning().await.headlines(), &["Before that, requests rose from 100/s to 370/s"], &["no rise"]);
+    assert_tells(
+        &night.morning().await.headlines(),
+        &["Before that, requests rose from 100/s to 370/s"],
+        &["no rise"],
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -66,7 +82,11 @@ async fn four_minutes_of_total_outage_are_an_incident_even_without_the_warning()
         let night = Night::new(SCENARIO, &format!("{CONFIG}{settings}"), 1);
         report(&night, 4, 170.0, 1.0, 0.1).await;
         report(&night, 4, 170.0, 0.0, 0.1).await;
-        assert_tells(&night.morning().await.headlines(), &["Errors for 4 minutes, up to 100%"], &[]);
+        assert_tells(
+            &night.morning().await.headlines(),
+            &["Errors for 4 minutes, up to 100%"],
+            &[],
+        );
     }
 }
 
@@ -76,7 +96,11 @@ async fn slow_responses_are_an_incident() {
     report(&night, 40, 170.0, 0.0, 20.0).await;
     // The interface does not fetch this far back, so the service has to record it.
     report(&night, 60, 170.0, 0.0, 0.1).await;
-    assert_tells(&night.morning().await.headlines(), &["Slow responses for 40 minutes, up to 20000 ms"], &[]);
+    assert_tells(
+        &night.morning().await.headlines(),
+        &["Slow responses for 40 minutes, up to 20000 ms"],
+        &[],
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -85,7 +109,11 @@ async fn short_errors_do_not_hide_a_long_slowdown() {
     report(&night, 4, 170.0, 0.5, 0.1).await;
     report(&night, 40, 170.0, 0.0, 20.0).await;
     report(&night, 4, 170.0, 0.0, 0.1).await;
-    assert_tells(&night.morning().await.headlines(), &["Errors for 4 minutes", "Slow responses for 40 minutes"], &[]);
+    assert_tells(
+        &night.morning().await.headlines(),
+        &["Errors for 4 minutes", "Slow responses for 40 minutes"],
+        &[],
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -97,7 +125,11 @@ async fn each_failed_droplet_has_its_own_duration() {
     night.change("web002", 6, |world, id| world.set_unhealthy(id, false)).await;
     night.change("web001", 6, |world, id| world.set_unhealthy(id, false)).await;
     let headlines = night.morning().await.headlines();
-    assert_tells(&headlines, &["web001 failed its health check for ", " minutes, and web002 for "], &[]);
+    assert_tells(
+        &headlines,
+        &["web001 failed its health check for ", " minutes, and web002 for "],
+        &[],
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -108,11 +140,16 @@ async fn a_recording_without_traffic_denies_no_errors() {
     for file in fs::read_dir(night.folder.path().join("recording/v1")).unwrap() {
         let path = file.unwrap().path();
         let text = fs::read_to_string(&path).unwrap().replace(r#","symptoms":[]"#, "");
-        let as_of_0_3: String = text.split_inclusive('\n').filter(|line| !line.starts_with(r#"{"traffic""#)).collect();
+        let as_of_0_3: String =
+            text.split_inclusive('\n').filter(|line| !line.starts_with(r#"{"traffic""#)).collect();
         fs::write(path, as_of_0_3).unwrap();
     }
     night.start_service("second");
     night.pass(1).await;
     let headlines = night.morning().await.headlines();
-    assert_tells(&headlines, &["were not measured for"], &["No incidents since", "no lasting errors"]);
+    assert_tells(
+        &headlines,
+        &["were not measured for"],
+        &["No incidents since", "no lasting errors"],
+    );
 }

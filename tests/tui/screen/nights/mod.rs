@@ -1,4 +1,5 @@
-//! Nights with different answers. The real worker scales and records each one in virtual time, and Events is opened afterwards.
+//! Nights with different answers. The real worker scales and records each one in virtual time, and
+//! Events is opened afterwards.
 
 mod checker;
 mod denials;
@@ -15,7 +16,8 @@ use dropscale::control::scaling::{Change, Operation};
 use dropscale::control::worker::{AppState, ClusterSetup, Command, Handle, Setup, start};
 use dropscale::hook::{CloneHooks, HookCall, HookError, Hooks, Processes};
 use dropscale::recording::{
-    Incident, Playback, RecordedPeriod, Recorder, find_incidents, read_live, record_live, record_state,
+    Incident, Playback, RecordedPeriod, Recorder, find_incidents, read_live, record_live,
+    record_state,
 };
 use dropscale::release::Deployment;
 use dropscale::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock, World};
@@ -80,21 +82,35 @@ impl Night {
 
     fn new(scenario: &str, config: &str, seed: u64) -> Self {
         let scenario = Scenario::parse(scenario, "night").unwrap();
-        let world =
-            SharedWorld::new(&scenario, seed, Arc::new(TokioClock::starting_at(fixtures::now() - MINUTE * 540)))
-                .unwrap();
+        let world = SharedWorld::new(
+            &scenario,
+            seed,
+            Arc::new(TokioClock::starting_at(fixtures::now() - MINUTE * 540)),
+        )
+        .unwrap();
         let config = parse_str(config, "night").unwrap();
-        let spec = Arc::new(ClusterSpec { timing: config.cluster().spec.timing.clone(), ..scenario.cluster_spec() });
-        let cluster = ClusterSetup { spec, policy: Arc::clone(&config.cluster().policy), auto: true };
-        let mut night = Self { world, cluster, folder: tempfile::tempdir().unwrap(), service: None };
+        let spec = Arc::new(ClusterSpec {
+            timing: config.cluster().spec.timing.clone(),
+            ..scenario.cluster_spec()
+        });
+        let cluster =
+            ClusterSetup { spec, policy: Arc::clone(&config.cluster().policy), auto: true };
+        let mut night =
+            Self { world, cluster, folder: tempfile::tempdir().unwrap(), service: None };
         night.start_service("first");
         night
     }
 
     fn start_worker(&self, read_only: bool, range: Duration) -> Handle {
-        let cloud = Arc::new(SimulatedCloud::new(self.world.clone(), Arc::clone(self.world.clock())));
-        let setup = Setup::new(vec![self.cluster.clone()], Arc::new(|| Nonce::new(fastrand::u64(..))));
-        start(cloud, Arc::new(Processes), Setup { read_only, range, focus: read_only.then_some(0), ..setup })
+        let cloud =
+            Arc::new(SimulatedCloud::new(self.world.clone(), Arc::clone(self.world.clock())));
+        let setup =
+            Setup::new(vec![self.cluster.clone()], Arc::new(|| Nonce::new(fastrand::u64(..))));
+        start(
+            cloud,
+            Arc::new(Processes),
+            Setup { read_only, range, focus: read_only.then_some(0), ..setup },
+        )
     }
 
     fn start_service(&mut self, run: &str) {
@@ -114,7 +130,11 @@ impl Night {
 
     fn record_programs(&self) {
         let (handle, recorder) = self.service.as_ref().unwrap();
-        let sources = (Arc::new(self.world.clone()) as _, Arc::clone(self.world.clock()), Arc::new(Recording) as _);
+        let sources = (
+            Arc::new(self.world.clone()) as _,
+            Arc::clone(self.world.clock()),
+            Arc::new(Recording) as _,
+        );
         record_live(Arc::clone(recorder), handle.state.clone(), sources);
     }
 
@@ -128,7 +148,8 @@ impl Night {
     /// Changes the droplets whose names start like this, and lets some minutes pass.
     async fn change(&self, name: &str, minutes: u32, change: impl Fn(&mut World, u64)) {
         self.world.with(|world| {
-            let ids: Vec<u64> = world.droplets().filter(|it| it.name.starts_with(name)).map(|it| it.id).collect();
+            let ids: Vec<u64> =
+                world.droplets().filter(|it| it.name.starts_with(name)).map(|it| it.id).collect();
             for id in ids {
                 change(world, id);
             }
@@ -139,7 +160,11 @@ impl Night {
     /// Asks the service for a change, as a person would in the interface.
     async fn request(&self, change: Change) {
         let (handle, _) = self.service.as_ref().unwrap();
-        handle.commands.send(Command::Run { cluster: 0, operation: Operation::requested(change) }).await.unwrap();
+        handle
+            .commands
+            .send(Command::Run { cluster: 0, operation: Operation::requested(change) })
+            .await
+            .unwrap();
     }
 
     /// Returns the release of a snapshot, once the service has read the cluster.
@@ -148,8 +173,10 @@ impl Night {
         let state = Arc::clone(&handle.state.borrow());
         let seen = state.clusters[0].observation.as_ref()?;
         let in_use = seen.version_in_use(&self.cluster.spec).unwrap();
-        let id = self.world.with(|world| world.images().iter().find(|it| it.name == name).unwrap().id);
-        let image = dropscale::cluster::Image { id, name: name.to_owned(), ..seen.snapshot.clone()? };
+        let id =
+            self.world.with(|world| world.images().iter().find(|it| it.name == name).unwrap().id);
+        let image =
+            dropscale::cluster::Image { id, name: name.to_owned(), ..seen.snapshot.clone()? };
         Some(Change::Deploy(Deployment::start(&image, &in_use.size.clone(), false, in_use, seen)))
     }
 
@@ -158,7 +185,11 @@ impl Night {
         let interface = self.start_worker(true, MINUTE * 60);
         tokio::time::sleep(MINUTE / 2).await;
         let state = AppState::clone(&interface.state.borrow());
-        open(state, Options { clock: Arc::clone(self.world.clock()), ..fixtures::options() }, self.folder.path())
+        open(
+            state,
+            Options { clock: Arc::clone(self.world.clock()), ..fixtures::options() },
+            self.folder.path(),
+        )
     }
 
     /// Compares the headlines, and returns the first screen of the morning.
@@ -189,10 +220,17 @@ fn open(state: AppState, options: Options, folder: &Path) -> Morning {
     let key = dropscale::recording::RecordingKey::new(API, "web", None);
     recording.read(folder, key, [0, i64::MAX]).unwrap();
     let replay = Arc::new(Playback::new(&recording, &cluster.history, ""));
-    let incidents = Arc::new(find_incidents(&recording, &replay, &cluster.policy, options.clock.now()));
+    let incidents =
+        Arc::new(find_incidents(&recording, &replay, &cluster.policy, options.clock.now()));
     let live = Arc::new(read_live(&[folder.to_owned()], key, [0, i64::MAX]));
     let mut screen = Screen::with(state, options, (120, 36));
-    screen.app.set_past(RecordedPast { cluster: 0, replay, incidents: Arc::clone(&incidents), live, problem: None });
+    screen.app.set_past(RecordedPast {
+        cluster: 0,
+        replay,
+        incidents: Arc::clone(&incidents),
+        live,
+        problem: None,
+    });
     screen.keys("e");
     Morning { screen, incidents }
 }
@@ -291,6 +329,13 @@ async fn a_gap() {
 #[ignore = "slow: .ci/run runs it"]
 fn a_quiet_week() {
     let (folder, week_s) = (tempfile::tempdir().unwrap(), 7 * 24 * HOUR_S - HOUR_S);
-    RecordedCluster::new(3, fixtures::now().as_second() - week_s, folder.path(), "service", RETENTION).pass(week_s);
+    RecordedCluster::new(
+        3,
+        fixtures::now().as_second() - week_s,
+        folder.path(),
+        "service",
+        RETENTION,
+    )
+    .pass(week_s);
     compare("quiet", open(Fixture::new(3).build(), fixtures::options(), folder.path()));
 }

@@ -86,7 +86,8 @@ fn draw_events(rng: &mut Rng) -> Vec<Event> {
 fn draw_scenario(rng: &mut Rng, droplets: usize) -> String {
     let base = droplets * rng.usize(15..55);
     let add = rng.choice([0.0, 0.0, 0.0, -0.5, 0.4, 1.0, 2.7]).unwrap() * base as f64;
-    let ramp = format!("{{ at = '{}m', over = '{}m', add = {add:.1} }}", rng.u8(..80), rng.u8(1..70));
+    let ramp =
+        format!("{{ at = '{}m', over = '{}m', add = {add:.1} }}", rng.u8(..80), rng.u8(1..70));
     format!(
         "description = 'a random night'
         cluster = {{ clones = {} }}
@@ -118,8 +119,13 @@ impl Shared {
         self.traffic.push(TrafficSample {
             at: world.now_ms() / 1000,
             requests_per_s: traffic.requests_per_second,
-            error_percent: 100.0 * (1.0 - traffic.responses_per_second / traffic.requests_per_second),
-            response_ms: if traffic.responses_per_second > 0.0 { traffic.p95_s * 1000.0 } else { 0.0 },
+            error_percent: 100.0
+                * (1.0 - traffic.responses_per_second / traffic.requests_per_second),
+            response_ms: if traffic.responses_per_second > 0.0 {
+                traffic.p95_s * 1000.0
+            } else {
+                0.0
+            },
         });
         traffic
     }
@@ -131,7 +137,11 @@ impl Shared {
             Trouble::CreationFails => method == "POST" && path == "/v2/droplets",
             _ => false,
         });
-        if fails { ApiFault::Error(ApiError::new(503, "Service Unavailable")) } else { ApiFault::None }
+        if fails {
+            ApiFault::Error(ApiError::new(503, "Service Unavailable"))
+        } else {
+            ApiFault::None
+        }
     }
 }
 
@@ -150,8 +160,9 @@ impl Run {
         let max = droplets + rng.usize(..=2);
         let limits = format!("min = {}\nmax = {max}", rng.usize(2..=droplets));
         let repair = if rng.bool() { "replace_unhealthy_after = '5m'" } else { "" };
-        let config =
-            CONFIG.replace("min = 4\nmax = 6", &limits) + repair + "\ntiming = { poll = '1m', step_poll = '10s' }";
+        let config = CONFIG.replace("min = 4\nmax = 6", &limits)
+            + repair
+            + "\ntiming = { poll = '1m', step_poll = '10s' }";
         let night = Night::new(&draw_scenario(&mut rng, droplets), &config, seed);
 
         let shared = Arc::new(Mutex::new(Shared::default()));
@@ -163,7 +174,8 @@ impl Run {
             world.inject(move |call| faults.lock().unwrap().fault(call.method, &call.path));
             // The traffic has been steady until now.
             let requests_per_s = world.scenario().workload.base;
-            let past = TrafficSample { at: start, requests_per_s, error_percent: 0.0, response_ms: 0.0 };
+            let past =
+                TrafficSample { at: start, requests_per_s, error_percent: 0.0, response_ms: 0.0 };
             shared.lock().unwrap().traffic.push(past);
         });
         let truth = Truth { night: [start, start + NIGHT_TICKS * TICK_S], max, ..Truth::default() };
@@ -200,7 +212,10 @@ impl Run {
         self.night.world.with(|world| {
             if starts {
                 // The first droplet is the base.
-                let ids = world.droplets().skip(usize::from(event.trouble == Trouble::Deletion)).map(|it| it.id);
+                let ids = world
+                    .droplets()
+                    .skip(usize::from(event.trouble == Trouble::Deletion))
+                    .map(|it| it.id);
                 event.droplet = self.rng.choice(ids.collect::<Vec<_>>()).unwrap_or_default();
             }
             match event.trouble {
@@ -257,7 +272,9 @@ impl Run {
                 && !outcome.is_done()
                 && !matches!(outcome, Outcome::Refused(_))
             {
-                self.truth.failed_operations.insert((event.at.as_second(), kind.name.to_lowercase()));
+                self.truth
+                    .failed_operations
+                    .insert((event.at.as_second(), kind.name.to_lowercase()));
             }
         }
     }
@@ -267,7 +284,11 @@ fn check_nights(seeds: impl Iterator<Item = u64>) {
     let mut tally = Tally::new();
     let mut failed = Vec::new();
     for seed in seeds {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .start_paused(true)
+            .build()
+            .unwrap();
         runtime.block_on(async {
             let mut run = Run::new(seed);
             let events = draw_events(&mut run.rng);
@@ -289,11 +310,19 @@ fn check_nights(seeds: impl Iterator<Item = u64>) {
 /// Prints times as seconds of the night.
 fn print_truth(truth: &Truth, events: &[Event]) {
     for event in events {
-        println!("  {:?} {:?} {}", event.ticks.map(|tick| tick * TICK_S), event.trouble, event.droplet);
+        println!(
+            "  {:?} {:?} {}",
+            event.ticks.map(|tick| tick * TICK_S),
+            event.trouble,
+            event.droplet
+        );
     }
-    let relative = |fact| truth.periods(fact).iter().map(|it| it.map(|at| at - truth.night[0])).collect::<Vec<_>>();
+    let relative = |fact| {
+        truth.periods(fact).iter().map(|it| it.map(|at| at - truth.night[0])).collect::<Vec<_>>()
+    };
     for (id, name) in &truth.names {
-        let [exists, serves, fails] = [Fact::Exists, Fact::Serves, Fact::Unhealthy].map(|fact| relative(fact(*id)));
+        let [exists, serves, fails] =
+            [Fact::Exists, Fact::Serves, Fact::Unhealthy].map(|fact| relative(fact(*id)));
         println!("  {id} {name} exists {exists:?}, serves {serves:?}, fails {fails:?}");
     }
 }

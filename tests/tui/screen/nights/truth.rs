@@ -86,7 +86,10 @@ impl Truth {
 
     pub fn delete_by_hand(&mut self, id: u64, world: &mut World) {
         // If its removal has started, dropscale may take the credit.
-        if world.droplet(id).is_ok_and(|it| !it.tags.iter().any(|tag| tag.starts_with("dropscale:draining:"))) {
+        if world
+            .droplet(id)
+            .is_ok_and(|it| !it.tags.iter().any(|tag| tag.starts_with("dropscale:draining:")))
+        {
             self.deleted_by_hand.insert(id);
         }
         world.delete_by_hand(id);
@@ -98,11 +101,18 @@ impl Truth {
 
     /// Returns the whole periods of a fact that touch a period.
     pub fn touching(&self, fact: Fact, [from, to]: Period) -> Vec<Period> {
-        self.periods(fact).iter().copied().filter(|[start, end]| *start <= to && *end >= from).collect()
+        self.periods(fact)
+            .iter()
+            .copied()
+            .filter(|[start, end]| *start <= to && *end >= from)
+            .collect()
     }
 
     pub fn seconds(&self, fact: Fact, [from, to]: Period) -> i64 {
-        self.touching(fact, [from, to]).iter().map(|[start, end]| to.min(*end) - from.max(*start)).sum()
+        self.touching(fact, [from, to])
+            .iter()
+            .map(|[start, end]| to.min(*end) - from.max(*start))
+            .sum()
     }
 
     pub fn samples(&self, [from, to]: Period) -> Vec<TrafficSample> {
@@ -123,5 +133,7 @@ impl Truth {
 }
 
 fn is_operation_tag(tag: &str) -> bool {
-    ["dropscale:pending:", "dropscale:adding:", "dropscale:draining:"].iter().any(|start| tag.starts_with(start))
+    ["dropscale:pending:", "dropscale:adding:", "dropscale:draining:"]
+        .iter()
+        .any(|start| tag.starts_with(start))
 }

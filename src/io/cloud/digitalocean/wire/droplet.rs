@@ -33,7 +33,8 @@ pub struct Droplet {
     image: Value,
     #[serde(default, deserialize_with = "optional")]
     vpc_uuid: Option<String>,
-    // Required: a token without `tag:read` gets droplets without tags, and their locks must not seem absent.
+    // Required: a token without `tag:read` gets droplets without tags, and their locks must not
+    // seem absent.
     #[serde(deserialize_with = "null_is_empty")]
     tags: Vec<String>,
     #[serde(default, deserialize_with = "optional")]
@@ -86,8 +87,8 @@ struct Size {
 
 /// Such images are public, and have names such as `LEMP on Ubuntu 24.04`.
 fn is_from_marketplace(image: &Value) -> bool {
-    let is_application =
-        image["type"] == "snapshot" || image["name"].as_str().is_some_and(|name| name.contains(" on "));
+    let is_application = image["type"] == "snapshot"
+        || image["name"].as_str().is_some_and(|name| name.contains(" on "));
     image["type"] == "application" || image["public"] == true && is_application
 }
 
@@ -108,7 +109,8 @@ impl TryFrom<Droplet> for cluster::Droplet {
         let slug = wire.size_slug.or(wire.size.slug).filter(|slug| !slug.is_empty());
         let size = cluster::Size {
             slug: slug.ok_or("size_slug is missing")?,
-            vcpus: u32::try_from(positive(wire.vcpus, "vcpus")?).map_err(|_| "vcpus is too large")?,
+            vcpus: u32::try_from(positive(wire.vcpus, "vcpus")?)
+                .map_err(|_| "vcpus is too large")?,
             memory_mib: positive(wire.memory, "memory")?,
             disk_gib: positive(wire.disk, "disk")?,
             price: (wire.size.price_hourly.zip(wire.size.price_monthly))
@@ -125,7 +127,9 @@ impl TryFrom<Droplet> for cluster::Droplet {
             region: wire.region.slug,
             has_volumes: !wire.volume_ids.is_empty(),
             is_from_marketplace: is_from_marketplace(&wire.image),
-            image: serde_json::from_value::<Image>(wire.image).ok().and_then(|image| image.try_into().ok()),
+            image: serde_json::from_value::<Image>(wire.image)
+                .ok()
+                .and_then(|image| image.try_into().ok()),
             vpc: wire.vpc_uuid.filter(|vpc| !vpc.is_empty()),
             tags: wire.tags,
             addresses: networks.map(Address::from).collect(),

@@ -29,7 +29,9 @@ pub fn integer<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Err
 }
 
 /// Reads an integer that may be missing or null.
-pub fn optional_integer<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
+pub fn optional_integer<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<u64>, D::Error> {
     match Value::deserialize(deserializer)? {
         Value::Null => Ok(None),
         value => require_integer(&value).map(Some),
@@ -49,12 +51,21 @@ pub fn price<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<f64>, 
 }
 
 fn require_integer<E: Error>(value: &Value) -> Result<u64, E> {
-    let error = || E::custom(format!("{} is not an integer", value.to_string().chars().take(40).collect::<String>()));
+    let error = || {
+        E::custom(format!(
+            "{} is not an integer",
+            value.to_string().chars().take(40).collect::<String>()
+        ))
+    };
     to_integer(value).ok_or_else(error)
 }
 
 pub fn to_integer(value: &Value) -> Option<u64> {
-    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "checked to be an integer in range")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "checked to be an integer in range"
+    )]
     match value {
         Value::Number(n) => n.as_u64().or_else(|| {
             let number = n.as_f64().filter(|f| f.fract() == 0.0 && (0.0..9e15).contains(f))?;

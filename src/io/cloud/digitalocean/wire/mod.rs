@@ -1,5 +1,5 @@
-//! The JSON of the API. Reading is lenient where nothing depends on a field, and strict elsewhere: a wrong type there is
-//! an error, never a zero.
+//! The JSON of the API. Reading is lenient where nothing depends on a field, and strict elsewhere:
+//! a wrong type there is an error, never a zero.
 
 mod droplet;
 mod lenient;
@@ -10,7 +10,8 @@ mod series;
 pub use droplet::Droplet;
 pub use pool::{Pool, PoolEvent, PoolMember};
 pub use resources::{
-    Account, Action, BalancerDetails, Certificate, Firewall, Image, InvoiceItem, LoadBalancer, Size, Tag,
+    Account, Action, BalancerDetails, Certificate, Firewall, Image, InvoiceItem, LoadBalancer,
+    Size, Tag,
 };
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -49,7 +50,8 @@ mod tests {
         leaf.prop_recursive(3, 12, 4, |inner| {
             prop_oneof![
                 prop::collection::vec(inner.clone(), 0..4).prop_map(Value::from),
-                prop::collection::hash_map("[a-z]{1,4}", inner, 0..4).prop_map(|m| m.into_iter().collect()),
+                prop::collection::hash_map("[a-z]{1,4}", inner, 0..4)
+                    .prop_map(|m| m.into_iter().collect()),
             ]
         })
     }

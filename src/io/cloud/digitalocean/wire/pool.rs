@@ -22,13 +22,20 @@ impl TryFrom<Pool> for cluster::Pool {
     fn try_from(Pool { id, name, config }: Pool) -> Result<Self, String> {
         // What does not apply to its kind of pool may be 0.
         let count = |key: &str| {
-            to_integer(&config[key]).and_then(|count| usize::try_from(count).ok()).filter(|count| *count > 0)
+            to_integer(&config[key])
+                .and_then(|count| usize::try_from(count).ok())
+                .filter(|count| *count > 0)
         };
         let fixed = count("target_number_instances").map(|count| (count, count));
         let target = |(metric, key): (Metric, &str)| {
-            to_number(&config[key]).filter(|share| *share > 0.0 && *share <= 1.0).map(|share| (metric, share * 100.0))
+            to_number(&config[key])
+                .filter(|share| *share > 0.0 && *share <= 1.0)
+                .map(|share| (metric, share * 100.0))
         };
-        let targets = [(Metric::Cpu, "target_cpu_utilization"), (Metric::Memory, "target_memory_utilization")];
+        let targets = [
+            (Metric::Cpu, "target_cpu_utilization"),
+            (Metric::Memory, "target_memory_utilization"),
+        ];
         Ok(Self {
             limits: count("min_instances").zip(count("max_instances")).or(fixed),
             targets: targets.into_iter().filter_map(target).collect(),

@@ -70,8 +70,11 @@ impl LoadBalancer {
     }
 
     fn forwards_http(&self) -> bool {
-        let is_http = |rule: &ForwardingRule| rule.entry_protocol.starts_with("http") && !rule.tls_passthrough;
-        !self.is_network() && (self.forwarding_rules.is_empty() || self.forwarding_rules.iter().any(is_http))
+        let is_http = |rule: &ForwardingRule| {
+            rule.entry_protocol.starts_with("http") && !rule.tls_passthrough
+        };
+        !self.is_network()
+            && (self.forwarding_rules.is_empty() || self.forwarding_rules.iter().any(is_http))
     }
 }
 
@@ -109,7 +112,10 @@ impl TryFrom<LoadBalancer> for cluster::LoadBalancer {
             region: region.unwrap_or_default().to_owned(),
             vpc: wire.vpc_uuid.filter(|vpc| !vpc.is_empty()),
             project: wire.project_id.filter(|project| !project.is_empty()),
-            membership: wire.tag.filter(|tag| !tag.is_empty()).map_or(Membership::ById, Membership::ByTag),
+            membership: wire
+                .tag
+                .filter(|tag| !tag.is_empty())
+                .map_or(Membership::ById, Membership::ByTag),
             members: wire.droplet_ids.into_iter().map(DropletId).collect(),
             health_check: wire.health_check.map(|check| {
                 let HealthCheck { protocol, port, path } = check;
@@ -134,7 +140,8 @@ impl TryFrom<LoadBalancer> for (cluster::LoadBalancer, BalancerDetails) {
         let of_rules = wire.forwarding_rules.iter().map(|rule| &rule.certificate_id);
         let of_domains = wire.domains.iter().map(|domain| &domain.certificate_id);
         let ids = of_rules.chain(of_domains).filter(|id| !id.is_empty()).cloned();
-        let billing = cluster::BalancerBilling { created_at: wire.created_at, is_network: wire.is_network() };
+        let billing =
+            cluster::BalancerBilling { created_at: wire.created_at, is_network: wire.is_network() };
         let details = BalancerDetails { billing, certificate_ids: ids.collect() };
         Ok((wire.try_into()?, details))
     }
@@ -160,7 +167,12 @@ impl TryFrom<Certificate> for cluster::Certificate {
         if expires_at.is_none() && !["pending", "error"].contains(&state.as_str()) {
             return Err("it has no expiry date".to_owned());
         }
-        Ok(Self { name, expires_at, is_managed: kind == "lets_encrypt", has_failed: state == "error" })
+        Ok(Self {
+            name,
+            expires_at,
+            is_managed: kind == "lets_encrypt",
+            has_failed: state == "error",
+        })
     }
 }
 
@@ -185,9 +197,14 @@ impl TryFrom<Firewall> for cluster::Firewall {
     fn try_from(wire: Firewall) -> Result<Self, String> {
         let droplets = wire.droplet_ids.into_iter().map(DropletId).collect();
         let sources = wire.inbound_rules.iter().map(|rule| &rule["sources"]["tags"]);
-        let lists = sources.chain(wire.outbound_rules.iter().map(|rule| &rule["destinations"]["tags"]));
-        let rule_tags =
-            lists.filter_map(Value::as_array).flatten().filter_map(Value::as_str).map(str::to_owned).collect();
+        let lists =
+            sources.chain(wire.outbound_rules.iter().map(|rule| &rule["destinations"]["tags"]));
+        let rule_tags = lists
+            .filter_map(Value::as_array)
+            .flatten()
+            .filter_map(Value::as_str)
+            .map(str::to_owned)
+            .collect();
         Ok(Self { id: wire.id, name: wire.name, droplets, tags: wire.tags, rule_tags })
     }
 }
@@ -209,8 +226,17 @@ impl TryFrom<Size> for cluster::Size {
     type Error = String;
 
     fn try_from(wire: Size) -> Result<Self, String> {
-        let price = wire.price_hourly.zip(wire.price_monthly).map(|(hourly, monthly)| Price { hourly, monthly });
-        Ok(Self { slug: wire.slug, vcpus: wire.vcpus, memory_mib: wire.memory, disk_gib: wire.disk, price })
+        let price = wire
+            .price_hourly
+            .zip(wire.price_monthly)
+            .map(|(hourly, monthly)| Price { hourly, monthly });
+        Ok(Self {
+            slug: wire.slug,
+            vcpus: wire.vcpus,
+            memory_mib: wire.memory,
+            disk_gib: wire.disk,
+            price,
+        })
     }
 }
 
@@ -365,14 +391,24 @@ mod tests {
 
     #[test]
     fn only_a_tag_without_any_resource_may_lack_its_number_of_droplets() {
-        let tag = |count| from_value::<Tag>(json!({ "name": "web", "resources": { "count": count } })).unwrap();
-        assert_eq!([0, 1].map(|count| TagSummary::try_from(tag(count)).ok().map(|tag| tag.droplets)), [Some(0), None]);
+        let tag = |count| {
+            from_value::<Tag>(json!({ "name": "web", "resources": { "count": count } })).unwrap()
+        };
+        assert_eq!(
+            [0, 1].map(|count| TagSummary::try_from(tag(count)).ok().map(|tag| tag.droplets)),
+            [Some(0), None]
+        );
     }
 
     #[test]
     fn an_invoice_may_have_credits_and_gaps() {
-        let read = |item| cluster::InvoiceItem::try_from(from_value::<InvoiceItem>(item).unwrap()).unwrap();
-        assert_eq!(read(json!({ "product": "Credits", "amount": "-5.00", "end_time": "" })).amount, Some(-5.0));
+        let read = |item| {
+            cluster::InvoiceItem::try_from(from_value::<InvoiceItem>(item).unwrap()).unwrap()
+        };
+        assert_eq!(
+            read(json!({ "product": "Credits", "amount": "-5.00", "end_time": "" })).amount,
+            Some(-5.0)
+        );
         assert_eq!(read(json!({})).amount, None);
     }
 }

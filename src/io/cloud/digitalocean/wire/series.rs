@@ -8,7 +8,8 @@ use serde_json::Value;
 use super::lenient::{to_integer, to_number};
 use crate::model::cluster::{LabelledSeries, Sample, Series};
 
-/// Returns the series of a response. NaN and infinity are gaps; anything else that is not a number is an error.
+/// Returns the series of a response. NaN and infinity are gaps; anything else that is not a number
+/// is an error.
 pub fn parse(response: &Value) -> Result<Vec<LabelledSeries>, String> {
     let status = response.get("status").unwrap_or(&Value::Null);
     if status != "success" {
@@ -28,7 +29,9 @@ pub fn parse(response: &Value) -> Result<Vec<LabelledSeries>, String> {
 fn parse_series(series: &Value) -> Result<LabelledSeries, String> {
     let label = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let labels = match series.get("metric") {
-        Some(Value::Object(labels)) => labels.iter().map(|(key, value)| (key.clone(), label(value))).collect(),
+        Some(Value::Object(labels)) => {
+            labels.iter().map(|(key, value)| (key.clone(), label(value))).collect()
+        }
         None | Some(Value::Null) => BTreeMap::new(),
         Some(_) => return Err("a series has invalid labels".to_owned()),
     };
@@ -46,7 +49,8 @@ fn parse_series(series: &Value) -> Result<LabelledSeries, String> {
 
 /// Returns a sample, or `None` for a gap.
 fn parse_sample(pair: &Value) -> Result<Option<Sample>, String> {
-    let invalid = || format!("{} is not a sample", pair.to_string().chars().take(60).collect::<String>());
+    let invalid =
+        || format!("{} is not a sample", pair.to_string().chars().take(60).collect::<String>());
     let Some([at, value]) = pair.as_array().map(Vec::as_slice) else { return Err(invalid()) };
     let at = parse_time(at).ok_or_else(invalid)?;
     if value.is_null() {
@@ -83,11 +87,22 @@ mod tests {
 
     #[test]
     fn gaps_stay_gaps() {
-        let odd = json!([[240, "2.5"], [120, "NaN"], [360, "+Inf"], [480, "-Inf"], [0, 1], [600, null], [720.5, "3"]]);
+        let odd = json!([
+            [240, "2.5"],
+            [120, "NaN"],
+            [360, "+Inf"],
+            [480, "-Inf"],
+            [0, 1],
+            [600, null],
+            [720.5, "3"]
+        ]);
         assert_eq!(values(&odd), Ok(vec![(0, 1.0), (240, 2.5), (720, 3.0)]));
         assert_eq!(parse(&json!({"status": "success", "data": {"result": []}})), Ok(Vec::new()));
         assert_eq!(parse(&json!({"status": "success", "data": {"result": null}})), Ok(Vec::new()));
-        assert_eq!(parse(&json!({"status": "success", "data": {"resultType": "matrix"}})), Ok(Vec::new()));
+        assert_eq!(
+            parse(&json!({"status": "success", "data": {"resultType": "matrix"}})),
+            Ok(Vec::new())
+        );
     }
 
     #[test]
@@ -107,7 +122,13 @@ mod tests {
         ] {
             assert!(values(&odd).is_err(), "{odd}");
         }
-        for odd in [json!({}), json!([]), json!({"status": "error"}), json!({"status": "success"}), json!(null)] {
+        for odd in [
+            json!({}),
+            json!([]),
+            json!({"status": "error"}),
+            json!({"status": "success"}),
+            json!(null),
+        ] {
             assert!(parse(&odd).is_err(), "{odd}");
         }
         let vector = json!({"status": "success", "data": {"resultType": "vector", "result": []}});
