@@ -77,6 +77,11 @@ pub struct FieldInfo {
 /// shows. An error may add a detail to the standard message.
 type Parse<T> = Box<dyn Fn(&mut Value) -> Result<T, String>>;
 
+/// Returns the error of a [`Parse`] that adds nothing to the standard message.
+pub(super) fn no_detail() -> String {
+    String::new()
+}
+
 /// A setting of type `T`.
 pub struct Field<T> {
     pub(super) name: &'static str,
@@ -166,14 +171,14 @@ pub fn parsed<T: 'static>(
     expects: &str,
     parse: impl Fn(&str) -> Result<T, String> + 'static,
 ) -> Field<T> {
-    Field::new(name, expects, move |value| parse(&to_text(value).ok_or_else(String::new)?))
+    Field::new(name, expects, move |value| parse(&to_text(value).ok_or_else(no_detail)?))
 }
 
 pub fn text(name: &'static str, expects: &str, is_valid: fn(&str) -> bool) -> Field<String> {
     parsed(
         name,
         expects,
-        move |text| if is_valid(text) { Ok(text.to_owned()) } else { Err(String::new()) },
+        move |text| if is_valid(text) { Ok(text.to_owned()) } else { Err(no_detail()) },
     )
 }
 
@@ -204,8 +209,9 @@ pub fn list<T: PartialEq + 'static>(
 ) -> Field<Vec<T>> {
     Field::new(name, expects, move |value| {
         let mut parsed = Vec::new();
-        for item in value.as_array().ok_or_else(String::new)? {
-            let item = parse(&to_text(item).ok_or_else(String::new)?)?;
+        for item in value.as_array().ok_or_else(no_detail)? {
+            let text = to_text(item).ok_or_else(no_detail)?;
+            let item = parse(&text)?;
             if !parsed.contains(&item) {
                 parsed.push(item);
             }
@@ -222,7 +228,7 @@ pub fn tables<T: 'static>(
     parse: impl Fn(&mut Value) -> Result<T, String> + 'static,
 ) -> Field<Vec<T>> {
     Field::new(name, expects, move |value| {
-        let items = value.as_array_mut().ok_or_else(String::new)?;
+        let items = value.as_array_mut().ok_or_else(no_detail)?;
         items.iter_mut().map(&parse).collect()
     })
 }
@@ -234,6 +240,7 @@ pub fn keys(name: &'static str) -> Field<Vec<Key>> {
     });
     Field {
         parse: Box::new(move |value| {
+            // A single key counts as a list of one.
             if value.is_str() {
                 *value = Value::Array(vec![value.clone()]);
             }
@@ -244,11 +251,10 @@ pub fn keys(name: &'static str) -> Field<Vec<Key>> {
 }
 
 pub fn flag(name: &'static str) -> Field<bool> {
-    Field::new(name, "true or false", |value| {
-        value
-            .as_bool()
-            .or_else(|| value.as_str()?.to_lowercase().parse().ok())
-            .ok_or_else(String::new)
+    Field::new(name, "true or false", |value| match value {
+        Value::Boolean(is_on) => Ok(*is_on),
+        Value::String(text) => text.to_lowercase().parse().map_err(|_| no_detail()),
+        _ => Err(no_detail()),
     })
 }
 
@@ -268,7 +274,7 @@ pub fn count(name: &'static str, range: RangeInclusive<usize>) -> Field<usize> {
         &format!("a whole number from {} to {}", range.start(), range.end()),
         move |value| {
             let count = to_text(value).and_then(|text| text.parse().ok());
-            count.filter(|count| range.contains(count)).ok_or_else(String::new)
+            count.filter(|count| range.contains(count)).ok_or_else(no_detail)
         },
     )
 }
@@ -281,10 +287,17 @@ pub fn threshold(metric: Metric) -> Field<Option<f64>> {
 
 /// A percentage that can be turned off.
 pub fn percent_or_off(name: &'static str, range: RangeInclusive<f64>) -> Field<Option<f64>> {
-    number_or_off(name, range, true)
+    let is_percent = true;
+    number_or_off(name, range, is_percent)
 }
 
-pub fn number_or_off(
+/// A number without a unit that can be turned off.
+pub fn plain_or_off(name: &'static str, range: RangeInclusive<f64>) -> Field<Option<f64>> {
+    let is_percent = false;
+    number_or_off(name, range, is_percent)
+}
+
+fn number_or_off(
     name: &'static str,
     range: RangeInclusive<f64>,
     is_percent: bool,
@@ -296,16 +309,22 @@ pub fn number_or_off(
         {
             *value = percentage.trim().into();
         }
-        let number = to_number(value);
-        // `scale.go` documented -1 as "off".
-        if value.as_str().is_some_and(|text| text.eq_ignore_ascii_case("off"))
-            || number == Some(-1.0)
-        {
+        if means_off(value) {
             *value = "off".into();
             return Ok(None);
         }
-        number.filter(|number| (min..=max).contains(number)).map(Some).ok_or_else(String::new)
+
+        match to_number(value) {
+            Some(number) if (min..=max).contains(&number) => Ok(Some(number)),
+            _ => Err(no_detail()),
+        }
     })
+}
+
+fn means_off(value: &Value) -> bool {
+    let says_off = value.as_str().is_some_and(|text| text.eq_ignore_ascii_case("off"));
+    // `scale.go` documented -1 as "off".
+    says_off || to_number(value) == Some(-1.0)
 }
 
 pub fn duration(name: &'static str, range: RangeInclusive<Duration>) -> Field<Duration> {
@@ -315,11 +334,13 @@ pub fn duration(name: &'static str, range: RangeInclusive<Duration>) -> Field<Du
         format_duration(*range.end())
     );
     Field::new(name, &expects, move |value| {
-        let text = to_text(value).ok_or_else(String::new)?;
-        let duration = parse_duration(&text)
-            .ok()
-            .filter(|duration| range.contains(duration))
-            .ok_or_else(String::new)?;
+        let text = to_text(value).ok_or_else(no_detail)?;
+        let duration = parse_duration(&text).map_err(|_| no_detail())?;
+        if !range.contains(&duration) {
+            return Err(no_detail());
+        }
+
+        // `info` shows a bare number with its unit.
         if text.bytes().all(|byte| byte.is_ascii_digit()) {
             *value = format!("{text}s").into();
         }

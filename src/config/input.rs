@@ -47,16 +47,15 @@ impl<'a> Input<'a> {
         origin: Option<Origin>,
         environment: Option<&'a Environment>,
     ) -> Self {
-        let (settings, problems, warnings, fields) = Default::default();
         Self {
             file: file.clone(),
             table,
             origin,
             environment,
-            settings,
-            problems,
-            warnings,
-            fields,
+            settings: Vec::new(),
+            problems: Vec::new(),
+            warnings: Vec::new(),
+            fields: Vec::new(),
         }
     }
 
@@ -68,38 +67,49 @@ impl<'a> Input<'a> {
         field: Field<T>,
         doc: &str,
     ) -> T {
+        let value = self.read_or_fall_back(section, &field, doc);
+        self.record_field(section, field, doc);
+        value.unwrap_or_default()
+    }
+
+    fn read_or_fall_back<T>(
+        &mut self,
+        section: &Section,
+        field: &Field<T>,
+        doc: &str,
+    ) -> Option<T> {
         let key = section.key(field.name);
-        let given = self.find(section, &field);
-        let accepted = given.map(|(value, origin)| self.accept(key.clone(), &field, value, origin));
-        let value = match (accepted, &field.fallback) {
-            (Some(value), _) if value.is_some() || !field.is_lenient => value,
-            (_, Fallback::Default(value)) => {
-                self.accept(key, &field, value.clone(), Origin::Default)
-            }
-            (_, Fallback::Unset(meaning)) => {
-                self.settings.push(Setting {
-                    key,
-                    value: (*meaning).to_owned(),
-                    origin: Origin::Default,
-                });
+        let Some((value, origin)) = self.find(section, field) else {
+            return self.fall_back(key, field, doc);
+        };
+
+        let parsed = self.accept(key.clone(), field, value, origin);
+        if parsed.is_none() && field.is_lenient {
+            return self.fall_back(key, field, doc);
+        }
+        parsed
+    }
+
+    /// Returns the default of a setting, if it has one. A required setting is reported as missing.
+    fn fall_back<T>(&mut self, key: String, field: &Field<T>, doc: &str) -> Option<T> {
+        match &field.fallback {
+            Fallback::Default(value) => self.accept(key, field, value.clone(), Origin::Default),
+            Fallback::Unset(meaning) => {
+                let value = (*meaning).to_owned();
+                self.settings.push(Setting { key, value, origin: Origin::Default });
                 None
             }
-            (_, Fallback::Required) => {
-                let variable = field
-                    .variable
-                    .iter()
-                    .map(|name| format!(" or set the environment variable {name}"));
-                let text = format!(
-                    "{key} is missing. Add it to the cluster{}. {}",
-                    variable.collect::<String>(),
-                    doc.trim_end_matches('.')
-                );
+            Fallback::Required => {
+                let alternative = match &field.variable {
+                    Some(name) => format!(" or set the environment variable {name}"),
+                    None => String::new(),
+                };
+                let doc = doc.trim_end_matches('.');
+                let text = format!("{key} is missing. Add it to the cluster{alternative}. {doc}");
                 self.problems.push(ConfigError { origin: self.origin.clone(), text });
                 None
             }
-        };
-        self.record_field(section, field, doc);
-        value.unwrap_or_default()
+        }
     }
 
     /// Returns the value of a setting if one is given, ignoring the default.
@@ -128,9 +138,9 @@ impl<'a> Input<'a> {
         if let Some((flag, value)) = &field.flag {
             return Some((value.clone(), Origin::Flag(flag)));
         }
-        let variable = field.variable.as_ref();
-        if let Some((name, text)) =
-            variable.and_then(|name| Some((name, self.environment?.variable(name)?)))
+        if let Some(name) = &field.variable
+            && let Some(environment) = self.environment
+            && let Some(text) = environment.variable(name)
         {
             return Some((text.into(), Origin::Variable(name.clone())));
         }
@@ -201,6 +211,10 @@ impl<'a> Input<'a> {
         }
     }
 
+    pub fn is_given(&self, key: &str) -> bool {
+        self.setting(key).is_some_and(|setting| setting.origin != Origin::Default)
+    }
+
     pub fn is_default(&self, key: &str) -> bool {
         self.setting(key).is_some_and(|setting| setting.origin == Origin::Default)
     }
@@ -227,12 +241,13 @@ impl<'a> Input<'a> {
     /// Records that two settings contradict each other, unless one of them is already known to be
     /// wrong.
     pub fn contradiction(&mut self, key: &str, other: &str, rule: &str) {
-        let (Some(mut first), Some(mut second)) = (self.setting(key), self.setting(other)) else {
-            return;
-        };
+        let Some(mut first) = self.setting(key) else { return };
+        let Some(mut second) = self.setting(other) else { return };
+        // The error should point at a setting that the user wrote.
         if first.origin == Origin::Default {
-            (first, second) = (second, first);
+            std::mem::swap(&mut first, &mut second);
         }
+
         let text = format!(
             "{} is {} and {} is {} ({}): {rule}",
             first.key, first.value, second.key, second.value, second.origin

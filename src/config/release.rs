@@ -1,6 +1,6 @@
 //! The settings of releases.
 
-use super::field::{Section, count, flag, number_or_off, percent_or_off};
+use super::field::{Section, count, flag, percent_or_off, plain_or_off};
 use super::input::Input;
 use crate::model::policy::ReleasePolicy;
 
@@ -36,16 +36,16 @@ pub fn read_release(input: &mut Input<'_>) -> ReleasePolicy {
              than before.",
         ),
         slowdown: read(
-            number_or_off("slowdown", 1.1..=1000.0, false).default(3),
+            plain_or_off("slowdown", 1.1..=1000.0).default(3),
             "Reject a version if responses take this many times as long as before.",
         ),
         min_requests: read(
-            number_or_off("min_requests", 1.0..=1e9, false).default(100),
+            plain_or_off("min_requests", 1.0..=1e9).default(100),
             "A version counts as checked if its first droplet has answered this many requests in \
              three samples.",
         ),
         doubt_minutes: read(
-            number_or_off("doubt_minutes", 1.0..=90.0, false).default(20),
+            plain_or_off("doubt_minutes", 1.0..=90.0).default(20),
             "Reject a version that stays suspicious for this many minutes. If this is off, only \
              clear failures count.",
         ),

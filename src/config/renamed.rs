@@ -99,18 +99,20 @@ pub fn merged_actions() -> impl Iterator<Item = MergedAction> {
 /// Gives the settings in a table and in those within it their current names. `path` is its name in
 /// the documentation.
 pub fn rename_settings(path: &str, table: &mut DeTable<'_>) {
-    for (_, old, new) in
-        RENAMED.iter().filter(|(place, ..)| matches!(place, Table(table) if *table == path))
-    {
+    for &(scope, old_name, new_name) in RENAMED {
+        let is_in_this_table = matches!(scope, Table(table_path) if table_path == path);
         // With both names, the old one is reported as unknown.
-        if table.contains_key(*new) {
+        if !is_in_this_table || table.contains_key(new_name) {
             continue;
         }
-        let Some((key, value)) = table.remove_entry(*old) else { continue };
-        if !new.is_empty() {
-            table.insert(Spanned::new(key.span(), (*new).into()), value);
+
+        let Some((key, value)) = table.remove_entry(old_name) else { continue };
+        let is_obsolete = new_name.is_empty();
+        if !is_obsolete {
+            table.insert(Spanned::new(key.span(), new_name.into()), value);
         }
     }
+
     for (key, value) in table.iter_mut() {
         if let DeValue::Table(child) = value.get_mut() {
             rename_settings(&child_path(path, key.get_ref()), child);

@@ -3,7 +3,7 @@
 use toml::de::{DeTable, DeValue};
 
 use super::cluster::is_tag;
-use super::field::FieldInfo;
+use super::field::{FieldInfo, Section};
 use super::input::Input;
 use super::load::fields;
 use super::problem::ConfigError;
@@ -38,47 +38,70 @@ impl Checker<'_, '_> {
     fn table(&mut self, path: &str, table: &DeTable<'_>) {
         for (key, value) in table {
             let name = key.get_ref().as_ref();
-            let child = child_path(path, name);
-            let mut is_section = self.fields.iter().map(|field| field.section.path());
-            let text = if child == "clusters" || is_section.any(|section| section == child) {
-                match value.get_ref() {
-                    DeValue::Table(_) if path == "clusters" && !is_tag(name) => {
-                        format!(
-                            "the cluster name {name:?} may only contain letters, digits, '_', '-' \
-                             and ':'"
-                        )
-                    }
-                    DeValue::Table(table) => {
-                        self.table(&child, table);
-                        continue;
-                    }
-                    _ if path == "clusters" => {
-                        format!(
-                            "{name} does not belong to a cluster. Write [clusters.NAME] above it"
-                        )
-                    }
-                    _ => format!(
-                        "{name} must be a table, such as [{}]",
-                        child.replace("NAME", "web")
-                    ),
-                }
-            } else if self
-                .fields
-                .iter()
-                .any(|field| field.name == name && field.section.path() == path)
-                || path == KEYS && merged_actions().any(|action| action.old_name == name)
-            {
-                continue;
-            } else {
-                format!("unknown setting {name:?}{}", self.advice(path, name, value.get_ref()))
-            };
+            let Err(text) = self.check_entry(path, name, value.get_ref()) else { continue };
+
             let problem = ConfigError { origin: Some(self.input.file.origin(&key.span())), text };
-            if path == KEYS || child == KEYS {
+            let is_about_keys = path == KEYS || child_path(path, name) == KEYS;
+            if is_about_keys {
                 self.input.warnings.push(problem.to_string());
             } else {
                 self.input.problems.push(problem);
             }
         }
+    }
+
+    /// Checks an entry of the table `path`. Mistakes within a nested table are recorded, not
+    /// returned.
+    fn check_entry(&mut self, path: &str, name: &str, value: &DeValue<'_>) -> Result<(), String> {
+        let child = child_path(path, name);
+        if !self.is_section(&child) {
+            if self.is_setting(path, name) {
+                return Ok(());
+            }
+            return Err(format!("unknown setting {name:?}{}", self.advice(path, name, value)));
+        }
+
+        let is_cluster = path == "clusters";
+        match value {
+            DeValue::Table(_) if is_cluster && !is_tag(name) => Err(format!(
+                "the cluster name {name:?} may only contain letters, digits, '_', '-' and ':'"
+            )),
+            DeValue::Table(table) => {
+                self.table(&child, table);
+                Ok(())
+            }
+            _ if is_cluster => {
+                Err(format!("{name} does not belong to a cluster. Write [clusters.NAME] above it"))
+            }
+            _ => Err(format!("{name} must be a table, such as [{}]", child.replace("NAME", "web"))),
+        }
+    }
+
+    fn is_section(&self, path: &str) -> bool {
+        path == "clusters" || self.fields.iter().any(|field| field.section.path() == path)
+    }
+
+    fn is_setting(&self, path: &str, name: &str) -> bool {
+        let is_old_action = path == KEYS && merged_actions().any(|action| action.old_name == name);
+        is_old_action
+            || self.fields.iter().any(|field| field.name == name && field.section.path() == path)
+    }
+
+    fn named_sections(&self) -> impl Iterator<Item = &'static Section> {
+        self.fields.iter().map(|field| field.section).filter(|section| !section.name.is_empty())
+    }
+
+    /// Returns the names of the settings and tables that the table `path` may contain.
+    fn valid_names(&self, path: &str) -> Vec<&'static str> {
+        let fields = self.fields.iter().filter(|field| field.section.path() == path);
+        let sections = self.named_sections().filter(|section| section.parent() == path);
+
+        let mut names: Vec<&str> = fields.map(|field| field.name).collect();
+        names.extend(sections.map(|section| section.name));
+        if path.is_empty() {
+            names.push("clusters");
+        }
+        names
     }
 
     fn advice(&self, path: &str, name: &str, value: &DeValue<'_>) -> String {
@@ -87,12 +110,8 @@ impl Checker<'_, '_> {
                     DIGITALOCEAN_ACCESS_TOKEN or doctl"
                 .to_owned();
         }
-        let sections = self
-            .fields
-            .iter()
-            .map(|field| field.section)
-            .filter(|section| !section.name.is_empty());
-        if let Some(section) = sections.clone().find(|section| section.name == name) {
+
+        if let Some(section) = self.named_sections().find(|section| section.name == name) {
             return format!(". Write [{}]", section.path());
         }
         if let Some(field) = self.fields.iter().find(|field| field.name == name) {
@@ -104,10 +123,6 @@ impl Checker<'_, '_> {
         if path.is_empty() && value.get("tag").is_some() {
             return format!(". To configure a cluster, write [clusters.{name}]");
         }
-        let fields =
-            self.fields.iter().filter(|field| field.section.path() == path).map(|field| field.name);
-        let tables =
-            sections.filter(|section| section.parent() == path).map(|section| section.name);
-        did_you_mean(name, fields.chain(tables).chain(path.is_empty().then_some("clusters")))
+        did_you_mean(name, self.valid_names(path))
     }
 }
