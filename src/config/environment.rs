@@ -25,15 +25,19 @@ pub struct Environment {
 impl Environment {
     pub fn current() -> Self {
         let text = |text: OsString| text.to_string_lossy().into_owned();
-        let folders = BaseDirs::new();
+        let variables =
+            std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect();
+        let Some(folders) = BaseDirs::new() else {
+            return Self { variables, ..Self::default() };
+        };
+
+        // Only Linux distinguishes state from data.
+        let state_folder = folders.state_dir().unwrap_or_else(|| folders.data_local_dir());
         Self {
-            variables: std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect(),
-            home: folders.as_ref().map(|folders| folders.home_dir().to_owned()),
-            native_config: folders.as_ref().map(|folders| folders.config_dir().to_owned()),
-            // Only Linux distinguishes state from data.
-            native_state: folders
-                .as_ref()
-                .map(|f| f.state_dir().unwrap_or_else(|| f.data_local_dir()).to_owned()),
+            variables,
+            home: Some(folders.home_dir().to_owned()),
+            native_config: Some(folders.config_dir().to_owned()),
+            native_state: Some(state_folder.to_owned()),
         }
     }
 
@@ -51,14 +55,11 @@ impl Environment {
     /// Reads an `.env` file. Such an environment has no folders. Mistakes in variables that are not
     /// used are ignored.
     pub fn from_env_file(path: &Path) -> Result<Self, String> {
-        let is_used = |name: &str| {
-            TOKEN_VARIABLES.contains(&name)
-                || fields().iter().any(|field| field.variable.as_deref() == Some(name))
-        };
         let text = read_text(path, MAX_FILE_BYTES)
             .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
         let variables = parse_env_file(&text, is_used)
             .map_err(|error| format!("{}, {error}", path.display()))?;
+
         if !variables.keys().any(|name| is_used(name)) {
             return Err(format!(
                 "{} sets none of the variables of dropscale, such as CLUSTER_TAG",
@@ -121,6 +122,12 @@ impl Environment {
     pub fn default_config_path(&self) -> Option<PathBuf> {
         self.config_folders().first().map(|folder| folder.join("dropscale").join("config.toml"))
     }
+}
+
+/// Returns true if dropscale reads the variable with this name.
+fn is_used(name: &str) -> bool {
+    TOKEN_VARIABLES.contains(&name)
+        || fields().iter().any(|field| field.variable.as_deref() == Some(name))
 }
 
 /// Leaves out the variables, since they may contain the token.

@@ -15,12 +15,14 @@ use crate::util::sandbox::explain_io;
 pub fn read_text(path: &Path, max_bytes: u64) -> Result<String, String> {
     let file = File::open(path).map_err(|error| explain_io(&error))?;
     refuse_if_writable(path, &file)?;
+
     let mut bytes = Vec::new();
     let length =
         file.take(max_bytes + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
     if length as u64 > max_bytes {
         return Err(format!("it is larger than {} KiB", max_bytes / 1024));
     }
+
     let text = String::from_utf8(bytes).map_err(|_| "it is not UTF-8 text. Save it as UTF-8")?;
     // Some editors start a file with a byte-order mark.
     Ok(text.trim_start_matches('\u{feff}').to_owned())

@@ -4,7 +4,7 @@ use toml::{Table, Value};
 
 use super::environment::Environment;
 use super::field::{
-    Field, Section, count, flag, is_name, keys, list, name_or_id, one_of, parsed, text,
+    Field, Section, count, flag, is_name, keys, list, name_or_id, no_detail, one_of, text, to_text,
 };
 use super::flags::Flags;
 use super::input::Input;
@@ -13,7 +13,7 @@ use super::notify::{Subscription, notify};
 use super::renamed::{MergedAction, current_value, merged_actions};
 use crate::config::column::Column;
 use crate::config::keymap::{KeyOverride, Keymap};
-use crate::io::cloud::digitalocean::{ApiUrl, ApiUrlError};
+use crate::io::cloud::digitalocean::ApiUrl;
 use crate::io::ssh::{AddressChoice, Ssh};
 use crate::util::suggest::did_you_mean;
 
@@ -45,16 +45,14 @@ pub fn read_default_cluster(input: &mut Input<'_>, flags: &Flags) -> Option<Stri
 
 /// The address of the API. A rejected one is not shown if it may contain a password.
 fn api_url() -> Field<ApiUrl> {
-    let field = parsed("api_url", "an https URL (or http on this machine)", |text| {
-        text.parse().map_err(|error: ApiUrlError| format!(". {error}"))
-    });
-    let parse = field.parse;
-    let hide = |value: &mut Value| {
-        if value.as_str().is_some_and(|text| text.contains(['@', '?', '#'])) {
+    Field::new("api_url", "an https URL (or http on this machine)", |value| {
+        let text = to_text(value).ok_or_else(no_detail)?;
+        let url = text.parse::<ApiUrl>();
+        if url.is_err() && text.contains(['@', '?', '#']) {
             *value = "(hidden)".into();
         }
-    };
-    Field { parse: Box::new(move |value| parse(value).inspect_err(|_| hide(value))), ..field }
+        url.map_err(|error| format!(". {error}"))
+    })
 }
 
 /// Warns if an empty variable leads to the real API. A script that failed to fill it in probably
@@ -65,12 +63,13 @@ pub(crate) fn api_url_warning(
     environment: &Environment,
 ) -> Option<String> {
     let is_real = flags.api_url.is_none() && config.api_url == ApiUrl::default();
-    (is_real && environment.is_empty(API_URL_VARIABLE)).then(|| {
-        format!(
-            "{API_URL_VARIABLE} is set but empty, so the real API at {} is used",
-            config.api_url
-        )
-    })
+    if !is_real || !environment.is_empty(API_URL_VARIABLE) {
+        return None;
+    }
+    Some(format!(
+        "{API_URL_VARIABLE} is set but empty, so the real API at {} is used",
+        config.api_url
+    ))
 }
 
 /// Returns a configuration without clusters, and separately the receivers of notifications.
@@ -224,13 +223,16 @@ pub fn read_keymap(input: &mut Input<'_>) -> Keymap {
     for binding in default.bindings() {
         let names: Vec<String> = binding.keys.iter().map(ToString::to_string).collect();
         let field = keys(binding.name).default(names).lenient();
-        let given = input.read_given(&KEYS, field, &format!("{}.", binding.description));
-        overrides.extend(given.map(|keys| KeyOverride { name: binding.name, keys, contexts: &[] }));
+        if let Some(keys) = input.read_given(&KEYS, field, &format!("{}.", binding.description)) {
+            overrides.push(KeyOverride { name: binding.name, keys, contexts: &[] });
+        }
     }
     for MergedAction { old_name, name, contexts } in merged_actions() {
-        let given = input.read_undocumented(&KEYS, &keys(old_name).lenient());
-        overrides.extend(given.map(|keys| KeyOverride { name, keys, contexts }));
+        if let Some(keys) = input.read_undocumented(&KEYS, &keys(old_name).lenient()) {
+            overrides.push(KeyOverride { name, keys, contexts });
+        }
     }
+
     let (keymap, conflicts) = default.with_overrides(&overrides);
     for conflict in conflicts {
         let key = KEYS.key(conflict.name);

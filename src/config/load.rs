@@ -89,14 +89,18 @@ pub(crate) struct ProgramConfig {
     pub subscriptions: Vec<Subscription>,
 }
 
+/// Whether a configuration must have a cluster.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Clusters {
+    Required,
+    Optional,
+}
+
 impl ProgramConfig {
     /// Flags override environment variables, and these override the file.
     pub fn load(flags: &Flags, environment: &Environment) -> Result<Self, ConfigErrors> {
-        let default = || environment.default_config_path().filter(|path| path.exists());
-        let Some(path) = flags.config.clone().or_else(default) else {
-            return read("", None, flags, environment, true);
-        };
-        read(&read_file(&path)?, Some(&path), flags, environment, true)
+        let path = config_path(flags, environment);
+        read_path(path.as_deref(), flags, environment, Clusters::Required)
     }
 
     /// Loads the configuration to which a cluster will be added.
@@ -105,14 +109,24 @@ impl ProgramConfig {
             cluster_variables().filter_map(|field| field.variable).collect();
         let environment = environment.without(&variables);
         let flags = Flags { cluster: None, any_cluster: true, ..flags.clone() };
+
         let path = flags.config.clone().or_else(|| environment.default_config_path());
-        let text = path.as_deref().filter(|path| path.exists()).map(read_file).transpose()?;
-        read(&text.unwrap_or_default(), path.as_deref(), &flags, &environment, false)
+        let text = match &path {
+            Some(path) if path.exists() => read_file(path)?,
+            _ => String::new(),
+        };
+        read(&text, path.as_deref(), &flags, &environment, Clusters::Optional)
     }
 
     /// Reads a configuration without flags and environment variables.
     pub fn parse(text: &str, file_name: &str) -> Result<Self, ConfigErrors> {
-        read(text, Some(Path::new(file_name)), &Flags::default(), &Environment::default(), true)
+        read(
+            text,
+            Some(Path::new(file_name)),
+            &Flags::default(),
+            &Environment::default(),
+            Clusters::Required,
+        )
     }
 }
 
@@ -127,15 +141,30 @@ pub(crate) fn load_ignoring_hooks(
 /// Returns the settings if they are valid and contain no cluster. Otherwise [`ProgramConfig::load`]
 /// has the clusters or the mistakes.
 pub(crate) fn load_without_cluster(flags: &Flags, environment: &Environment) -> Option<Config> {
-    let path = flags
-        .config
-        .clone()
-        .or_else(|| environment.default_config_path().filter(|path| path.exists()));
-    let text = path.as_deref().map(read_file).transpose().ok()?;
-    read(&text.unwrap_or_default(), path.as_deref(), flags, environment, false)
-        .ok()
-        .map(|loaded| loaded.config)
-        .filter(|config| config.clusters.is_empty())
+    let path = config_path(flags, environment);
+    let config = read_path(path.as_deref(), flags, environment, Clusters::Optional).ok()?.config;
+    config.clusters.is_empty().then_some(config)
+}
+
+/// Returns the path from `--config`, or else the default one if that file exists.
+fn config_path(flags: &Flags, environment: &Environment) -> Option<PathBuf> {
+    match &flags.config {
+        Some(path) => Some(path.clone()),
+        None => environment.default_config_path().filter(|path| path.exists()),
+    }
+}
+
+fn read_path(
+    path: Option<&Path>,
+    flags: &Flags,
+    environment: &Environment,
+    clusters: Clusters,
+) -> Result<ProgramConfig, ConfigErrors> {
+    let text = match path {
+        Some(path) => read_file(path)?,
+        None => String::new(),
+    };
+    read(&text, path, flags, environment, clusters)
 }
 
 fn read_file(path: &Path) -> Result<String, ConfigError> {
@@ -148,13 +177,21 @@ fn read_file(path: &Path) -> Result<String, ConfigError> {
 
 /// Describes all settings, in the order of the documentation.
 pub fn fields() -> Vec<FieldInfo> {
+    // Reading an empty file records the description of each setting.
     let file = SourceFile::new("", "");
-    let [mut global, mut cluster, mut keys] = [(); 3].map(|()| Input::new(&file, None, None, None));
+    let empty_input = || Input::new(&file, None, None, None);
+
+    let mut global = empty_input();
     read_default_cluster(&mut global, &Flags::default());
     read_global(&mut global, &Flags::default());
     read_retention(&mut global);
+
+    let mut cluster = empty_input();
     read_cluster("", &mut cluster, &|path| path.into());
+
+    let mut keys = empty_input();
     read_keymap(&mut keys);
+
     [global.fields, cluster.fields, keys.fields].concat()
 }
 
@@ -169,7 +206,7 @@ fn read(
     path: Option<&Path>,
     flags: &Flags,
     environment: &Environment,
-    needs_cluster: bool,
+    clusters: Clusters,
 ) -> Result<ProgramConfig, ConfigErrors> {
     let name = path.map(Path::to_string_lossy).unwrap_or_default();
     let file = SourceFile::new(&name, text);
@@ -177,51 +214,73 @@ fn read(
     rename_settings("", root.get_mut());
     let mut input = Input::new(&file, Some(root.get_ref()), None, Some(environment));
     structure::check(&mut input, root.get_ref());
+
     let default_cluster = read_default_cluster(&mut input, flags);
     let (mut config, mut subscriptions) = read_global(&mut input, flags);
     let retention = read_retention(&mut input);
     input.warnings.extend(api_url_warning(&config, flags, environment));
     config.keymap = read_keymap(&mut input);
+
     let tables = cluster_tables(&file, root.get_ref(), environment);
-    if tables.is_empty() && needs_cluster && input.problems.is_empty() && syntax_errors.is_empty() {
+    let has_mistakes = !input.problems.is_empty() || !syntax_errors.is_empty();
+    if tables.is_empty() && clusters == Clusters::Required && !has_mistakes {
         input.problems.push(no_cluster(path, environment));
     }
     let may_choose_none = flags.any_cluster && !configures_cluster(environment);
     config.chosen = choose(&tables, default_cluster.as_deref(), may_choose_none, &mut input);
+
     let folder = path.and_then(Path::parent).unwrap_or(Path::new(""));
-    for subscription in &mut subscriptions {
-        if let Receiver::Command(words) = &mut subscription.receiver {
-            locate_program(words, &|path| environment.resolve(path, folder));
-        }
-    }
+    let resolve = |path: &str| environment.resolve(path, folder);
+    locate_receivers(&mut subscriptions, &resolve);
     config.notify = subscriptions.iter().map(Subscription::to_notify).collect();
-    let mut hooks = BTreeMap::new();
-    for (index, ClusterTable { name, origin, table }) in tables.into_iter().enumerate() {
-        let variables = (config.selected() == index).then_some(environment);
-        let mut cluster_input = Input::new(&file, table, origin, variables);
-        let (cluster, its_hooks) =
-            read_cluster(&name, &mut cluster_input, &|path| environment.resolve(path, folder));
-        config.clusters.push(cluster);
-        hooks.insert(name, its_hooks);
-        input.problems.append(&mut cluster_input.problems);
-        input.warnings.append(&mut cluster_input.warnings);
-    }
-    for hooks in hooks.values_mut() {
-        hooks.snapshots.configured =
-            config.clusters.iter().map(|cluster| cluster.spec.snapshot.clone()).collect();
-    }
+    let hooks = read_clusters(tables, &mut config, &mut input, &resolve);
+
     check_overlap(&config.clusters, &mut input);
     report_syntax_errors(&file, &syntax_errors, &mut input.problems);
     if !input.problems.is_empty() {
         return Err(ConfigErrors::new(input.problems));
     }
-    let config = Config {
-        file: path.map(Path::to_owned),
-        warnings: input.warnings,
-        settings: input.settings,
-        ..config
-    };
+
+    config.file = path.map(Path::to_owned);
+    config.warnings = input.warnings;
+    config.settings = input.settings;
     Ok(ProgramConfig { config, hooks, retention, subscriptions })
+}
+
+fn locate_receivers(subscriptions: &mut [Subscription], resolve: &dyn Fn(&str) -> PathBuf) {
+    for subscription in subscriptions {
+        if let Receiver::Command(words) = &mut subscription.receiver {
+            locate_program(words, resolve);
+        }
+    }
+}
+
+/// Adds the clusters to `config`, and returns their hooks by the cluster's name.
+fn read_clusters<'a>(
+    tables: Vec<ClusterTable<'a>>,
+    config: &mut Config,
+    input: &mut Input<'a>,
+    resolve: &dyn Fn(&str) -> PathBuf,
+) -> BTreeMap<String, CloneHooks> {
+    let mut hooks_by_cluster = BTreeMap::new();
+    for (index, ClusterTable { name, origin, table }) in tables.into_iter().enumerate() {
+        // Environment variables only apply to the selected cluster.
+        let environment = if index == config.selected() { input.environment } else { None };
+        let mut cluster_input = Input::new(&input.file, table, origin, environment);
+        let (cluster, hooks) = read_cluster(&name, &mut cluster_input, resolve);
+
+        config.clusters.push(cluster);
+        hooks_by_cluster.insert(name, hooks);
+        input.problems.append(&mut cluster_input.problems);
+        input.warnings.append(&mut cluster_input.warnings);
+    }
+
+    // No cluster may delete a snapshot that another one is configured to use.
+    for hooks in hooks_by_cluster.values_mut() {
+        hooks.snapshots.configured =
+            config.clusters.iter().map(|cluster| cluster.spec.snapshot.clone()).collect();
+    }
+    hooks_by_cluster
 }
 
 /// Returns the clusters of the file. Without any, the environment variables can configure one.
@@ -234,11 +293,15 @@ fn cluster_tables<'a>(
     if let Some(DeValue::Table(clusters)) = root.get("clusters").map(toml::Spanned::get_ref) {
         for (name, value) in clusters {
             if let DeValue::Table(table) = value.get_ref() {
-                let (name, origin) = (name.get_ref().to_string(), Some(file.origin(&name.span())));
-                tables.push(ClusterTable { name, origin, table: Some(table) });
+                tables.push(ClusterTable {
+                    name: name.get_ref().to_string(),
+                    origin: Some(file.origin(&name.span())),
+                    table: Some(table),
+                });
             }
         }
     }
+
     if tables.is_empty() && configures_cluster(environment) {
         let name = environment.variable("CLUSTER_TAG").unwrap_or("cluster").to_owned();
         tables.push(ClusterTable { name, origin: None, table: None });
@@ -280,53 +343,51 @@ fn choose(
 ) -> Option<usize> {
     let names: Vec<&str> = tables.iter().map(|table| table.name.as_str()).collect();
     let known = names.join(", ");
-    match wanted {
-        Some(wanted) => {
-            let index = names.iter().position(|name| *name == wanted);
-            if index.is_none() && !names.is_empty() {
-                let suggestion = did_you_mean(wanted, names);
-                input.problem(
-                    "default_cluster",
-                    format!("unknown cluster {wanted:?} (configured: {known}){suggestion}"),
-                );
-            }
-            index
+
+    if let Some(wanted) = wanted {
+        let index = names.iter().position(|name| *name == wanted);
+        if index.is_none() && !names.is_empty() {
+            let suggestion = did_you_mean(wanted, names);
+            let text = format!("unknown cluster {wanted:?} (configured: {known}){suggestion}");
+            input.problem("default_cluster", text);
         }
-        None if names.len() > 1 => {
-            if !may_choose_none {
-                let text = format!(
-                    "several clusters are configured. Choose one with --cluster or \
-                     default_cluster: {known}"
-                );
-                input.problems.push(ConfigError::general(text));
-            }
-            None
-        }
-        None => Some(0),
+        return index;
     }
+
+    if names.len() <= 1 {
+        return Some(0);
+    }
+    if !may_choose_none {
+        let text = format!(
+            "several clusters are configured. Choose one with --cluster or default_cluster: {known}"
+        );
+        input.problems.push(ConfigError::general(text));
+    }
+    None
 }
 
 /// Two clusters must not contain the same droplets.
 fn check_overlap(clusters: &[ClusterConfig], input: &mut Input<'_>) {
-    let (mut tags, mut prefixes) = (BTreeMap::new(), BTreeMap::new());
+    let mut cluster_by_tag = BTreeMap::new();
+    let mut cluster_by_prefix = BTreeMap::new();
     for cluster in clusters {
-        let (name, tag, prefix) =
-            (&cluster.spec.name, &cluster.spec.tag, &cluster.spec.clone_prefix);
+        let name = &cluster.spec.name;
+        let tag = &cluster.spec.tag;
+        let prefix = &cluster.spec.clone_prefix;
         if tag.is_empty() || prefix.is_empty() {
+            // The missing setting has already been reported.
             continue;
         }
-        if let Some(other) = tags.insert(tag.to_ascii_lowercase(), name) {
-            let origin = cluster
-                .settings
-                .iter()
-                .find(|setting| setting.key == "tag")
-                .map(|tag| tag.origin.clone());
+
+        if let Some(other) = cluster_by_tag.insert(tag.to_ascii_lowercase(), name) {
+            let setting = cluster.settings.iter().find(|setting| setting.key == "tag");
+            let origin = setting.map(|setting| setting.origin.clone());
             let text = format!(
                 "clusters {other:?} and {name:?} have the same tag {tag:?}. Each cluster needs \
                  its own"
             );
             input.problems.push(ConfigError { origin, text });
-        } else if let Some(other) = prefixes.insert(prefix, name) {
+        } else if let Some(other) = cluster_by_prefix.insert(prefix, name) {
             input.warnings.push(format!(
                 "clusters {other:?} and {name:?} have the same clone_prefix {prefix:?}, so their \
                  clones get the same names. Use a different prefix for each cluster"
@@ -341,17 +402,23 @@ fn report_syntax_errors(
     errors: &[toml::de::Error],
     problems: &mut Vec<ConfigError>,
 ) {
-    let line = |problem: &ConfigError| match &problem.origin {
+    let syntax_errors: Vec<ConfigError> = errors
+        .iter()
+        .map(|error| ConfigError {
+            origin: Some(file.origin(&error.span().unwrap_or_default())),
+            text: format!("invalid TOML: {}", error.message()),
+        })
+        .collect();
+    let broken_lines: Vec<usize> = syntax_errors.iter().filter_map(line_number).collect();
+
+    problems
+        .retain(|problem| line_number(problem).is_none_or(|line| !broken_lines.contains(&line)));
+    problems.extend(syntax_errors);
+}
+
+fn line_number(problem: &ConfigError) -> Option<usize> {
+    match &problem.origin {
         Some(Origin::File(place)) => Some(place.line),
         _ => None,
-    };
-    let syntax = |error: &toml::de::Error| {
-        let origin = Some(file.origin(&error.span().unwrap_or_default()));
-        ConfigError { origin, text: format!("invalid TOML: {}", error.message()) }
-    };
-    let errors: Vec<ConfigError> = errors.iter().map(syntax).collect();
-    problems.retain(|problem| {
-        line(problem).is_none() || !errors.iter().any(|error| line(error) == line(problem))
-    });
-    problems.extend(errors);
+    }
 }

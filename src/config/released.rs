@@ -24,15 +24,6 @@ pub fn parse_str(text: &str, file_name: &str) -> Result<Config, ConfigErrors> {
 fn without_hooks(
     ProgramConfig { config, hooks, .. }: ProgramConfig,
 ) -> Result<Config, ConfigErrors> {
-    // Ignoring these two does no harm: nothing is recorded, and no snapshot is deleted.
-    let has_hook = |hooks: &CloneHooks| {
-        *hooks
-            != CloneHooks {
-                records: hooks.records,
-                snapshots: hooks.snapshots.clone(),
-                ..CloneHooks::default()
-            }
-    };
     let Some((name, _)) = hooks.iter().find(|(_, hooks)| has_hook(hooks)) else {
         return Ok(config);
     };
@@ -41,4 +32,14 @@ fn without_hooks(
          program can run"
     );
     Err(ConfigError::general(text).into())
+}
+
+fn has_hook(hooks: &CloneHooks) -> bool {
+    // Ignoring these two settings does no harm: nothing is recorded, and no snapshot is deleted.
+    let harmless = CloneHooks {
+        records: hooks.records,
+        snapshots: hooks.snapshots.clone(),
+        ..CloneHooks::default()
+    };
+    *hooks != harmless
 }
