@@ -1,12 +1,13 @@
 //! The settings of one cluster.
 
-use std::path::PathBuf;
+use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use toml::Value;
 
-use super::field::{Field, Section, duration, flag, is_name, list, name_or_id, text};
+use super::field::{Field, Section, duration, flag, is_name, list, name_or_id, no_detail, text};
 use super::file::read_text;
 use super::hooks::{ClonePrograms, read_hooks};
 use super::input::{Input, Setting};
@@ -15,7 +16,7 @@ use super::policy::{check_policy, read_policy};
 use super::release::{read_kept_snapshots, read_release};
 use crate::io::hook::CloneHooks;
 use crate::model::cluster::{
-    CloneSpec, ClusterSpec, MAX_TAG_LENGTH, Metric, Timing, check_prefix, clone_number,
+    CloneSpec, ClusterSpec, LogSource, MAX_TAG_LENGTH, Metric, Timing, check_prefix, clone_number,
     format_duration, is_reserved_tag, ownership_tag,
 };
 use crate::model::policy::{ForecastMode, Policy};
@@ -23,6 +24,8 @@ use crate::model::release::SnapshotRetention;
 
 /// The most bytes that DigitalOcean accepts as user data.
 const MAX_USER_DATA_BYTES: u64 = 64 * 1024;
+
+const AS_BASE: &str = "same as the base droplet";
 
 pub static CLUSTER: Section = Section {
     name: "",
@@ -58,6 +61,54 @@ pub fn read_cluster(
     input: &mut Input<'_>,
     resolve: &dyn Fn(&str) -> PathBuf,
 ) -> (ClusterConfig, CloneHooks) {
+    let mut spec = read_identity(name, input);
+    let auto = input.read(
+        &CLUSTER,
+        flag("auto").default(false),
+        "Start the terminal interface with autoscaling on.",
+    );
+    let logs = input.read(
+        &CLUSTER,
+        log_source("logs").optional("the whole systemd journal").lenient(),
+        "The logs that `dropscale logs` and the terminal interface show. docs/ssh.md explains it.",
+    );
+    spec.logs = logs.unwrap_or_default();
+    let records = input.read(
+        &CLUSTER,
+        flag("record").default(false),
+        "Log in to the droplets to record their programs, and the final logs of clones that fail. \
+         docs/recording.md explains it.",
+    );
+
+    let mut policy = read_policy(input, resolve);
+    let (clone, mut hooks) = read_clone(input, resolve);
+    spec.clone = clone;
+    policy.release = read_release(input);
+    hooks.records = records;
+    hooks.snapshots =
+        SnapshotRetention { keep: read_kept_snapshots(input), configured: Vec::new() };
+    spec.timing = read_timing(input);
+
+    adapt_defaults(input, &mut spec.timing, &mut policy);
+    policy.drains_like_balancer = input.is_default("timing.drain");
+    policy.metrics_step = spec.timing.metrics_step;
+    // "false" in quotes could be the name of a load balancer, but only clusters without one have
+    // `clone.drain`.
+    if spec.load_balancer.eq_ignore_ascii_case("false") && !spec.clone.drain.is_empty() {
+        spec.load_balancer.clear();
+    }
+
+    check_spec(input, &spec);
+    check_intake(input, &spec, &policy);
+    check_policy(input, &policy, &spec.timing, &spec.name);
+
+    let settings = input.settings.clone();
+    let cluster = ClusterConfig { spec: Arc::new(spec), policy: Arc::new(policy), auto, settings };
+    (cluster, hooks)
+}
+
+/// Reads the settings that identify the cluster's resources. The other fields get their defaults.
+fn read_identity(name: &str, input: &mut Input<'_>) -> ClusterSpec {
     let tag = input.read(
         &CLUSTER,
         text("tag", "a name of letters, digits, '_', '-' and ':'", is_tag)
@@ -101,66 +152,29 @@ pub fn read_cluster(
         "Droplets that are never removed, by name or ID. The tag `dropscale:protect` has the same \
          effect.",
     );
-    let auto = input.read(
-        &CLUSTER,
-        flag("auto").default(false),
-        "Start the terminal interface with autoscaling on.",
-    );
-    let logs = input.read(
-        &CLUSTER,
-        log_source("logs").optional("the whole systemd journal").lenient(),
-        "The logs that `dropscale logs` and the terminal interface show. docs/ssh.md explains it.",
-    );
-    let logs = logs.unwrap_or_default();
-    let records = input.read(
-        &CLUSTER,
-        flag("record").default(false),
-        "Log in to the droplets to record their programs, and the final logs of clones that fail. \
-         docs/recording.md explains it.",
-    );
-    let mut policy = read_policy(input, resolve);
-    let (clone, hooks) = read_clone(input, resolve);
-    policy.release = read_release(input);
-    let snapshots = SnapshotRetention { keep: read_kept_snapshots(input), configured: Vec::new() };
-    let hooks = CloneHooks { records, snapshots, ..hooks };
-    let mut timing = read_timing(input);
-    adapt_defaults(input, &mut timing, &mut policy);
-    policy.drains_like_balancer = input.is_default("timing.drain");
-    let policy = Policy { metrics_step: timing.metrics_step, ..policy };
-    // A load balancer can have this name, but then no droplet drains.
-    let is_quoted_false = load_balancer.eq_ignore_ascii_case("false") && !clone.drain.is_empty();
-    let load_balancer = if is_quoted_false { String::new() } else { load_balancer };
-    let name = name.to_owned();
-    let spec = ClusterSpec {
-        name,
+
+    ClusterSpec {
+        name: name.to_owned(),
         tag,
         base_droplet,
         snapshot,
         clone_prefix,
         load_balancer,
-        clone,
         protect,
-        timing,
-        logs,
-    };
-    check_spec(input, &spec);
-    check_intake(input, &spec, &policy);
-    check_policy(input, &policy, &spec.timing, &spec.name);
-    (
-        ClusterConfig {
-            spec: Arc::new(spec),
-            policy: Arc::new(policy),
-            auto,
-            settings: input.settings.clone(),
-        },
-        hooks,
-    )
+        clone: CloneSpec::default(),
+        timing: Timing::default(),
+        logs: LogSource::default(),
+    }
 }
 
 pub const fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
+const SHORT: Duration = Duration::from_millis(10);
+const SECOND: Duration = seconds(1);
+const MINUTE: Duration = seconds(60);
+const HOUR: Duration = seconds(3600);
 pub const DAY: Duration = seconds(86_400);
 
 /// Returns true for letters, digits, `_`, `-` and `:`, the characters that DigitalOcean accepts in
@@ -172,25 +186,26 @@ pub fn is_tag(text: &str) -> bool {
 
 /// The name of a load balancer, which is empty for `false`.
 fn load_balancer_name() -> Field<String> {
-    let name = name_or_id("load_balancer").parse;
+    let parse_name = name_or_id("load_balancer").parse;
     Field::new("load_balancer", "a name or ID, or false", move |value| {
-        if value.as_bool() == Some(false) { Ok(String::new()) } else { name(value) }
+        if value.as_bool() == Some(false) { Ok(String::new()) } else { parse_name(value) }
     })
 }
 
 fn names(name: &'static str, expects: &str) -> Field<Vec<String>> {
-    let item = |text: &str| if is_name(text) { Ok(text.to_owned()) } else { Err(String::new()) };
+    let item = |text: &str| if is_name(text) { Ok(text.to_owned()) } else { Err(no_detail()) };
     list(name, expects, item).default(Vec::<Value>::new())
 }
 
+fn slug(name: &'static str, expects: &str) -> Field<Option<String>> {
+    text(name, expects, is_slug).optional(AS_BASE)
+}
+
+fn is_slug(text: &str) -> bool {
+    !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+}
+
 fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> (CloneSpec, CloneHooks) {
-    const AS_BASE: &str = "same as the base droplet";
-    let slug = |name, expects| {
-        let is_slug = |text: &str| {
-            !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
-        };
-        text(name, expects, is_slug).optional(AS_BASE)
-    };
     let size =
         input.read(&CLONE, slug("size", "the slug of a size").example("s-1vcpu-2gb"), "The size.");
     let fallback_sizes = input.read(
@@ -198,6 +213,7 @@ fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> (Clon
         names("fallback_sizes", "a list of slugs").example(vec!["s-1vcpu-2gb-amd", "s-2vcpu-2gb"]),
         "Sizes to try in this order if the size is not available.",
     );
+
     let region = input.read(
         &CLONE,
         slug("region", "the slug of a region").example("nyc3"),
@@ -226,6 +242,7 @@ fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> (Clon
         "The project. The token needs the scope `project:update`. Without a load balancer, the \
          default is your default project.",
     );
+
     let ssh_keys = input.read(
         &CLONE,
         names("ssh_keys", "a list of IDs or fingerprints").example(vec!["289794"]),
@@ -252,17 +269,8 @@ fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> (Clon
         "Tags in addition to the cluster's tag.",
     );
     let (ClonePrograms { check, drain, drain_timeout }, hooks) = read_hooks(input, resolve);
-    let user_data = user_data_file.and_then(|path| {
-        let path = resolve(&path);
-        read_text(&path, MAX_USER_DATA_BYTES)
-            .map_err(|error| {
-                input.problem(
-                    "clone.user_data_file",
-                    format!("cannot use {}: {error}", path.display()),
-                )
-            })
-            .ok()
-    });
+
+    let user_data = user_data_file.and_then(|path| read_user_data(input, &resolve(&path)));
     let clone = CloneSpec {
         size,
         fallback_sizes,
@@ -282,6 +290,17 @@ fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> (Clon
     (clone, hooks)
 }
 
+fn read_user_data(input: &mut Input<'_>, path: &Path) -> Option<String> {
+    match read_text(path, MAX_USER_DATA_BYTES) {
+        Ok(user_data) => Some(user_data),
+        Err(error) => {
+            input
+                .problem("clone.user_data_file", format!("cannot use {}: {error}", path.display()));
+            None
+        }
+    }
+}
+
 /// Reports settings that need a load balancer in a cluster without one, and the other way round.
 fn check_intake(input: &mut Input<'_>, spec: &ClusterSpec, policy: &Policy) {
     if spec.has_load_balancer() {
@@ -294,60 +313,159 @@ fn check_intake(input: &mut Input<'_>, spec: &ClusterSpec, policy: &Policy) {
         }
         return;
     }
-    let metrics =
-        policy.metrics().filter(|metric| matches!(metric, Metric::Requests | Metric::ResponseTime));
-    let keys = metrics.flat_map(|metric| {
-        ["target", "scale_up", "scale_down"].map(|table| format!("{table}.{}", metric.key()))
-    });
-    let forecast = (policy.forecast != ForecastMode::Off).then(|| "forecast".to_owned());
-    let retire_base = policy.release.retires_base.then(|| "release.retire_base".to_owned());
-    for key in keys.chain(forecast).chain(retire_base) {
+
+    for key in keys_needing_load_balancer(policy) {
         if !input.is_default(&key) {
             input.contradiction(&key, "load_balancer", &format!("{key} needs a load balancer"));
         }
     }
 }
 
+fn keys_needing_load_balancer(policy: &Policy) -> Vec<String> {
+    let mut keys = Vec::new();
+    for metric in policy.metrics() {
+        if matches!(metric, Metric::Requests | Metric::ResponseTime) {
+            for table in ["target", "scale_up", "scale_down"] {
+                keys.push(format!("{table}.{}", metric.key()));
+            }
+        }
+    }
+    if policy.forecast != ForecastMode::Off {
+        keys.push("forecast".to_owned());
+    }
+    if policy.release.retires_base {
+        keys.push("release.retire_base".to_owned());
+    }
+    keys
+}
+
 fn extra_tag(tag: &str) -> Result<String, String> {
     if is_reserved_tag(tag) {
         return Err(format!(". {tag:?} is reserved for dropscale"));
     }
-    if is_tag(tag) { Ok(tag.to_owned()) } else { Err(String::new()) }
+    if is_tag(tag) { Ok(tag.to_owned()) } else { Err(no_detail()) }
 }
 
 /// Reads every field of `Timing` from the setting with the same name.
 fn read_timing(input: &mut Input<'_>) -> Timing {
-    const ZERO: Duration = Duration::ZERO;
-    const SHORT: Duration = Duration::from_millis(10);
-    const SECOND: Duration = seconds(1);
-    const MINUTE: Duration = seconds(60);
-    const HOUR: Duration = seconds(3600);
     let default = Timing::default();
-    macro_rules! timing {
-        ($($name:ident from $min:ident to $max:ident: $doc:literal)*) => {
-            Timing { $($name: {
-                let field = duration(stringify!($name), $min..=$max).default(format_duration(default.$name));
-                input.read(&TIMING, field, $doc)
-            }),* }
-        };
+    let mut read = |name, range, default, doc| read_interval(input, name, range, default, doc);
+    Timing {
+        poll: read(
+            "poll",
+            SECOND..=HOUR,
+            default.poll,
+            "How often droplets and load balancer are refreshed. At most every 30s while few API \
+             requests are left.",
+        ),
+        metrics_step: read(
+            "metrics_step",
+            SECOND..=HOUR,
+            default.metrics_step,
+            "The interval between two samples of the API. Metrics are refreshed at this interval.",
+        ),
+        metrics_window: read(
+            "metrics_window",
+            SECOND..=DAY,
+            default.metrics_window,
+            "Metrics are averaged over this period. It must be at least twice `metrics_step`.",
+        ),
+        metrics_silent: read(
+            "metrics_silent",
+            SECOND..=DAY,
+            default.metrics_silent,
+            "Report a droplet that has sent no metrics for this long.",
+        ),
+        ..read_operation_timing(input)
     }
-    timing! {
-        poll from SECOND to HOUR: "How often droplets and load balancer are refreshed. At most every 30s while few API requests are left."
-        metrics_step from SECOND to HOUR: "The interval between two samples of the API. Metrics are refreshed at this interval."
-        metrics_window from SECOND to DAY: "Metrics are averaged over this period. It must be at least twice `metrics_step`."
-        metrics_silent from SECOND to DAY: "Report a droplet that has sent no metrics for this long."
-        lock_settle from SHORT to MINUTE: "How long to wait after writing the lock before checking that no one else holds it."
-        step_poll from SHORT to MINUTE: "How often the cluster is refreshed while an operation waits."
-        create from SECOND to HOUR: "How long to search for a new droplet if the response to the create request was lost."
-        boot from SECOND to HOUR: "Timeout for a new droplet to become active, from the end of its creation. A longer creation is continued later."
-        attach from SECOND to HOUR: "Timeout for the load balancer to add or remove a droplet. Reads may be late by two thirds of it."
-        health from SECOND to HOUR: "Timeout for a new droplet to pass its health check."
-        drain from ZERO to HOUR: "How long open connections may continue after a droplet has left the load balancer. Unless you set it, the load balancer's idle timeout counts."
-        shutdown from ZERO to HOUR: "Timeout for a graceful shutdown. After that, the droplet is deleted anyway."
-        delete from SECOND to HOUR: "Timeout for a deleted droplet to disappear."
-        backoff from SECOND to DAY: "How long autoscaling pauses after a failed operation. Each further failure doubles it."
-        backoff_max from SECOND to DAY: "The longest pause after failed operations."
+}
+
+fn read_operation_timing(input: &mut Input<'_>) -> Timing {
+    let default = Timing::default();
+    let mut read = |name, range, default, doc| read_interval(input, name, range, default, doc);
+    Timing {
+        lock_settle: read(
+            "lock_settle",
+            SHORT..=MINUTE,
+            default.lock_settle,
+            "How long to wait after writing the lock before checking that no one else holds it.",
+        ),
+        step_poll: read(
+            "step_poll",
+            SHORT..=MINUTE,
+            default.step_poll,
+            "How often the cluster is refreshed while an operation waits.",
+        ),
+        create: read(
+            "create",
+            SECOND..=HOUR,
+            default.create,
+            "How long to search for a new droplet if the response to the create request was lost.",
+        ),
+        boot: read(
+            "boot",
+            SECOND..=HOUR,
+            default.boot,
+            "Timeout for a new droplet to become active, from the end of its creation. A longer \
+             creation is continued later.",
+        ),
+        attach: read(
+            "attach",
+            SECOND..=HOUR,
+            default.attach,
+            "Timeout for the load balancer to add or remove a droplet. Reads may be late by two \
+             thirds of it.",
+        ),
+        health: read(
+            "health",
+            SECOND..=HOUR,
+            default.health,
+            "Timeout for a new droplet to pass its health check.",
+        ),
+        drain: read(
+            "drain",
+            Duration::ZERO..=HOUR,
+            default.drain,
+            "How long open connections may continue after a droplet has left the load balancer. \
+             Unless you set it, the load balancer's idle timeout counts.",
+        ),
+        shutdown: read(
+            "shutdown",
+            Duration::ZERO..=HOUR,
+            default.shutdown,
+            "Timeout for a graceful shutdown. After that, the droplet is deleted anyway.",
+        ),
+        delete: read(
+            "delete",
+            SECOND..=HOUR,
+            default.delete,
+            "Timeout for a deleted droplet to disappear.",
+        ),
+        backoff: read(
+            "backoff",
+            SECOND..=DAY,
+            default.backoff,
+            "How long autoscaling pauses after a failed operation. Each further failure doubles \
+             it.",
+        ),
+        backoff_max: read(
+            "backoff_max",
+            SECOND..=DAY,
+            default.backoff_max,
+            "The longest pause after failed operations.",
+        ),
+        ..default
     }
+}
+
+fn read_interval(
+    input: &mut Input<'_>,
+    name: &'static str,
+    range: RangeInclusive<Duration>,
+    default: Duration,
+    doc: &str,
+) -> Duration {
+    input.read(&TIMING, duration(name, range).default(format_duration(default)), doc)
 }
 
 /// Adapts defaults to the settings that are given, so that each of these can be given alone.
@@ -367,7 +485,7 @@ fn adapt_defaults(input: &mut Input<'_>, timing: &mut Timing, policy: &mut Polic
 
 fn check_spec(input: &mut Input<'_>, spec: &ClusterSpec) {
     let ClusterSpec { name, tag, clone_prefix, base_droplet, timing, .. } = spec;
-    // The ownership tag of clones contains both.
+    // The ownership tag of clones contains both the tag and the prefix.
     let excess = ownership_tag(tag, clone_prefix).len().saturating_sub(MAX_TAG_LENGTH);
     if excess > 0 {
         let max = tag.len().saturating_sub(excess);
@@ -379,6 +497,7 @@ fn check_spec(input: &mut Input<'_>, spec: &ClusterSpec) {
             ),
         );
     }
+
     if timing.metrics_window < timing.metrics_step * 2 {
         let rule = "timing.metrics_window must be at least twice timing.metrics_step";
         input.contradiction("timing.metrics_window", "timing.metrics_step", rule);
@@ -390,6 +509,7 @@ fn check_spec(input: &mut Input<'_>, spec: &ClusterSpec) {
             "timing.backoff_max must not be shorter",
         );
     }
+
     if !clone_prefix.is_empty() && clone_number(clone_prefix, base_droplet).is_some() {
         input.warnings.push(format!(
             "cluster {name:?}: the base droplet {base_droplet:?} is named like a clone. It is \

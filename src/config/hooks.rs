@@ -6,13 +6,13 @@ use std::time::Duration;
 use toml::Value;
 
 use super::cluster::{CLONE, DAY, seconds};
-use super::field::{Field, duration};
+use super::field::{Field, duration, no_detail};
 use super::input::Input;
 use super::program::{locate_program, parse_program};
 use crate::io::hook::{CloneHooks, HookCommand, Preparation};
 use crate::model::cluster::{CloneSpec, format_duration};
 
-/// What `CloneSpec` has of the programs.
+/// The settings of hooks that are stored in `CloneSpec`.
 pub struct ClonePrograms {
     pub check: Vec<String>,
     pub drain: Vec<String>,
@@ -53,28 +53,34 @@ pub fn read_hooks(
         "Report a droplet that is not idle after this time, and stop automatic removals. It is \
          not removed while it is busy.",
     );
-    let [prepare, check, drain] = [prepare, check, drain].map(|mut command| {
-        if let Some(HookCommand::Local(words)) = &mut command {
-            locate_program(words, resolve);
-        }
-        command
-    });
-    let ((check, remote_check), (drain, remote_drain)) = (split(check), split(drain));
-    let prepare = prepare.map(|command| Preparation { command, timeout });
-    (
-        ClonePrograms { check, drain, drain_timeout },
-        CloneHooks { prepare, remote_check, remote_drain, ..CloneHooks::default() },
-    )
+
+    let prepare = locate(prepare, resolve).map(|command| Preparation { command, timeout });
+    let (check, remote_check) = split(locate(check, resolve));
+    let (drain, remote_drain) = split(locate(drain, resolve));
+
+    let programs = ClonePrograms { check, drain, drain_timeout };
+    let hooks = CloneHooks { prepare, remote_check, remote_drain, ..CloneHooks::default() };
+    (programs, hooks)
 }
 
-/// Returns the words for `CloneSpec`, and the line for the droplet. The name of such a line is no
-/// program, so it cannot run here.
+fn locate(
+    mut command: Option<HookCommand>,
+    resolve: &dyn Fn(&str) -> PathBuf,
+) -> Option<HookCommand> {
+    if let Some(HookCommand::Local(words)) = &mut command {
+        locate_program(words, resolve);
+    }
+    command
+}
+
+/// Returns the words for `CloneSpec`, and the command line for the droplet. For a remote command,
+/// the words are only its display name, which cannot run on this machine.
 fn split(command: Option<HookCommand>) -> (Vec<String>, Option<String>) {
-    let name = command.iter().map(HookCommand::name).collect();
+    let Some(command) = command else { return (Vec::new(), None) };
+    let name = command.name();
     match command {
-        Some(HookCommand::Local(words)) => (words, None),
-        Some(HookCommand::Remote(line)) => (name, Some(line)),
-        None => (name, None),
+        HookCommand::Local(words) => (words, None),
+        HookCommand::Remote(line) => (vec![name], Some(line)),
     }
 }
 
@@ -87,15 +93,9 @@ fn hook(name: &'static str) -> Field<Option<HookCommand>> {
             if value.as_array().is_some_and(|words| !words.is_empty()) {
                 *value = "(hidden)".into();
             }
-            return Err(String::new());
+            return Err(no_detail());
         };
-        let has_arguments = match &command {
-            HookCommand::Local(words) => words.len() > 1,
-            HookCommand::Remote(line) => line.trim().contains(char::is_whitespace),
-        };
-        *value =
-            format!("{}{}", command.name(), if has_arguments { " (arguments hidden)" } else { "" })
-                .into();
+        *value = describe_without_arguments(&command).into();
         Ok(command)
     });
     field.optional("none")
@@ -103,9 +103,17 @@ fn hook(name: &'static str) -> Field<Option<HookCommand>> {
 
 fn parse_hook(value: &Value) -> Option<HookCommand> {
     let Value::Table(table) = value else { return parse_program(value).map(HookCommand::Local) };
-    let line = table
-        .get("ssh")?
-        .as_str()
-        .filter(|line| !line.trim().is_empty() && !line.contains('\0'))?;
-    (table.len() == 1).then(|| HookCommand::Remote(line.to_owned()))
+    let line = table.get("ssh")?.as_str()?;
+    if table.len() != 1 || line.trim().is_empty() || line.contains('\0') {
+        return None;
+    }
+    Some(HookCommand::Remote(line.to_owned()))
+}
+
+fn describe_without_arguments(command: &HookCommand) -> String {
+    let has_arguments = match command {
+        HookCommand::Local(words) => words.len() > 1,
+        HookCommand::Remote(line) => line.trim().contains(char::is_whitespace),
+    };
+    if has_arguments { format!("{} (arguments hidden)", command.name()) } else { command.name() }
 }

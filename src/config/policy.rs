@@ -10,7 +10,6 @@ use super::cluster::{CLUSTER, DAY, seconds};
 use super::field::{Section, count, duration, flag, one_of, percent_or_off, threshold};
 use super::input::Input;
 use super::metrics::read_metrics;
-use super::problem::Origin;
 use super::schedule::{schedule, time_zone};
 use crate::model::cluster::{Metric, Timing, Unit};
 use crate::model::policy::{ForecastMode, Policy, ScalingMode, Schedule, Thresholds};
@@ -61,11 +60,8 @@ pub fn read_policy(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> 
         count("max_monthly_cost", 1..=10_000_000).optional("no limit").example(200),
         "The most dollars per month that the cluster's droplets may cost after scaling up.",
     );
-    let mode = input.read(
-        &CLUSTER,
-        one_of("mode", &["auto", "up-only", "advise"]).default("auto"),
-        "What autoscaling may do: scale up and down, only scale up, or only recommend.",
-    );
+
+    let mode = read_mode(input);
     let mut delay = |name, default, doc: &str| {
         input.read(&CLUSTER, duration(name, Duration::ZERO..=DAY).default(default), doc)
     };
@@ -84,13 +80,8 @@ pub fn read_policy(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> 
         count("max_step", 1..=1000).optional("no limit").example(4),
         "With targets: the most droplets to add or remove at once.",
     );
-    let forecast = input.read(
-        &CLUSTER,
-        one_of("forecast", &["off", "advise", "on", "full"]).default("off").example("full"),
-        "With targets: learn from the requests of the last two weeks. `on` starts droplets before \
-         they are usually needed, `full` also keeps only as many as usually are, and `advise` \
-         only shows the forecast. We recommend `full` behind an HTTP load balancer.",
-    );
+    let forecast = read_forecast(input);
+
     let scaling_interval = input.read(
         &CLUSTER,
         duration("scaling_interval", seconds(10)..=DAY).default("2m").variable("SCALING_INTERVAL"),
@@ -109,31 +100,52 @@ pub fn read_policy(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> 
          while more than half of the droplets fail.",
     );
     let (warn_errors, warn_disk) = read_warnings(input);
+
     Policy {
         min,
         max,
         schedule,
         max_monthly_cost: max_monthly_cost.and_then(|dollars| dollars.try_into().ok()),
-        mode: match mode.as_str() {
-            "up-only" => ScalingMode::UpOnly,
-            "advise" => ScalingMode::Advise,
-            _ => ScalingMode::Auto,
-        },
+        mode,
         scaling_interval,
         stabilization_up,
         stabilization_down,
         max_step,
-        forecast: match forecast.as_str() {
-            "advise" => ForecastMode::Advise,
-            "on" => ForecastMode::On,
-            "full" => ForecastMode::Full,
-            _ => ForecastMode::Off,
-        },
+        forecast,
         stale_after,
         replace_unhealthy_after,
         warn_errors,
         warn_disk,
         ..read_rules(input, resolve)
+    }
+}
+
+fn read_mode(input: &mut Input<'_>) -> ScalingMode {
+    let mode = input.read(
+        &CLUSTER,
+        one_of("mode", &["auto", "up-only", "advise"]).default("auto"),
+        "What autoscaling may do: scale up and down, only scale up, or only recommend.",
+    );
+    match mode.as_str() {
+        "up-only" => ScalingMode::UpOnly,
+        "advise" => ScalingMode::Advise,
+        _ => ScalingMode::Auto,
+    }
+}
+
+fn read_forecast(input: &mut Input<'_>) -> ForecastMode {
+    let forecast = input.read(
+        &CLUSTER,
+        one_of("forecast", &["off", "advise", "on", "full"]).default("off").example("full"),
+        "With targets: learn from the requests of the last two weeks. `on` starts droplets before \
+         they are usually needed, `full` also keeps only as many as usually are, and `advise` \
+         only shows the forecast. We recommend `full` behind an HTTP load balancer.",
+    );
+    match forecast.as_str() {
+        "advise" => ForecastMode::Advise,
+        "on" => ForecastMode::On,
+        "full" => ForecastMode::Full,
+        _ => ForecastMode::Off,
     }
 }
 
@@ -145,15 +157,19 @@ fn read_rules(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> Polic
         "Also read the CPU usage over SSH every second, and add droplets within 40 seconds when \
          it is above 90%. docs/autoscaling-rules.md explains it.",
     );
-    let own = read_metrics(input, resolve);
+    let custom_metrics = read_metrics(input, resolve);
     let mut targets = read_targets(input);
-    let use_defaults = own.is_empty()
-        && [&TARGET, &SCALE_UP, &SCALE_DOWN].iter().all(|section| input.section(section).is_none());
+
+    let has_rules =
+        [&TARGET, &SCALE_UP, &SCALE_DOWN].iter().any(|section| input.section(section).is_some());
+    let use_defaults = !has_rules && custom_metrics.is_empty();
     let mut scale_up = read_thresholds(input, &SCALE_UP, use_defaults);
     let mut scale_down = read_thresholds(input, &SCALE_DOWN, use_defaults);
     convert_shares(input, &mut targets, &mut scale_up, &mut scale_down);
-    targets.extend(own.iter().map(|own| (own.metric, own.target)));
-    let own_metrics = own.into_iter().map(|own| (own.metric, own.origin)).collect();
+
+    targets.extend(custom_metrics.iter().map(|custom| (custom.metric, custom.target)));
+    let own_metrics =
+        custom_metrics.into_iter().map(|custom| (custom.metric, custom.origin)).collect();
     Policy { targets, own_metrics, fast_path, scale_up, scale_down, ..Policy::default() }
 }
 
@@ -174,16 +190,17 @@ fn read_warnings(input: &mut Input<'_>) -> (Option<f64>, Option<f64>) {
 }
 
 fn read_schedule(input: &mut Input<'_>) -> Schedule {
-    let example: toml::Table = [("at", "Mon-Fri 08:00".into()), ("min", 4.into())]
-        .map(|(key, value): (&str, Value)| (key.to_owned(), value))
-        .into_iter()
-        .collect();
     let time_zone = input.read(
         &CLUSTER,
         time_zone("time_zone").default("UTC"),
         "The time zone of the schedule and of times on the command line, such as Europe/Berlin.",
     );
     let time_zone = time_zone.unwrap_or(TimeZone::UTC);
+
+    let example = toml::Table::from_iter([
+        ("at".to_owned(), "Mon-Fri 08:00".into()),
+        ("min".to_owned(), 4.into()),
+    ]);
     let entries = input.read(
         &CLUSTER,
         schedule("schedule", time_zone.clone())
@@ -201,7 +218,9 @@ fn read_targets(input: &mut Input<'_>) -> Thresholds {
     for (metric, example) in TARGETS {
         let field = threshold(metric).unset("off").example(number(example));
         let doc = format!("Aim for this value{}: {}.", unit(metric), metric.describe());
-        targets.extend(input.read(&TARGET, field, &doc).map(|target| (metric, target)));
+        if let Some(target) = input.read(&TARGET, field, &doc) {
+            targets.insert(metric, target);
+        }
     }
     targets
 }
@@ -212,39 +231,54 @@ fn read_thresholds(
     use_defaults: bool,
 ) -> Thresholds {
     let is_up = *section == SCALE_UP;
+    let direction = if is_up { "up" } else { "down" };
+
     let mut thresholds = Thresholds::new();
     for metric in Metric::ALL {
-        // The defaults of `scale.go`, and examples for the metrics that it did not have.
-        let (up, down, is_default) = match metric {
-            Metric::Load => (0.35, 0.15, true),
-            Metric::Cpu => (70.0, 30.0, false),
-            Metric::FreeMemory => (800.0, 900.0, true),
-            Metric::Memory => (80.0, 50.0, false),
-            Metric::OutboundBandwidth => (2.5, 1.5, true),
-            Metric::Requests => (200.0, 80.0, false),
-            Metric::ResponseTime => (500.0, 150.0, false),
-            // More droplets do not cure these.
-            Metric::Errors | Metric::Disk | Metric::Own(_) => continue,
-        };
-        let value = number(if is_up { up } else { down });
-        let mut field = threshold(metric);
-        if is_default {
-            let direction = if is_up { "UP" } else { "DOWN" };
-            field =
-                field.variable(format!("SCALE_{direction}_WHEN_{}", metric.key().to_uppercase()));
-        }
-        field = if is_default && use_defaults {
-            field.default(value)
+        let Some(preset) = threshold_preset(metric) else { continue };
+        let value = number(if is_up { preset.up } else { preset.down });
+        let mut field = if preset.is_default && use_defaults {
+            threshold(metric).default(value)
         } else {
-            field.unset("off").example(value)
+            threshold(metric).unset("off").example(value)
         };
-        let side = if metric.is_busier(2.0, 1.0) == is_up { "above" } else { "below" };
-        let direction = if is_up { "up" } else { "down" };
+        if preset.is_default {
+            field =
+                field.variable(format!("SCALE_{direction}_WHEN_{}", metric.key()).to_uppercase());
+        }
+
+        let rises_with_load = metric.is_busier(2.0, 1.0);
+        let triggers_above = if is_up { rises_with_load } else { !rises_with_load };
+        let side = if triggers_above { "above" } else { "below" };
         let doc =
             format!("Scale {direction} {side} this value{}: {}.", unit(metric), metric.describe());
-        thresholds.extend(input.read(section, field, &doc).map(|threshold| (metric, threshold)));
+
+        if let Some(threshold) = input.read(section, field, &doc) {
+            thresholds.insert(metric, threshold);
+        }
     }
     thresholds
+}
+
+/// The default thresholds of `scale.go`, or examples for a metric that it did not have.
+struct Preset {
+    up: f64,
+    down: f64,
+    is_default: bool,
+}
+
+fn threshold_preset(metric: Metric) -> Option<Preset> {
+    match metric {
+        Metric::Load => Some(Preset { up: 0.35, down: 0.15, is_default: true }),
+        Metric::Cpu => Some(Preset { up: 70.0, down: 30.0, is_default: false }),
+        Metric::FreeMemory => Some(Preset { up: 800.0, down: 900.0, is_default: true }),
+        Metric::Memory => Some(Preset { up: 80.0, down: 50.0, is_default: false }),
+        Metric::OutboundBandwidth => Some(Preset { up: 2.5, down: 1.5, is_default: true }),
+        Metric::Requests => Some(Preset { up: 200.0, down: 80.0, is_default: false }),
+        Metric::ResponseTime => Some(Preset { up: 500.0, down: 150.0, is_default: false }),
+        // More droplets do not cure these.
+        Metric::Errors | Metric::Disk | Metric::Own(_) => None,
+    }
 }
 
 /// Reads shares such as 0.6 as percentages, with a warning. Other tools write them like this, and
@@ -256,28 +290,37 @@ fn convert_shares(
     down: &mut Thresholds,
 ) {
     for metric in Metric::ALL.into_iter().filter(|metric| metric.unit() == Unit::Percent) {
-        let is_share =
-            |thresholds: &Thresholds| thresholds.get(&metric).is_some_and(|value| *value < 1.0);
         // Alone, a threshold for scaling down can really be below 1%.
-        if !is_share(targets) && !is_share(up) {
-            continue;
-        }
-        for (section, thresholds) in
-            [(&TARGET, &mut *targets), (&SCALE_UP, &mut *up), (&SCALE_DOWN, &mut *down)]
-        {
-            let Some(value) = thresholds.get_mut(&metric).filter(|value| **value < 1.0) else {
-                continue;
-            };
-            let key = section.key(metric.key());
-            let percentage = (*value * 10_000.0).round() / 100.0;
-            input.warn(
-                &key,
-                format!("{key} = {value} is read as {percentage}%. Write `{key} = {percentage}`"),
-            );
-            input.replace_shown(&key, percentage.to_string());
-            *value = percentage;
+        if share(targets, metric).is_some() || share(up, metric).is_some() {
+            convert_share(input, &TARGET, targets, metric);
+            convert_share(input, &SCALE_UP, up, metric);
+            convert_share(input, &SCALE_DOWN, down, metric);
         }
     }
+}
+
+/// Returns the threshold of a metric if it looks like a share rather than a percentage.
+fn share(thresholds: &Thresholds, metric: Metric) -> Option<f64> {
+    thresholds.get(&metric).copied().filter(|value| *value < 1.0)
+}
+
+fn convert_share(
+    input: &mut Input<'_>,
+    section: &Section,
+    thresholds: &mut Thresholds,
+    metric: Metric,
+) {
+    let Some(share) = share(thresholds, metric) else { return };
+    // Rounded to two decimals.
+    let percentage = (share * 10_000.0).round() / 100.0;
+    thresholds.insert(metric, percentage);
+
+    let key = section.key(metric.key());
+    input.warn(
+        &key,
+        format!("{key} = {share} is read as {percentage}%. Write `{key} = {percentage}`"),
+    );
+    input.replace_shown(&key, percentage.to_string());
 }
 
 /// Writes whole numbers without a decimal point.
@@ -303,7 +346,8 @@ pub fn check_policy(input: &mut Input<'_>, policy: &Policy, timing: &Timing, nam
     if policy.min > policy.max {
         input.contradiction("min", "max", "min must not exceed max");
     }
-    for limits in policy.all_limits().skip(1) {
+    let scheduled_limits = policy.all_limits().skip(1);
+    for limits in scheduled_limits {
         if limits.min > limits.max {
             input.problem(
                 "schedule",
@@ -318,37 +362,54 @@ pub fn check_policy(input: &mut Input<'_>, policy: &Policy, timing: &Timing, nam
             "all metrics would count as missing",
         );
     }
+
+    check_threshold_order(input, policy);
+    match policy.targets.keys().next() {
+        Some(metric) => refuse_thresholds_beside_target(input, policy, *metric),
+        None => warn_of_missing_target(input, policy, name),
+    }
+}
+
+fn check_threshold_order(input: &mut Input<'_>, policy: &Policy) {
     for (metric, down) in &policy.scale_down {
-        if policy.scale_up.get(metric).is_some_and(|up| !metric.is_calmer(*down, *up)) {
-            let (down, up) = (SCALE_DOWN.key(metric.key()), SCALE_UP.key(metric.key()));
-            let side = if metric.is_calmer(0.0, 1.0) { "lower" } else { "higher" };
-            input.contradiction(&down, &up, &format!("{down} must be {side}"));
+        if let Some(up) = policy.scale_up.get(metric)
+            && !metric.is_calmer(*down, *up)
+        {
+            let down_key = SCALE_DOWN.key(metric.key());
+            let up_key = SCALE_UP.key(metric.key());
+            let lower_is_calmer = metric.is_calmer(0.0, 1.0);
+            let side = if lower_is_calmer { "lower" } else { "higher" };
+            input.contradiction(&down_key, &up_key, &format!("{down_key} must be {side}"));
         }
     }
-    let needs_target = ["scale_up_after", "scale_down_after", "max_step", "forecast"];
-    let is_given =
-        |key: &&str| input.setting(key).is_some_and(|setting| setting.origin != Origin::Default);
-    if let Some(key) = needs_target.into_iter().find(is_given).filter(|_| policy.targets.is_empty())
-    {
+}
+
+fn refuse_thresholds_beside_target(input: &mut Input<'_>, policy: &Policy, target: Metric) {
+    let threshold_key = if let Some(metric) = policy.scale_up.keys().next() {
+        SCALE_UP.key(metric.key())
+    } else if let Some(metric) = policy.scale_down.keys().next() {
+        SCALE_DOWN.key(metric.key())
+    } else {
+        return;
+    };
+    let is_custom = target.own_kind().is_some();
+    let target_key = if is_custom { "metrics".to_owned() } else { TARGET.key(target.key()) };
+
+    let rule = "a cluster is scaled by targets or by thresholds. Remove one of the two";
+    input.contradiction(&threshold_key, &target_key, rule);
+}
+
+fn warn_of_missing_target(input: &mut Input<'_>, policy: &Policy, name: &str) {
+    let keys_needing_target = ["scale_up_after", "scale_down_after", "max_step", "forecast"];
+    if let Some(key) = keys_needing_target.into_iter().find(|key| input.is_given(key)) {
         input.warnings.push(format!(
             "cluster {name:?}: {key} has no effect without a target, such as `target.cpu = 60`"
         ));
     }
-    let thresholds = [(&SCALE_UP, &policy.scale_up), (&SCALE_DOWN, &policy.scale_down)];
-    let threshold =
-        thresholds.iter().find_map(|(section, all)| Some(section.key(all.keys().next()?.key())));
-    let target = policy.targets.keys().next().map(|metric| {
-        if metric.own_kind().is_some() { "metrics".to_owned() } else { TARGET.key(metric.key()) }
-    });
-    match (threshold, target) {
-        (Some(threshold), Some(target)) => {
-            let rule = "a cluster is scaled by targets or by thresholds. Remove one of the two";
-            input.contradiction(&threshold, &target, rule);
-        }
-        (_, None) if policy.scale_up.is_empty() => input.warnings.push(format!(
+    if policy.scale_up.is_empty() {
+        input.warnings.push(format!(
             "cluster {name:?} has no target, so autoscaling only adds droplets to reach the \
              minimum. Add `target.cpu = 60`"
-        )),
-        _ => {}
+        ));
     }
 }

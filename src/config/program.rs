@@ -1,6 +1,6 @@
 //! Programs in the configuration, and where they are.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use toml::Value;
 
@@ -21,11 +21,15 @@ pub fn parse_program(value: &Value) -> Option<Vec<String>> {
 /// Finds a program beside the configuration or in the home folder, unless it can be started as it
 /// is written. Arguments stay as they are, since they may be meant for another machine.
 pub fn locate_program(words: &mut [String], resolve: &dyn Fn(&str) -> PathBuf) {
-    let Some(program) = words.first_mut().filter(|program| !is_executable(program)) else { return };
-    let path = std::path::absolute(resolve(program))
-        .ok()
-        .filter(|path| path.is_file() || program.starts_with("~/"));
-    if let Some(path) = path.as_deref().and_then(Path::to_str) {
-        path.clone_into(program);
+    let Some(program) = words.first_mut() else { return };
+    if is_executable(program) {
+        return;
+    }
+
+    if let Ok(path) = std::path::absolute(resolve(program))
+        && (path.is_file() || program.starts_with("~/"))
+        && let Some(located) = path.to_str()
+    {
+        located.clone_into(program);
     }
 }
