@@ -2,7 +2,7 @@
 
 use toml::{Table, Value};
 
-use super::field::{Field, is_name};
+use super::field::{Field, is_name, no_detail};
 use crate::model::cluster::LogSource;
 use crate::util::suggest::did_you_mean;
 
@@ -12,24 +12,35 @@ pub fn log_source(name: &'static str) -> Field<LogSource> {
 }
 
 fn parse(value: &Value) -> Result<LogSource, String> {
-    let entry =
-        value.as_table().filter(|table| table.len() == 1).and_then(|table| table.iter().next());
-    let (key, value) = entry.ok_or_else(String::new)?;
-    let items = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice).iter();
-    let names: Option<Vec<String>> =
-        items.map(|item| item.as_str().filter(|text| is_name(text)).map(str::to_owned)).collect();
-    match (key.as_str(), names, value.as_str()) {
-        ("units", Some(units), _) => Ok(LogSource::Journal(units)),
-        ("files", Some(files), _) if !files.is_empty() => Ok(LogSource::Files(files)),
-        ("command", _, Some(command)) if !command.trim().is_empty() => {
-            Ok(LogSource::Command(command.to_owned()))
-        }
-        ("units" | "files", ..) => Err(format!(". Write {key} as a list of names")),
-        ("command", ..) => {
-            Err(". Write the command as one text, such as \"docker logs -f -t app\"".to_owned())
-        }
+    let entries: Vec<_> = value.as_table().ok_or_else(no_detail)?.iter().collect();
+    let [(key, value)] = entries[..] else { return Err(no_detail()) };
+
+    let needs_names = || format!(". Write {key} as a list of names");
+    match key.as_str() {
+        "units" => parse_names(value).map(LogSource::Journal).ok_or_else(needs_names),
+        "files" => match parse_names(value) {
+            Some(files) if !files.is_empty() => Ok(LogSource::Files(files)),
+            _ => Err(needs_names()),
+        },
+        "command" => match value.as_str() {
+            Some(command) if !command.trim().is_empty() => {
+                Ok(LogSource::Command(command.to_owned()))
+            }
+            _ => {
+                Err(". Write the command as one text, such as \"docker logs -f -t app\"".to_owned())
+            }
+        },
         _ => Err(did_you_mean(key, ["units", "files", "command"])),
     }
+}
+
+/// Parses one name, or a list of names.
+fn parse_names(value: &Value) -> Option<Vec<String>> {
+    let items = match value {
+        Value::Array(items) => items.as_slice(),
+        single => std::slice::from_ref(single),
+    };
+    items.iter().map(|item| item.as_str().filter(|text| is_name(text)).map(str::to_owned)).collect()
 }
 
 #[cfg(test)]

@@ -41,12 +41,13 @@ pub fn read_metrics(
         .example(backlog);
     let doc = "Custom metrics as targets, from a command or a Prometheus query. \
                docs/own-metrics.md explains them.";
+
     let mut metrics = Vec::new();
     for (name, table) in input.read(&CLUSTER, field, doc) {
         match parse_metric(&name, &table, resolve) {
             Ok(metric) => metrics.push(metric),
             Err(problem) => {
-                input.problem("metrics", format!("metrics.{} {problem}", name.escape_debug()))
+                input.problem("metrics", format!("metrics.{} {problem}", name.escape_debug()));
             }
         }
     }
@@ -73,16 +74,9 @@ fn parse_metric(
 ) -> Result<ConfiguredMetric, String> {
     let table =
         table.as_table().ok_or("must be a table, such as [clusters.NAME.metrics.backlog]")?;
-    let is_word = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
-    if !is_word || !(1..=MAX_NAME_LENGTH).contains(&name.len()) {
-        return Err(format!("needs a name of at most {MAX_NAME_LENGTH} letters, digits and '_'"));
-    } else if Metric::from_key(name).is_some() {
-        return Err("has the name of a metric of DigitalOcean. Choose another one".to_owned());
-    }
-    let known = || SOURCE_KEYS.into_iter().chain(ACCESS_KEYS).chain(KINDS.map(|(key, _)| key));
-    if let Some(key) = table.keys().find(|key| !known().any(|known| known == *key)) {
-        return Err(format!("has the unknown setting {key:?}{}", did_you_mean(key, known())));
-    }
+    check_name(name)?;
+    check_keys(table)?;
+
     let targets: Vec<_> =
         KINDS.iter().filter_map(|(key, kind)| Some((key, kind, table.get(*key)?))).collect();
     let [(key, kind, target)] = targets[..] else {
@@ -90,83 +84,125 @@ fn parse_metric(
             "needs exactly one target: per_droplet (for a total), average or latency".to_owned()
         );
     };
+
     let metric = Metric::own(name, *kind, parse_access(table, resolve)?);
-    let (min, max) = metric.threshold_range();
-    let percentage = target.as_str().and_then(|text| text.strip_suffix('%')?.trim().parse().ok());
-    let number = to_number(target).or(percentage);
-    let target = number.filter(|number| (min..=max).contains(number));
-    let target = target.ok_or_else(|| format!("needs a number from {min} to {max:e} as {key}"))?;
+    let target = parse_target(key, target, metric)?;
     Ok(ConfiguredMetric { metric, target, origin: parse_origin(table, resolve)? })
 }
 
+fn check_name(name: &str) -> Result<(), String> {
+    let is_word = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+    if !is_word || !(1..=MAX_NAME_LENGTH).contains(&name.len()) {
+        return Err(format!("needs a name of at most {MAX_NAME_LENGTH} letters, digits and '_'"));
+    }
+    if Metric::from_key(name).is_some() {
+        return Err("has the name of a metric of DigitalOcean. Choose another one".to_owned());
+    }
+    Ok(())
+}
+
+fn check_keys(table: &Table) -> Result<(), String> {
+    let known = || SOURCE_KEYS.into_iter().chain(ACCESS_KEYS).chain(KINDS.map(|(key, _)| key));
+    if let Some(key) = table.keys().find(|key| !known().any(|known| known == *key)) {
+        return Err(format!("has the unknown setting {key:?}{}", did_you_mean(key, known())));
+    }
+    Ok(())
+}
+
+fn parse_target(key: &str, value: &Value, metric: Metric) -> Result<f64, String> {
+    let number = match value.as_str().and_then(|text| text.strip_suffix('%')) {
+        Some(percentage) => percentage.trim().parse().ok(),
+        None => to_number(value),
+    };
+    let (min, max) = metric.threshold_range();
+    match number {
+        Some(number) if (min..=max).contains(&number) => Ok(number),
+        _ => Err(format!("needs a number from {min} to {max:e} as {key}")),
+    }
+}
+
 fn parse_access(table: &Table, resolve: &dyn Fn(&str) -> PathBuf) -> Result<ServerAccess, String> {
-    let url = table.get("prometheus").and_then(Value::as_str).map(str::to_ascii_lowercase);
-    let tenant = table.get("tenant").map(|tenant| {
-        let tenant = to_text(tenant)
-            .filter(|text| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic()));
-        tenant
-            .filter(|_| url.is_some())
-            .ok_or("needs `prometheus` for its tenant, and a name without blanks")
-    });
-    let ca_file = table.get("ca_file").map(|path| {
-        let is_https = url.as_ref().is_some_and(|url| url.starts_with("https:"));
-        path.as_str()
-            .filter(|_| is_https)
-            .map(resolve)
-            .ok_or("needs `prometheus` with https for its ca_file, and a path")
-    });
-    Ok(ServerAccess { tenant: tenant.transpose()?, ca_file: ca_file.transpose()? })
+    let url = table.get("prometheus").and_then(Value::as_str);
+    let mut access = ServerAccess { tenant: None, ca_file: None };
+
+    if let Some(value) = table.get("tenant") {
+        let tenant = to_text(value).unwrap_or_default();
+        let is_word = !tenant.is_empty() && tenant.bytes().all(|byte| byte.is_ascii_graphic());
+        if url.is_none() || !is_word {
+            return Err("needs `prometheus` for its tenant, and a name without blanks".to_owned());
+        }
+        access.tenant = Some(tenant);
+    }
+
+    if let Some(value) = table.get("ca_file") {
+        let is_https = url.is_some_and(|url| url.to_ascii_lowercase().starts_with("https:"));
+        if !is_https || !value.is_str() {
+            return Err("needs `prometheus` with https for its ca_file, and a path".to_owned());
+        }
+        access.ca_file = value.as_str().map(resolve);
+    }
+    Ok(access)
 }
 
 fn parse_origin(table: &Table, resolve: &dyn Fn(&str) -> PathBuf) -> Result<MetricOrigin, String> {
-    match SOURCE_KEYS.map(|key| table.get(key)) {
-        [Some(command), None, None, None] => {
-            let mut words = parse_program(command)
-                .ok_or("needs `command`: a path, or a list of a command and its arguments")?;
-            locate_program(&mut words, resolve);
-            Ok(MetricOrigin::Command(words))
-        }
-        [None, Some(Value::String(url)), Some(Value::String(query)), file]
-            if file.is_none_or(Value::is_str) =>
-        {
-            let credentials_file = file.and_then(Value::as_str).map(resolve);
-            Ok(MetricOrigin::Prometheus {
-                url: parse_url(url, credentials_file.is_some())?,
-                query: query.clone(),
-                credentials_file,
-            })
-        }
-        _ => {
-            Err(r#"needs either command = […], or prometheus = "https://…" and query = "…""#
-                .to_owned())
-        }
+    let command = table.get("command");
+    let server = table.get("prometheus");
+    let query = table.get("query");
+    let credentials = table.get("credentials_file");
+
+    let mentions_prometheus = server.is_some() || query.is_some() || credentials.is_some();
+    if !mentions_prometheus && let Some(command) = command {
+        let mut words = parse_program(command)
+            .ok_or("needs `command`: a path, or a list of a command and its arguments")?;
+        locate_program(&mut words, resolve);
+        return Ok(MetricOrigin::Command(words));
     }
+
+    if command.is_none()
+        && let Some(Value::String(url)) = server
+        && let Some(Value::String(query)) = query
+        && credentials.is_none_or(Value::is_str)
+    {
+        let credentials_file = credentials.and_then(Value::as_str).map(resolve);
+        let url = parse_url(url, credentials_file.is_some())?;
+        return Ok(MetricOrigin::Prometheus { url, query: query.clone(), credentials_file });
+    }
+
+    Err(r#"needs either command = […], or prometheus = "https://…" and query = "…""#.to_owned())
 }
 
 fn parse_url(text: &str, has_credentials: bool) -> Result<String, String> {
     let url = Url::parse(text).map_err(|error| format!("has an invalid URL: {error}"))?;
-    let host = url.host_str().filter(|_| url.scheme() == "http");
+    check_url(&url, has_credentials)?;
+    Ok(url.into())
+}
+
+fn check_url(url: &Url, has_credentials: bool) -> Result<(), &'static str> {
+    let is_http = url.scheme() == "http";
+    let is_local_http = is_http && url.host_str().is_some_and(is_loopback);
+    let is_private_http = is_http && url.host_str().is_some_and(is_private_address);
+    let is_confidential = url.scheme() == "https" || is_local_http;
+    if !is_confidential && !is_private_http {
+        return Err("needs a URL that starts with https, or with http and a private IP address \
+                    or this machine");
+    }
+    if !is_confidential && has_credentials {
+        return Err("has credentials, so it needs a URL that starts with https, or with http on \
+                    this machine");
+    }
+    if !url.username().is_empty() || url.password().is_some() {
+        return Err(
+            "has credentials in its URL. Put them into a file, and name that as credentials_file",
+        );
+    }
+
     let path = url.path().trim_end_matches('/');
     let has_api_path =
         ["/api/v1", "/api/v1/query", "/api/v1/query_range"].iter().any(|end| path.ends_with(end));
-    if url.scheme() != "https"
-        && !host.is_some_and(|host| is_loopback(host) || is_private_address(host))
-    {
-        Err("needs a URL that starts with https, or with http and a private IP address or this \
-             machine"
-            .to_owned())
-    } else if has_credentials && host.is_some_and(|host| !is_loopback(host)) {
-        Err("has credentials, so it needs a URL that starts with https, or with http on this \
-             machine"
-            .to_owned())
-    } else if !url.username().is_empty() || url.password().is_some() {
-        Err("has credentials in its URL. Put them into a file, and name that as credentials_file"
-            .to_owned())
-    } else if url.query().is_some() || url.fragment().is_some() || has_api_path {
-        Err("needs the URL of the server, without /api/v1 and parameters".to_owned())
-    } else {
-        Ok(url.into())
+    if url.query().is_some() || url.fragment().is_some() || has_api_path {
+        return Err("needs the URL of the server, without /api/v1 and parameters");
     }
+    Ok(())
 }
 
 /// A name could lead anywhere, and a link-local address to the metadata of this machine.

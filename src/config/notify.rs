@@ -6,7 +6,7 @@ use reqwest::Url;
 use toml::{Table, Value};
 
 use super::alert_event::{AlertEvent, NotifyEvent};
-use super::field::{Field, tables};
+use super::field::{Field, no_detail, tables};
 use super::program::parse_program;
 use crate::io::cloud::digitalocean::is_loopback;
 use crate::io::hook::program_name;
@@ -88,7 +88,7 @@ impl Subscription {
     /// Leaves out the events that [`NotifyEvent`] lacks.
     pub fn to_notify(&self) -> Notify {
         let released = |event: &AlertEvent| {
-            NotifyEvent::ALL.into_iter().find(|it| AlertEvent::from(*it) == *event)
+            NotifyEvent::ALL.into_iter().find(|known| AlertEvent::from(*known) == *event)
         };
         Notify {
             receiver: self.receiver.clone(),
@@ -109,6 +109,7 @@ pub fn notify(name: &'static str) -> Field<Vec<Subscription>> {
     let parse = field.parse;
     Field {
         parse: Box::new(move |value| {
+            // An error message would quote the value, so it stays hidden until it is parsed.
             let mut entries = std::mem::replace(value, "(hidden)".into());
             let parsed = parse(&mut entries)?;
             *value = entries;
@@ -120,23 +121,12 @@ pub fn notify(name: &'static str) -> Field<Vec<Subscription>> {
 
 /// Parses an entry, and replaces it by the text that `info` shows.
 fn parse_entry(value: &mut Value) -> Result<Subscription, String> {
-    let table = value.as_table().ok_or_else(String::new)?;
+    let table = value.as_table().ok_or_else(no_detail)?;
     if let Some(key) = table.keys().find(|key| !KEYS.contains(&key.as_str())) {
         return Err(format!(". Unknown key {key:?}{}", did_you_mean(key, KEYS)));
     }
-    let url = |key| {
-        table.get(key).map(|url| SecretUrl::parse(url.as_str().unwrap_or_default())).transpose()
-    };
-    let webhook = url("webhook")?.map(Receiver::Webhook);
-    let slack = url("slack")?.map(Receiver::Slack);
-    let command = table.get("command").map(parse_command).transpose()?.map(Receiver::Command);
-    let heartbeat = url("heartbeat")?.map(Receiver::Heartbeat);
-    let mut receivers = [webhook, slack, command, heartbeat].into_iter().flatten();
-    let (Some(receiver), None) = (receivers.next(), receivers.next()) else {
-        return Err(". Each entry needs exactly one of `webhook`, `slack`, `command` and \
-                    `heartbeat`"
-            .to_owned());
-    };
+
+    let receiver = parse_receiver(table)?;
     if matches!(receiver, Receiver::Heartbeat(_)) {
         if table.contains_key("events") {
             return Err(". `heartbeat` gets no notifications, so it has no `events`".to_owned());
@@ -144,10 +134,35 @@ fn parse_entry(value: &mut Value) -> Result<Subscription, String> {
         *value = receiver.to_string().into();
         return Ok(Subscription { receiver, events: Vec::new() });
     }
+
     let events = parse_events(table)?;
     let names: Vec<&str> = events.iter().map(|event| event.key()).collect();
     *value = format!("{receiver} ({})", names.join(", ")).into();
     Ok(Subscription { receiver, events })
+}
+
+fn parse_receiver(table: &Table) -> Result<Receiver, String> {
+    let parse_url = |url: &Value| SecretUrl::parse(url.as_str().unwrap_or_default());
+    let mut receivers = Vec::new();
+    if let Some(url) = table.get("webhook") {
+        receivers.push(Receiver::Webhook(parse_url(url)?));
+    }
+    if let Some(url) = table.get("slack") {
+        receivers.push(Receiver::Slack(parse_url(url)?));
+    }
+    if let Some(command) = table.get("command") {
+        receivers.push(Receiver::Command(parse_command(command)?));
+    }
+    if let Some(url) = table.get("heartbeat") {
+        receivers.push(Receiver::Heartbeat(parse_url(url)?));
+    }
+
+    let [receiver] = receivers.as_slice() else {
+        let detail =
+            ". Each entry needs exactly one of `webhook`, `slack`, `command` and `heartbeat`";
+        return Err(detail.to_owned());
+    };
+    Ok(receiver.clone())
 }
 
 fn parse_command(value: &Value) -> Result<Vec<String>, String> {
@@ -158,19 +173,18 @@ fn parse_command(value: &Value) -> Result<Vec<String>, String> {
 
 fn parse_events(table: &Table) -> Result<Vec<AlertEvent>, String> {
     let Some(events) = table.get("events") else { return Ok(AlertEvent::all().collect()) };
+    events.as_array().ok_or(". `events` must be a list")?.iter().map(parse_event).collect()
+}
+
+fn parse_event(value: &Value) -> Result<AlertEvent, String> {
+    let name = value.as_str().unwrap_or_default();
+    if let Some(event) = AlertEvent::all().find(|event| event.key() == name) {
+        return Ok(event);
+    }
+
     let names: Vec<&str> = AlertEvent::all().map(AlertEvent::key).collect();
-    let parse = |value: &Value| {
-        let name = value.as_str().unwrap_or_default();
-        let event = AlertEvent::all().find(|event| event.key() == name);
-        event.ok_or_else(|| {
-            format!(
-                ". {value} is not one of {}{}",
-                names.join(", "),
-                did_you_mean(name, names.iter().copied())
-            )
-        })
-    };
-    events.as_array().ok_or(". `events` must be a list")?.iter().map(parse).collect()
+    let suggestion = did_you_mean(name, names.iter().copied());
+    Err(format!(". {value} is not one of {}{suggestion}", names.join(", ")))
 }
 
 #[cfg(test)]

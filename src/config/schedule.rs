@@ -2,9 +2,9 @@
 
 use jiff::civil::{DateTime, Weekday};
 use jiff::tz::{self, TimeZone};
-use toml::Value;
+use toml::{Table, Value};
 
-use super::field::{Field, parsed, tables};
+use super::field::{Field, no_detail, parsed, tables};
 use super::moment::{parse_date_time, parse_time_of_day};
 use crate::model::policy::{ScheduleEntry, SchedulePeriod};
 use crate::util::suggest::did_you_mean;
@@ -28,13 +28,16 @@ pub fn time_zone(name: &'static str) -> Field<Option<TimeZone>> {
         if name == "UTC" {
             return Ok(Some(TimeZone::UTC));
         }
-        let known =
-            || tz::db().available().map(|name| name.as_str().to_owned()).collect::<Vec<_>>();
-        TimeZone::get(name).map(Some).map_err(|_| match known().as_slice() {
-            [] => ". This system has no time zones: install the package tzdata".to_owned(),
-            known => did_you_mean(name, known.iter().map(String::as_str)),
-        })
+        TimeZone::get(name).map(Some).map_err(|_| suggest_time_zone(name))
     })
+}
+
+fn suggest_time_zone(name: &str) -> String {
+    let known: Vec<String> = tz::db().available().map(|name| name.as_str().to_owned()).collect();
+    if known.is_empty() {
+        return ". This system has no time zones: install the package tzdata".to_owned();
+    }
+    did_you_mean(name, known.iter().map(String::as_str))
 }
 
 pub fn schedule(name: &'static str, zone: TimeZone) -> Field<Vec<ScheduleEntry>> {
@@ -45,52 +48,70 @@ pub fn schedule(name: &'static str, zone: TimeZone) -> Field<Vec<ScheduleEntry>>
 
 /// Parses an entry, and replaces it by the text that `info` shows.
 fn parse_entry(value: &mut Value, zone: &TimeZone) -> Result<ScheduleEntry, String> {
-    let table = value.as_table().ok_or_else(String::new)?;
+    let table = value.as_table().ok_or_else(no_detail)?;
     if let Some(key) = table.keys().find(|key| !KEYS.contains(&key.as_str())) {
         return Err(format!(". Unknown key {key:?}{}", did_you_mean(key, KEYS)));
     }
-    // TOML has dates of its own, without quotes.
-    let text = |key| {
-        table.get(key).map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned))
-    };
-    let at = text("at").ok_or(". `at` is missing, such as \"Mon-Fri 08:00\"")?;
-    let period = match (parse_date_time(&at, zone), text("until")) {
-        (Some(from), until) => parse_dates(from, until, zone)?,
-        (None, Some(_)) => {
-            return Err(format!(
-                ". With `until`, `at` must be a date such as \"2026-11-27 08:00\", not {at:?}"
-            ));
-        }
-        (None, None) => parse_weekly(&at)?,
-    };
-    let count = |key| match table
-        .get(key)
-        .map(|value| value.as_integer().and_then(|n| usize::try_from(n).ok()))
-    {
-        None => Ok(None),
-        Some(Some(count @ 1..=1000)) => Ok(Some(count)),
-        Some(_) => Err(format!(". `{key}` must be a whole number from 1 to 1000")),
-    };
-    let (min, max) = (count("min")?, count("max")?);
-    let limits = [("min", min), ("max", max)]
-        .map(|(key, count)| count.map(|count| format!(" {key} {count}")));
-    let limits: String = limits.into_iter().flatten().collect();
-    if limits.is_empty() {
+
+    let at = time_text(table, "at").ok_or(". `at` is missing, such as \"Mon-Fri 08:00\"")?;
+    let until = time_text(table, "until");
+    let period = parse_period(&at, until.as_deref(), zone)?;
+    let min = parse_limit(table, "min")?;
+    let max = parse_limit(table, "max")?;
+    if min.is_none() && max.is_none() {
         return Err(format!(". The entry {at:?} needs `min` or `max`"));
     }
-    let until = text("until").map_or_else(String::new, |until| format!(" until {until}"));
-    *value = format!("{at}{until}{limits}").into();
+
+    let mut shown = vec![at];
+    if let Some(until) = until {
+        shown.push(format!("until {until}"));
+    }
+    if let Some(min) = min {
+        shown.push(format!("min {min}"));
+    }
+    if let Some(max) = max {
+        shown.push(format!("max {max}"));
+    }
+    *value = shown.join(" ").into();
     Ok(ScheduleEntry { period, min, max })
+}
+
+fn time_text(table: &Table, key: &str) -> Option<String> {
+    match table.get(key)? {
+        Value::String(text) => Some(text.clone()),
+        // TOML has dates of its own, without quotes.
+        other => Some(other.to_string()),
+    }
+}
+
+fn parse_limit(table: &Table, key: &str) -> Result<Option<usize>, String> {
+    match table.get(key) {
+        None => Ok(None),
+        Some(Value::Integer(count @ 1..=1000)) => Ok(usize::try_from(*count).ok()),
+        Some(_) => Err(format!(". `{key}` must be a whole number from 1 to 1000")),
+    }
+}
+
+fn parse_period(at: &str, until: Option<&str>, zone: &TimeZone) -> Result<SchedulePeriod, String> {
+    if let Some(from) = parse_date_time(at, zone) {
+        return parse_dates(from, until, zone);
+    }
+    if until.is_some() {
+        return Err(format!(
+            ". With `until`, `at` must be a date such as \"2026-11-27 08:00\", not {at:?}"
+        ));
+    }
+    parse_weekly(at)
 }
 
 fn parse_dates(
     from: DateTime,
-    until: Option<String>,
+    until: Option<&str>,
     zone: &TimeZone,
 ) -> Result<SchedulePeriod, String> {
     const EXAMPLE: &str = "a date such as \"2026-11-28 06:00\"";
     let until = until.ok_or_else(|| format!(". An entry for a date needs `until`, {EXAMPLE}"))?;
-    match parse_date_time(&until, zone) {
+    match parse_date_time(until, zone) {
         Some(until) if until > from => Ok(SchedulePeriod::Dates { from, until }),
         Some(_) => Err(format!(". `until` must be later than {from}")),
         None => Err(format!(". {until:?} is not {EXAMPLE}")),
@@ -98,11 +119,7 @@ fn parse_dates(
 }
 
 fn parse_weekly(at: &str) -> Result<SchedulePeriod, String> {
-    // `6 pm` has a blank of its own.
-    let mut blanks = at.match_indices(' ').map(|(place, _)| at.split_at(place));
-    let whole = parse_time_of_day(at.trim()).map(|_| ("Mon-Sun", at));
-    let split = whole.or_else(|| blanks.find(|(_, time)| parse_time_of_day(time.trim()).is_some()));
-    let (days, time) = split.or_else(|| at.trim().rsplit_once(' ')).unwrap_or(("Mon-Sun", at));
+    let (days, time) = split_days_and_time(at);
     let time = time.trim();
     let time = parse_time_of_day(time)
         .ok_or_else(|| format!(". {time:?} is not a time from 00:00 to 23:59"))?;
@@ -110,15 +127,36 @@ fn parse_weekly(at: &str) -> Result<SchedulePeriod, String> {
     Ok(SchedulePeriod::Weekly { days, time })
 }
 
+fn split_days_and_time(at: &str) -> (&str, &str) {
+    const EVERY_DAY: &str = "Mon-Sun";
+    if parse_time_of_day(at.trim()).is_some() {
+        return (EVERY_DAY, at);
+    }
+
+    // The time does not always start at the last blank: `6 pm` has a blank of its own.
+    for (index, _) in at.match_indices(' ') {
+        let (days, time) = at.split_at(index);
+        if parse_time_of_day(time.trim()).is_some() {
+            return (days, time);
+        }
+    }
+
+    // There is no valid time, so the error will quote the last word.
+    at.trim().rsplit_once(' ').unwrap_or((EVERY_DAY, at))
+}
+
 /// Parses a weekday or a range of weekdays, such as `Mon-Fri`.
 fn parse_days(text: &str) -> Result<Vec<Weekday>, String> {
-    let parse_day = |text: &str| {
-        let day = DAYS.iter().find(|(name, _)| name.eq_ignore_ascii_case(text.trim()));
-        let error = || format!(". {text:?} is not one of Mon, Tue, Wed, Thu, Fri, Sat, Sun");
-        day.map(|(_, day)| *day).ok_or_else(error)
-    };
     let (first, last) = text.split_once('-').unwrap_or((text, text));
-    let (first, last) = (parse_day(first)?, parse_day(last)?);
-    let length = (1..=7).find(|days| first.wrapping_add(days - 1) == last).unwrap_or(7);
-    Ok((0..length).map(|days| first.wrapping_add(days)).collect())
+    let first = parse_day(first)?;
+    let last = parse_day(last)?;
+    let days_to_last = (0..7).find(|days| first.wrapping_add(*days) == last).unwrap_or(6);
+    Ok((0..=days_to_last).map(|days| first.wrapping_add(days)).collect())
+}
+
+fn parse_day(text: &str) -> Result<Weekday, String> {
+    match DAYS.iter().find(|(name, _)| name.eq_ignore_ascii_case(text.trim())) {
+        Some((_, day)) => Ok(*day),
+        None => Err(format!(". {text:?} is not one of Mon, Tue, Wed, Thu, Fri, Sat, Sun")),
+    }
 }
