@@ -8,37 +8,56 @@ use jiff::{Span, SpanRelativeTo};
 /// `half an hour`.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let text = text.trim();
-    let span = |text: &str| {
-        let span: Span = text.parse().ok()?;
-        span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?.try_into().ok()
-    };
-    let seconds = text.parse().ok().map(Duration::from_secs);
-    seconds
-        .or_else(|| span(text))
-        .or_else(|| span(&spell_out(text)?))
-        .ok_or_else(|| format!("{text:?} is not a duration. Examples: 90s, 2m, 1h 30m, 7 days"))
+    if let Ok(seconds) = text.parse() {
+        return Ok(Duration::from_secs(seconds));
+    }
+    if let Some(duration) = parse_span(text) {
+        return Ok(duration);
+    }
+    if let Some(rewritten) = spell_out(text)
+        && let Some(duration) = parse_span(&rewritten)
+    {
+        return Ok(duration);
+    }
+    Err(format!("{text:?} is not a duration. Examples: 90s, 2m, 1h 30m, 7 days"))
+}
+
+fn parse_span(text: &str) -> Option<Duration> {
+    let span: Span = text.parse().ok()?;
+    span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?.try_into().ok()
 }
 
 /// Rewrites what people say into what `Span` reads.
 fn spell_out(text: &str) -> Option<String> {
     // `1M` is a month to many programs.
     let is_unclear = text.split(|c: char| !c.is_alphabetic()).any(|word| word == "M");
-    let text = Some(text.to_lowercase().replace(" and ", " ")).filter(|_| !is_unclear)?;
+    if is_unclear {
+        return None;
+    }
+
+    let text = text.to_lowercase().replace(" and ", " ");
     if text == "half an hour" {
         return Some("30m".to_owned());
-    } else if let Some(unit) =
-        ["a ", "an ", "one "].into_iter().find_map(|one| text.strip_prefix(one))
-    {
-        return Some(format!("1 {unit}"));
-    } else if let Some(days) = ["d", "days"]
-        .into_iter()
-        .find_map(|unit| text.strip_suffix(unit)?.trim().parse::<f64>().ok())
-    {
-        return Some(format!("{:.6}h", days * 24.0));
     }
+    for article in ["a ", "an ", "one "] {
+        if let Some(unit) = text.strip_prefix(article) {
+            return Some(format!("1 {unit}"));
+        }
+    }
+    // `Span` has no fractions of days.
+    for unit in ["d", "days"] {
+        if let Some(number) = text.strip_suffix(unit)
+            && let Ok(days) = number.trim().parse::<f64>()
+        {
+            return Some(format!("{:.6}h", days * 24.0));
+        }
+    }
+
     // In `1h30`, the last number has the next smaller unit. `1h5` could be meant as 1.5 hours.
-    let start = text.trim_end_matches(|c: char| c.is_ascii_digit());
-    let unit = match (start.chars().last()?, text.len() - start.len()) {
+    let before_digits = text.trim_end_matches(|c: char| c.is_ascii_digit());
+    let last_unit = before_digits.chars().last()?;
+    let digit_count = text.len() - before_digits.len();
+    let unit = match (last_unit, digit_count) {
         ('h', 2) => "m",
         ('m', 2) => "s",
         _ => "",

@@ -26,13 +26,16 @@ impl Moment {
     /// Parses a date with or without a time and a zone, a time of day, or a duration such as `12h`.
     pub fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim();
-        let duration = || parse_duration(text.trim_start_matches("in ")).ok().map(Self::After);
-        let examples =
-            || format!("{text:?} is not a time. Examples: \"2026-11-28 06:00\", 18:00, 12h, 2d");
-        parse_date(text)
-            .or_else(|| parse_time_of_day(text).map(Self::TimeOfDay))
-            .or_else(duration)
-            .ok_or_else(examples)
+        if let Some(moment) = parse_date(text) {
+            return Ok(moment);
+        }
+        if let Some(time) = parse_time_of_day(text) {
+            return Ok(Self::TimeOfDay(time));
+        }
+        if let Ok(duration) = parse_duration(text.trim_start_matches("in ")) {
+            return Ok(Self::After(duration));
+        }
+        Err(format!("{text:?} is not a time. Examples: \"2026-11-28 06:00\", 18:00, 12h, 2d"))
     }
 
     /// Like [`Self::parse`], and also `1 hour ago`. Here `01:00:00` is a duration.
@@ -83,48 +86,79 @@ fn days_around(
 
 /// Parses a date with or without a time. Without a time, it is the start of the day.
 fn parse_date(text: &str) -> Option<Moment> {
-    if let Ok(at) =
-        text.parse::<ZonedDateTime>().map(|zoned| zoned.timestamp()).or_else(|_| text.parse())
-    {
+    if let Ok(zoned) = text.parse::<ZonedDateTime>() {
+        return Some(Moment::Exact(zoned.timestamp()));
+    }
+    if let Ok(at) = text.parse() {
         return Some(Moment::Exact(at));
     }
-    // Our own messages start with the weekday.
-    let text = text
-        .split_once(' ')
-        .filter(|_| text.get(..14).is_some_and(|day| Date::strptime("%a %F", day).is_ok()))
-        .map_or(text, |(_, rest)| rest);
-    let (date, rest) = text.split_once([' ', 'T', 't']).unwrap_or((text, "00:00"));
-    let (time, zone) = rest
-        .split_at(rest.bytes().take_while(|c| c.is_ascii_digit() || b":.,".contains(c)).count());
-    let date = Date::strptime("%Y-%m-%d", date).ok().filter(|date| date.year() >= 1000)?;
-    let at = date.to_datetime(parse_time_of_day(time).or_else(|| time.parse().ok())?);
-    let (zones, rest) = split_zone(zone);
-    match (&zones[..], rest) {
-        ([], "") => Some(Moment::At(at)),
-        ([zone], "") => zone.to_timestamp(at).ok().map(Moment::Exact),
-        _ => None,
+
+    let text = strip_weekday(text);
+    let (date_text, rest) = text.split_once([' ', 'T', 't']).unwrap_or((text, "00:00"));
+    let time_length = rest.bytes().take_while(|c| c.is_ascii_digit() || b":.,".contains(c)).count();
+    let (time_text, zone_text) = rest.split_at(time_length);
+
+    let date = Date::strptime("%Y-%m-%d", date_text).ok()?;
+    let has_full_year = date.year() >= 1000;
+    if !has_full_year {
+        return None;
     }
+    let time = parse_time_of_day(time_text).or_else(|| time_text.parse().ok())?;
+    let at = date.to_datetime(time);
+
+    let (zones, unparsed) = split_zone(zone_text);
+    if !unparsed.is_empty() {
+        return None;
+    }
+    match &zones[..] {
+        [] => Some(Moment::At(at)),
+        [zone] => zone.to_timestamp(at).ok().map(Moment::Exact),
+        _ambiguous => None,
+    }
+}
+
+/// Removes the weekday with which dates start in our own messages.
+fn strip_weekday(text: &str) -> &str {
+    if let Some(day) = text.get(.."Sat 2026-11-28".len())
+        && Date::strptime("%a %F", day).is_ok()
+        && let Some((_weekday, rest)) = text.split_once(' ')
+    {
+        return rest;
+    }
+    text
 }
 
 /// Parses `6:00`, `18:00:30`, `6pm`, `6.30 p.m.` or `noon`.
 pub(super) fn parse_time_of_day(text: &str) -> Option<Time> {
-    let clock = |text: &str| {
-        ["%H:%M", "%H:%M:%S"].into_iter().find_map(|format| Time::strptime(format, text).ok())
-    };
+    const AM: i8 = 0;
+    const PM: i8 = 12;
+
     let lower = text.to_lowercase().replace(".m.", "m");
-    let (time, added_hours) =
-        match (lower.as_str(), lower.strip_suffix("am"), lower.strip_suffix("pm")) {
-            ("midnight", ..) => ("12", 0),
-            ("noon", ..) => ("12", 12),
-            (_, Some(time), _) => (time, 0),
-            (.., Some(time)) => (time, 12),
-            _ => return clock(text),
-        };
-    let time = time.trim_end().replace('.', ":");
-    let time = clock(&time)
-        .or_else(|| clock(&format!("{time}:00")))
-        .filter(|time| (1..=12).contains(&time.hour()))?;
-    time.with().hour(time.hour() % 12 + added_hours).build().ok()
+    if lower == "midnight" {
+        Some(Time::midnight())
+    } else if lower == "noon" {
+        parse_clock("12:00")
+    } else if let Some(time) = lower.strip_suffix("am") {
+        parse_12_hour_clock(time, AM)
+    } else if let Some(time) = lower.strip_suffix("pm") {
+        parse_12_hour_clock(time, PM)
+    } else {
+        parse_clock(text)
+    }
+}
+
+fn parse_clock(text: &str) -> Option<Time> {
+    ["%H:%M", "%H:%M:%S"].into_iter().find_map(|format| Time::strptime(format, text).ok())
+}
+
+/// Parses `6`, `6:30` or `6.30` in the half of the day that starts at `first_hour`.
+fn parse_12_hour_clock(text: &str, first_hour: i8) -> Option<Time> {
+    let text = text.trim_end().replace('.', ":");
+    let time = parse_clock(&text).or_else(|| parse_clock(&format!("{text}:00")))?;
+    if !(1..=12).contains(&time.hour()) {
+        return None;
+    }
+    time.with().hour(first_hour + time.hour() % 12).build().ok()
 }
 
 /// Parses a date, and returns it as clocks in this zone show it.

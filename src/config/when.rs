@@ -1,6 +1,8 @@
 //! Times as people say them, such as `tomorrow 6pm` or `Dec 28 18:00 UTC`. They mean the next such
 //! time, or the last one.
 
+use std::time::Duration;
+
 use jiff::civil::{Date, Time, Weekday};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan};
@@ -14,6 +16,11 @@ use crate::util::zone::split_zone;
 const MAX_LENGTH: usize = 100;
 /// February 29 can be this many days away.
 const MAX_SEARCHED_DAYS: i32 = 8 * 366;
+/// A number with this many digits is probably meant as a Unix time.
+const UNIX_TIME_DIGITS: usize = 10;
+/// The steps, in days, of a search for the next and for the last such time.
+const FORWARDS: i32 = 1;
+const BACKWARDS: i32 = -1;
 const WEEKDAYS: [&str; 7] =
     ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
@@ -59,19 +66,12 @@ impl When {
         if text.len() > MAX_LENGTH {
             return Err(format!("a time has at most {MAX_LENGTH} characters"));
         }
-        let moment = match purpose {
-            TimeUse::Since => Moment::parse_past(text),
-            TimeUse::Until => Moment::parse(text),
-            TimeUse::Pause => {
-                parse_duration(text).map(Moment::After).or_else(|_| Moment::parse(text))
-            }
-        };
-        if let Some(moment) = moment.ok().or_else(|| parse_offset(text, purpose)) {
-            return Ok(Self {
-                form: TimeForm::Moment(moment),
-                note: other_meaning(text, moment, purpose),
-            });
+
+        if let Some(moment) = parse_moment(text, purpose) {
+            let note = other_meaning(text, moment, purpose);
+            return Ok(Self { form: TimeForm::Moment(moment), note });
         }
+
         let mut words = TimeWords::parse(text).map_err(|why| {
             let day = if purpose == TimeUse::Since { "yesterday" } else { "tomorrow" };
             format!(
@@ -79,11 +79,12 @@ impl When {
                  06:00 UTC\""
             )
         })?;
+        // "Until Friday midnight" means the end of Friday.
         words.is_end_of_day = words.says_midnight && words.has_day() && purpose != TimeUse::Since;
         Ok(Self { note: words.other_meaning(text, purpose), form: TimeForm::Words(words) })
     }
 
-    pub fn duration(&self) -> Option<std::time::Duration> {
+    pub fn duration(&self) -> Option<Duration> {
         if let TimeForm::Moment(Moment::After(duration)) = self.form {
             Some(duration)
         } else {
@@ -95,38 +96,56 @@ impl When {
     pub fn resolve(&self, now: Timestamp, zone: &TimeZone) -> Option<Timestamp> {
         match &self.form {
             TimeForm::Moment(moment) => moment.resolve(now, zone),
-            TimeForm::Words(words) => words.find(now, zone, 1),
+            TimeForm::Words(words) => words.find(now, zone, FORWARDS),
         }
     }
 
     /// Returns the start of a period that ends now, or why it is none.
     pub fn resolve_past(&self, now: Timestamp, zone: &TimeZone) -> Result<Timestamp, &'static str> {
-        match &self.form {
+        let moment = match &self.form {
             TimeForm::Moment(moment) => *moment,
             TimeForm::Words(words) => {
-                Moment::Exact(words.find(now, zone, -1).ok_or("there is no such day")?)
+                Moment::Exact(words.find(now, zone, BACKWARDS).ok_or("there is no such day")?)
             }
-        }
-        .resolve_past(now, zone)
+        };
+        moment.resolve_past(now, zone)
     }
+}
+
+fn parse_moment(text: &str, purpose: TimeUse) -> Option<Moment> {
+    if purpose == TimeUse::Pause
+        && let Ok(duration) = parse_duration(text)
+    {
+        return Some(Moment::After(duration));
+    }
+    let moment = match purpose {
+        TimeUse::Since => Moment::parse_past(text),
+        TimeUse::Until | TimeUse::Pause => Moment::parse(text),
+    };
+    moment.ok().or_else(|| parse_offset(text, purpose))
 }
 
 /// Parses `now`, `now-2h`, `last 2h`, `for 2h` and `@1795845600`.
 fn parse_offset(text: &str, purpose: TimeUse) -> Option<Moment> {
     if let Some(seconds) = text.strip_prefix('@') {
         return Timestamp::from_second(seconds.parse().ok()?).ok().map(Moment::Exact);
-    } else if text.eq_ignore_ascii_case("now") {
-        return Some(Moment::After(std::time::Duration::ZERO));
     }
+    if text.eq_ignore_ascii_case("now") {
+        return Some(Moment::After(Duration::ZERO));
+    }
+
     let prefixes = if purpose == TimeUse::Since {
         ["now-", "-", "last ", "past "]
     } else {
         ["now+", "for ", "in ", "next "]
     };
     let rest = prefixes.into_iter().find_map(|prefix| text.strip_prefix(prefix))?;
-    // `last hour` has no number. `next week` could also mean Monday.
-    let one = ["hour", "minute"].contains(&rest).then(|| format!("1 {rest}"));
-    parse_duration(one.as_deref().unwrap_or(rest)).ok().map(Moment::After)
+    let duration = match rest {
+        // `last hour` has no number. `next week` is left out, since it could also mean Monday.
+        "hour" | "minute" => parse_duration(&format!("1 {rest}")),
+        _ => parse_duration(rest),
+    };
+    duration.ok().map(Moment::After)
 }
 
 fn start_of_day_note(text: &str) -> String {
@@ -135,38 +154,52 @@ fn start_of_day_note(text: &str) -> String {
 
 fn other_meaning(text: &str, moment: Moment, purpose: TimeUse) -> Option<String> {
     let is_number = text.bytes().all(|c| c.is_ascii_digit());
-    let (taken, other) = match moment {
-        Moment::After(time) if is_number && !time.is_zero() => {
-            let other = if text.len() >= 10 {
-                format!("Unix time, write @{text}")
-            } else {
-                format!("minutes, write {text}m")
-            };
-            (format!("seconds ({})", format_duration(time)), other)
+    let is_date_only = !text.contains(':');
+    match moment {
+        Moment::After(duration) if is_number && !duration.is_zero() => {
+            Some(seconds_note(text, duration))
         }
-        Moment::After(time) => {
-            let clock = text
-                .split_once('h')
-                .map_or(text.to_owned(), |(hour, minute)| format!("{hour}:{minute}"));
-            parse_time_of_day(&clock).filter(|_| text.ends_with(|c: char| c.is_ascii_digit()))?;
-            (
-                format!("a duration of {}", format_duration(time)),
-                format!("the time of day, write \"at {clock}\""),
-            )
-        }
-        Moment::At(_) if purpose != TimeUse::Since && !text.contains(':') => {
-            return Some(start_of_day_note(text));
-        }
-        // `18:00` is clearly a time of day, so it needs no note.
-        Moment::TimeOfDay(time)
-            if text.matches(':').count() == 2 || text.len() == 4 && text.contains(':') =>
-        {
-            let duration = format_duration(time.duration_since(Time::midnight()).unsigned_abs());
-            ("a time of day".to_owned(), format!("a duration, write {}", duration.replace(' ', "")))
-        }
-        _ => return None,
+        Moment::After(duration) => duration_note(text, duration),
+        Moment::At(_) if is_date_only && purpose != TimeUse::Since => Some(start_of_day_note(text)),
+        Moment::TimeOfDay(time) => time_of_day_note(text, time),
+        _ => None,
+    }
+}
+
+fn seconds_note(text: &str, duration: Duration) -> String {
+    let alternative = if text.len() >= UNIX_TIME_DIGITS {
+        format!("Unix time, write @{text}")
+    } else {
+        format!("minutes, write {text}m")
     };
-    Some(format!("{text} was read as {taken}. For {other}"))
+    format!("{text} was read as seconds ({}). For {alternative}", format_duration(duration))
+}
+
+/// Returns a note if a duration, such as `18h30`, could also be a time of day.
+fn duration_note(text: &str, duration: Duration) -> Option<String> {
+    let clock = text.replacen('h', ":", 1);
+    let ends_with_digit = text.ends_with(|c: char| c.is_ascii_digit());
+    if !ends_with_digit || parse_time_of_day(&clock).is_none() {
+        return None;
+    }
+
+    let duration = format_duration(duration);
+    Some(format!(
+        "{text} was read as a duration of {duration}. For the time of day, write \"at {clock}\""
+    ))
+}
+
+/// Returns a note for `18:00:00` and `1:30`. `18:00` is clearly a time of day, so it needs none.
+fn time_of_day_note(text: &str, time: Time) -> Option<String> {
+    let has_seconds = text.matches(':').count() == 2;
+    let has_short_hour = text.len() == "1:30".len() && text.contains(':');
+    if !has_seconds && !has_short_hour {
+        return None;
+    }
+
+    let since_midnight = time.duration_since(Time::midnight()).unsigned_abs();
+    let duration = format_duration(since_midnight).replace(' ', "");
+    Some(format!("{text} was read as a time of day. For a duration, write {duration}"))
 }
 
 /// The parts of a time. Each is given once at most, in any order.
@@ -187,17 +220,52 @@ struct TimeWords {
     is_end_of_day: bool,
 }
 
-fn set<T>(place: &mut Option<T>, value: T) -> Option<()> {
-    place.replace(value).is_none().then_some(())
+/// Stores a part of a time. Returns `None` if that part was already given.
+fn set_once<T>(part: &mut Option<T>, value: T) -> Option<()> {
+    if part.is_some() {
+        return None;
+    }
+    *part = Some(value);
+    Some(())
 }
 
-/// Returns the position of a name, which may be cut to three letters or more.
-fn position(names: &[&str], word: &str) -> Option<i8> {
-    let word = word.trim_end_matches('.');
-    (1..)
-        .zip(names)
-        .find(|(_, name)| word.len() >= 3 && name.starts_with(word))
-        .map(|(number, _)| number)
+/// Parses the name of a weekday, which may be cut to three letters or more.
+fn parse_weekday(word: &str) -> Option<Weekday> {
+    if word.len() < 3 {
+        return None;
+    }
+    let index = WEEKDAYS.iter().position(|name| name.starts_with(word))?;
+    Weekday::from_monday_zero_offset(i8::try_from(index).ok()?).ok()
+}
+
+/// Parses `27`, `27th` or `27.`, but no number with a sign.
+fn parse_ordinal(word: &str) -> Option<i16> {
+    if !word.starts_with(|c: char| c.is_ascii_digit()) {
+        return None;
+    }
+    let suffixes = ["st", "nd", "rd", "th", "."];
+    let digits = suffixes.iter().find_map(|suffix| word.strip_suffix(suffix)).unwrap_or(word);
+    digits.parse().ok()
+}
+
+/// Returns true if two words are one part of a time, such as `6 pm` or `UTC +1`.
+fn belong_together(word: &str, next: &str) -> bool {
+    let is_am_or_pm = matches!(next.to_lowercase().replace('.', "").as_str(), "am" | "pm");
+    let is_offset =
+        matches!(word.to_uppercase().as_str(), "UTC" | "GMT") && next.starts_with(['+', '-']);
+    is_am_or_pm || is_offset
+}
+
+/// Returns the longest time of day with which a word starts, and the rest of the word.
+fn split_time(word: &str) -> (Option<Time>, &str) {
+    for end in (1..=word.len()).rev() {
+        if let Some((start, rest)) = word.split_at_checked(end)
+            && let Some(time) = parse_time_of_day(start)
+        {
+            return (Some(time), rest);
+        }
+    }
+    (None, word)
 }
 
 impl TimeWords {
@@ -206,24 +274,23 @@ impl TimeWords {
         let mut parts = Self::default();
         let mut words = text.split([' ', ',']).filter(|word| !word.is_empty()).peekable();
         while let Some(word) = words.next() {
-            let is_half =
-                |next: &str| ["am", "pm"].contains(&&*next.to_lowercase().replace('.', ""));
-            let is_offset = |next: &str| {
-                ["UTC", "GMT"].contains(&&*word.to_uppercase()) && next.starts_with(['+', '-'])
-            };
-            let word = format!(
-                "{word}{}",
-                words.next_if(|next| is_half(next) || is_offset(next)).unwrap_or_default()
-            );
+            let suffix = words.next_if(|next| belong_together(word, next)).unwrap_or_default();
+            let word = format!("{word}{suffix}");
             if parts.add(&word).is_none() {
-                return Err(explain(&word, word != text));
+                return Err(explain(&word, text));
             }
         }
-        let is_whole = parts.month.is_some() == parts.day.is_some()
-            && (parts.year.is_none() || parts.day.is_some())
-            && (parts.direction.is_none() || parts.weekday.is_some())
-            && (parts.has_day() || parts.time.is_some());
-        if is_whole { Ok(parts) } else { Err(String::new()) }
+        if parts.is_complete() { Ok(parts) } else { Err(String::new()) }
+    }
+
+    fn is_complete(&self) -> bool {
+        let lacks_day = self.day.is_none() && (self.month.is_some() || self.year.is_some());
+        let lacks_month = self.month.is_none() && self.day.is_some();
+        let lacks_weekday = self.weekday.is_none() && self.direction.is_some();
+        if lacks_day || lacks_month || lacks_weekday {
+            return false;
+        }
+        self.has_day() || self.time.is_some()
     }
 
     fn has_day(&self) -> bool {
@@ -232,98 +299,121 @@ impl TimeWords {
 
     /// A day has two midnights, and a day without a time could mean either.
     fn other_meaning(&self, text: &str, purpose: TimeUse) -> Option<String> {
-        match (self.says_midnight, purpose) {
-            _ if !self.has_day() || self.says_tonight => None,
-            (true, TimeUse::Since) => Some(format!(
-                "{text} was read as the start of that day. For its end, name the next day"
-            )),
-            (true, _) => {
-                Some(format!("{text} was read as the end of that day. For its start, write 00:00"))
-            }
-            (false, TimeUse::Since) => None,
-            (false, _) => self.time.is_none().then(|| start_of_day_note(text)),
+        if !self.has_day() || self.says_tonight {
+            return None;
         }
+
+        if self.says_midnight {
+            return Some(if purpose == TimeUse::Since {
+                format!("{text} was read as the start of that day. For its end, name the next day")
+            } else {
+                format!("{text} was read as the end of that day. For its start, write 00:00")
+            });
+        }
+        if self.time.is_none() && purpose != TimeUse::Since {
+            return Some(start_of_day_note(text));
+        }
+        None
     }
 
+    /// Adds a word. Returns `None` if the word is unknown or repeats a part.
     fn add(&mut self, word: &str) -> Option<()> {
         let lower = word.to_lowercase();
         self.says_midnight |= lower.starts_with("midnight");
         self.says_tonight |= lower == "tonight";
-        let digits = ["st", "nd", "rd", "th", "."]
-            .iter()
-            .find_map(|end| lower.strip_suffix(end))
-            .unwrap_or(&lower);
-        let number: Option<i16> =
-            digits.parse().ok().filter(|_| digits.starts_with(|c: char| c.is_ascii_digit()));
-        match (lower.as_str(), number) {
-            ("at" | "on" | "until" | "since" | "this" | "of", _) => Some(()),
-            ("yesterday", _) => set(&mut self.days_from_today, -1),
-            ("today" | "tonight", _) => set(&mut self.days_from_today, 0),
-            ("tomorrow", _) => set(&mut self.days_from_today, 1),
-            ("last", _) => set(&mut self.direction, -1),
-            ("next", _) => set(&mut self.direction, 1),
-            (_, Some(year @ 1970..)) => set(&mut self.year, year),
-            (_, Some(day @ 1..=31)) => set(&mut self.day, i8::try_from(day).ok()?),
-            _ => match (
-                position(&WEEKDAYS, &lower),
-                month::number(lower.trim_end_matches('.')),
-                parse_numeric_date(word),
-            ) {
-                (Some(day), ..) => {
-                    set(&mut self.weekday, Weekday::from_monday_one_offset(day).ok()?)
-                }
-                (_, Some(month), _) => set(&mut self.month, month),
-                (.., Some((date, time))) => {
-                    set(&mut self.year, date.year())?;
-                    set(&mut self.month, date.month())?;
-                    set(&mut self.day, date.day())?;
-                    if time.is_empty() { Some(()) } else { self.add_time_or_zone(time) }
-                }
-                _ => self.add_time_or_zone(word),
-            },
+
+        match lower.as_str() {
+            "at" | "on" | "until" | "since" | "this" | "of" => Some(()),
+            "yesterday" => set_once(&mut self.days_from_today, -1),
+            "today" | "tonight" => set_once(&mut self.days_from_today, 0),
+            "tomorrow" => set_once(&mut self.days_from_today, 1),
+            "last" => set_once(&mut self.direction, BACKWARDS),
+            "next" => set_once(&mut self.direction, FORWARDS),
+            _ => self.add_date_or_time(word),
         }
+    }
+
+    fn add_date_or_time(&mut self, word: &str) -> Option<()> {
+        let lower = word.to_lowercase();
+        match parse_ordinal(&lower) {
+            Some(year @ 1970..) => return set_once(&mut self.year, year),
+            Some(day @ 1..=31) => return set_once(&mut self.day, i8::try_from(day).ok()?),
+            _ => {}
+        }
+
+        let name = lower.trim_end_matches('.');
+        if let Some(weekday) = parse_weekday(name) {
+            return set_once(&mut self.weekday, weekday);
+        }
+        if let Some(month) = month::number(name) {
+            return set_once(&mut self.month, month);
+        }
+
+        if let Some((date, time)) = parse_numeric_date(word) {
+            set_once(&mut self.year, date.year())?;
+            set_once(&mut self.month, date.month())?;
+            set_once(&mut self.day, date.day())?;
+            return self.add_time_or_zone(time);
+        }
+        self.add_time_or_zone(word)
     }
 
     /// Adds `6pm`, `UTC` or `18:00+01:00`.
     fn add_time_or_zone(&mut self, word: &str) -> Option<()> {
-        let mut ends = (1..=word.len()).rev().filter_map(|end| word.split_at_checked(end));
-        let (time, zone) = ends
-            .find_map(|(time, zone)| Some((Some(parse_time_of_day(time)?), zone)))
-            .unwrap_or((None, word));
-        time.map_or(Some(()), |time| set(&mut self.time, time))?;
-        let name = if zone.contains('/') { zone.to_owned() } else { zone.to_uppercase() };
-        match split_zone(&name) {
-            _ if zone.is_empty() => Some(()),
-            (mut zones, "") if zones.len() == 1 => set(&mut self.zone, zones.pop()?),
-            _ => None,
+        let (time, zone) = split_time(word);
+        if let Some(time) = time {
+            set_once(&mut self.time, time)?;
         }
+        if zone.is_empty() {
+            return Some(());
+        }
+
+        // Abbreviations are in upper case, unlike names such as `Europe/Berlin`.
+        let name = if zone.contains('/') { zone.to_owned() } else { zone.to_uppercase() };
+        let (mut zones, unparsed) = split_zone(&name);
+        if zones.len() != 1 || !unparsed.is_empty() {
+            return None;
+        }
+        set_once(&mut self.zone, zones.pop()?)
     }
 
-    /// Searches day by day, forwards if `step` is 1 and backwards if it is -1.
+    /// Returns the time that the words mean. `zone` and `step` apply unless the words name their
+    /// own.
     fn find(&self, now: Timestamp, zone: &TimeZone, step: i32) -> Option<Timestamp> {
-        let (zone, step) = (self.zone.as_ref().unwrap_or(zone), self.direction.unwrap_or(step));
+        let zone = self.zone.as_ref().unwrap_or(zone);
+        let step = self.direction.unwrap_or(step);
         let today = zone.to_datetime(now).date();
-        let fits = |date: &Date| {
-            self.weekday.is_none_or(|it| it == date.weekday())
-                && self.month.zip(self.day).is_none_or(|it| it == (date.month(), date.day()))
-        };
-        // `tonight 2am` is after midnight.
-        let is_next_day = self.is_end_of_day
-            || (self.says_tonight && self.time.is_none_or(|time| time.hour() < 12));
-        let at = |date: Date| {
-            let date = if is_next_day { date.tomorrow().ok()? } else { date };
-            zone.to_timestamp(date.to_datetime(self.time.unwrap_or(Time::midnight()))).ok()
-        };
-        let after = |days: i32| today.checked_add(days.days()).ok();
-        match (self.days_from_today, self.year) {
-            (Some(days), _) => at(after(days).filter(fits)?),
-            (_, Some(year)) => at(Date::new(year, self.month?, self.day?).ok().filter(fits)?),
-            _ => {
-                let days = (i32::from(self.direction.is_some())..MAX_SEARCHED_DAYS)
-                    .filter_map(|days| after(days * step));
-                days.filter(fits).filter_map(at).find(|at| (*at > now) == (step > 0))
-            }
+
+        if let Some(days) = self.days_from_today {
+            return self.time_on(today.checked_add(days.days()).ok()?, zone);
         }
+        if let Some(year) = self.year {
+            return self.time_on(Date::new(year, self.month?, self.day?).ok()?, zone);
+        }
+
+        // `next Thursday` and `last Thursday` are never today.
+        let distances =
+            if self.direction.is_some() { 1..MAX_SEARCHED_DAYS } else { 0..MAX_SEARCHED_DAYS };
+        distances
+            .filter_map(|distance| today.checked_add((distance * step).days()).ok())
+            .filter_map(|date| self.time_on(date, zone))
+            .find(|at| if step == FORWARDS { *at > now } else { *at <= now })
+    }
+
+    /// Returns the time on this date, unless the words name another day.
+    fn time_on(&self, date: Date, zone: &TimeZone) -> Option<Timestamp> {
+        let fits = self.weekday.is_none_or(|weekday| weekday == date.weekday())
+            && self.month.is_none_or(|month| month == date.month())
+            && self.day.is_none_or(|day| day == date.day());
+        if !fits {
+            return None;
+        }
+
+        let time = self.time.unwrap_or(Time::midnight());
+        // `tonight 2am` is after midnight.
+        let is_next_day = self.is_end_of_day || (self.says_tonight && time.hour() < 12);
+        let date = if is_next_day { date.tomorrow().ok()? } else { date };
+        zone.to_timestamp(date.to_datetime(time)).ok()
     }
 }
 
@@ -336,18 +426,22 @@ fn parse_numeric_date(word: &str) -> Option<(Date, &str)> {
     let mut dates = formats
         .into_iter()
         .filter_map(|format| Date::strptime(format, date).ok())
-        .filter(|it| it.year() >= 1970);
+        .filter(|date| date.year() >= 1970);
     let first = dates.next()?;
     dates.all(|other| other == first).then_some((first, time))
 }
 
-fn explain(word: &str, is_part: bool) -> String {
-    if split_zone(&word.to_uppercase()).0.len() > 1 {
+/// Explains why a word of `text` was refused.
+fn explain(word: &str, text: &str) -> String {
+    let (zones, _) = split_zone(&word.to_uppercase());
+    let is_numeric_date =
+        word.contains('/') && word.split('/').all(|part| part.parse::<u16>().is_ok());
+
+    if zones.len() > 1 {
         format!(": several zones are called {word}. Write an offset such as +01:00")
-    } else if word.split('/').count() > 1 && word.split('/').all(|part| part.parse::<u16>().is_ok())
-    {
+    } else if is_numeric_date {
         ": write the year first, or the name of the month".to_owned()
-    } else if is_part {
+    } else if word != text {
         format!(": {word:?} does not fit")
     } else {
         String::new()
@@ -362,8 +456,8 @@ mod tests {
 
     /// It is Thursday, 13:00 in Berlin.
     fn resolve(text: &str, purpose: TimeUse) -> Result<String, String> {
-        let (now, berlin) =
-            ("2026-11-26T12:00:00Z".parse().unwrap(), TimeZone::get("Europe/Berlin").unwrap());
+        let now = "2026-11-26T12:00:00Z".parse().unwrap();
+        let berlin = TimeZone::get("Europe/Berlin").unwrap();
         let when = When::parse(text, purpose)?;
         let at = if purpose == TimeUse::Since {
             when.resolve_past(now, &berlin)?
@@ -490,7 +584,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_is_resolved_or_refused(text in ".{0,20}|(([0-9:./T@+-]{1,6}|pm|nov|mon|next|today|UTC|é|h) ?){1,5}") {
+        fn any_text_is_resolved_or_refused(
+            text in ".{0,20}|(([0-9:./T@+-]{1,6}|pm|nov|mon|next|today|UTC|é|h) ?){1,5}",
+        ) {
             for purpose in [TimeUse::Since, TimeUse::Until, TimeUse::Pause] {
                 let _ = resolve(&text, purpose);
             }
