@@ -23,6 +23,21 @@ struct DoctlConfig {
     context: Option<String>,
 }
 
+impl DoctlConfig {
+    /// Returns the token of a context, unless it is missing or empty.
+    fn token(&self, context: &str) -> Option<&str> {
+        let token = if context == DEFAULT_CONTEXT {
+            &self.access_token
+        } else if let Some(token) = self.auth_contexts.get(context) {
+            token
+        } else {
+            // doctl stores the names in lower case.
+            self.auth_contexts.get(&context.to_lowercase())?
+        };
+        token.as_deref().map(str::trim).filter(|token| !token.is_empty())
+    }
+}
+
 pub struct DoctlToken {
     /// The token, not yet checked.
     pub secret: SecretString,
@@ -32,10 +47,14 @@ pub struct DoctlToken {
 
 /// Returns the paths at which doctl may keep its configuration.
 fn candidates(environment: &Environment) -> Vec<PathBuf> {
-    let in_home = [".config", "snap/doctl/current/.config"];
-    let in_home = in_home.iter().filter_map(|folder| Some(environment.home()?.join(folder)));
-    let mut paths: Vec<PathBuf> = Vec::new();
-    for folder in environment.config_folders().into_iter().chain(in_home) {
+    let mut folders = environment.config_folders();
+    if let Some(home) = environment.home() {
+        folders.push(home.join(".config"));
+        folders.push(home.join("snap/doctl/current/.config"));
+    }
+
+    let mut paths = Vec::new();
+    for folder in folders {
         let path = folder.join("doctl/config.yaml");
         if !paths.contains(&path) {
             paths.push(path);
@@ -60,40 +79,36 @@ pub fn find(
     context: Option<&str>,
 ) -> Result<Option<DoctlToken>, String> {
     let Some(path) = candidates(environment).into_iter().find(|path| path.is_file()) else {
-        return context.map_or(Ok(None), |context| {
-            let searched = searched(environment);
-            Err(format!(
-                "cannot use the doctl context {context:?}: doctl has no configuration (searched \
-                 {searched})"
-            ))
-        });
+        let Some(context) = context else { return Ok(None) };
+        return Err(format!(
+            "cannot use the doctl context {context:?}: doctl has no configuration (searched {})",
+            searched(environment)
+        ));
     };
+
     let config = parse(&path)?;
     let requested = context.or_else(|| environment.variable("DIGITALOCEAN_CONTEXT"));
-    let name = requested.or(config.context.as_deref()).unwrap_or(DEFAULT_CONTEXT).to_owned();
-    let contexts = config.auth_contexts;
-    let secret = if name == DEFAULT_CONTEXT {
-        config.access_token
-    } else {
-        // doctl stores the names in lower case.
-        contexts.get(&name).or_else(|| contexts.get(&name.to_lowercase())).cloned().flatten()
-    };
-    match secret.filter(|secret| !secret.trim().is_empty()) {
-        Some(secret) => {
-            Ok(Some(DoctlToken { secret: secret.trim().to_owned().into(), context: name, path }))
-        }
-        None if requested.is_some() => {
-            let known: Vec<&str> =
-                contexts.keys().map(String::as_str).chain([DEFAULT_CONTEXT]).collect();
-            let suggestion = did_you_mean(&name, known.iter().copied());
-            let known = known.join(", ");
-            Err(format!(
-                "{} has no token for the context {name:?} (contexts: {known}){suggestion}",
-                path.display()
-            ))
-        }
-        None => Ok(None),
+    let current = config.context.as_deref().unwrap_or(DEFAULT_CONTEXT);
+    let name = requested.unwrap_or(current);
+    if let Some(token) = config.token(name) {
+        return Ok(Some(DoctlToken {
+            secret: token.to_owned().into(),
+            context: name.to_owned(),
+            path,
+        }));
     }
+    if requested.is_none() {
+        return Ok(None);
+    }
+
+    let mut known: Vec<&str> = config.auth_contexts.keys().map(String::as_str).collect();
+    known.push(DEFAULT_CONTEXT);
+    let suggestion = did_you_mean(name, known.iter().copied());
+    Err(format!(
+        "{} has no token for the context {name:?} (contexts: {}){suggestion}",
+        path.display(),
+        known.join(", ")
+    ))
 }
 
 /// Reads doctl's configuration. An error only names the line, never its text, which may hold a
@@ -118,32 +133,32 @@ fn parse_yaml(text: &str) -> Result<DoctlConfig, usize> {
     let mut section = None;
     for (index, line) in text.lines().enumerate() {
         let is_nested = line.starts_with([' ', '-']) && section.is_some();
-        let content = line.trim_end();
-        if content.trim_start().is_empty()
-            || content.trim_start().starts_with('#')
-            || content == "---"
-        {
+        let is_in_other_section = is_nested && section != Some("auth-contexts");
+        if has_no_content(line) || is_in_other_section {
             continue;
         }
-        if is_nested && section != Some("auth-contexts") {
+
+        let line_number = index + 1;
+        let (key, value) = line.split_once(':').ok_or(line_number)?;
+        let value = scalar(value).map_err(|()| line_number)?;
+        if is_nested {
+            config.auth_contexts.insert(unquote(key.trim()).to_owned(), value);
             continue;
         }
-        let (key, value) = content.split_once(':').ok_or(index + 1)?;
-        let value = scalar(value).map_err(|()| index + 1)?;
-        match (is_nested, key) {
-            (true, name) => {
-                drop(config.auth_contexts.insert(unquote(name.trim()).to_owned(), value))
-            }
-            (false, key) if key.starts_with([' ', '\t', '-']) => return Err(index + 1),
-            (false, "access-token") => config.access_token = value,
-            (false, "context") => config.context = value,
-            (false, _) => {}
+
+        match key {
+            "access-token" => config.access_token = value,
+            "context" => config.context = value,
+            _ if key.starts_with([' ', '\t', '-']) => return Err(line_number),
+            _ => {}
         }
-        if !is_nested {
-            section = Some(key);
-        }
+        section = Some(key);
     }
     Ok(config)
+}
+
+fn has_no_content(line: &str) -> bool {
+    line.trim().is_empty() || line.trim().starts_with('#') || line.trim_end() == "---"
 }
 
 /// Returns a plain or quoted value, or `None` if it is empty. Lists and maps are errors.

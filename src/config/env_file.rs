@@ -13,7 +13,9 @@ pub fn parse_env_file(
     for (number, line) in (1..).zip(text.lines()) {
         let Some((name, value)) = split_assignment(line) else { continue };
         match parse_value(value, &variables) {
-            Ok(value) => drop(variables.insert(name.to_owned(), value)),
+            Ok(value) => {
+                variables.insert(name.to_owned(), value);
+            }
             Err(mistake) if is_used(name) => {
                 return Err(format!("line {number}: {name} {mistake}"));
             }
@@ -42,34 +44,54 @@ pub fn unquote(value: &str) -> &str {
 
 fn parse_value(value: &str, variables: &BTreeMap<String, String>) -> Result<String, String> {
     let Some((open, close)) = QUOTES.into_iter().find(|(open, _)| value.starts_with(*open)) else {
-        let is_comment = |before: &&str| before.is_empty() || before.ends_with(char::is_whitespace);
-        let value =
-            value.match_indices('#').map(|(at, _)| &value[..at]).find(is_comment).unwrap_or(value);
-        return expand(value.trim(), variables);
+        return expand(strip_comment(value).trim(), variables);
     };
-    let quoted = value.strip_prefix(open).and_then(|rest| rest.split_once(close));
-    let (value, _) = quoted.ok_or("has an opening quote but no closing one")?;
-    if open == '\'' { Ok(value.to_owned()) } else { expand(value, variables) }
+
+    let after_quote = &value[open.len_utf8()..];
+    let (quoted, _) =
+        after_quote.split_once(close).ok_or("has an opening quote but no closing one")?;
+    if open == '\'' { Ok(quoted.to_owned()) } else { expand(quoted, variables) }
+}
+
+/// Removes a comment. A `#` in the middle of a word is part of the value.
+fn strip_comment(value: &str) -> &str {
+    for (index, _) in value.match_indices('#') {
+        let before = &value[..index];
+        if before.is_empty() || before.ends_with(char::is_whitespace) {
+            return before;
+        }
+    }
+    value
 }
 
 /// Replaces `$NAME` and `${NAME}` by the values of earlier lines.
 fn expand(value: &str, variables: &BTreeMap<String, String>) -> Result<String, String> {
     let mut expanded = String::new();
     let mut rest = value;
-    while let Some((before, after)) = rest.split_once('$') {
-        let is_end = |c: char| !c.is_ascii_alphanumeric() && c != '_';
-        let (name, after) = match after.strip_prefix('{') {
-            Some(name) => name.split_once('}').ok_or("has an opening brace but no closing one")?,
-            None => after.split_at(after.find(is_end).unwrap_or(after.len())),
-        };
-        let value =
-            if name.is_empty() { Some("$") } else { variables.get(name).map(String::as_str) };
-        let unknown =
-            || format!("refers to ${{{name}}}, which no line before sets. Write its value instead");
-        expanded = expanded + before + value.ok_or_else(unknown)?;
+    while let Some((before, reference)) = rest.split_once('$') {
+        let (name, after) = split_variable_name(reference)?;
+        expanded.push_str(before);
+        if name.is_empty() {
+            expanded.push('$');
+        } else if let Some(replacement) = variables.get(name) {
+            expanded.push_str(replacement);
+        } else {
+            return Err(format!(
+                "refers to ${{{name}}}, which no line before sets. Write its value instead"
+            ));
+        }
         rest = after;
     }
     Ok(expanded + rest)
+}
+
+/// Splits the text after a `$` into the variable's name and the rest.
+fn split_variable_name(text: &str) -> Result<(&str, &str), &'static str> {
+    if let Some(braced) = text.strip_prefix('{') {
+        return braced.split_once('}').ok_or("has an opening brace but no closing one");
+    }
+    let end = text.find(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+    Ok(text.split_at(end.unwrap_or(text.len())))
 }
 
 #[cfg(test)]

@@ -8,11 +8,18 @@ use std::path::Path;
 use nix::unistd::{Gid, Group, Uid, User};
 use rustix::process::geteuid;
 
+const GROUP: u32 = 0o070;
+const WORLD: u32 = 0o007;
+const GROUP_READ: u32 = 0o040;
+const GROUP_WRITE: u32 = 0o020;
+const WORLD_READ: u32 = 0o004;
+const WORLD_WRITE: u32 = 0o002;
+
 /// Returns an error if other users can change an open file. Its owner may be anybody, because
 /// services and containers often read files of another user.
 pub fn refuse_if_writable(path: &Path, file: &File) -> Result<(), String> {
     let metadata = file.metadata().map_err(|error| error.to_string())?;
-    if has_others(&metadata, 0o022) {
+    if is_granted_to_others(&metadata, GROUP_WRITE | WORLD_WRITE) {
         let command = format!("chmod go-w {}", shell_words::quote(&path.to_string_lossy()));
         return Err(format!(
             "other users can change it (mode {:03o}). Run `{command}`",
@@ -27,23 +34,30 @@ pub fn warn_if_readable(path: &Path) -> Option<String> {
     let metadata = path.metadata().ok()?;
     let is_own = metadata.uid() == geteuid().as_raw();
     // The user of a service reads files of root through their group.
-    has_others(&metadata, if is_own { 0o044 } else { 0o004 }).then(|| {
-        let advice = format!(". Run `chmod 600 {}`", shell_words::quote(&path.to_string_lossy()));
-        let advice = if is_own { &advice } else { "" };
-        format!(
-            "other users can read the secret in {} (mode {:03o}){advice}",
-            path.display(),
-            metadata.mode() & 0o777
-        )
-    })
+    let forbidden = if is_own { GROUP_READ | WORLD_READ } else { WORLD_READ };
+    if !is_granted_to_others(&metadata, forbidden) {
+        return None;
+    }
+
+    let advice = if is_own {
+        format!(". Run `chmod 600 {}`", shell_words::quote(&path.to_string_lossy()))
+    } else {
+        String::new()
+    };
+    let mode = metadata.mode() & 0o777;
+    Some(format!("other users can read the secret in {} (mode {mode:03o}){advice}", path.display()))
 }
 
 /// Returns true if anybody but the owner has one of these permissions.
-fn has_others(file: &Metadata, permissions: u32) -> bool {
+fn is_granted_to_others(file: &Metadata, permissions: u32) -> bool {
+    if !file.is_file() {
+        return false;
+    }
     let granted = file.mode() & permissions;
-    file.is_file()
-        && (granted & 0o007 != 0
-            || granted & 0o070 != 0 && !is_private_group(file.gid(), file.uid()))
+    if granted & WORLD != 0 {
+        return true;
+    }
+    granted & GROUP != 0 && !is_private_group(file.gid(), file.uid())
 }
 
 /// Returns true if no other user is a member of a group. Many systems create such a group for each
@@ -51,12 +65,12 @@ fn has_others(file: &Metadata, permissions: u32) -> bool {
 fn is_private_group(group: u32, user: u32) -> bool {
     // In containers, the groups of volumes often have no name.
     let Ok(Some(known)) = Group::from_gid(Gid::from_raw(group)) else { return true };
-    let owner = User::from_uid(Uid::from_raw(user))
-        .ok()
-        .flatten()
-        .map(|user| user.name)
-        .unwrap_or_default();
-    (group == user || known.name == owner) && known.mem.iter().all(|member| *member == owner)
+    let owner = match User::from_uid(Uid::from_raw(user)) {
+        Ok(Some(owner)) => owner.name,
+        _ => String::new(),
+    };
+    let is_owners_group = group == user || known.name == owner;
+    is_owners_group && known.mem.iter().all(|member| *member == owner)
 }
 
 #[cfg(test)]

@@ -69,49 +69,57 @@ pub(crate) fn team_warning(flags: &Flags, environment: &Environment) -> Option<S
     if flags.token_file.is_some() || flags.context.is_some() {
         return None;
     }
-    let context = doctl::find(environment, None).ok().flatten();
-    let mut set = TOKEN_VARIABLES
-        .into_iter()
-        .filter_map(|name| Some((name, extract(environment.variable(name)?))));
-    let Some((name, secret)) = set.next() else {
-        let empty = TOKEN_VARIABLES.into_iter().find(|name| environment.is_empty(name))?;
-        return Some(format!(
-            "{empty} is set but empty, so the token of the doctl context {:?} is used",
-            context?.context
-        ));
-    };
-    let is_requested = environment.variable("DIGITALOCEAN_CONTEXT").is_some();
-    let other = match context {
+
+    let doctl_token = doctl::find(environment, None).ok().flatten();
+    for name in TOKEN_VARIABLES {
+        if let Some(text) = environment.variable(name) {
+            let ignored = describe_ignored_token(&extract(text), doctl_token, environment)?;
+            return Some(format!("using the token in {name}, {ignored}"));
+        }
+    }
+
+    let empty = TOKEN_VARIABLES.into_iter().find(|name| environment.is_empty(name))?;
+    let context = doctl_token?.context;
+    Some(format!("{empty} is set but empty, so the token of the doctl context {context:?} is used"))
+}
+
+/// Ends the sentence "using the token in …", if the environment also points to another token.
+fn describe_ignored_token(
+    used_secret: &str,
+    doctl_token: Option<doctl::DoctlToken>,
+    environment: &Environment,
+) -> Option<String> {
+    let is_context_requested = environment.variable("DIGITALOCEAN_CONTEXT").is_some();
+    if let Some(doctl::DoctlToken { context, secret, .. }) = doctl_token {
         // In its default context, doctl also prefers the variable.
-        Some(doctl::DoctlToken { context, secret: other, .. })
-            if other.expose_secret() != secret
-                && (is_requested || context != doctl::DEFAULT_CONTEXT) =>
-        {
-            format!(
+        let is_context_chosen = is_context_requested || context != doctl::DEFAULT_CONTEXT;
+        if is_context_chosen && secret.expose_secret() != used_secret {
+            return Some(format!(
                 "not that of the doctl context {context:?}. For the team of that context, pass {}",
                 advice::option("context", &context)
-            )
+            ));
         }
-        None if is_requested => "and ignoring DIGITALOCEAN_CONTEXT".to_owned(),
+    } else if is_context_requested {
+        return Some("and ignoring DIGITALOCEAN_CONTEXT".to_owned());
+    }
+
+    for name in TOKEN_VARIABLES {
         // `API_TOKEN` may be meant for another program.
-        _ => format!(
-            "not the different one in {}",
-            set.find(|(name, other)| *name != "API_TOKEN" && *other != secret)?.0
-        ),
-    };
-    Some(format!("using the token in {name}, {other}"))
+        if name != "API_TOKEN"
+            && let Some(text) = environment.variable(name)
+            && extract(text) != used_secret
+        {
+            return Some(format!("not the different one in {name}"));
+        }
+    }
+    None
 }
 
 fn find(flags: &Flags, environment: &Environment) -> Result<Token, TokenError> {
     if let Some(path) = &flags.token_file {
-        let unreadable = |error| TokenError::Unreadable { path: path.clone(), error };
-        let text = read_text(path, MAX_TOKEN_BYTES).map_err(unreadable)?;
-        // systemd protects its credentials by other means than the mode.
-        let credentials = environment.variable("CREDENTIALS_DIRECTORY");
-        let checked = Some(path.as_path())
-            .filter(|path| !credentials.is_some_and(|folder| path.starts_with(folder)));
-        return check(&text, format!("file {}", path.display()), checked);
+        return read_token_file(path, environment);
     }
+
     if flags.context.is_none() {
         for name in TOKEN_VARIABLES {
             if let Some(text) = environment.variable(name) {
@@ -119,6 +127,7 @@ fn find(flags: &Flags, environment: &Environment) -> Result<Token, TokenError> {
             }
         }
     }
+
     let found = doctl::find(environment, flags.context.as_deref()).map_err(TokenError::Doctl)?;
     let Some(found) = found else {
         return Err(TokenError::Missing { searched: doctl::searched(environment) });
@@ -126,6 +135,18 @@ fn find(flags: &Flags, environment: &Environment) -> Result<Token, TokenError> {
     let origin = format!("doctl context {:?} in {}", found.context, found.path.display());
     let token = check(found.secret.expose_secret(), origin, Some(&found.path))?;
     Ok(Token { context: Some(found.context), ..token })
+}
+
+fn read_token_file(path: &Path, environment: &Environment) -> Result<Token, TokenError> {
+    let unreadable = |error| TokenError::Unreadable { path: path.to_owned(), error };
+    let text = read_text(path, MAX_TOKEN_BYTES).map_err(unreadable)?;
+
+    // systemd protects its credentials by other means than the mode.
+    let is_systemd_credential = environment
+        .variable("CREDENTIALS_DIRECTORY")
+        .is_some_and(|folder| path.starts_with(folder));
+    let path_to_check = if is_systemd_credential { None } else { Some(path) };
+    check(&text, format!("file {}", path.display()), path_to_check)
 }
 
 fn check(text: &str, origin: String, path: Option<&Path>) -> Result<Token, TokenError> {
@@ -144,10 +165,15 @@ fn check(text: &str, origin: String, path: Option<&Path>) -> Result<Token, Token
 /// `NAME=token`, such as in an `.env` file.
 fn extract(text: &str) -> String {
     let variables = parse_env_file(text, |_| false).unwrap_or_default();
-    let only = variables.values().next().filter(|_| variables.len() == 1);
-    if let Some(token) = TOKEN_VARIABLES.into_iter().find_map(|name| variables.get(name)).or(only) {
+    if let Some(token) = TOKEN_VARIABLES.into_iter().find_map(|name| variables.get(name)) {
         return token.clone();
     }
+    if variables.len() == 1
+        && let Some(token) = variables.values().next()
+    {
+        return token.clone();
+    }
+
     let lines =
         text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
     unquote(&lines.collect::<Vec<_>>().join("\n")).trim().to_owned()
