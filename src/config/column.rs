@@ -33,19 +33,24 @@ impl Column {
             .into_iter()
             .filter(|metric| metric.scope() == Scope::Droplet && *metric != Metric::Disk)
             .map(Self::Metric);
-        [Self::Status, Self::Role]
-            .into_iter()
-            .chain(metrics)
-            .chain([
-                Self::Age,
-                Self::Price,
-                Self::Address,
-                Self::Note,
-                Self::Version,
-                Self::Metric(Metric::Disk),
-                Self::Program,
-            ])
-            .collect()
+
+        let mut columns = vec![Self::Status, Self::Role];
+        columns.extend(metrics);
+        columns.extend([
+            Self::Age,
+            Self::Price,
+            Self::Address,
+            Self::Note,
+            Self::Version,
+            Self::Metric(Metric::Disk),
+            Self::Program,
+        ]);
+        columns
+    }
+
+    /// Returns the column's place in the default order, in which the name has place 0.
+    fn default_position(self) -> usize {
+        Self::all().iter().position(|column| *column == self).map_or(0, |index| index + 1)
     }
 
     /// Returns its name in the configuration.
@@ -106,9 +111,9 @@ pub fn toggle(visible: &mut Vec<Column>, column: Column) {
         visible.retain(|other| *other != column);
         return;
     }
-    let all = Column::all();
-    let default_position = |column: &Column| all.iter().position(|other| other == column);
-    let next = visible.iter().position(|other| default_position(other) > default_position(&column));
+
+    let position = column.default_position();
+    let next = visible.iter().position(|other| other.default_position() > position);
     visible.insert(next.unwrap_or(visible.len()), column);
 }
 

@@ -8,7 +8,7 @@ pub enum KeyAction {
     ToggleAuto,
     /// Changes the limits for a while.
     Limits,
-    /// Takes the last release back.
+    /// Rolls back the last release.
     TakeBack,
     NewRelease,
     /// Opens the selected row, chooses an entry, or presses a button.

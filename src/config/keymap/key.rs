@@ -90,10 +90,13 @@ impl fmt::Display for Key {
         if self.alt {
             f.write_str("alt-")?;
         }
-        match (NAMES.iter().find(|(_, code)| *code == self.code), self.code) {
-            (Some((name, _)), _) => f.write_str(name),
-            (None, KeyCode::Char(c)) => write!(f, "{c}"),
-            (None, code) => f.write_str(&code.to_string().to_lowercase()),
+
+        if let Some((name, _)) = NAMES.iter().find(|(_, code)| *code == self.code) {
+            return f.write_str(name);
+        }
+        match self.code {
+            KeyCode::Char(c) => write!(f, "{c}"),
+            code => f.write_str(&code.to_string().to_lowercase()),
         }
     }
 }
@@ -108,6 +111,7 @@ impl FromStr for Key {
             let suggestion = did_you_mean(&rest.to_lowercase(), NAMES.map(|(name, _)| name));
             return Err(format!("{text:?} is not a key{suggestion}"));
         };
+
         let code = match code {
             KeyCode::Char(c) if control => KeyCode::Char(c.to_ascii_lowercase()),
             code => code,
@@ -127,14 +131,18 @@ fn strip_modifier<'a>(text: &'a str, modifier: &str) -> (&'a str, bool) {
 }
 
 fn parse_code(text: &str) -> Option<KeyCode> {
-    let mut characters = text.chars();
-    if let (Some(c), None) = (characters.next(), characters.next()) {
-        return (!c.is_control()).then_some(KeyCode::Char(c));
+    if let Ok(character) = text.parse::<char>() {
+        return if character.is_control() { None } else { Some(KeyCode::Char(character)) };
     }
+
     let name = text.to_lowercase();
-    let function_key =
-        || name.strip_prefix('f')?.parse().ok().filter(|n| (1..=12).contains(n)).map(KeyCode::F);
-    NAMES.iter().find(|(known, _)| *known == name).map(|(_, code)| *code).or_else(function_key)
+    if let Some((_, code)) = NAMES.iter().find(|(known, _)| *known == name) {
+        return Some(*code);
+    }
+    match name.strip_prefix('f')?.parse() {
+        Ok(number @ 1..=12) => Some(KeyCode::F(number)),
+        _ => None,
+    }
 }
 
 #[cfg(test)]
@@ -190,7 +198,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn displayed_keys_can_be_parsed(text in "((ctrl|alt|shift)-){0,2}([!-~]|[a-z]{2,9}|f[0-9]{1,2})") {
+        fn displayed_keys_can_be_parsed(
+            text in "((ctrl|alt|shift)-){0,2}([!-~]|[a-z]{2,9}|f[0-9]{1,2})",
+        ) {
             if let Ok(key) = text.parse::<Key>() {
                 prop_assert_eq!(key.to_string().parse::<Key>(), Ok(key));
             }

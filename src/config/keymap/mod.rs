@@ -91,12 +91,12 @@ impl Keymap {
     pub fn action(&self, context: KeyContext, demo: bool, event: &KeyEvent) -> Option<KeyAction> {
         let pressed = Key::from(event);
         let binding = self.find(context, demo, pressed)?;
-        let index = binding.keys.iter().position(|key| *key == pressed)?;
-        Some(if let KeyAction::Cluster(_) = binding.action {
-            KeyAction::Cluster(index)
-        } else {
-            binding.action
-        })
+        if let KeyAction::Cluster(_) = binding.action {
+            // The first key opens the first cluster, and so on.
+            let index = binding.keys.iter().position(|key| *key == pressed)?;
+            return Some(KeyAction::Cluster(index));
+        }
+        Some(binding.action)
     }
 
     /// Returns the binding of a key in this context. The user's own comes first.
@@ -104,12 +104,16 @@ impl Keymap {
         if context == KeyContext::Text && key.is_text() {
             return None;
         }
-        let is_active = |binding: &&Binding| {
-            binding.contexts.contains(&context) && (demo || !binding.is_demo())
-        };
-        let bindings =
-            || self.bindings.iter().filter(is_active).filter(|binding| binding.keys.contains(&key));
-        bindings().find(|binding| binding.is_custom).or_else(|| bindings().next())
+
+        let mut candidates = self
+            .bindings
+            .iter()
+            .filter(|binding| binding.contexts.contains(&context) && binding.keys.contains(&key))
+            .filter(|binding| demo || !binding.is_demo());
+        if let Some(custom) = candidates.clone().find(|binding| binding.is_custom) {
+            return Some(custom);
+        }
+        candidates.next()
     }
 
     /// Returns the first key of an action in this context, as the screen shows it.
@@ -133,14 +137,17 @@ impl Keymap {
         context: KeyContext,
         is_wanted: impl Fn(&Binding) -> bool,
     ) -> impl Iterator<Item = &Key> {
-        let bindings =
-            self.bindings.iter().filter(move |b| b.contexts.contains(&context) && is_wanted(b));
-        let keys =
-            bindings.flat_map(|binding| binding.keys.iter().map(move |key| (binding.action, key)));
-        let is_active = move |(action, key): &(KeyAction, &Key)| {
-            self.find(context, true, **key).is_some_and(|found| found.action == *action)
-        };
-        keys.filter(is_active).map(|(_, key)| key)
+        self.bindings
+            .iter()
+            .filter(move |binding| binding.contexts.contains(&context) && is_wanted(binding))
+            .flat_map(move |binding| {
+                binding.keys.iter().filter(move |key| self.triggers(context, **key, binding.action))
+            })
+    }
+
+    fn triggers(&self, context: KeyContext, key: Key, action: KeyAction) -> bool {
+        let includes_demo = true;
+        self.find(context, includes_demo, key).is_some_and(|binding| binding.action == action)
     }
 
     /// Returns the key bindings as a Markdown table.
@@ -164,6 +171,7 @@ impl Keymap {
                 binding.name
             );
         }
+
         let _ = write!(text, "\n### {MOUSE_TITLE}\n\n| mouse | action |\n|---|---|\n");
         for (input, action) in MOUSE {
             let _ = writeln!(text, "| {input} | {action} |");

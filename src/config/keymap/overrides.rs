@@ -83,61 +83,79 @@ impl Keymap {
     /// Returns the key bindings with these changes, and the keys that could not be bound.
     pub fn with_overrides(&self, overrides: &[KeyOverride]) -> (Self, Vec<KeyConflict>) {
         let mut bindings = self.bindings.clone();
-        for KeyOverride { name, keys, contexts } in overrides {
-            let Some(index) = bindings.iter().position(|binding| binding.name == *name) else {
-                continue;
-            };
-            let custom = Binding {
-                keys: Cow::Owned(keys.clone()),
-                is_custom: true,
-                ..bindings[index].clone()
-            };
-            if contexts.is_empty() {
-                bindings[index] = custom;
-            } else {
-                bindings.push(Binding { contexts, ..custom });
-            }
-        }
-        for binding in &mut bindings {
-            let fixed = binding.fixed_key().filter(|key| !binding.keys.contains(key));
-            binding.keys.to_mut().extend(fixed);
-        }
-        let custom_yes: Vec<Key> = bindings
-            .iter()
-            .filter(|binding| binding.is_custom && binding.action == KeyAction::Accept)
-            .flat_map(|binding| binding.keys.to_vec())
-            .collect();
-        let is_later = |binding: &&mut Binding| {
-            !binding.is_custom
-                && binding.action.needs_confirmation()
-                && !FIRST_CONFIRMED.contains(&binding.name)
-        };
-        for binding in bindings.iter_mut().filter(is_later) {
-            binding.keys.to_mut().retain(|key| !custom_yes.contains(key));
-        }
-        let mut conflicts = Vec::new();
-        // From the end, so that the first of two custom bindings gets the key.
-        for index in (0..bindings.len()).rev() {
-            let name = bindings[index].name;
-            for key in bindings[index].keys.to_vec() {
-                if let Some(reason) = conflict(&bindings, index, key) {
-                    bindings[index].keys.to_mut().retain(|other| *other != key);
-                    conflicts.push(KeyConflict { name, key, reason });
-                }
-            }
-        }
+        apply_overrides(&mut bindings, overrides);
+        restore_fixed_keys(&mut bindings);
+        free_confirmation_keys(&mut bindings);
+        let conflicts = remove_conflicts(&mut bindings);
         (Self { bindings }, conflicts)
     }
+}
+
+fn apply_overrides(bindings: &mut Vec<Binding>, overrides: &[KeyOverride]) {
+    for KeyOverride { name, keys, contexts } in overrides {
+        let Some(binding) = bindings.iter_mut().find(|binding| binding.name == *name) else {
+            continue;
+        };
+        let custom = Binding { keys: Cow::Owned(keys.clone()), is_custom: true, ..binding.clone() };
+        if contexts.is_empty() {
+            *binding = custom;
+        } else {
+            bindings.push(Binding { contexts, ..custom });
+        }
+    }
+}
+
+fn restore_fixed_keys(bindings: &mut [Binding]) {
+    for binding in bindings {
+        if let Some(key) = binding.fixed_key()
+            && !binding.keys.contains(&key)
+        {
+            binding.keys.to_mut().push(key);
+        }
+    }
+}
+
+/// Takes the user's confirmation keys away from the default bindings of actions that are newer than
+/// [`FIRST_CONFIRMED`].
+fn free_confirmation_keys(bindings: &mut [Binding]) {
+    let confirmation_keys: Vec<Key> = bindings
+        .iter()
+        .filter(|binding| binding.is_custom && binding.action == KeyAction::Accept)
+        .flat_map(|binding| binding.keys.to_vec())
+        .collect();
+
+    for binding in bindings {
+        let is_newer_action =
+            binding.action.needs_confirmation() && !FIRST_CONFIRMED.contains(&binding.name);
+        if is_newer_action && !binding.is_custom {
+            binding.keys.to_mut().retain(|key| !confirmation_keys.contains(key));
+        }
+    }
+}
+
+fn remove_conflicts(bindings: &mut [Binding]) -> Vec<KeyConflict> {
+    let mut conflicts = Vec::new();
+    // From the end, so that the first of two custom bindings gets the key.
+    for index in (0..bindings.len()).rev() {
+        let name = bindings[index].name;
+        for key in bindings[index].keys.to_vec() {
+            if let Some(reason) = conflict(bindings, index, key) {
+                bindings[index].keys.to_mut().retain(|other| *other != key);
+                conflicts.push(KeyConflict { name, key, reason });
+            }
+        }
+    }
+    conflicts
 }
 
 /// Returns why the binding with this index cannot have this key.
 fn conflict(bindings: &[Binding], index: usize, key: Key) -> Option<ConflictReason> {
     let binding = &bindings[index];
-    let others = || {
-        bindings.iter().filter(|other| other.action != binding.action && other.keys.contains(&key))
-    };
+    let others_with_key =
+        bindings.iter().filter(|other| other.action != binding.action && other.keys.contains(&key));
+
     if binding.action == KeyAction::Accept
-        && let Some(other) = others().find(|other| other.action.needs_confirmation())
+        && let Some(other) = others_with_key.clone().find(|other| other.action.needs_confirmation())
     {
         return Some(ConflictReason::OpensConfirmationOf(other.name));
     }
@@ -147,7 +165,8 @@ fn conflict(bindings: &[Binding], index: usize, key: Key) -> Option<ConflictReas
     if key.is_text() && binding.contexts == [KeyContext::Text] {
         return Some(ConflictReason::TypesText);
     }
-    let mut rivals = others().filter(|other| other.shares_context(binding));
+
+    let mut rivals = others_with_key.filter(|other| other.shares_context(binding));
     if let Some(other) = rivals.clone().find(|other| other.fixed_key() == Some(key)) {
         return Some(ConflictReason::AlwaysBoundTo(other.name));
     }
@@ -316,7 +335,11 @@ mod tests {
     proptest! {
         #[test]
         fn custom_keys_do_what_they_are_bound_to_or_are_reported(
-            overrides in proptest::collection::btree_map(0..40_usize, proptest::collection::vec("[a-zA-Z0-9/?]|ctrl-[a-g]|esc|enter|tab|f[1-9]", 0..3), 0..6),
+            overrides in proptest::collection::btree_map(
+                0..40_usize,
+                proptest::collection::vec("[a-zA-Z0-9/?]|ctrl-[a-g]|esc|enter|tab|f[1-9]", 0..3),
+                0..6,
+            ),
         ) {
             let default = Keymap::default();
             let overrides: Vec<KeyOverride> = overrides
@@ -330,17 +353,22 @@ mod tests {
             for KeyOverride { name, keys, .. } in &overrides {
                 let binding = keymap.bindings.iter().find(|binding| binding.name == *name).unwrap();
                 for key in keys {
-                    let is_reported = conflicts.iter().any(|conflict| conflict.name == *name && conflict.key == *key);
+                    let is_reported = conflicts
+                        .iter()
+                        .any(|conflict| conflict.name == *name && conflict.key == *key);
                     let is_active = |context: &KeyContext| {
                         let found = keymap.find(*context, true, *key);
                         found.is_some_and(|found| found.action == binding.action)
                             || *context == KeyContext::Text && key.is_text()
                     };
-                    prop_assert!(is_reported || binding.contexts.iter().all(is_active), "{name} {key}");
+                    let works = binding.contexts.iter().all(is_active);
+                    prop_assert!(is_reported || works, "{name} {key}");
                 }
             }
-            prop_assert_eq!(press(&keymap, KeyContext::Page, false, "ctrl-c"), Some(KeyAction::QuitNow));
-            prop_assert_eq!(press(&keymap, KeyContext::Dialog, false, "esc"), Some(KeyAction::Back));
+            let on_ctrl_c = press(&keymap, KeyContext::Page, false, "ctrl-c");
+            prop_assert_eq!(on_ctrl_c, Some(KeyAction::QuitNow));
+            let on_esc = press(&keymap, KeyContext::Dialog, false, "esc");
+            prop_assert_eq!(on_esc, Some(KeyAction::Back));
         }
     }
 }

@@ -43,12 +43,13 @@ const fn bind(
     group: KeyGroup,
     description: &'static str,
 ) -> Binding {
+    let (heading, contexts) = group;
     Binding {
         name,
         action,
         keys: Cow::Borrowed(keys),
-        contexts: group.1,
-        group: group.0,
+        contexts,
+        group: heading,
         description,
         is_custom: false,
     }
