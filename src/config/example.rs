@@ -35,23 +35,31 @@ pub fn example_file() -> String {
 }
 
 fn write_field(text: &mut String, field: &FieldInfo) {
-    let default = match &field.fallback {
-        Fallback::Default(value) if value.as_array().is_none_or(|items| !items.is_empty()) => {
-            Some(value)
-        }
-        _ => None,
-    };
-    let is_recommended = RECOMMENDED.contains(&(field.section.name, field.name));
-    let Some(value) = default.filter(|_| !is_recommended).or(field.example.as_ref()) else {
-        return;
-    };
+    let Some(value) = shown_value(field) else { return };
     if field.section.name == "keys" {
         let line = format!("# {} = {}", field.name, key_or_list(value));
         let _ = writeln!(text, "{line:<44}  # {}", field.doc);
         return;
     }
-    let mark = if field.fallback == Fallback::Required || is_recommended { "" } else { "# " };
+
+    let is_active = field.fallback == Fallback::Required || is_recommended(field);
+    let mark = if is_active { "" } else { "# " };
     let _ = write!(text, "\n{}{mark}{} = {value}\n", comment(&field.doc), field.name);
+}
+
+fn is_recommended(field: &FieldInfo) -> bool {
+    RECOMMENDED.contains(&(field.section.name, field.name))
+}
+
+/// Returns the default, unless the example is recommended or says more than an empty list.
+fn shown_value(field: &FieldInfo) -> Option<&Value> {
+    if let Fallback::Default(default) = &field.fallback
+        && !default.as_array().is_some_and(Vec::is_empty)
+        && !is_recommended(field)
+    {
+        return Some(default);
+    }
+    field.example.as_ref()
 }
 
 /// Formats key bindings: a single key needs no brackets.
@@ -62,18 +70,20 @@ pub fn key_or_list(keys: &Value) -> String {
     }
 }
 
+/// Wraps a text into lines that start with `#`.
 fn comment(text: &str) -> String {
-    let mut lines = String::new();
-    let mut width = 0;
+    const WIDTH: usize = 108;
+
+    let mut lines: Vec<String> = Vec::new();
     for word in text.split(' ') {
-        if width == 0 || width + word.len() > 108 {
-            lines.push_str(if width == 0 { "#" } else { "\n#" });
-            width = 1;
+        if let Some(line) = lines.last_mut()
+            && line.len() + word.len() <= WIDTH
+        {
+            line.push(' ');
+            line.push_str(word);
+        } else {
+            lines.push(format!("# {word}"));
         }
-        lines.push(' ');
-        lines.push_str(word);
-        width += word.len() + 1;
     }
-    lines.push('\n');
-    lines
+    lines.join("\n") + "\n"
 }

@@ -56,73 +56,108 @@ pub struct NewCluster {
     pub thresholds: Option<(Thresholds, Thresholds)>,
 }
 
+/// A line of the file: a setting, and the comment behind it.
+struct Line {
+    setting: String,
+    comment: &'static str,
+}
+
+impl Line {
+    fn new(setting: impl Into<String>, comment: &'static str) -> Self {
+        Self { setting: setting.into(), comment }
+    }
+
+    fn quoted(key: &str, value: &str, comment: &'static str) -> Self {
+        Self::new(format!("{key} = {}", Value::from(value)), comment)
+    }
+}
+
 impl NewCluster {
     pub fn table(&self) -> String {
-        let text = |key: &str, value: &str| format!("{key} = {}", Value::from(value));
-        let mut lines = vec![
-            (text("tag", &self.tag), "All droplets with this tag belong to the cluster."),
-            (text("base_droplet", &self.base_droplet), "It is never removed."),
-            (
-                text("snapshot", &self.snapshot),
+        let mut lines = self.basic_lines();
+        lines.extend(self.optional_lines());
+        lines.extend(self.example_lines());
+
+        let mut table = format!("[clusters.{}]\n", key(&self.name));
+        let width = lines.iter().map(|line| line.setting.chars().count()).max().unwrap_or(0);
+        for Line { setting, comment } in lines {
+            let _ = writeln!(table, "{setting:<width$}  # {comment}");
+        }
+
+        if let Some((up, down)) = &self.thresholds {
+            let up_comment = "Add a droplet if any metric crosses its threshold.";
+            let down_comment = "Remove one if all metrics have crossed theirs.";
+            table.push_str(&self.threshold_table("scale_up", up_comment, up));
+            table.push_str(&self.threshold_table("scale_down", down_comment, down));
+        }
+        table
+    }
+
+    fn basic_lines(&self) -> Vec<Line> {
+        vec![
+            Line::quoted("tag", &self.tag, "All droplets with this tag belong to the cluster."),
+            Line::quoted("base_droplet", &self.base_droplet, "It is never removed."),
+            Line::quoted(
+                "snapshot",
+                &self.snapshot,
                 "New droplets are created from it, until `deploy` releases another.",
             ),
-            (
-                text("clone_prefix", &self.clone_prefix),
+            Line::quoted(
+                "clone_prefix",
+                &self.clone_prefix,
                 "The names of new droplets start with this.",
             ),
             match self.load_balancer.as_str() {
-                "" => ("load_balancer = false".to_owned(), "The droplets fetch their own work."),
-                name => (text("load_balancer", name), "It sends requests to healthy droplets."),
+                "" => Line::new("load_balancer = false", "The droplets fetch their own work."),
+                name => {
+                    Line::quoted("load_balancer", name, "It sends requests to healthy droplets.")
+                }
             },
-            ("min = 1".to_owned(), "The minimum number of healthy droplets."),
-            (format!("max = {}", self.max), "The maximum number of droplets. It limits the costs."),
-        ];
+            Line::new("min = 1", "The minimum number of healthy droplets."),
+            Line::new(
+                format!("max = {}", self.max),
+                "The maximum number of droplets. It limits the costs.",
+            ),
+        ]
+    }
+
+    fn optional_lines(&self) -> Vec<Line> {
+        let mut lines = Vec::new();
         if let Some(key) = &self.ssh_key {
-            lines.push((
-                format!("clone.ssh_keys = [\"{key}\"]"),
-                "It can log in to new droplets as root.",
-            ));
+            let comment = "It can log in to new droplets as root.";
+            lines.push(Line::new(format!("clone.ssh_keys = [\"{key}\"]"), comment));
         }
+
         if self.scaling_interval != Policy::default().scaling_interval {
-            let interval = text("scaling_interval", &format_duration(self.scaling_interval));
-            lines.push((interval, "How long autoscaling waits after each operation."));
+            let interval = format_duration(self.scaling_interval);
+            let comment = "How long autoscaling waits after each operation.";
+            lines.push(Line::quoted("scaling_interval", &interval, comment));
         }
+
         if self.thresholds.is_none() {
-            let target = format!("target.cpu = {RECOMMENDED_CPU_TARGET}");
-            lines.push((target, "Add and remove droplets to keep the CPU at this percentage."));
+            let comment = "Add and remove droplets to keep the CPU at this percentage.";
+            lines.push(Line::new(format!("target.cpu = {RECOMMENDED_CPU_TARGET}"), comment));
             if !self.load_balancer.is_empty() {
-                lines.push((
-                    text("forecast", "full"),
-                    "Learn from the last two weeks what will be needed.",
-                ));
+                let comment = "Learn from the last two weeks what will be needed.";
+                lines.push(Line::quoted("forecast", "full", comment));
             }
         }
-        // Older versions would refuse it.
-        lines.push((
-            "# release.keep_snapshots = 5".to_owned(),
+        lines
+    }
+
+    /// Returns the lines that are commented out.
+    fn example_lines(&self) -> Vec<Line> {
+        // `keep_snapshots` is only an example, because older versions would refuse the setting.
+        let mut lines = vec![Line::new(
+            "# release.keep_snapshots = 5",
             "Delete older snapshots that `deploy` took.",
-        ));
+        )];
         if self.load_balancer.is_empty() {
-            lines.extend(JOB_EXAMPLES.map(|(setting, comment)| (format!("# {setting}"), comment)));
+            for (setting, comment) in JOB_EXAMPLES {
+                lines.push(Line::new(format!("# {setting}"), comment));
+            }
         }
-        let mut table = format!("[clusters.{}]\n", key(&self.name));
-        let width = lines.iter().map(|(setting, _)| setting.chars().count()).max().unwrap_or(0);
-        for (setting, comment) in lines {
-            let _ = writeln!(table, "{setting:<width$}  # {comment}");
-        }
-        if let Some((up, down)) = &self.thresholds {
-            table.push_str(&self.threshold_table(
-                "scale_up",
-                "Add a droplet if any metric crosses its threshold.",
-                up,
-            ));
-            table.push_str(&self.threshold_table(
-                "scale_down",
-                "Remove one if all metrics have crossed theirs.",
-                down,
-            ));
-        }
-        table
+        lines
     }
 
     fn threshold_table(&self, name: &str, comment: &str, thresholds: &Thresholds) -> String {
@@ -141,12 +176,13 @@ impl NewCluster {
         if text.trim().is_empty() {
             return format!("{HEAD}\n{}", self.table());
         }
-        let default = default_cluster.map_or_else(String::new, |name| {
-            format!(
-                "default_cluster = {}  # Commands use it without --cluster.\n",
-                Value::from(name)
-            )
-        });
+
+        let default = match default_cluster.map(Value::from) {
+            Some(name) => {
+                format!("default_cluster = {name}  # Commands use it without --cluster.\n")
+            }
+            None => String::new(),
+        };
         format!("{default}{}\n\n{}", text.trim_end(), self.table())
     }
 }
@@ -198,7 +234,8 @@ mod tests {
         let first = format!("# Mine.\nread_only = true\n\n{}", cluster("web").table());
         let both = cluster("api").add_to(&first, Some("web"));
         assert!(both.contains(first.trim_end()), "{both}");
-        let (before, after) = (parse_str(&first, "a").unwrap(), parse_str(&both, "a").unwrap());
+        let before = parse_str(&first, "a").unwrap();
+        let after = parse_str(&both, "a").unwrap();
         assert_eq!(after.cluster().spec, before.cluster().spec);
         assert_eq!((after.clusters.len(), after.read_only), (2, true));
     }
@@ -206,8 +243,8 @@ mod tests {
     #[test]
     fn thresholds_replace_the_target() {
         let up = [(Metric::Load, 0.7), (Metric::FreeMemory, 300.0)].into();
-        let (scaling_interval, thresholds) =
-            (Duration::from_secs(300), Some((up, [(Metric::Load, 0.3)].into())));
+        let scaling_interval = Duration::from_secs(300);
+        let thresholds = Some((up, [(Metric::Load, 0.3)].into()));
         let text = NewCluster { scaling_interval, thresholds, ..cluster("web") }.add_to("", None);
         let policy = parse_str(&text, "config.toml").unwrap().cluster().policy.clone();
         assert_eq!(
