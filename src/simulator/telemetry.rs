@@ -22,9 +22,18 @@ pub type LabelledSamples = (BTreeMap<String, String>, Vec<(i64, f64)>);
 type Label = Option<(&'static str, String)>;
 
 /// The metrics of a droplet at one moment, and whether its agent reported them.
-pub type DropletSample = (Snapshot, bool);
+#[derive(Debug)]
+pub struct DropletSample {
+    pub metrics: Snapshot,
+    pub agent_reports: bool,
+}
+
 /// The traffic of a load balancer at one moment, and the health of its members.
-pub type BalancerSample = (Traffic, Vec<(u64, bool)>);
+#[derive(Debug)]
+pub struct BalancerSample {
+    pub traffic: Traffic,
+    pub health: Vec<(u64, bool)>,
+}
 
 /// The samples of one resource in order of time.
 #[derive(Debug)]
@@ -40,14 +49,21 @@ impl<T> Default for Track<T> {
 }
 
 impl<T> Track<T> {
+    fn newest_time_until(&self, end: i64) -> Option<i64> {
+        let count = self.recent.partition_point(|(at, _)| *at <= end);
+        self.recent.range(..count).next_back().map(|(at, _)| *at)
+    }
+
     fn add(&mut self, at: i64, sample: T, step_s: i64, retention: Retention) {
         // Responses rely on the order.
         if self.recent.back().is_none_or(|(last, _)| *last < at) {
             self.recent.push_back((at, sample));
         }
+
         let outdated = self.recent.partition_point(|(time, _)| *time < at - retention.all_s);
         let is_kept = |(time, _): &(i64, T)| time.rem_euclid(step_s * THINNING) == 0;
         self.old.extend(self.recent.drain(..outdated).filter(is_kept));
+
         let outdated = self.old.partition_point(|(time, _)| *time < at - retention.thinned_s);
         self.old.drain(..outdated);
     }
@@ -121,20 +137,27 @@ impl Telemetry {
     ) -> Vec<LabelledSamples> {
         use DropletSeries as S;
 
-        let recorded =
-            self.droplets.get(&id).into_iter().flat_map(|track| self.select(track, range));
-        let samples: Vec<&(i64, DropletSample)> = past.iter().chain(recorded).collect();
+        let mut samples: Vec<_> = past.iter().collect();
+        if let Some(track) = self.droplets.get(&id) {
+            samples.extend(self.select(track, range));
+        }
+        let is_bandwidth = matches!(
+            series,
+            S::PublicOutbound | S::PublicInbound | S::PrivateOutbound | S::PrivateInbound
+        );
+        if !is_bandwidth {
+            samples.retain(|(_, sample)| sample.agent_reports);
+        }
+        if samples.is_empty() {
+            return Vec::new();
+        }
+
         let disk = [("device", "/dev/vda1"), ("fstype", "ext4"), ("mountpoint", "/")];
         let traffic = |interface, direction| [("interface", interface), ("direction", direction)];
         let values = |labels: &[(&str, &str)], value: &dyn Fn(&Snapshot) -> f64| {
-            let needs_agent = !labels.iter().any(|(name, _)| *name == "interface");
-            let known = samples.iter().filter(|(_, (_, reports))| *reports || !needs_agent);
-            let labels =
-                labels.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-            let labels = labels.chain([("host_id".to_owned(), id.to_string())]).collect();
-            (labels, known.map(|(at, (snapshot, _))| (*at, value(snapshot))).collect())
+            label_droplet_values(id, labels, &samples, value)
         };
-        let mut all = match series {
+        match series {
             S::Load1 => vec![values(&[], &|s| s.load)],
             S::Cpu => (0..CPU_MODES.len())
                 .map(|mode| values(&[("mode", CPU_MODES[mode])], &|s| s.cpu_s[mode]))
@@ -149,9 +172,7 @@ impl Telemetry {
             S::PublicInbound => vec![values(&traffic("public", "inbound"), &|s| s.public_in)],
             S::PrivateOutbound => vec![values(&traffic("private", "outbound"), &|s| s.private_out)],
             S::PrivateInbound => vec![values(&traffic("private", "inbound"), &|s| s.private_in)],
-        };
-        all.retain(|(_, samples): &LabelledSamples| !samples.is_empty());
-        all
+        }
     }
 
     /// Returns a metric of a load balancer. `past` are the samples before the recorded ones.
@@ -162,53 +183,27 @@ impl Telemetry {
         range: Range,
         past: &[(i64, BalancerSample)],
     ) -> Vec<LabelledSamples> {
-        let recorded =
-            self.balancers.get(id).into_iter().flat_map(|track| self.select(track, range));
-        let samples = past.iter().chain(recorded);
-        // Health has a series for each droplet, and responses have one for each class of status
-        // codes.
-        let mut all: BTreeMap<Label, Vec<(i64, f64)>> = BTreeMap::new();
-        for (at, (traffic, health)) in samples {
-            match series {
-                LoadBalancerSeries::HealthChecks => {
-                    for (droplet, healthy) in health {
-                        let server = Some(("server", format!("node-{droplet}")));
-                        all.entry(server)
-                            .or_default()
-                            .push((*at, if *healthy { 100.0 } else { 0.0 }));
-                    }
-                }
-                // Without requests there is neither a rate nor a response time.
-                LoadBalancerSeries::RequestsPerSecond if traffic.requests_per_second > 0.0 => {
-                    all.entry(None).or_default().push((*at, traffic.requests_per_second));
-                }
-                LoadBalancerSeries::ResponseTimeP95 if traffic.responses_per_second > 0.0 => {
-                    all.entry(None).or_default().push((*at, traffic.p95_s));
-                }
-                LoadBalancerSeries::Responses if traffic.requests_per_second > 0.0 => {
-                    let failed = traffic.requests_per_second
-                        - traffic.responses_per_second
-                        - traffic.client_errors_per_second;
-                    let refused = Some(("4xx", traffic.client_errors_per_second))
-                        .filter(|(_, rate)| *rate > 0.0);
-                    for (code, rate) in
-                        [("2xx", traffic.responses_per_second), ("5xx", failed.max(0.0))]
-                            .into_iter()
-                            .chain(refused)
-                    {
-                        all.entry(Some(("code", code.to_owned()))).or_default().push((*at, rate));
-                    }
-                }
-                LoadBalancerSeries::RequestsPerSecond
-                | LoadBalancerSeries::ResponseTimeP95
-                | LoadBalancerSeries::Responses => {}
+        let mut samples: Vec<_> = past.iter().collect();
+        if let Some(track) = self.balancers.get(id) {
+            samples.extend(self.select(track, range));
+        }
+
+        let mut values_by_label: BTreeMap<Label, Vec<(i64, f64)>> = BTreeMap::new();
+        for (at, sample) in samples {
+            for (label, value) in balancer_values(sample, series) {
+                values_by_label.entry(label).or_default().push((*at, value));
             }
         }
-        let labels = |label: Label| {
-            let label = label.map(|(name, value)| (name.to_owned(), value));
-            [("lb_id".to_owned(), id.to_owned())].into_iter().chain(label).collect()
-        };
-        all.into_iter().map(|(label, samples)| (labels(label), samples)).collect()
+
+        let mut all = Vec::new();
+        for (label, values) in values_by_label {
+            let mut labels = BTreeMap::from([("lb_id".to_owned(), id.to_owned())]);
+            if let Some((name, value)) = label {
+                labels.insert(name.to_owned(), value);
+            }
+            all.push((labels, values));
+        }
+        all
     }
 
     /// Returns the step of the response to a range of any length.
@@ -219,30 +214,74 @@ impl Telemetry {
     }
 
     /// Selects the samples of a range at the step of the response.
-    fn select<'a, T>(
-        &self,
-        track: &'a Track<T>,
-        range: Range,
-    ) -> impl Iterator<Item = &'a (i64, T)> {
+    fn select<'a, T>(&self, track: &'a Track<T>, range: Range) -> Vec<&'a (i64, T)> {
         let step = self.step(range.start, range.end);
         // A droplet that is off gets no new samples that would push out the old ones.
         let start = range.start.max(range.arrived_until.saturating_sub(self.retention.thinned_s));
         let end = range.end.min(range.arrived_until);
+
         // Thinned out samples are rarely at a multiple of the step, so the first one after it is
         // used.
-        let mut last = None;
-        let old = between(&track.old, start, end).filter(move |(at, _)| {
-            let slot = at.div_euclid(step);
-            last.replace(slot) != Some(slot)
-        });
+        let mut selected: Vec<_> = between(&track.old, start, end).collect();
+        selected.dedup_by_key(|(at, _)| at.div_euclid(step));
+
         // DigitalOcean returns every sample of the last hours. With shorter steps, at least the
         // newest one is never missing: otherwise a long range would contradict a short one.
-        let arrived = track.recent.partition_point(|(at, _)| *at <= range.arrived_until);
-        let newest = arrived.checked_sub(1).map(|index| track.recent[index].0);
-        let is_returned =
-            move |(at, _): &&(i64, T)| at.rem_euclid(step) == 0 || Some(*at) == newest;
-        old.chain(between(&track.recent, start, end).filter(is_returned))
+        let newest = track.newest_time_until(range.arrived_until);
+        let recent = between(&track.recent, start, end);
+        selected.extend(recent.filter(|(at, _)| at.rem_euclid(step) == 0 || Some(*at) == newest));
+        selected
     }
+}
+
+/// Returns one series of a droplet, with `value` of each sample.
+fn label_droplet_values(
+    id: u64,
+    extra_labels: &[(&str, &str)],
+    samples: &[&(i64, DropletSample)],
+    value: &dyn Fn(&Snapshot) -> f64,
+) -> LabelledSamples {
+    let mut labels = BTreeMap::from([("host_id".to_owned(), id.to_string())]);
+    for &(name, text) in extra_labels {
+        labels.insert(name.to_owned(), text.to_owned());
+    }
+    let values = samples.iter().map(|(at, sample)| (*at, value(&sample.metrics))).collect();
+    (labels, values)
+}
+
+/// Returns the values of a metric in one sample, each with the label of its series.
+fn balancer_values(sample: &BalancerSample, series: LoadBalancerSeries) -> Vec<(Label, f64)> {
+    use LoadBalancerSeries as S;
+
+    let traffic = &sample.traffic;
+    let has_requests = traffic.requests_per_second > 0.0;
+    let has_responses = traffic.responses_per_second > 0.0;
+    match series {
+        S::HealthChecks => health_by_droplet(&sample.health),
+        S::RequestsPerSecond if has_requests => vec![(None, traffic.requests_per_second)],
+        S::ResponseTimeP95 if has_responses => vec![(None, traffic.p95_s)],
+        S::Responses if has_requests => responses_by_status(traffic),
+        // Without requests there is neither a rate nor a response time.
+        S::RequestsPerSecond | S::ResponseTimeP95 | S::Responses => Vec::new(),
+    }
+}
+
+fn health_by_droplet(health: &[(u64, bool)]) -> Vec<(Label, f64)> {
+    let label = |id| Some(("server", format!("node-{id}")));
+    health.iter().map(|&(id, healthy)| (label(id), if healthy { 100.0 } else { 0.0 })).collect()
+}
+
+fn responses_by_status(traffic: &Traffic) -> Vec<(Label, f64)> {
+    let successes = traffic.responses_per_second;
+    let client_errors = traffic.client_errors_per_second;
+    let server_errors = (traffic.requests_per_second - successes - client_errors).max(0.0);
+
+    let label = |class: &str| Some(("code", class.to_owned()));
+    let mut rates = vec![(label("2xx"), successes), (label("5xx"), server_errors)];
+    if client_errors > 0.0 {
+        rates.push((label("4xx"), client_errors));
+    }
+    rates
 }
 
 fn between<T>(
@@ -261,8 +300,16 @@ mod tests {
     fn recorded(step: i64, until: i64, reports: bool) -> Telemetry {
         let mut telemetry = Telemetry::new(step, 1_000_000, 0);
         for at in (0..=until).step_by(usize::try_from(step).unwrap()) {
-            telemetry.record_droplet(at, 1, (Snapshot::default(), reports));
-            telemetry.record_balancer(at, "lb", (Traffic::default(), vec![(1, true)]));
+            telemetry.record_droplet(
+                at,
+                1,
+                DropletSample { metrics: Snapshot::default(), agent_reports: reports },
+            );
+            telemetry.record_balancer(
+                at,
+                "lb",
+                BalancerSample { traffic: Traffic::default(), health: vec![(1, true)] },
+            );
         }
         telemetry
     }
@@ -310,7 +357,11 @@ mod tests {
     fn without_an_agent_only_bandwidth_is_known() {
         let mut telemetry = Telemetry::new(120, 1_000_000, 0);
         for (at, reports) in [(0, true), (120, false), (240, true), (480, true)] {
-            telemetry.record_droplet(at, 1, (Snapshot::default(), reports));
+            telemetry.record_droplet(
+                at,
+                1,
+                DropletSample { metrics: Snapshot::default(), agent_reports: reports },
+            );
         }
         assert_eq!(times(&telemetry, DropletSeries::Load1, (0, 600, 600)), [0, 240, 480]);
         assert_eq!(
@@ -326,7 +377,11 @@ mod tests {
     fn old_samples_are_thinned_out_and_then_deleted() {
         let mut telemetry = Telemetry::new(2, 100, 500);
         for at in (0..=1000).step_by(2) {
-            telemetry.record_droplet(at, 1, (Snapshot::default(), true));
+            telemetry.record_droplet(
+                at,
+                1,
+                DropletSample { metrics: Snapshot::default(), agent_reports: true },
+            );
         }
         let all = times(&telemetry, DropletSeries::Load1, (500, 1000, 1000));
         assert_eq!((all[0], all[1], all.last()), (500, 520, Some(&1000)), "every tenth");
@@ -350,7 +405,7 @@ mod tests {
                 p95_s: 0.2,
                 ..Traffic::default()
             };
-            telemetry.record_balancer(at, "lb", (traffic, Vec::new()));
+            telemetry.record_balancer(at, "lb", BalancerSample { traffic, health: Vec::new() });
         }
         let range = Range { start: 0, end: 600, arrived_until: 600 };
         assert_eq!(

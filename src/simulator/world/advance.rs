@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use super::{World, ms};
 use crate::simulator::balancer::Traffic;
 use crate::simulator::droplet::State;
+use crate::simulator::telemetry::{BalancerSample, DropletSample};
 
 /// Load averages would not be smooth with larger steps.
 const MAX_STEP_MS: i64 = 15_000;
@@ -32,21 +33,28 @@ impl World {
     fn step(&mut self, to_ms: i64) {
         self.replicate();
         self.now_ms = to_ms;
+
+        let is_sample_due = to_ms == self.next_sample_ms;
         let interval_ms = i64::try_from(self.droplets.len() / DROPLETS_PER_MS).unwrap_or(i64::MAX);
-        if to_ms - self.updated_ms < interval_ms && to_ms != self.next_sample_ms {
+        if to_ms - self.updated_ms < interval_ms && !is_sample_due {
             return;
         }
+
         self.updated_ms = to_ms;
         self.update_droplets();
         self.finish_images();
         self.update_members();
-        if to_ms - self.load_ms >= MIN_LOAD_STEP_MS || to_ms == self.next_sample_ms {
+        if to_ms - self.load_ms >= MIN_LOAD_STEP_MS || is_sample_due {
             self.distribute_requests((to_ms - self.load_ms) as f64 / 1000.0);
             self.load_ms = to_ms;
         }
+
+        // Forget the droplets and tags that not even an outdated list shows any more.
         let listed_ms = self.listed_ms();
         self.deleted.retain(|(deleted_at, _)| *deleted_at >= listed_ms);
-        self.droplets.values_mut().for_each(|droplet| droplet.forget_tags(listed_ms));
+        for droplet in self.droplets.values_mut() {
+            droplet.forget_tags(listed_ms);
+        }
     }
 
     pub(super) fn update_droplets(&mut self) {
@@ -56,7 +64,7 @@ impl World {
         for droplet in self.droplets.values_mut() {
             match droplet.state {
                 State::New { active_at_ms: Some(at) } if at <= now && droplet.vanishes => {
-                    vanished.push(droplet.id)
+                    vanished.push(droplet.id);
                 }
                 State::New { active_at_ms: Some(at) } | State::PoweringOn { active_at_ms: at }
                     if at <= now =>
@@ -71,6 +79,7 @@ impl World {
                 _ => {}
             }
         }
+
         for id in vanished {
             self.remove(id);
         }
@@ -83,12 +92,17 @@ impl World {
         let droplets = &self.droplets;
         for balancer in &mut self.balancers {
             if let Some(tag) = &balancer.tag {
-                let tagged =
-                    droplets.values().filter(|d| d.is_on() && d.tags.contains(tag)).map(|d| d.id);
+                let tagged = droplets
+                    .values()
+                    .filter(|droplet| droplet.is_on() && droplet.tags.contains(tag))
+                    .map(|droplet| droplet.id);
                 balancer.set_members(tagged.collect::<Vec<_>>());
             }
+
             let is_right_port = balancer.health_port == SERVER_PORT;
-            let is_ready = |id| is_right_port && droplets.get(&id).is_some_and(|d| d.is_ready(now));
+            let is_ready = |id| {
+                is_right_port && droplets.get(&id).is_some_and(|droplet| droplet.is_ready(now))
+            };
             balancer.check_health(now, healthy_after, is_ready);
         }
     }
@@ -98,21 +112,9 @@ impl World {
     fn distribute_requests(&mut self, seconds: f64) {
         let since_start = (self.now_ms - self.scenario_start_ms) as f64 / 1000.0;
         let total = self.workload.requests_per_second(since_start) * self.load_factor;
-        let serving: BTreeSet<u64> = match self.balancers.last() {
-            Some(balancer) => balancer
-                .members
-                .iter()
-                .filter(|(_, member)| member.healthy)
-                .map(|(id, _)| *id)
-                .collect(),
-            None => self
-                .droplets
-                .values()
-                .filter(|droplet| droplet.is_ready(self.now_ms))
-                .map(|d| d.id)
-                .collect(),
-        };
+        let serving = self.serving_droplets();
         let share = total / serving.len().max(1) as f64;
+
         let mut responses = Vec::with_capacity(serving.len());
         for droplet in self.droplets.values_mut().filter(|droplet| droplet.is_on()) {
             let is_serving = serving.contains(&droplet.id);
@@ -126,27 +128,39 @@ impl World {
         }
     }
 
+    fn serving_droplets(&self) -> BTreeSet<u64> {
+        if let Some(balancer) = self.balancers.last() {
+            let healthy = balancer.members.iter().filter(|(_, member)| member.healthy);
+            return healthy.map(|(id, _)| *id).collect();
+        }
+        let ready = self.droplets().filter(|droplet| droplet.is_ready(self.now_ms));
+        ready.map(|droplet| droplet.id).collect()
+    }
+
     fn record_metrics(&mut self) {
         let at = self.now_ms / 1000;
         for droplet in self.droplets.values().filter(|droplet| droplet.is_on()) {
-            self.telemetry.record_droplet(
-                at,
-                droplet.id,
-                (droplet.machine.snapshot(), droplet.agent_reports),
-            );
+            let sample = DropletSample {
+                metrics: droplet.machine.snapshot(),
+                agent_reports: droplet.agent_reports,
+            };
+            self.telemetry.record_droplet(at, droplet.id, sample);
         }
-        let mut meter = self.meter.take();
-        let measured = meter.as_mut().map(|meter| meter(self));
-        self.meter = meter;
-        // The other load balancers have no traffic.
+
+        let measured = self.read_meter();
+        // Only the cluster's load balancer, which is the last one, has traffic.
         if let Some(balancer) = self.balancers.last() {
+            let traffic = measured.unwrap_or(balancer.traffic);
             let health =
                 balancer.members.iter().map(|(id, member)| (*id, member.healthy)).collect();
-            self.telemetry.record_balancer(
-                at,
-                &balancer.id,
-                (measured.unwrap_or(balancer.traffic), health),
-            );
+            self.telemetry.record_balancer(at, &balancer.id, BalancerSample { traffic, health });
         }
+    }
+
+    fn read_meter(&mut self) -> Option<Traffic> {
+        let mut meter = self.meter.take()?;
+        let traffic = meter(self);
+        self.meter = Some(meter);
+        Some(traffic)
     }
 }

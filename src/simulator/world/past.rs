@@ -27,10 +27,26 @@ const FIRST_DELETED_ID: u64 = 3_100_000;
 const REACTIONS_BEFORE_REMOVAL: i64 = 4;
 /// The number of points in time at which the mean workload is sampled.
 const WORKLOAD_SAMPLES: u32 = 64;
+const MAX_PAST_DROPLETS: f64 = 20.0;
 
 /// Other droplets have no agent, or work of their own.
 fn is_in_cluster(droplet: &Droplet) -> bool {
     droplet.monitoring && droplet.machine.own_vcpus.is_none()
+}
+
+/// Offsets the CPU counters of generated samples, so that they end where the recorded ones start.
+fn join_cpu_counters(
+    samples: &mut [(i64, DropletSample)],
+    generated: &Machine,
+    recorded: &Machine,
+) {
+    let generated_end = generated.snapshot().cpu_s;
+    let recorded_start = recorded.snapshot().cpu_s;
+    for (_, sample) in samples {
+        for (mode, seconds) in sample.metrics.cpu_s.iter_mut().enumerate() {
+            *seconds += recorded_start[mode] - generated_end[mode];
+        }
+    }
 }
 
 impl World {
@@ -93,9 +109,10 @@ impl World {
             clippy::cast_possible_truncation,
             reason = "a few years in seconds fit into an i64"
         )]
-        let at = |n| start - (past * f64::from(n) / f64::from(WORKLOAD_SAMPLES)) as i64;
-        let rate = |n| self.requests_per_second(at(n)) / f64::from(self.past_droplet_count(at(n)));
-        (0..WORKLOAD_SAMPLES).map(rate).sum::<f64>() / f64::from(WORKLOAD_SAMPLES)
+        let times = (0..WORKLOAD_SAMPLES)
+            .map(|index| start - (past * f64::from(index) / f64::from(WORKLOAD_SAMPLES)) as i64);
+        let total: f64 = times.map(|at| self.requests_per_droplet(at)).sum();
+        total / f64::from(WORKLOAD_SAMPLES)
     }
 
     /// Returns how many droplets of the cluster served at a time before the simulation.
@@ -108,15 +125,17 @@ impl World {
         let Some(capacity) = self.scenario.cluster.requests_per_droplet else {
             return self.scenario.cluster.clones + 1;
         };
+
         let boot = &self.scenario.boot;
         let reaction_s =
             ms(boot.time + boot.ready_after + self.scenario.load_balancer.healthy_after) / 1000;
-        let requests = |reactions: i64| {
-            self.workload
-                .usual_requests_per_second(self.seconds_since_start(at_s - reactions * reaction_s))
-        };
-        let recent_peak = (1..=REACTIONS_BEFORE_REMOVAL).map(requests).fold(0.0, f64::max);
-        (recent_peak / capacity).ceil().clamp(1.0, 20.0) as u32
+        // The cluster follows the requests with a delay, and shrinks more slowly than it grows.
+        let mut recent_peak: f64 = 0.0;
+        for reactions in 1..=REACTIONS_BEFORE_REMOVAL {
+            let earlier = self.seconds_since_start(at_s - reactions * reaction_s);
+            recent_peak = recent_peak.max(self.workload.usual_requests_per_second(earlier));
+        }
+        (recent_peak / capacity).ceil().clamp(1.0, MAX_PAST_DROPLETS) as u32
     }
 
     /// Returns when the last rise to this number of droplets happened, in seconds since 1970, if
@@ -135,31 +154,26 @@ impl World {
         start_s: i64,
         end_s: i64,
     ) -> Vec<(i64, DropletSample)> {
-        let Some(droplet) = self.droplets.get(&id).filter(|droplet| self.existed_at_start(droplet))
-        else {
+        let Some(droplet) = self.droplets.get(&id) else { return Vec::new() };
+        if !self.existed_at_start(droplet) {
             return Vec::new();
-        };
+        }
         let times = self.past_sample_times(start_s.max(droplet.created_at_ms / 1000), end_s);
         let Some(first) = times.first() else { return Vec::new() };
+
         let mut machine = self.steady_state_machine(droplet);
         let mut at = first - FINE_STEPPED_S;
         let mut samples = Vec::with_capacity(times.len());
         for time in times {
             self.advance_machine(&mut machine, is_in_cluster(droplet), at, time);
-            samples.push((time, (machine.snapshot(), droplet.agent_reports)));
+            let sample =
+                DropletSample { metrics: machine.snapshot(), agent_reports: droplet.agent_reports };
+            samples.push((time, sample));
             at = time;
         }
-        // Offsets the CPU counters to join up with the recorded samples.
+
         self.advance_machine(&mut machine, is_in_cluster(droplet), at, self.simulation_start_s());
-        let (calculated, recorded) =
-            (machine.snapshot().cpu_s, self.machine_at_simulation_start(droplet).snapshot().cpu_s);
-        for (_, (snapshot, _)) in &mut samples {
-            for (mode, (calculated, recorded)) in
-                snapshot.cpu_s.iter_mut().zip(calculated.iter().zip(recorded))
-            {
-                *mode += recorded - calculated;
-            }
-        }
+        join_cpu_counters(&mut samples, &machine, &self.machine_at_simulation_start(droplet));
         samples
     }
 
@@ -169,36 +183,43 @@ impl World {
         start_s: i64,
         end_s: i64,
     ) -> Vec<(i64, BalancerSample)> {
-        let times = self.past_sample_times(start_s, end_s);
-        let newest = self
+        let cluster_balancer = self
             .balancers
             .iter()
             .rfind(|balancer| balancer.created_at_ms <= self.simulation_start_ms);
-        let is_cluster_balancer = newest.is_some_and(|balancer| balancer.id == id);
-        let Some(first) = times.first().filter(|_| is_cluster_balancer) else { return Vec::new() };
-        let members = self
-            .droplets
-            .values()
-            .filter(|droplet| is_in_cluster(droplet) && self.existed_at_start(droplet));
+        if cluster_balancer.is_none_or(|balancer| balancer.id != id) {
+            return Vec::new();
+        }
+        let times = self.past_sample_times(start_s, end_s);
+        let Some(first) = times.first() else { return Vec::new() };
+
         let mut machines: Vec<Machine> =
-            members.map(|droplet| self.steady_state_machine(droplet)).collect();
+            self.initial_members().map(|droplet| self.steady_state_machine(droplet)).collect();
+        let is_member = true;
         let mut at = first - FINE_STEPPED_S;
         let mut samples = Vec::with_capacity(times.len());
         for time in times {
             for machine in &mut machines {
-                self.advance_machine(machine, true, at, time);
+                self.advance_machine(machine, is_member, at, time);
             }
-            // Droplets that are gone have answered like the others.
-            let count = self.past_droplet_count(time) as usize;
-            let responses = machines.iter().cycle().take(count).map(Machine::response);
-            let existing =
-                self.first_members.iter().filter(|(_, created_at_ms)| created_at_ms / 1000 <= time);
-            let ids = existing.map(|(id, _)| *id).chain(FIRST_DELETED_ID..);
-            let health = ids.take(count).map(|id| (id, true)).collect();
-            samples.push((time, (Traffic::new(self.requests_per_second(time), responses), health)));
+            samples.push((time, self.past_balancer_sample(&machines, time)));
             at = time;
         }
         samples
+    }
+
+    fn past_balancer_sample(&self, machines: &[Machine], time: i64) -> BalancerSample {
+        // Droplets that are gone get made-up IDs, and have answered like the others.
+        let count = self.past_droplet_count(time) as usize;
+        let responses = machines.iter().cycle().take(count).map(Machine::response);
+        let existing =
+            self.first_members.iter().filter(|(_, created_at_ms)| created_at_ms / 1000 <= time);
+        let ids = existing.map(|(id, _)| *id).chain(FIRST_DELETED_ID..).take(count);
+
+        BalancerSample {
+            traffic: Traffic::new(self.requests_per_second(time), responses),
+            health: ids.map(|id| (id, true)).collect(),
+        }
     }
 
     /// Returns the times of the samples before the simulation, at the same interval as the recorded
@@ -209,6 +230,7 @@ impl World {
         let last =
             end.min(self.simulation_start_s()).min(self.visible_range(start, end).arrived_until);
         let step = self.telemetry.step(start, end);
+        // Rounded up to a multiple of the step.
         let first =
             start.max(earliest).saturating_add(step - 1).div_euclid(step).saturating_mul(step);
         std::iter::successors(Some(first), |at| at.checked_add(step))
@@ -217,11 +239,12 @@ impl World {
     }
 
     pub(super) fn remember_first_members(&mut self) {
-        let members = self
-            .droplets
-            .values()
-            .filter(|droplet| is_in_cluster(droplet) && self.existed_at_start(droplet));
-        self.first_members = members.map(|droplet| (droplet.id, droplet.created_at_ms)).collect();
+        self.first_members =
+            self.initial_members().map(|droplet| (droplet.id, droplet.created_at_ms)).collect();
+    }
+
+    fn initial_members(&self) -> impl Iterator<Item = &Droplet> {
+        self.droplets().filter(|droplet| is_in_cluster(droplet) && self.existed_at_start(droplet))
     }
 
     fn simulation_start_s(&self) -> i64 {
@@ -234,20 +257,13 @@ impl World {
 
     /// Returns the state of a droplet's machine at the start of the simulation.
     pub(super) fn machine_at_simulation_start(&self, droplet: &Droplet) -> Machine {
+        let smoothing = self.scenario.metrics.load_smoothing;
+        let warm_up = smoothing.saturating_mul(CONVERGENCE_TIME_CONSTANTS).min(ONE_DAY);
+        let to = self.simulation_start_s();
+        let from = to - ms(warm_up) / 1000;
+
         let mut machine = self.steady_state_machine(droplet);
-        let time = self
-            .scenario
-            .metrics
-            .load_smoothing
-            .saturating_mul(CONVERGENCE_TIME_CONSTANTS)
-            .min(ONE_DAY);
-        let start = self.simulation_start_s();
-        self.advance_in_fine_steps(
-            &mut machine,
-            is_in_cluster(droplet),
-            start - ms(time) / 1000,
-            start,
-        );
+        self.advance_in_fine_steps(&mut machine, is_in_cluster(droplet), from, to);
         machine
     }
 
@@ -271,12 +287,7 @@ impl World {
 
     fn advance_machine(&self, machine: &mut Machine, is_member: bool, from: i64, to: i64) {
         let fine_from = (to - FINE_STEPPED_S).max(from);
-        self.advance_one_step(
-            machine,
-            is_member,
-            (from, fine_from),
-            i64::midpoint(from, fine_from),
-        );
+        self.advance_one_step(machine, is_member, fine_from - from, i64::midpoint(from, fine_from));
         self.advance_in_fine_steps(machine, is_member, fine_from, to);
     }
 
@@ -285,21 +296,18 @@ impl World {
         let mut at = from;
         while at < to {
             let next = to.min(at + step);
-            self.advance_one_step(machine, is_member, (at, next), next);
+            self.advance_one_step(machine, is_member, next - at, next);
             at = next;
         }
     }
 
     /// Advances a machine at the request rate of `moment`.
-    fn advance_one_step(
-        &self,
-        machine: &mut Machine,
-        is_member: bool,
-        (from, to): (i64, i64),
-        moment: i64,
-    ) {
-        let count = f64::from(self.past_droplet_count(moment));
-        let share = if is_member { self.requests_per_second(moment) / count } else { 0.0 };
-        machine.advance((to - from) as f64, share);
+    fn advance_one_step(&self, machine: &mut Machine, is_member: bool, seconds: i64, moment: i64) {
+        let share = if is_member { self.requests_per_droplet(moment) } else { 0.0 };
+        machine.advance(seconds as f64, share);
+    }
+
+    fn requests_per_droplet(&self, at: i64) -> f64 {
+        self.requests_per_second(at) / f64::from(self.past_droplet_count(at))
     }
 }
