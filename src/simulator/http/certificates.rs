@@ -9,17 +9,19 @@ use crate::simulator::{ApiError, World};
 
 pub fn respond(world: &mut World, request: &Request) -> Result<Response, ApiError> {
     let now_ms = world.now_ms();
-    let one =
+    let body =
         |certificate: &Certificate| Some(json!({ "certificate": document(certificate, now_ms) }));
     match (request.method, request.segments().as_slice()) {
         ("GET", ["domains"]) => {
             request.page("domains", &[DNS_ZONE], |name| json!({ "name": name, "ttl": 1800 }))
         }
         ("GET", ["certificates"]) => {
-            request.page("certificates", world.certificates(), |it| document(it, now_ms))
+            request.page("certificates", world.certificates(), |certificate| {
+                document(certificate, now_ms)
+            })
         }
-        ("GET", ["certificates", id]) => Ok((200, one(world.certificate(id)?))),
-        ("POST", ["certificates"]) => Ok((201, one(&create(world, request)?))),
+        ("GET", ["certificates", id]) => Ok((200, body(world.certificate(id)?))),
+        ("POST", ["certificates"]) => Ok((201, body(&create(world, request)?))),
         _ => Err(ApiError::not_found()),
     }
 }
@@ -27,6 +29,7 @@ pub fn respond(world: &mut World, request: &Request) -> Result<Response, ApiErro
 fn create(world: &mut World, request: &Request) -> Result<Certificate, ApiError> {
     let name = request.text("name")?;
     if request.body["type"] != "lets_encrypt" {
+        // An upload must have both fields, although the simulation ignores their content.
         request.text("private_key")?;
         request.text("leaf_certificate")?;
         return world.create_certificate(name, &[]);
@@ -59,12 +62,14 @@ pub fn tls_settings(request: &Request) -> TlsSettings {
 
 fn document(certificate: &Certificate, now_ms: i64) -> Value {
     let is_issued = certificate.issued_at_ms <= now_ms;
+    let not_after =
+        if is_issued { time(certificate.expires_at_ms) } else { "0001-01-01T00:00:00Z".to_owned() };
     json!({
         "id": certificate.id,
         "name": certificate.name,
         "type": if certificate.is_managed { "lets_encrypt" } else { "custom" },
         "dns_names": if certificate.is_managed { json!(certificate.domains) } else { json!([""]) },
         "state": if is_issued { "verified" } else { "pending" },
-        "not_after": if is_issued { time(certificate.expires_at_ms) } else { "0001-01-01T00:00:00Z".to_owned() },
+        "not_after": not_after,
     })
 }

@@ -8,7 +8,7 @@ use crate::model::cluster::{Firewall, Metric, Pool, PoolEvent};
 use crate::simulator::balancer::PROJECT;
 use crate::simulator::droplet::NETMASK;
 use crate::simulator::size::SIZES;
-use crate::simulator::world::{Charge, DISTRIBUTION, POOL_TAG, SNAPSHOT_GB};
+use crate::simulator::world::{Charge, DISTRIBUTION, POOL_TAG, PastInvoice, SNAPSHOT_GB};
 use crate::simulator::{Action, Balancer, Droplet, Image, Size, TEAM_ID, World};
 
 /// Formats a time with whole seconds.
@@ -18,16 +18,23 @@ pub fn time(ms: i64) -> String {
 
 pub fn account(world: &World) -> Value {
     json!({
-        "droplet_limit": world.scenario().account.droplet_limit, "floating_ip_limit": 3,
-        "email": "sammy@example.com", "name": "Sammy", "uuid": "b6fc48dbf6d9906cace5f3c78dc9851e757381ef",
-        "email_verified": true, "status": "active", "status_message": "",
+        "droplet_limit": world.scenario().account.droplet_limit,
+        "floating_ip_limit": 3,
+        "email": "sammy@example.com",
+        "name": "Sammy",
+        "uuid": "b6fc48dbf6d9906cace5f3c78dc9851e757381ef",
+        "email_verified": true,
+        "status": "active",
+        "status_message": "",
         "team": { "uuid": TEAM_ID, "name": "My Team" },
     })
 }
 
 pub fn ssh_key(number: u32) -> Value {
     json!({
-        "id": 289_794 + number, "name": format!("key {number}"), "public_key": "ssh-ed25519 AAAA sammy@example.com",
+        "id": 289_794 + number,
+        "name": format!("key {number}"),
+        "public_key": "ssh-ed25519 AAAA sammy@example.com",
         "fingerprint": format!("3b:16:e4:bf:8b:00:8b:b8:59:8c:a9:d3:f0:19:{number:02x}:45"),
     })
 }
@@ -35,16 +42,27 @@ pub fn ssh_key(number: u32) -> Value {
 fn region(slug: &str) -> Value {
     let sizes: Vec<&str> = SIZES.iter().map(|size| size.slug).collect();
     json!({
-        "name": "New York 3", "slug": slug, "available": true, "sizes": sizes,
+        "name": "New York 3",
+        "slug": slug,
+        "available": true,
+        "sizes": sizes,
         "features": ["backups", "ipv6", "metadata", "install_agent", "storage", "image_transfer"],
     })
 }
 
 pub fn size(size: Size, region: &str) -> Value {
     json!({
-        "slug": size.slug, "memory": size.memory_mib, "vcpus": size.vcpus, "disk": size.disk_gib,
-        "transfer": size.transfer_tib, "price_monthly": size.price_monthly, "price_hourly": size.price_hourly,
-        "regions": [region], "available": true, "description": "Basic", "disk_info": disk(size),
+        "slug": size.slug,
+        "memory": size.memory_mib,
+        "vcpus": size.vcpus,
+        "disk": size.disk_gib,
+        "transfer": size.transfer_tib,
+        "price_monthly": size.price_monthly,
+        "price_hourly": size.price_hourly,
+        "regions": [region],
+        "available": true,
+        "description": "Basic",
+        "disk_info": disk(size),
     })
 }
 
@@ -54,62 +72,107 @@ fn disk(size: Size) -> Value {
 
 pub fn image(image: &Image) -> Value {
     json!({
-        "id": image.id, "name": image.name, "distribution": DISTRIBUTION, "slug": null, "public": false,
-        "regions": [image.region], "created_at": time(image.created_at_ms), "min_disk_size": image.min_disk_gib,
-        "type": "snapshot", "size_gigabytes": SNAPSHOT_GB, "description": "", "tags": [], "status": "available",
+        "id": image.id,
+        "name": image.name,
+        "distribution": DISTRIBUTION,
+        "slug": null,
+        "public": false,
+        "regions": [image.region],
+        "created_at": time(image.created_at_ms),
+        "min_disk_size": image.min_disk_gib,
+        "type": "snapshot",
+        "size_gigabytes": SNAPSHOT_GB,
+        "description": "",
+        "tags": [],
+        "status": "available",
         "error_message": "",
     })
 }
 
 pub fn snapshot(image: &Image) -> Value {
     json!({
-        "id": image.id.to_string(), "name": image.name, "created_at": time(image.created_at_ms),
-        "regions": [image.region], "resource_id": image.droplet.to_string(), "resource_type": "droplet",
-        "min_disk_size": image.min_disk_gib, "size_gigabytes": SNAPSHOT_GB, "tags": [],
+        "id": image.id.to_string(),
+        "name": image.name,
+        "created_at": time(image.created_at_ms),
+        "regions": [image.region],
+        "resource_id": image.droplet.to_string(),
+        "resource_type": "droplet",
+        "min_disk_size": image.min_disk_gib,
+        "size_gigabytes": SNAPSHOT_GB,
+        "tags": [],
     })
 }
 
 pub fn droplet(droplet: &Droplet, world: &World) -> Value {
-    let mut image_document = image(&world.droplet_image(droplet));
-    if !world.images().iter().any(|image| image.id == droplet.image) {
-        image_document["public"] = json!(true);
-        image_document["slug"] = json!("ubuntu-24-04-x64");
-        image_document["type"] = json!("base");
-    }
-    let address = |(ip, is_public): (String, bool)| {
-        let kind = if is_public { "public" } else { "private" };
-        let gateway = ip.rsplit_once('.').map_or_else(String::new, |(net, _)| format!("{net}.1"));
-        json!({ "ip_address": ip, "netmask": NETMASK, "gateway": gateway, "type": kind })
-    };
-    let (v6, v4): (Vec<_>, Vec<_>) =
-        droplet.addresses().into_iter().partition(|(ip, _)| ip.contains(':'));
-    let v4: Vec<Value> = v4.into_iter().map(address).collect();
-    let v6 = v6.into_iter().map(|(ip, _)| ip);
-    let v6 = v6.map(
-        |ip| json!({ "ip_address": ip, "netmask": 64, "gateway": "2001:db8::1", "type": "public" }),
-    );
-    let v6: Vec<Value> = v6.collect();
     json!({
-        "id": droplet.id, "name": droplet.name, "memory": droplet.size.memory_mib, "vcpus": droplet.size.vcpus,
-        "disk": droplet.size.disk_gib, "disk_info": disk(droplet.size), "locked": droplet.is_locked(),
-        "status": droplet.status(), "kernel": null, "created_at": time(droplet.created_at_ms),
-        "features": droplet.features(), "backup_ids": [], "next_backup_window": null, "snapshot_ids": [],
-        "image": image_document, "volume_ids": [],
-        "size": size(droplet.size, &droplet.region), "size_slug": droplet.size.slug,
-        "networks": { "v4": v4, "v6": v6 }, "region": region(&droplet.region), "tags": droplet.tags,
+        "id": droplet.id,
+        "name": droplet.name,
+        "memory": droplet.size.memory_mib,
+        "vcpus": droplet.size.vcpus,
+        "disk": droplet.size.disk_gib,
+        "disk_info": disk(droplet.size),
+        "locked": droplet.is_locked(),
+        "status": droplet.status(),
+        "kernel": null,
+        "created_at": time(droplet.created_at_ms),
+        "features": droplet.features(),
+        "backup_ids": [],
+        "next_backup_window": null,
+        "snapshot_ids": [],
+        "image": droplet_image(droplet, world),
+        "volume_ids": [],
+        "size": size(droplet.size, &droplet.region),
+        "size_slug": droplet.size.slug,
+        "networks": networks(droplet),
+        "region": region(&droplet.region),
+        "tags": droplet.tags,
         "vpc_uuid": droplet.vpc,
     })
+}
+
+fn droplet_image(droplet: &Droplet, world: &World) -> Value {
+    let mut document = image(&world.droplet_image(droplet));
+    if !world.images().iter().any(|image| image.id == droplet.image) {
+        document["public"] = json!(true);
+        document["slug"] = json!("ubuntu-24-04-x64");
+        document["type"] = json!("base");
+    }
+    document
+}
+
+fn networks(droplet: &Droplet) -> Value {
+    let mut v4 = Vec::new();
+    let mut v6 = Vec::new();
+    for (ip, is_public) in droplet.addresses() {
+        let kind = if is_public { "public" } else { "private" };
+        if let Some((subnet, _host)) = ip.rsplit_once('.') {
+            let gateway = format!("{subnet}.1");
+            v4.push(
+                json!({ "ip_address": ip, "netmask": NETMASK, "gateway": gateway, "type": kind }),
+            );
+        } else {
+            let gateway = "2001:db8::1";
+            v6.push(json!({ "ip_address": ip, "netmask": 64, "gateway": gateway, "type": kind }));
+        }
+    }
+    json!({ "v4": v4, "v6": v6 })
 }
 
 pub fn action(action: &Action, world: &World) -> Value {
     let status = action.status(world.now_ms());
     let completed_at =
-        action.completed_at_ms.filter(|_| status == ActionStatus::Completed).map(time);
+        if status == ActionStatus::Completed { action.completed_at_ms.map(time) } else { None };
     let slug = &world.scenario().region;
     json!({
-        "id": action.id, "status": status, "type": action.kind,
-        "started_at": time(action.started_at_ms), "completed_at": completed_at, "resource_id": action.droplet,
-        "resource_type": "droplet", "region": region(slug), "region_slug": slug,
+        "id": action.id,
+        "status": status,
+        "type": action.kind,
+        "started_at": time(action.started_at_ms),
+        "completed_at": completed_at,
+        "resource_id": action.droplet,
+        "resource_type": "droplet",
+        "region": region(slug),
+        "region_slug": slug,
     })
 }
 
@@ -117,9 +180,15 @@ pub fn firewall(firewall: &Firewall) -> Value {
     let rule = |tag| json!({ "protocol": "tcp", "ports": "5432", "sources": { "tags": [tag] } });
     let rules: Vec<Value> = firewall.rule_tags.iter().map(rule).collect();
     json!({
-        "id": firewall.id, "name": firewall.name, "status": "succeeded", "created_at": "2026-01-01T00:00:00Z",
-        "inbound_rules": rules, "outbound_rules": [], "pending_changes": [],
-        "droplet_ids": firewall.droplets, "tags": firewall.tags,
+        "id": firewall.id,
+        "name": firewall.name,
+        "status": "succeeded",
+        "created_at": "2026-01-01T00:00:00Z",
+        "inbound_rules": rules,
+        "outbound_rules": [],
+        "pending_changes": [],
+        "droplet_ids": firewall.droplets,
+        "tags": firewall.tags,
     })
 }
 
@@ -127,11 +196,13 @@ pub fn invoice_uuid(start_ms: i64) -> String {
     format!("22737513-0ea7-4206-8ceb-{start_ms:012x}")
 }
 
-pub fn invoice((start_ms, charges): &(i64, Vec<Charge>)) -> Value {
+pub fn invoice(PastInvoice { start_ms, charges }: &PastInvoice) -> Value {
     let amount: f64 = charges.iter().map(|charge| (charge.amount * 100.0).round() / 100.0).sum();
     json!({
-        "invoice_uuid": invoice_uuid(*start_ms), "invoice_id": (start_ms / 86_400_000).to_string(),
-        "amount": format!("{amount:.2}"), "invoice_period": time(*start_ms).get(..7),
+        "invoice_uuid": invoice_uuid(*start_ms),
+        "invoice_id": (start_ms / 86_400_000).to_string(),
+        "amount": format!("{amount:.2}"),
+        "invoice_period": time(*start_ms).get(..7),
     })
 }
 
@@ -140,9 +211,14 @@ pub fn charge(charge: &Charge) -> Value {
         "product": if charge.droplet.is_some() { "Droplets" } else { "Load Balancers" },
         "resource_id": charge.droplet.map(|id| id.to_string()).unwrap_or_default(),
         "resource_uuid": charge.uuid.as_deref().unwrap_or_default(),
-        "description": charge.description, "amount": format!("{:.2}", charge.amount),
-        "duration": format!("{:.0}", charge.hours), "duration_unit": "Hours",
-        "start_time": time(charge.from_ms), "end_time": time(charge.until_ms), "project_name": "web", "category": "iaas",
+        "description": charge.description,
+        "amount": format!("{:.2}", charge.amount),
+        "duration": format!("{:.0}", charge.hours),
+        "duration_unit": "Hours",
+        "start_time": time(charge.from_ms),
+        "end_time": time(charge.until_ms),
+        "project_name": "web",
+        "category": "iaas",
     })
 }
 
@@ -150,26 +226,48 @@ pub fn pool(pool: &Pool) -> Value {
     let (min, max) = pool.limits.unwrap_or_default();
     let target = pool.targets.get(&Metric::Cpu).map(|percent| percent / 100.0);
     json!({
-        "id": pool.id, "name": pool.name, "status": "active",
-        "config": { "min_instances": min, "max_instances": max, "target_cpu_utilization": target, "cooldown_minutes": 10 },
-        "droplet_template": {
-            "size": SIZES[0].slug, "region": "nyc3", "image": "ubuntu-24-04-x64", "ssh_keys": ["289794"], "tags": [POOL_TAG],
+        "id": pool.id,
+        "name": pool.name,
+        "status": "active",
+        "config": {
+            "min_instances": min,
+            "max_instances": max,
+            "target_cpu_utilization": target,
+            "cooldown_minutes": 10,
         },
-        "created_at": "2026-01-01T00:00:00Z", "updated_at": "2026-01-01T00:00:00Z", "active_resources_count": pool.members.len(),
+        "droplet_template": {
+            "size": SIZES[0].slug,
+            "region": "nyc3",
+            "image": "ubuntu-24-04-x64",
+            "ssh_keys": ["289794"],
+            "tags": [POOL_TAG],
+        },
+        "created_at": "2026-01-01T00:00:00Z",
+        "updated_at": "2026-01-01T00:00:00Z",
+        "active_resources_count": pool.members.len(),
     })
 }
 
 pub fn pool_event(event: &PoolEvent) -> Value {
     json!({
-        "history_event_id": format!("01936530-4471-7b86-9634-{:012x}", event.at.as_second()), "reason": "SCALE_UP", "status": "success",
-        "current_instance_count": event.from, "desired_instance_count": event.to, "created_at": event.at, "updated_at": event.at,
+        "history_event_id": format!("01936530-4471-7b86-9634-{:012x}", event.at.as_second()),
+        "reason": "SCALE_UP",
+        "status": "success",
+        "current_instance_count": event.from,
+        "desired_instance_count": event.to,
+        "created_at": event.at,
+        "updated_at": event.at,
     })
 }
 
 pub fn pool_member(droplet: u64) -> Value {
     json!({
-        "droplet_id": droplet, "health_status": "healthy", "status": "active", "current_utilization": {},
-        "created_at": "2026-01-01T00:00:00Z", "updated_at": "2026-01-01T00:00:00Z",
+        "droplet_id": droplet,
+        "health_status": "healthy",
+        "status": "active",
+        "current_utilization": {},
+        "created_at": "2026-01-01T00:00:00Z",
+        "updated_at": "2026-01-01T00:00:00Z",
     })
 }
 
@@ -181,31 +279,57 @@ pub fn balancer(balancer: &Balancer, world: &World) -> Value {
 
     let tls = world.tls_settings(&balancer.id);
     let mut rules = vec![json!({
-        "entry_protocol": protocol, "entry_port": 80, "target_protocol": protocol, "target_port": balancer.port,
-        "certificate_id": "", "tls_passthrough": false,
+        "entry_protocol": protocol,
+        "entry_port": 80,
+        "target_protocol": protocol,
+        "target_port": balancer.port,
+        "certificate_id": "",
+        "tls_passthrough": false,
     })];
     if let Some(id) = &tls.certificate_id {
         rules.push(json!({
-            "entry_protocol": "https", "entry_port": 443, "target_protocol": "http", "target_port": balancer.port,
-            "certificate_id": id, "tls_passthrough": false,
+            "entry_protocol": "https",
+            "entry_port": 443,
+            "target_protocol": "http",
+            "target_port": balancer.port,
+            "certificate_id": id,
+            "tls_passthrough": false,
         }));
     }
 
     json!({
-        "id": balancer.id, "name": balancer.name, "ip": ip, "size": "lb-small", "size_unit": 1,
-        "algorithm": "round_robin", "status": status, "created_at": time(balancer.created_at_ms),
+        "id": balancer.id,
+        "name": balancer.name,
+        "ip": ip,
+        "size": "lb-small",
+        "size_unit": 1,
+        "algorithm": "round_robin",
+        "status": status,
+        "created_at": time(balancer.created_at_ms),
         "forwarding_rules": rules,
         "health_check": {
-            "protocol": "http", "port": balancer.health_port, "path": balancer.health_path,
+            "protocol": "http",
+            "port": balancer.health_port,
+            "path": balancer.health_path,
             "check_interval_seconds": 10,
-            "response_timeout_seconds": 5, "healthy_threshold": 5, "unhealthy_threshold": 3,
+            "response_timeout_seconds": 5,
+            "healthy_threshold": 5,
+            "unhealthy_threshold": 3,
         },
-        "sticky_sessions": { "type": "none" }, "region": region(&balancer.region),
-        "tag": balancer.tag.as_deref().unwrap_or_default(), "droplet_ids": members,
-        "redirect_http_to_https": tls.redirects_http, "enable_proxy_protocol": false, "enable_backend_keepalive": false,
-        "vpc_uuid": balancer.vpc, "disable_lets_encrypt_dns_records": tls.disables_dns_records,
-        "project_id": PROJECT, "http_idle_timeout_seconds": crate::simulator::balancer::IDLE_TIMEOUT.as_secs(),
-        "network": "EXTERNAL", "network_stack": "IPV4", "type": kind,
+        "sticky_sessions": { "type": "none" },
+        "region": region(&balancer.region),
+        "tag": balancer.tag.as_deref().unwrap_or_default(),
+        "droplet_ids": members,
+        "redirect_http_to_https": tls.redirects_http,
+        "enable_proxy_protocol": false,
+        "enable_backend_keepalive": false,
+        "vpc_uuid": balancer.vpc,
+        "disable_lets_encrypt_dns_records": tls.disables_dns_records,
+        "project_id": PROJECT,
+        "http_idle_timeout_seconds": crate::simulator::balancer::IDLE_TIMEOUT.as_secs(),
+        "network": "EXTERNAL",
+        "network_stack": "IPV4",
+        "type": kind,
     })
 }
 
@@ -213,8 +337,12 @@ pub fn tag(name: &str, droplets: usize) -> Value {
     json!({
         "name": name,
         "resources": {
-            "count": droplets, "droplets": { "count": droplets }, "images": { "count": 0 },
-            "volumes": { "count": 0 }, "volume_snapshots": { "count": 0 }, "databases": { "count": 0 },
+            "count": droplets,
+            "droplets": { "count": droplets },
+            "images": { "count": 0 },
+            "volumes": { "count": 0 },
+            "volume_snapshots": { "count": 0 },
+            "databases": { "count": 0 },
         },
     })
 }

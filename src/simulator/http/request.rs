@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::simulator::ApiError;
 
@@ -36,9 +36,6 @@ impl Request {
         origin: String,
     ) -> Result<Self, ApiError> {
         let method = ["GET", "POST", "DELETE", "PUT"].into_iter().find(|known| *known == method);
-        let decode = |part: &str| {
-            percent_encoding::percent_decode_str(part).decode_utf8_lossy().into_owned()
-        };
         let path = path.strip_prefix("/v2/").ok_or_else(ApiError::not_found)?;
         let body = match body {
             [] => Value::Null,
@@ -46,6 +43,7 @@ impl Request {
                 ApiError::new(400, format!("the body is not valid JSON: {error}"))
             })?,
         };
+
         Ok(Self {
             method: method.ok_or_else(|| ApiError::new(405, "Method not allowed"))?,
             path: path.split('/').filter(|part| !part.is_empty()).map(decode).collect(),
@@ -87,23 +85,26 @@ impl Request {
         let last = all.len().div_ceil(size).max(1);
         let items: Vec<Value> =
             all.iter().skip((page - 1).saturating_mul(size)).take(size).map(document).collect();
-        let mut links = Map::new();
-        if last > 1 {
-            let mut pages = Map::new();
-            let mut link = |name: &str, page: usize| {
-                pages.insert(name.to_owned(), json!(self.link_to_page(page)))
-            };
-            if page > 1 {
-                link("first", 1);
-                link("prev", (page - 1).min(last));
-            }
-            if page < last {
-                link("next", page + 1);
-                link("last", last);
-            }
-            links.insert("pages".to_owned(), Value::Object(pages));
-        }
+
+        let links = self.page_links(page, last);
         Ok((200, Some(json!({ name: items, "links": links, "meta": { "total": all.len() } }))))
+    }
+
+    fn page_links(&self, page: usize, last: usize) -> Value {
+        if last == 1 {
+            return json!({});
+        }
+
+        let mut pages = json!({});
+        if page > 1 {
+            pages["first"] = self.link_to_page(1).into();
+            pages["prev"] = self.link_to_page((page - 1).min(last)).into();
+        }
+        if page < last {
+            pages["next"] = self.link_to_page(page + 1).into();
+            pages["last"] = self.link_to_page(last).into();
+        }
+        json!({ "pages": pages })
     }
 
     fn page_parameter(&self, name: &str, default: usize) -> Result<usize, ApiError> {
@@ -118,6 +119,10 @@ impl Request {
         let query = query.append_pair("page", &page.to_string()).finish();
         format!("{}/v2/{}?{query}", self.origin, self.path.join("/"))
     }
+}
+
+fn decode(part: &str) -> String {
+    percent_encoding::percent_decode_str(part).decode_utf8_lossy().into_owned()
 }
 
 pub fn parse_id(part: &str) -> Result<u64, ApiError> {

@@ -32,6 +32,39 @@ pub fn respond(world: &mut World, request: &Request) -> Result<Response> {
             request.page("invoices", &world.past_invoices(), documents::invoice)
         }
         ("GET", ["customers", "my", "invoices", uuid]) => past_invoice(world, request, uuid),
+        (_, ["droplets", ..]) => droplet_routes(world, request),
+        ("GET", ["actions"]) => {
+            request.page("actions", &world.all_actions().collect::<Vec<_>>(), |action| {
+                documents::action(action, world)
+            })
+        }
+        ("GET", ["actions", id]) => {
+            ok(json!({ "action": documents::action(world.action(parse_id(id)?)?, world) }))
+        }
+        ("GET", ["snapshots"]) => request.page("snapshots", world.images(), documents::snapshot),
+        ("DELETE", ["snapshots", id]) => world.remove_snapshot(parse_id(id)?).map(|()| NO_CONTENT),
+        ("GET", ["sizes"]) => request.page("sizes", &SIZES, |size| documents::size(*size, &region)),
+        ("GET", ["images"]) => request.page("images", world.images(), documents::image),
+        (_, ["load_balancers", ..]) => load_balancer_routes(world, request),
+        (_, ["certificates" | "domains", ..]) => certificates::respond(world, request),
+        ("GET", ["databases"]) => ok(json!({ "databases": null })),
+        ("GET", ["firewalls"]) => {
+            request.page("firewalls", &world.firewalls(), documents::firewall)
+        }
+        ("POST", ["projects", project, "resources"]) => assign_to_project(world, request, project),
+        (_, ["tags", ..]) => tag_routes(world, request),
+        ("GET", ["monitoring", "metrics", "droplet", name]) => {
+            droplet_metrics(world, request, name)
+        }
+        ("GET", ["monitoring", "metrics", "load_balancer", name]) => {
+            load_balancer_metrics(world, request, name)
+        }
+        _ => Err(ApiError::not_found()),
+    }
+}
+
+fn droplet_routes(world: &mut World, request: &Request) -> Result<Response> {
+    match (request.method, request.segments().as_slice()) {
         ("GET", ["droplets"]) => list_droplets(world, request),
         ("POST", ["droplets"]) => create_droplet(world, request),
         ("GET", ["droplets", "autoscale"]) => {
@@ -52,21 +85,7 @@ pub fn respond(world: &mut World, request: &Request) -> Result<Response> {
                 documents::action(action, world)
             })
         }
-        ("POST", ["droplets", id, "actions"]) => {
-            let id = parse_id(id)?;
-            let action = match request.text("type")? {
-                "shutdown" => world.shut_down(id),
-                "power_off" => world.cut_power(id),
-                "power_on" => world.power_on(id),
-                "reboot" => world.reboot(id, RebootMethod::Graceful),
-                "power_cycle" => world.reboot(id, RebootMethod::PowerCycle),
-                "snapshot" => world.take_snapshot(id, request.text("name")?),
-                other => Err(ApiError::unprocessable(format!(
-                    "the simulation does not support the action {other:?}"
-                ))),
-            }?;
-            Ok((201, Some(json!({ "action": documents::action(&action, world) }))))
-        }
+        ("POST", ["droplets", id, "actions"]) => start_action(world, request, id),
         ("GET", ["droplets", droplet, "actions", id]) => {
             let action = world.action(parse_id(id)?)?;
             if action.droplet != parse_id(droplet)? {
@@ -74,18 +93,12 @@ pub fn respond(world: &mut World, request: &Request) -> Result<Response> {
             }
             ok(json!({ "action": documents::action(action, world) }))
         }
-        ("GET", ["actions"]) => {
-            request.page("actions", &world.all_actions().collect::<Vec<_>>(), |action| {
-                documents::action(action, world)
-            })
-        }
-        ("GET", ["actions", id]) => {
-            ok(json!({ "action": documents::action(world.action(parse_id(id)?)?, world) }))
-        }
-        ("GET", ["snapshots"]) => request.page("snapshots", world.images(), documents::snapshot),
-        ("DELETE", ["snapshots", id]) => world.remove_snapshot(parse_id(id)?).map(|()| NO_CONTENT),
-        ("GET", ["sizes"]) => request.page("sizes", &SIZES, |size| documents::size(*size, &region)),
-        ("GET", ["images"]) => request.page("images", world.images(), documents::image),
+        _ => Err(ApiError::not_found()),
+    }
+}
+
+fn load_balancer_routes(world: &mut World, request: &Request) -> Result<Response> {
+    match (request.method, request.segments().as_slice()) {
         ("GET", ["load_balancers"]) => {
             request.page("load_balancers", world.balancers(), |balancer| {
                 documents::balancer(balancer, world)
@@ -101,23 +114,12 @@ pub fn respond(world: &mut World, request: &Request) -> Result<Response> {
         ("DELETE", ["load_balancers", id, "droplets"]) => {
             world.remove_members(id, &droplet_ids(request)?).map(|()| NO_CONTENT)
         }
-        (_, ["certificates" | "domains", ..]) => certificates::respond(world, request),
-        ("GET", ["databases"]) => ok(json!({ "databases": null })),
-        ("GET", ["firewalls"]) => {
-            request.page("firewalls", &world.firewalls(), documents::firewall)
-        }
-        ("POST", ["projects", project, "resources"]) => {
-            let resources = request.body["resources"]
-                .as_array()
-                .ok_or_else(|| ApiError::unprocessable("no resources"))?;
-            for resource in resources {
-                let id = resource.as_str().and_then(|urn| urn.strip_prefix("do:droplet:"));
-                let id =
-                    id.ok_or_else(|| ApiError::unprocessable("only droplets can be assigned"))?;
-                world.assign_to_project(project, parse_id(id)?)?;
-            }
-            ok(json!({ "resources": [] }))
-        }
+        _ => Err(ApiError::not_found()),
+    }
+}
+
+fn tag_routes(world: &mut World, request: &Request) -> Result<Response> {
+    match (request.method, request.segments().as_slice()) {
         ("GET", ["tags"]) => {
             request.page("tags", &world.tags(), |(name, droplets)| documents::tag(name, *droplets))
         }
@@ -128,30 +130,57 @@ pub fn respond(world: &mut World, request: &Request) -> Result<Response> {
         }
         ("GET", ["tags", tag]) => ok(json!({ "tag": documents::tag(tag, world.tag(tag)?) })),
         ("DELETE", ["tags", tag]) => world.delete_tag(tag).map(|()| NO_CONTENT),
-        ("POST", ["tags", tag, "resources"]) => resources(request)?
-            .into_iter()
-            .try_for_each(|id| world.tag_droplet(tag, id))
-            .map(|()| NO_CONTENT),
-        ("DELETE", ["tags", tag, "resources"]) => resources(request)?
-            .into_iter()
-            .try_for_each(|id| world.untag_droplet(tag, id))
-            .map(|()| NO_CONTENT),
-        ("GET", ["monitoring", "metrics", "droplet", name]) => {
-            droplet_metrics(world, request, name)
+        ("POST", ["tags", tag, "resources"]) => {
+            for id in resources(request)? {
+                world.tag_droplet(tag, id)?;
+            }
+            Ok(NO_CONTENT)
         }
-        ("GET", ["monitoring", "metrics", "load_balancer", name]) => {
-            load_balancer_metrics(world, request, name)
+        ("DELETE", ["tags", tag, "resources"]) => {
+            for id in resources(request)? {
+                world.untag_droplet(tag, id)?;
+            }
+            Ok(NO_CONTENT)
         }
         _ => Err(ApiError::not_found()),
     }
+}
+
+fn start_action(world: &mut World, request: &Request, id: &str) -> Result<Response> {
+    let id = parse_id(id)?;
+    let action = match request.text("type")? {
+        "shutdown" => world.shut_down(id),
+        "power_off" => world.cut_power(id),
+        "power_on" => world.power_on(id),
+        "reboot" => world.reboot(id, RebootMethod::Graceful),
+        "power_cycle" => world.reboot(id, RebootMethod::PowerCycle),
+        "snapshot" => world.take_snapshot(id, request.text("name")?),
+        other => Err(ApiError::unprocessable(format!(
+            "the simulation does not support the action {other:?}"
+        ))),
+    }?;
+    Ok((201, Some(json!({ "action": documents::action(&action, world) }))))
+}
+
+fn assign_to_project(world: &mut World, request: &Request, project: &str) -> Result<Response> {
+    let resources = request.body["resources"]
+        .as_array()
+        .ok_or_else(|| ApiError::unprocessable("no resources"))?;
+    for resource in resources {
+        let id = resource.as_str().and_then(|urn| urn.strip_prefix("do:droplet:"));
+        let id = id.ok_or_else(|| ApiError::unprocessable("only droplets can be assigned"))?;
+        world.assign_to_project(project, parse_id(id)?)?;
+    }
+    ok(json!({ "resources": [] }))
 }
 
 fn past_invoice(world: &World, request: &Request, uuid: &str) -> Result<Response> {
     let invoice = world
         .past_invoices()
         .into_iter()
-        .find(|(start_ms, _)| documents::invoice_uuid(*start_ms) == uuid);
-    request.page("invoice_items", &invoice.ok_or_else(ApiError::not_found)?.1, documents::charge)
+        .find(|invoice| documents::invoice_uuid(invoice.start_ms) == uuid)
+        .ok_or_else(ApiError::not_found)?;
+    request.page("invoice_items", &invoice.charges, documents::charge)
 }
 
 fn list_droplets(world: &World, request: &Request) -> Result<Response> {
@@ -172,6 +201,16 @@ fn list_droplets(world: &World, request: &Request) -> Result<Response> {
 }
 
 fn create_droplet(world: &mut World, request: &Request) -> Result<Response> {
+    let (id, action) = world.create_droplet(&parse_new_droplet(request)?)?;
+    let created =
+        world.droplets().find(|droplet| droplet.id == id).ok_or_else(ApiError::not_found)?;
+    let droplet = documents::droplet(created, world);
+    let href = format!("{}/v2/actions/{}", request.origin, action.id);
+    let links = json!({ "actions": [{ "id": action.id, "rel": "create", "href": href }] });
+    Ok((202, Some(json!({ "droplet": droplet, "links": links }))))
+}
+
+fn parse_new_droplet(request: &Request) -> Result<NewDroplet> {
     let tags = match &request.body["tags"] {
         Value::Null => Vec::new(),
         Value::Array(tags) => tags.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
@@ -182,7 +221,8 @@ fn create_droplet(world: &mut World, request: &Request) -> Result<Response> {
         Value::String(id) => id.parse().ok(),
         _ => None,
     };
-    let new = NewDroplet {
+
+    Ok(NewDroplet {
         name: request.text("name")?.to_owned(),
         region: request.text("region")?.to_owned(),
         size: request.text("size")?.to_owned(),
@@ -193,31 +233,26 @@ fn create_droplet(world: &mut World, request: &Request) -> Result<Response> {
         is_private: request.body["public_networking"] == false,
         has_ipv6: request.body["ipv6"] == true,
         ..NewDroplet::default()
-    };
-    let (id, action) = world.create_droplet(&new)?;
-    let created =
-        world.droplets().find(|droplet| droplet.id == id).ok_or_else(ApiError::not_found)?;
-    let droplet = documents::droplet(created, world);
-    let href = format!("{}/v2/actions/{}", request.origin, action.id);
-    let links = json!({ "actions": [{ "id": action.id, "rel": "create", "href": href }] });
-    Ok((202, Some(json!({ "droplet": droplet, "links": links }))))
+    })
 }
 
 /// Only load balancers with a tag can be created.
 fn create_load_balancer(world: &mut World, request: &Request) -> Result<Response> {
-    let invalid = |name: &str| ApiError::unprocessable(format!("{name} is invalid"));
-    let port = |path: &str| {
-        request.body.pointer(path).and_then(Value::as_u64).and_then(|port| port.try_into().ok())
-    };
+    let port = request
+        .body
+        .pointer("/forwarding_rules/0/target_port")
+        .and_then(Value::as_u64)
+        .and_then(|port| u16::try_from(port).ok());
     let health_path = request.body.pointer("/health_check/path").and_then(Value::as_str);
     let new = NewLoadBalancer {
         name: request.text("name")?.to_owned(),
         region: request.text("region")?.to_owned(),
         vpc: request.body["vpc_uuid"].as_str().map(str::to_owned),
         tag: request.text("tag")?.to_owned(),
-        port: port("/forwarding_rules/0/target_port").ok_or_else(|| invalid("forwarding_rules"))?,
+        port: port.ok_or_else(|| ApiError::unprocessable("forwarding_rules is invalid"))?,
         health_path: health_path.unwrap_or("/").to_owned(),
     };
+
     let tls = certificates::tls_settings(request);
     world.check_tls(&tls)?;
     let id = world.create_balancer(&new)?;
@@ -238,11 +273,15 @@ fn droplet_ids(request: &Request) -> Result<Vec<u64>> {
 /// Returns the droplets in a request that adds or removes a tag. Their ids are strings here.
 fn resources(request: &Request) -> Result<Vec<u64>> {
     let wrong = || ApiError::unprocessable("resources must be a list of droplets");
-    let id = |resource: &Value| {
-        let is_droplet = resource["resource_type"] == "droplet";
-        parse_id(resource["resource_id"].as_str().filter(|_| is_droplet).ok_or_else(wrong)?)
-    };
-    request.body["resources"].as_array().ok_or_else(wrong)?.iter().map(id).collect()
+    let mut ids = Vec::new();
+    for resource in request.body["resources"].as_array().ok_or_else(wrong)? {
+        if resource["resource_type"] != "droplet" {
+            return Err(wrong());
+        }
+        let id = resource["resource_id"].as_str().ok_or_else(wrong)?;
+        ids.push(parse_id(id)?);
+    }
+    Ok(ids)
 }
 
 fn droplet_metrics(world: &World, request: &Request, name: &str) -> Result<Response> {
@@ -288,19 +327,25 @@ fn load_balancer_metrics(world: &World, request: &Request, name: &str) -> Result
 }
 
 fn time_range(request: &Request) -> Result<(i64, i64)> {
-    let seconds = |name: &str| {
-        let wrong = |_| ApiError::new(400, format!("{name} must be a UNIX time in seconds"));
-        request.parameter(name)?.parse::<i64>().map_err(wrong)
-    };
-    match (seconds("start")?, seconds("end")?) {
-        (start, end) if start <= end => Ok((start, end)),
-        _ => Err(ApiError::new(400, "start must not be after end")),
+    let start = unix_time(request, "start")?;
+    let end = unix_time(request, "end")?;
+    if start > end {
+        return Err(ApiError::new(400, "start must not be after end"));
     }
+    Ok((start, end))
+}
+
+fn unix_time(request: &Request, name: &str) -> Result<i64> {
+    let invalid = |_| ApiError::new(400, format!("{name} must be a UNIX time in seconds"));
+    request.parameter(name)?.parse().map_err(invalid)
 }
 
 fn matrix(all: Vec<LabelledSamples>) -> Value {
-    let sample = |(at, value): (i64, f64)| json!([at, value.to_string()]);
-    let series = |(labels, samples): LabelledSamples| json!({ "metric": labels, "values": samples.into_iter().map(sample).collect::<Vec<_>>() });
-    let result: Vec<Value> = all.into_iter().map(series).collect();
+    let mut result = Vec::new();
+    for (labels, samples) in all {
+        let values: Vec<Value> =
+            samples.iter().map(|(at, value)| json!([at, value.to_string()])).collect();
+        result.push(json!({ "metric": labels, "values": values }));
+    }
     json!({ "status": "success", "data": { "resultType": "matrix", "result": result } })
 }

@@ -10,11 +10,6 @@ pub fn required(request: &Request) -> Vec<&'static str> {
     match (request.method, request.segments().as_slice()) {
         ("GET", ["droplets"]) if request.query.contains_key("tag_name") => scopes.push("tag:read"),
         ("POST", ["droplets"]) => {
-            let is_sent = |name: &str| match &request.body[name] {
-                Value::Null => false,
-                Value::Array(list) => !list.is_empty(),
-                _ => true,
-            };
             let references = [
                 ("image", "image:read"),
                 ("ssh_keys", "ssh_key:read"),
@@ -22,16 +17,26 @@ pub fn required(request: &Request) -> Vec<&'static str> {
                 ("vpc_uuid", "vpc:read"),
                 ("volumes", "block_storage:read"),
             ];
-            scopes.extend(
-                references.into_iter().filter(|(name, _)| is_sent(name)).map(|(_, scope)| scope),
-            );
+            for (field, scope) in references {
+                if is_sent(&request.body[field]) {
+                    scopes.push(scope);
+                }
+            }
         }
         ("POST", ["droplets", _, "actions"]) if request.body["type"] == "snapshot" => {
-            scopes.push("image:create")
+            scopes.push("image:create");
         }
         _ => {}
     }
     scopes
+}
+
+fn is_sent(field: &Value) -> bool {
+    match field {
+        Value::Null => false,
+        Value::Array(list) => !list.is_empty(),
+        _ => true,
+    }
 }
 
 fn for_operation(request: &Request) -> &'static [&'static str] {

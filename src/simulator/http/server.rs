@@ -12,7 +12,7 @@ use hyper::service::service_fn;
 use hyper::{Request as HttpRequest, Response as HttpResponse, StatusCode};
 use hyper_util::rt::TokioIo;
 use serde_json::json;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use super::request::Request;
@@ -45,15 +45,7 @@ pub async fn serve(
             Some(_) = connections.join_next() => {}
             accepted = listener.accept() => match accepted {
                 Ok((stream, _)) => {
-                    let _ = stream.set_nodelay(true);
-                    let world = world.clone();
-                    let service = service_fn(move |request| {
-                        let world = world.clone();
-                        async move { handle(&world, request).await }
-                    });
-                    let connection = http1::Builder::new().serve_connection(TokioIo::new(stream), service);
-                    // It fails if the client disconnects or a fault closes it.
-                    connections.spawn(async move { drop(connection.await) });
+                    connections.spawn(serve_connection(world.clone(), stream));
                 }
                 // There may be file descriptors again after a moment.
                 Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
@@ -62,24 +54,34 @@ pub async fn serve(
     }
 }
 
+async fn serve_connection(world: SharedWorld, stream: TcpStream) {
+    let _ = stream.set_nodelay(true);
+    let service = service_fn(|request| handle(&world, request));
+    // The connection fails if the client disconnects or a fault closes it.
+    let _ = http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
+}
+
 type Response = HttpResponse<Full<Bytes>>;
 
 async fn handle(world: &SharedWorld, request: HttpRequest<Incoming>) -> Result<Response, Closed> {
     let (head, body) = request.into_parts();
     let body = Limited::new(body, MAX_BODY_BYTES).collect().await.map_err(|_| Closed)?.to_bytes();
     let host = head.headers.get("host").and_then(|host| host.to_str().ok()).unwrap_or_default();
-    let (path, query) = (head.uri.path(), head.uri.query().unwrap_or_default());
+    let path = head.uri.path();
+    let query = head.uri.query().unwrap_or_default();
     let request =
         Request::parse(head.method.as_str(), path, query, &body, format!("http://{host}"));
+
     let method = request.as_ref().map_or("GET", |request| request.method);
     let admission = world.with(|world| world.admit(0, method, path));
-    let respond =
-        |status, content_type, body| response(world, &admission, status, content_type, body);
+    let html_page = |status| response(world, &admission, status, "text/html", HTML_PAGE.to_vec());
+
+    // Half of the latency and some faults come before the request is executed, the rest after.
     let latency = admission.latency / 2;
     sleep(latency).await;
     match &admission.fault {
         ApiFault::Error(error) => return Ok(error_response(world, &admission, error)),
-        ApiFault::LoginPage => return Ok(respond(401, "text/html", HTML_PAGE.to_vec())),
+        ApiFault::LoginPage => return Ok(html_page(401)),
         ApiFault::ConnectionLost | ApiFault::CallerKilled { done: false } => return Err(Closed),
         ApiFault::Hangs => {
             tokio::time::sleep(HANG).await;
@@ -87,27 +89,35 @@ async fn handle(world: &SharedWorld, request: HttpRequest<Incoming>) -> Result<R
         }
         _ => {}
     }
+
     let result = request.and_then(|request| {
         world.with(|world| {
             authorize(world, &head.headers, &request)?;
             world.execute(&admission, |world| routes::respond(world, &request))
         })
     });
+
     sleep(latency).await;
     match &admission.fault {
-        ApiFault::ErrorAfter(error) => return Ok(error_response(world, &admission, error)),
-        ApiFault::ResponseLost | ApiFault::CallerKilled { .. } => return Err(Closed),
-        ApiFault::InvalidResponse => return Ok(respond(200, "text/html", HTML_PAGE.to_vec())),
-        _ => {}
+        ApiFault::ErrorAfter(error) => Ok(error_response(world, &admission, error)),
+        ApiFault::ResponseLost | ApiFault::CallerKilled { .. } => Err(Closed),
+        ApiFault::InvalidResponse => Ok(html_page(200)),
+        _ => Ok(json_response(world, &admission, result)),
     }
-    Ok(match result {
-        Ok((status, body)) => respond(
-            status,
-            "application/json",
-            body.map(|body| body.to_string().into_bytes()).unwrap_or_default(),
-        ),
-        Err(error) => error_response(world, &admission, &error),
-    })
+}
+
+fn json_response(
+    world: &SharedWorld,
+    admission: &Admission,
+    result: Result<super::request::Response, ApiError>,
+) -> Response {
+    match result {
+        Ok((status, document)) => {
+            let body = document.map(|json| json.to_string().into_bytes()).unwrap_or_default();
+            response(world, admission, status, "application/json", body)
+        }
+        Err(error) => error_response(world, admission, &error),
+    }
 }
 
 /// Without a latency the request is executed immediately, even if its client disconnects.
@@ -118,26 +128,32 @@ async fn sleep(duration: Duration) {
 }
 
 fn authorize(world: &World, headers: &HeaderMap, request: &Request) -> Result<(), ApiError> {
-    let header = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
-    let token =
-        header.and_then(|value| value.strip_prefix("Bearer ")).filter(|token| !token.is_empty());
     let account = &world.scenario().account;
-    if token.is_none_or(|token| account.token.as_ref().is_some_and(|valid| valid != token)) {
+    let token = bearer_token(headers).ok_or_else(ApiError::unauthorized)?;
+    if let Some(valid_token) = &account.token
+        && valid_token != token
+    {
         return Err(ApiError::unauthorized());
     }
-    match &account.scopes {
-        Some(scopes)
-            if !scopes::required(request).iter().all(|scope| scopes.iter().any(|s| s == scope)) =>
-        {
-            Err(ApiError::missing_scope())
+
+    let Some(granted) = &account.scopes else { return Ok(()) };
+    for required in scopes::required(request) {
+        if !granted.iter().any(|scope| scope == required) {
+            return Err(ApiError::missing_scope());
         }
-        _ => Ok(()),
     }
+    Ok(())
+}
+
+fn bearer_token(headers: &HeaderMap) -> Option<&str> {
+    let header = headers.get(AUTHORIZATION)?.to_str().ok()?;
+    header.strip_prefix("Bearer ").filter(|token| !token.is_empty())
 }
 
 fn error_response(world: &SharedWorld, admission: &Admission, error: &ApiError) -> Response {
     let body = if error.id.is_empty() {
-        json!({"error": error.message, "messages": null, "root_causes": ["rpc error: code = InvalidArgument"]})
+        let cause = "rpc error: code = InvalidArgument";
+        json!({"error": error.message, "messages": null, "root_causes": [cause]})
     } else {
         json!({"id": error.id, "message": error.message, "request_id": request_id(admission)})
     };
@@ -160,6 +176,7 @@ fn response(
     let mut response = HttpResponse::new(Full::new(Bytes::from(body)));
     *response.status_mut() =
         StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+
     let headers = response.headers_mut();
     if has_body {
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
@@ -176,6 +193,7 @@ fn response(
         texts.push(("ratelimit-remaining", limits.remaining.to_string()));
         texts.push(("ratelimit-reset", limits.reset_s.to_string()));
     }
+
     for (name, text) in texts {
         if let Ok(value) = HeaderValue::from_str(&text) {
             headers.insert(name, value);

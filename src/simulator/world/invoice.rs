@@ -4,10 +4,15 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use super::World;
+use crate::simulator::Balancer;
 use crate::simulator::droplet::Droplet;
 use crate::simulator::size::Size;
 
 const DAY_MS: i64 = 86_400_000;
+const HOUR_MS: f64 = 3_600_000.0;
+/// The monthly price is reached after this many hours.
+const BILLED_HOURS_PER_MONTH: f64 = 672.0;
+const KEPT_INVOICES: usize = 12;
 
 fn month_start_ms(now_ms: i64) -> i64 {
     let now =
@@ -56,6 +61,70 @@ pub struct Charge {
     pub until_ms: i64,
 }
 
+/// The invoice of a month that has ended.
+pub struct PastInvoice {
+    pub start_ms: i64,
+    pub charges: Vec<Charge>,
+}
+
+/// A droplet or a load balancer, with its lifetime and its prices.
+struct BilledResource {
+    droplet: Option<u64>,
+    uuid: Option<String>,
+    description: String,
+    from_ms: i64,
+    until_ms: i64,
+    price_hourly: f64,
+    price_monthly: f64,
+}
+
+impl BilledResource {
+    fn from_droplet(droplet: &FormerDroplet) -> Self {
+        Self {
+            droplet: Some(droplet.id),
+            uuid: None,
+            description: format!("{} ({})", droplet.name, droplet.size.slug),
+            from_ms: droplet.created_at_ms,
+            until_ms: droplet.deleted_at_ms,
+            price_hourly: droplet.size.price_hourly,
+            price_monthly: droplet.size.price_monthly,
+        }
+    }
+
+    fn from_balancer(balancer: &Balancer, now_ms: i64) -> Self {
+        let price_monthly = if balancer.is_network { 15.0 } else { 12.0 };
+        Self {
+            droplet: None,
+            uuid: Some(balancer.id.clone()),
+            description: balancer.name.clone(),
+            from_ms: balancer.created_at_ms,
+            until_ms: now_ms,
+            price_hourly: price_monthly / BILLED_HOURS_PER_MONTH,
+            price_monthly,
+        }
+    }
+
+    /// Returns the charge for a period, if the resource existed in it.
+    fn charge(self, start_ms: i64, end_ms: i64) -> Option<Charge> {
+        let from_ms = self.from_ms.max(start_ms);
+        let until_ms = self.until_ms.min(end_ms);
+        if until_ms <= from_ms {
+            return None;
+        }
+
+        let hours = (until_ms - from_ms) as f64 / HOUR_MS;
+        Some(Charge {
+            droplet: self.droplet,
+            uuid: self.uuid,
+            description: self.description,
+            amount: (hours * self.price_hourly).min(self.price_monthly),
+            hours,
+            from_ms,
+            until_ms,
+        })
+    }
+}
+
 impl World {
     /// Returns the invoice for the current month.
     pub fn invoice(&self) -> Vec<Charge> {
@@ -63,49 +132,35 @@ impl World {
         self.charges(month_start_ms, (self.now_ms.div_euclid(DAY_MS) * DAY_MS).max(month_start_ms))
     }
 
-    /// Returns the invoices of the months that have ended, the newest first, each with its start.
-    pub(in crate::simulator) fn past_invoices(&self) -> Vec<(i64, Vec<Charge>)> {
-        let ends = std::iter::successors(Some(month_start_ms(self.now_ms)), |end_ms| {
-            Some(month_start_ms(end_ms - 1))
-        });
-        let invoices = ends.map(|end_ms| {
-            (month_start_ms(end_ms - 1), self.charges(month_start_ms(end_ms - 1), end_ms))
-        });
-        invoices.take(12).filter(|(_, charges)| !charges.is_empty()).collect()
+    /// Returns the invoices of the months that have ended, the newest first.
+    pub(in crate::simulator) fn past_invoices(&self) -> Vec<PastInvoice> {
+        let mut invoices = Vec::new();
+        let mut end_ms = month_start_ms(self.now_ms);
+        for _ in 0..KEPT_INVOICES {
+            let start_ms = month_start_ms(end_ms - 1);
+            let charges = self.charges(start_ms, end_ms);
+            if !charges.is_empty() {
+                invoices.push(PastInvoice { start_ms, charges });
+            }
+            end_ms = start_ms;
+        }
+        invoices
     }
 
     fn charges(&self, month_start_ms: i64, updated_ms: i64) -> Vec<Charge> {
-        let charge = |droplet,
-                      uuid,
-                      description,
-                      (from_ms, until_ms): (i64, i64),
-                      hourly: f64,
-                      monthly: f64| {
-            let (from_ms, until_ms) = (from_ms.max(month_start_ms), until_ms.min(updated_ms));
-            let hours = (until_ms - from_ms) as f64 / 3_600_000.0;
-            let amount = (hours * hourly).min(monthly);
-            (hours > 0.0).then_some(Charge {
-                droplet,
-                uuid,
-                description,
-                amount,
-                hours,
-                from_ms,
-                until_ms,
-            })
-        };
-        let existing =
-            self.droplets.values().map(|droplet| FormerDroplet::new(droplet, self.now_ms));
-        let droplets = existing.chain(self.former_droplets.iter().cloned()).filter_map(|droplet| {
-            let (size, time) = (droplet.size, (droplet.created_at_ms, droplet.deleted_at_ms));
-            let description = format!("{} ({})", droplet.name, size.slug);
-            charge(Some(droplet.id), None, description, time, size.price_hourly, size.price_monthly)
-        });
-        let balancers = self.balancers.iter().filter_map(|balancer| {
-            let (uuid, time) = (Some(balancer.id.clone()), (balancer.created_at_ms, self.now_ms));
-            let monthly = if balancer.is_network { 15.0 } else { 12.0 };
-            charge(None, uuid, balancer.name.clone(), time, monthly / 672.0, monthly)
-        });
-        droplets.chain(balancers).collect()
+        let mut resources = Vec::new();
+        for droplet in self.droplets.values() {
+            // An existing droplet is billed as if it were deleted now.
+            resources.push(BilledResource::from_droplet(&FormerDroplet::new(droplet, self.now_ms)));
+        }
+        resources.extend(self.former_droplets.iter().map(BilledResource::from_droplet));
+        for balancer in &self.balancers {
+            resources.push(BilledResource::from_balancer(balancer, self.now_ms));
+        }
+
+        resources
+            .into_iter()
+            .filter_map(|resource| resource.charge(month_start_ms, updated_ms))
+            .collect()
     }
 }

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 pub use certificates::{Certificate, DNS_ZONE, TlsSettings};
 pub use images::{Flaw, Image, SNAPSHOT_GB};
-pub use invoice::Charge;
+pub use invoice::{Charge, PastInvoice};
 
 use super::balancer::Balancer;
 use super::droplet::Droplet;
@@ -33,6 +33,9 @@ use crate::io::cloud::{ActionStatus, Usage};
 pub const DISTRIBUTION: &str = "Ubuntu";
 /// The tag of the droplets in the Autoscale Pool.
 pub const POOL_TAG: &str = "pool";
+
+const FIRST_ACTION_ID: u64 = 36_000_000;
+const FIRST_IMAGE_ID: u64 = 130_000_000;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Action {
@@ -200,6 +203,7 @@ impl World {
             observer(&call, self);
             self.before_call = Some(observer);
         }
+
         let (headers, admitted) = self.limits.admit(self.now_ms);
         let fault = match admitted {
             Err(rejected) => ApiFault::Error(rejected),
@@ -208,8 +212,9 @@ impl World {
         if let Some(log) = &mut self.log {
             log.push(call.clone());
         }
-        let (min, max) = (self.scenario.latency.min, self.scenario.latency.max);
-        let latency = min + max.saturating_sub(min).mul_f64(self.rng.f64());
+
+        let range = self.scenario.latency;
+        let latency = range.min + range.max.saturating_sub(range.min).mul_f64(self.rng.f64());
         Admission { call, latency, fault, headers }
     }
 
@@ -223,12 +228,15 @@ impl World {
         if self.has_outage {
             return ApiFault::Error(ApiError::new(503, "Service Unavailable"));
         }
+
         let since_start =
             Duration::from_millis(u64::try_from(self.now_ms - self.scenario_start_ms).unwrap_or(0));
-        let mut faults = self.scenario.faults.iter();
-        let fault = faults
-            .find(|fault| fault.affects(call, since_start) && self.rng.f64() < fault.probability);
-        fault.map(super::FaultConfig::fault).unwrap_or_default()
+        for config in &self.scenario.faults {
+            if config.affects(call, since_start) && self.rng.f64() < config.probability {
+                return config.fault();
+            }
+        }
+        ApiFault::None
     }
 
     /// Executes an admitted call, twice if its fault says so.
@@ -239,9 +247,12 @@ impl World {
     ) -> Result<T, ApiError> {
         let lag_ms = self.choose_lag(&admission.call);
         let mut result = self.as_before(lag_ms, &mut call);
-        if admission.fault == ApiFault::Duplicated {
-            result = call(self).or(result);
+        if admission.fault == ApiFault::Duplicated
+            && let Ok(repeated) = call(self)
+        {
+            result = Ok(repeated);
         }
+
         if let Some(mut observer) = self.after_call.take() {
             observer(&admission.call, self);
             self.after_call = Some(observer);
@@ -256,7 +267,7 @@ impl World {
 
     fn add_action(&mut self, droplet: u64, kind: &'static str, duration_ms: Option<i64>) -> Action {
         let action = Action {
-            id: self.next_id() + 36_000_000,
+            id: self.next_id() + FIRST_ACTION_ID,
             droplet,
             kind,
             started_at_ms: self.now_ms,
