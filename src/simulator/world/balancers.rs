@@ -22,13 +22,16 @@ impl World {
             return Err(ApiError::unprocessable("Region is not available"));
         }
         self.require_tag(&new.tag)?;
-        let (now, starts_in) = (self.now_ms, ms(self.scenario.load_balancer.starts_in));
+
         self.add_balancer(&new.name, Some(new.tag.clone()));
         let balancer = self.balancers.last_mut().ok_or_else(ApiError::not_found)?;
-        (balancer.port, balancer.health_port) = (new.port, new.port);
+        balancer.port = new.port;
+        balancer.health_port = new.port;
         balancer.health_path.clone_from(&new.health_path);
         balancer.vpc = new.vpc.clone().unwrap_or_else(|| DEFAULT_VPC.to_owned());
-        (balancer.created_at_ms, balancer.active_at_ms) = (now, now + starts_in);
+        balancer.created_at_ms = self.now_ms;
+        balancer.active_at_ms = self.now_ms + ms(self.scenario.load_balancer.starts_in);
+
         let id = balancer.id.clone();
         self.update_members();
         Ok(id)
@@ -64,7 +67,6 @@ impl World {
         id: &str,
         change: impl FnOnce(&mut Balancer) -> Result<(), ApiError>,
     ) -> Result<(), ApiError> {
-        let (now, busy) = (self.now_ms, ms(self.scenario.load_balancer.busy));
         let balancer = self
             .balancers
             .iter_mut()
@@ -76,11 +78,12 @@ impl World {
                  by id",
             ));
         }
-        if balancer.busy_until_ms > now {
+        if balancer.busy_until_ms > self.now_ms {
             return Err(ApiError::balancer_busy());
         }
+
         change(balancer)?;
-        balancer.busy_until_ms = now + busy;
+        balancer.busy_until_ms = self.now_ms + ms(self.scenario.load_balancer.busy);
         self.update_members();
         Ok(())
     }

@@ -98,6 +98,7 @@ impl World {
                 )));
             }
         }
+
         let delay_ms = if domains.is_empty() { 0 } else { ISSUE_TIME_MS };
         Ok(self.add_certificate(name, domains, self.now_ms + delay_ms))
     }

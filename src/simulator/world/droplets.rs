@@ -14,7 +14,6 @@ use crate::model::cluster::{
 use crate::simulator::balancer::PROJECT;
 use crate::simulator::droplet::{Blueprint, DEFAULT_PROJECT, Droplet, State};
 use crate::simulator::machine::Machine;
-use crate::simulator::scenario::FirewallConfig;
 use crate::simulator::{ApiError, size};
 use crate::util::sort::Sort;
 
@@ -34,6 +33,7 @@ impl World {
             .iter()
             .filter(|(deleted_at, _)| *deleted_at > at)
             .map(|(_, droplet)| droplet);
+
         let had_tag = |droplet: &&Droplet| {
             self.is_visible(droplet) && droplet.tags_at(at).is_some_and(|tags| tags.contains(tag))
         };
@@ -69,41 +69,10 @@ impl World {
 
     /// Creates a droplet and returns its id.
     pub fn create_droplet(&mut self, new: &NewDroplet) -> Result<(u64, Action), ApiError> {
-        let invalid = |what| {
-            ApiError::unprocessable(format!(
-                "You specified an invalid {what} for Droplet creation."
-            ))
-        };
         let size = size::by_slug(&new.size).ok_or_else(ApiError::invalid_size)?;
-        if new.region != self.scenario.region {
-            return Err(invalid("region"));
-        }
-        if !self.images.iter().any(|image| image.id == new.image) {
-            return Err(invalid("image"));
-        }
-        if new.name.is_empty()
-            || !new.name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'.' || b == b'-')
-        {
-            return Err(ApiError::unprocessable(
-                "Only valid hostname characters are allowed. (a-z, A-Z, 0-9, . and -)",
-            ));
-        }
-        if let Some(tag) = new.tags.iter().find(|tag| !super::tags::is_valid(tag)) {
-            return Err(ApiError::unprocessable(format!("Tag {tag} contains invalid characters")));
-        }
-        if new.is_private && new.has_ipv6 {
-            return Err(ApiError::unprocessable(
-                "ipv6 must be false if public_networking is false",
-            ));
-        }
-        if self.droplets.len() >= self.scenario.account.droplet_limit {
-            return Err(ApiError::droplet_limit());
-        }
-        let are_created =
-            |droplet: &&Droplet| matches!(droplet.state, State::New { active_at_ms: Some(_) });
-        if self.droplets.values().filter(are_created).count() >= MAX_NEW_DROPLETS {
-            return Err(ApiError::too_many_new_droplets());
-        }
+        self.check_new_droplet(new)?;
+        self.check_room_for_droplet()?;
+
         let id = self.add_droplet(Blueprint {
             name: new.name.clone(),
             size,
@@ -119,10 +88,54 @@ impl World {
         Ok((id, self.add_action(id, "create", boot_ms)))
     }
 
+    fn check_new_droplet(&self, new: &NewDroplet) -> Result<(), ApiError> {
+        let invalid = |what| {
+            ApiError::unprocessable(format!(
+                "You specified an invalid {what} for Droplet creation."
+            ))
+        };
+        if new.region != self.scenario.region {
+            return Err(invalid("region"));
+        }
+        if !self.images.iter().any(|image| image.id == new.image) {
+            return Err(invalid("image"));
+        }
+
+        if !is_hostname(&new.name) {
+            return Err(ApiError::unprocessable(
+                "Only valid hostname characters are allowed. (a-z, A-Z, 0-9, . and -)",
+            ));
+        }
+        if let Some(tag) = new.tags.iter().find(|tag| !super::tags::is_valid(tag)) {
+            return Err(ApiError::unprocessable(format!("Tag {tag} contains invalid characters")));
+        }
+        if new.is_private && new.has_ipv6 {
+            return Err(ApiError::unprocessable(
+                "ipv6 must be false if public_networking is false",
+            ));
+        }
+        Ok(())
+    }
+
+    fn check_room_for_droplet(&self) -> Result<(), ApiError> {
+        if self.droplets.len() >= self.scenario.account.droplet_limit {
+            return Err(ApiError::droplet_limit());
+        }
+
+        let booting = self
+            .droplets()
+            .filter(|droplet| matches!(droplet.state, State::New { active_at_ms: Some(_) }));
+        if booting.count() >= MAX_NEW_DROPLETS {
+            return Err(ApiError::too_many_new_droplets());
+        }
+        Ok(())
+    }
+
     pub(super) fn add_droplet(&mut self, mut blueprint: Blueprint) -> u64 {
         let id = self.next_id();
         blueprint.tags =
             blueprint.tags.into_iter().map(|tag| self.find_or_create_tag(tag)).collect();
+
         let load_smoothing_s = self.scenario.metrics.load_smoothing.as_secs_f64();
         let size = blueprint.size;
         let machine = Machine::new(
@@ -142,20 +155,23 @@ impl World {
         let boot = &self.scenario.boot;
         let variation = 1.0 + boot.jitter * (self.rng.f64() * 2.0 - 1.0);
         let boot_ms = ms(boot.time.mul_f64(variation));
+
         // The number of random numbers is always the same, so that one setting does not change the
         // effect of others.
         let mut happens = |probability: f64| self.rng.f64() < probability;
-        let (stuck, vanishes, unhealthy) =
-            (happens(boot.stuck), happens(boot.vanish), happens(boot.sick));
+        let is_stuck = happens(boot.stuck);
+        let vanishes = happens(boot.vanish);
+        let unhealthy = happens(boot.sick);
         let silent = happens(self.scenario.metrics.silent);
-        let boot_ms = (!stuck).then_some(boot_ms);
+
+        let boot_ms = if is_stuck { None } else { Some(boot_ms) };
         let active_at_ms = boot_ms.map(|boot_ms| self.now_ms + boot_ms);
         if let Some(droplet) = self.droplets.get_mut(&id) {
             let flaw =
                 self.images.iter().find(|image| image.id == droplet.image).map(|image| image.flaw);
             droplet.state = State::New { active_at_ms };
-            (droplet.vanishes, droplet.unhealthy) =
-                (vanishes, unhealthy || flaw == Some(Flaw::Dead));
+            droplet.vanishes = vanishes;
+            droplet.unhealthy = unhealthy || flaw == Some(Flaw::Dead);
             droplet.answers_errors = flaw == Some(Flaw::Errors);
             droplet.agent_reports &= !silent;
         }
@@ -173,19 +189,20 @@ impl World {
     }
 
     pub fn firewalls(&self) -> Vec<Firewall> {
+        let Some(config) = &self.scenario.firewall else { return Vec::new() };
         let base = self.droplets().find(|droplet| droplet.name == self.scenario.cluster.base);
-        let firewall = |config: &FirewallConfig| Firewall {
+        let droplets = match base {
+            Some(base) if config.tag.is_none() => vec![DropletId(base.id)],
+            _ => Vec::new(),
+        };
+
+        vec![Firewall {
             id: "bb4b2611-3d72-467b-8602-280330ecd65c".to_owned(),
             name: config.name.clone(),
-            droplets: base
-                .filter(|_| config.tag.is_none())
-                .map(|base| DropletId(base.id))
-                .into_iter()
-                .collect(),
+            droplets,
             tags: config.tag.iter().cloned().collect(),
             rule_tags: config.source_tag.iter().cloned().collect(),
-        };
-        self.scenario.firewall.iter().map(firewall).collect()
+        }]
     }
 
     pub fn pool_members(&self) -> Vec<u64> {
@@ -199,24 +216,30 @@ impl World {
     pub(crate) fn pools(&self) -> Vec<Pool> {
         let members: BTreeMap<_, _> =
             self.pool_members().into_iter().map(|id| (DropletId(id), Health::Healthy)).collect();
-        let (id, name) = ("0d3db13e-a604-4944-9827-7ec2642d32ac".to_owned(), "pool".to_owned());
-        let pool = Pool {
-            id,
-            name,
+        if members.is_empty() {
+            return Vec::new();
+        }
+
+        vec![Pool {
+            id: "0d3db13e-a604-4944-9827-7ec2642d32ac".to_owned(),
+            name: "pool".to_owned(),
             limits: Some((1, members.len().max(5))),
             targets: [(Metric::Cpu, 50.0)].into(),
             members,
-        };
-        Vec::from_iter((!pool.members.is_empty()).then_some(pool))
+        }]
     }
 
     /// Returns how the pool grew to its size, one droplet every 20 minutes before the start.
     pub(crate) fn pool_history(&self) -> Vec<PoolEvent> {
-        let event = |(back, to): (i64, usize)| {
-            let at = Timestamp::from_second(self.scenario_start_ms / 1000 - back * 1200).ok()?;
-            Some(PoolEvent { at, from: to - 1, to, has_failed: false })
-        };
-        (1..).zip((2..=self.pool_members().len()).rev()).filter_map(event).collect()
+        let mut events = Vec::new();
+        let mut second = self.scenario_start_ms / 1000;
+        for size in (2..=self.pool_members().len()).rev() {
+            second -= 20 * 60;
+            if let Ok(at) = Timestamp::from_second(second) {
+                events.push(PoolEvent { at, from: size - 1, to: size, has_failed: false });
+            }
+        }
+        events
     }
 
     pub fn delete_droplet(&mut self, id: u64) -> Result<(), ApiError> {
@@ -267,6 +290,7 @@ impl World {
         if is_off || self.is_shutdown_ignored() {
             return Ok(self.add_action(id, "shutdown", Some(ms(SHUTDOWN_WITHOUT_EFFECT))));
         }
+
         let shutdown_ms = ms(self.scenario.boot.shutdown);
         let off_at_ms = self.now_ms + shutdown_ms;
         let droplet = self.droplets.get_mut(&id).ok_or_else(ApiError::not_found)?;
@@ -289,6 +313,7 @@ impl World {
         if method == RebootMethod::Graceful && self.is_shutdown_ignored() {
             return Ok(self.add_action(id, method.action(), None));
         }
+
         let duration_ms = ms(self.scenario.boot.shutdown * 2);
         let active_at_ms = self.now_ms + duration_ms;
         let droplet = self.droplets.get_mut(&id).ok_or_else(ApiError::not_found)?;
@@ -299,6 +324,7 @@ impl World {
         droplet.unhealthy =
             self.images.iter().any(|image| image.id == droplet.image && image.flaw == Flaw::Dead);
         droplet.machine.reboot();
+
         self.update_droplets();
         self.update_members();
         Ok(self.add_action(id, method.action(), Some(duration_ms)))
@@ -340,4 +366,8 @@ impl World {
         self.droplet(droplet)?;
         Ok(self.all_actions().filter(|action| action.droplet == droplet).collect())
     }
+}
+
+fn is_hostname(name: &str) -> bool {
+    !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '.' || c == '-')
 }

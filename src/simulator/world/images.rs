@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use super::{Action, World, ms};
+use super::{Action, FIRST_IMAGE_ID, World, ms};
 use crate::simulator::ApiError;
 use crate::simulator::droplet::Droplet;
 
@@ -60,10 +60,11 @@ impl World {
     /// Starts a snapshot of a droplet.
     pub fn take_snapshot(&mut self, id: u64, name: &str) -> Result<Action, ApiError> {
         let droplet = self.idle_droplet(id)?;
-        let (min_disk_gib, region) = (droplet.size.disk_gib, droplet.region.clone());
+        let min_disk_gib = droplet.size.disk_gib;
+        let region = droplet.region.clone();
         let duration_ms = ms(self.scenario.snapshot.time);
         let image = Image {
-            id: self.next_id() + 130_000_000,
+            id: self.next_id() + FIRST_IMAGE_ID,
             name: name.to_owned(),
             created_at_ms: self.now_ms,
             droplet: id,
@@ -71,6 +72,7 @@ impl World {
             region,
             flaw: Flaw::None,
         };
+
         self.unfinished_images.push((self.now_ms + duration_ms, image));
         let action = self.add_action(id, "snapshot", Some(duration_ms));
         self.finish_images();
@@ -78,7 +80,9 @@ impl World {
     }
 
     pub(in crate::simulator) fn remove_snapshot(&mut self, id: u64) -> Result<(), ApiError> {
-        self.images.iter().find(|image| image.id == id).ok_or_else(ApiError::not_found)?;
+        if !self.images.iter().any(|image| image.id == id) {
+            return Err(ApiError::not_found());
+        }
         self.delete_snapshot(id);
         Ok(())
     }

@@ -20,15 +20,18 @@ pub(super) struct Replica {
 
 impl Replica {
     fn is_current(&self, world: &World) -> bool {
-        fn droplet(it: &Droplet) -> impl PartialEq {
-            (it.id, &it.name, it.state, &it.tags)
+        // Only these fields count as a change, since the load changes all the time.
+        fn droplet_key(droplet: &Droplet) -> impl PartialEq {
+            (droplet.id, &droplet.name, droplet.state, &droplet.tags)
         }
-        fn balancer(it: &Balancer) -> impl PartialEq {
-            (&it.name, it.members.keys().collect::<Vec<_>>())
+        fn balancer_key(balancer: &Balancer) -> impl PartialEq {
+            (&balancer.name, balancer.members.keys().collect::<Vec<_>>())
         }
-        (&self.tags, &self.images) == (&world.tags, &world.images)
-            && self.droplets.values().map(droplet).eq(world.droplets.values().map(droplet))
-            && self.balancers.iter().map(balancer).eq(world.balancers.iter().map(balancer))
+
+        self.tags == world.tags
+            && self.images == world.images
+            && self.droplets.values().map(droplet_key).eq(world.droplets.values().map(droplet_key))
+            && self.balancers.iter().map(balancer_key).eq(world.balancers.iter().map(balancer_key))
     }
 
     fn swap_with(&mut self, world: &mut World) {
@@ -47,6 +50,7 @@ impl World {
         if lag_ms == 0 || self.replicas.back().is_some_and(|newest| newest.is_current(self)) {
             return;
         }
+
         self.replicas.push_back(Replica {
             since_ms: self.now_ms,
             droplets: self.droplets.clone(),
@@ -55,6 +59,8 @@ impl World {
             images: self.images.clone(),
             balancers: self.balancers.clone(),
         });
+
+        // The oldest state is obsolete once even the most delayed read would show the next one.
         while self.replicas.get(1).is_some_and(|next| next.since_ms <= self.now_ms - lag_ms) {
             self.replicas.pop_front();
         }
@@ -64,8 +70,8 @@ impl World {
     pub(super) fn choose_lag(&mut self, call: &Call) -> i64 {
         let ConsistencyConfig { lag, late_share, lag_jitter, late_reads, .. } =
             self.scenario.consistency;
-        let is_affected =
-            kind_of_read(call).is_some_and(|kind| [kind, LateReads::All].contains(&late_reads));
+        let is_affected = kind_of_read(call)
+            .is_some_and(|kind| late_reads == LateReads::All || late_reads == kind);
         if lag.is_zero() || !is_affected || self.rng.f64() >= late_share {
             return 0;
         }
@@ -77,35 +83,49 @@ impl World {
         if self.replicas.is_empty() {
             self.replicate();
         }
-        let (now_ms, then_ms) = (self.now_ms, self.now_ms - lag_ms);
+
+        let then_ms = self.now_ms - lag_ms;
+        // The replicas are moved out for a moment, so that one can be borrowed beside `self`.
         let mut replicas = std::mem::take(&mut self.replicas);
-        let index =
-            replicas.partition_point(|replica| replica.since_ms <= then_ms).saturating_sub(1);
-        let result = match replicas.get_mut(index).filter(|_| lag_ms > 0) {
-            None => read(self),
-            Some(replica) => {
-                // Before the first state, the account looks as it did at its start.
-                self.now_ms = then_ms.max(replica.since_ms);
-                let known =
-                    self.actions.partition_point(|action| action.started_at_ms <= self.now_ms);
-                let later_actions = self.actions.split_off(known);
-                replica.swap_with(self);
-                let result = read(self);
-                replica.swap_with(self);
-                self.actions.extend(later_actions);
-                self.now_ms = now_ms;
-                result
-            }
+        let first_later = replicas.partition_point(|replica| replica.since_ms <= then_ms);
+        let result = match replicas.get_mut(first_later.saturating_sub(1)) {
+            Some(replica) if lag_ms > 0 => self.read_replica(replica, then_ms, read),
+            _ => read(self),
         };
         self.replicas = replicas;
+        result
+    }
+
+    /// Rewinds the account to a replica, calls `read`, and restores the present.
+    fn read_replica<T>(
+        &mut self,
+        replica: &mut Replica,
+        then_ms: i64,
+        read: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        let present_ms = self.now_ms;
+        // Before the first state, the account looks as it did at its start.
+        self.now_ms = then_ms.max(replica.since_ms);
+        let started = self.actions.partition_point(|action| action.started_at_ms <= self.now_ms);
+        let later_actions = self.actions.split_off(started);
+        replica.swap_with(self);
+
+        let result = read(self);
+
+        replica.swap_with(self);
+        self.actions.extend(later_actions);
+        self.now_ms = present_ms;
         result
     }
 }
 
 /// Returns `None` for changes, and for metrics, which have a lag of their own.
 fn kind_of_read(call: &Call) -> Option<LateReads> {
-    let path =
-        call.path.split('?').next()?.strip_prefix("/v2/").filter(|_| call.method == "GET")?;
+    if call.method != "GET" {
+        return None;
+    }
+
+    let path = call.path.split('?').next()?.strip_prefix("/v2/")?;
     Some(match path.split('/').collect::<Vec<_>>()[..] {
         ["actions", ..] | ["droplets", _, "actions", ..] => LateReads::Actions,
         ["droplets" | "snapshots" | "images"] => LateReads::Lists,

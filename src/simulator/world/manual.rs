@@ -29,9 +29,11 @@ impl World {
 
     /// Powers a droplet off, as in a crash. Returns false if it was off.
     pub fn power_off(&mut self, id: u64) -> bool {
-        let Some(droplet) = self.droplets.get_mut(&id).filter(|droplet| droplet.is_on()) else {
+        let Some(droplet) = self.droplets.get_mut(&id) else { return false };
+        if !droplet.is_on() {
             return false;
-        };
+        }
+
         droplet.state = State::Off;
         droplet.ready_at_ms = None;
         droplet.machine.reboot();
@@ -55,7 +57,8 @@ impl World {
         let id = self.add_image(name, droplet);
         let now = self.now_ms;
         if let Some(image) = self.images.last_mut() {
-            (image.created_at_ms, image.flaw) = (now, flaw);
+            image.created_at_ms = now;
+            image.flaw = flaw;
         }
         id
     }
@@ -98,8 +101,10 @@ impl World {
     /// Starts or stops a program that keeps a vCPU busy.
     pub fn toggle_runaway(&mut self, id: u64) {
         if let Some(droplet) = self.droplets.get_mut(&id) {
-            droplet.machine.runaway_since_s =
-                droplet.machine.runaway_since_s.xor(Some(self.now_ms / 1000));
+            droplet.machine.runaway_since_s = match droplet.machine.runaway_since_s {
+                Some(_) => None,
+                None => Some(self.now_ms / 1000),
+            };
         }
     }
 
@@ -113,7 +118,9 @@ impl World {
     /// Makes a droplet answer with errors although it passes its health check, or ends that.
     #[doc(hidden)]
     pub fn set_errors(&mut self, id: u64, answers_errors: bool) {
-        self.droplets.entry(id).and_modify(|droplet| droplet.answers_errors = answers_errors);
+        if let Some(droplet) = self.droplets.get_mut(&id) {
+            droplet.answers_errors = answers_errors;
+        }
     }
 
     /// Makes a droplet fail all requests, or ends that.
@@ -132,7 +139,9 @@ impl World {
     /// Ends all random faults of the scenario.
     pub fn stop_faults(&mut self) {
         let scenario = Arc::make_mut(&mut self.scenario);
-        (scenario.boot.stuck, scenario.boot.vanish, scenario.boot.sick) = (0.0, 0.0, 0.0);
+        scenario.boot.stuck = 0.0;
+        scenario.boot.vanish = 0.0;
+        scenario.boot.sick = 0.0;
         scenario.metrics.silent = 0.0;
         scenario.faults.clear();
     }

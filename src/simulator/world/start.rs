@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use super::certificates::Tls;
 use super::droplets::DEFAULT_VPC;
-use super::{Flaw, Image, POOL_TAG, World, ms};
+use super::{FIRST_IMAGE_ID, Flaw, Image, POOL_TAG, World, ms};
 use crate::model::cluster::ownership_tag;
 use crate::simulator::balancer::{Balancer, Traffic};
 use crate::simulator::droplet::{Blueprint, State};
 use crate::simulator::limits::Limits;
-use crate::simulator::scenario::{DropletsConfig, SnapshotConfig};
+use crate::simulator::scenario::{BalancerConfig, DropletsConfig, SnapshotConfig};
 use crate::simulator::telemetry::Telemetry;
 use crate::simulator::workload::Workload;
 use crate::simulator::{Scenario, ScenarioError, size};
@@ -40,6 +40,9 @@ impl World {
         let start_ms = now_ms - ms(scenario.history);
         let metrics = &scenario.metrics;
         let step_s = ms(metrics.step) / 1000;
+        let interval_ms = step_s * 1000;
+        let next_sample_ms = (start_ms.div_euclid(interval_ms) + 1) * interval_ms;
+
         let mut world = Self {
             scenario: Arc::new(scenario.clone()),
             rng: fastrand::Rng::with_seed(seed),
@@ -69,7 +72,7 @@ impl World {
                 ms(metrics.retention) / 1000,
                 ms(metrics.past) / 1000,
             ),
-            next_sample_ms: (start_ms.div_euclid(step_s * 1000) + 1) * step_s * 1000,
+            next_sample_ms,
             limits: Limits::new(scenario.limits.hour, scenario.limits.minute),
             injection: None,
             meter: None,
@@ -78,18 +81,27 @@ impl World {
             log: None,
             calls: 0,
         };
+
         world.past_requests_per_droplet = world.mean_past_requests_per_droplet();
-        world.add_other_resources();
-        world.add_cluster();
-        scenario.droplets.iter().for_each(|config| world.add_neighbours(config));
-        for version in &scenario.versions {
-            let add =
-                if version.built_elsewhere { Self::add_built_image } else { Self::add_snapshot };
-            add(&mut world, &version.name, version.flaw);
-        }
-        world.remember_first_members();
+        world.add_resources(scenario);
         world.advance(now_ms);
         Ok(world)
+    }
+
+    fn add_resources(&mut self, scenario: &Scenario) {
+        self.add_other_resources();
+        self.add_cluster();
+        for config in &scenario.droplets {
+            self.add_neighbours(config);
+        }
+        for version in &scenario.versions {
+            if version.built_elsewhere {
+                self.add_built_image(&version.name, version.flaw);
+            } else {
+                self.add_snapshot(&version.name, version.flaw);
+            }
+        }
+        self.remember_first_members();
     }
 
     fn add_other_resources(&mut self) {
@@ -109,6 +121,7 @@ impl World {
                 });
             }
         }
+
         for n in 1..=others.snapshots {
             self.add_image(&format!("other-snapshot-{n:03}"), 1);
         }
@@ -136,15 +149,21 @@ impl World {
                 is_private: false,
                 has_ipv6: false,
             });
-            let own_vcpus = Some(config.cpu * f64::from(size.vcpus));
-            self.droplets.entry(id).and_modify(|droplet| droplet.machine.own_vcpus = own_vcpus);
+
+            // The load is set first, because the droplet's past is calculated from it.
+            if let Some(droplet) = self.droplets.get_mut(&id) {
+                droplet.machine.own_vcpus = Some(config.cpu * f64::from(size.vcpus));
+            }
             self.backdate(id);
+
             let Some(droplet) = self.droplets.get_mut(&id) else { continue };
-            if n == config.count {
+            let is_last = n == config.count;
+            if is_last {
                 droplet.machine.fill_disk(config.disk);
             }
             if config.off {
-                (droplet.state, droplet.ready_at_ms) = (State::Off, None);
+                droplet.state = State::Off;
+                droplet.ready_at_ms = None;
             }
         }
     }
@@ -152,71 +171,105 @@ impl World {
     fn add_cluster(&mut self) {
         let scenario = Arc::clone(&self.scenario);
         let cluster = &scenario.cluster;
-        let blueprint = |name: String, image: u64, tags: BTreeSet<String>| Blueprint {
+        if cluster.plain {
+            self.add_cluster_droplet(cluster.base.clone(), PUBLIC_IMAGE, BTreeSet::new());
+            return;
+        }
+
+        let tags = BTreeSet::from([cluster.tag.clone()]);
+        let base = self.add_cluster_droplet(cluster.base.clone(), PUBLIC_IMAGE, tags);
+        let mut members = vec![base];
+        members.extend(self.add_snapshots_and_clones(&scenario, base));
+        if cluster.rebuilt {
+            self.add_action(base, "rebuild", Some(0));
+        }
+
+        self.add_cluster_balancer(&scenario.load_balancer, members);
+        if !scenario.metrics.past.is_zero() {
+            self.backdate_health_checks();
+        }
+    }
+
+    fn add_cluster_droplet(&mut self, name: String, image: u64, tags: BTreeSet<String>) -> u64 {
+        let cluster = &self.scenario.cluster;
+        self.add_running_droplet(Blueprint {
             name,
             size: size::by_slug(&cluster.size).unwrap_or(size::SIZES[0]),
-            region: scenario.region.clone(),
+            region: self.scenario.region.clone(),
             vpc: DEFAULT_VPC.to_owned(),
             image,
             tags,
             monitoring: true,
             is_private: cluster.private,
             has_ipv6: cluster.ipv6,
+        })
+    }
+
+    /// Returns the IDs of the clones.
+    fn add_snapshots_and_clones(&mut self, scenario: &Scenario, base: u64) -> Vec<u64> {
+        let cluster = &scenario.cluster;
+        let old_image = if cluster.old_clones > 0 {
+            Some(self.add_image(&format!("{}-old", cluster.snapshot), base))
+        } else {
+            None
         };
-        if cluster.plain {
-            self.add_running_droplet(blueprint(
-                cluster.base.clone(),
-                PUBLIC_IMAGE,
-                BTreeSet::new(),
-            ));
-            return;
-        }
-        let mut tags = BTreeSet::from([cluster.tag.clone()]);
-        let base =
-            self.add_running_droplet(blueprint(cluster.base.clone(), PUBLIC_IMAGE, tags.clone()));
-        let old_image = (cluster.old_clones > 0)
-            .then(|| self.add_image(&format!("{}-old", cluster.snapshot), base));
-        let image = self.add_image(&cluster.snapshot, base);
+        let current_image = self.add_image(&cluster.snapshot, base);
         self.change_snapshot(&scenario.snapshot);
+
+        let mut tags = BTreeSet::from([cluster.tag.clone()]);
         if !cluster.foreign {
             tags.insert(ownership_tag(&cluster.tag, &cluster.prefix));
         }
-        let mut members = vec![base];
-        for n in 1..=cluster.clones {
-            let name = format!("{}{n:03}", cluster.prefix);
-            let image = old_image.filter(|_| n <= cluster.old_clones).unwrap_or(image);
-            let id = self.add_running_droplet(blueprint(name, image, tags.clone()));
-            let created_at_s = cluster.requests_per_droplet.and_then(|_| self.last_rise_to(n + 1));
-            if let (Some(created_at_s), Some(droplet)) = (created_at_s, self.droplets.get_mut(&id))
-            {
-                droplet.created_at_ms = created_at_s * 1000;
-                droplet.ready_at_ms = Some(created_at_s * 1000);
+
+        let mut clones = Vec::new();
+        for number in 1..=cluster.clones {
+            let name = format!("{}{number:03}", cluster.prefix);
+            let image = match old_image {
+                Some(old_image) if number <= cluster.old_clones => old_image,
+                _ => current_image,
+            };
+            let id = self.add_cluster_droplet(name, image, tags.clone());
+            if cluster.requests_per_droplet.is_some() {
+                self.date_clone_by_demand(id, number);
             }
-            members.push(id);
+            clones.push(id);
         }
-        if cluster.rebuilt {
-            self.add_action(base, "rebuild", Some(0));
-        }
-        self.add_balancer(&scenario.load_balancer.name, scenario.load_balancer.tag.clone());
-        if let Some(balancer) = self.balancers.last_mut() {
-            balancer.is_network = scenario.load_balancer.network;
-            balancer.health_port = scenario.load_balancer.health_port;
-            balancer.vpc =
-                scenario.load_balancer.vpc.clone().unwrap_or_else(|| DEFAULT_VPC.to_owned());
-        }
-        if let Some(balancer) = self.balancers.last_mut().filter(|balancer| balancer.tag.is_none())
+        clones
+    }
+
+    /// Sets the creation of a clone to the time when the cluster last grew to need it.
+    fn date_clone_by_demand(&mut self, id: u64, clone_number: u32) {
+        let count_with_base = clone_number + 1;
+        if let Some(created_at_s) = self.last_rise_to(count_with_base)
+            && let Some(droplet) = self.droplets.get_mut(&id)
         {
-            balancer.set_members(members);
+            droplet.created_at_ms = created_at_s * 1000;
+            droplet.ready_at_ms = Some(created_at_s * 1000);
+        }
+    }
+
+    fn add_cluster_balancer(&mut self, config: &BalancerConfig, members: Vec<u64>) {
+        self.add_balancer(&config.name, config.tag.clone());
+        if let Some(balancer) = self.balancers.last_mut() {
+            balancer.is_network = config.network;
+            balancer.health_port = config.health_port;
+            balancer.vpc = config.vpc.clone().unwrap_or_else(|| DEFAULT_VPC.to_owned());
+            if balancer.tag.is_none() {
+                balancer.set_members(members);
+            }
         }
         self.update_members();
-        if !scenario.metrics.past.is_zero() {
-            // The droplets were already healthy before the simulation.
-            let since = self.now_ms - ms(self.uptime());
-            let members =
-                self.balancers.iter_mut().flat_map(|balancer| balancer.members.values_mut());
-            members.for_each(|member| member.passing_since_ms = Some(since));
-            self.update_members();
+    }
+
+    /// Makes the droplets count as healthy since before the simulation.
+    fn backdate_health_checks(&mut self) {
+        let since_ms = self.now_ms - ms(self.uptime());
+        for balancer in &mut self.balancers {
+            for member in balancer.members.values_mut() {
+                member.passing_since_ms = Some(since_ms);
+            }
         }
+        self.update_members();
     }
 
     /// Returns when a resource was created, in milliseconds since 1970. The times follow the order
@@ -237,45 +290,50 @@ impl World {
         let reports = self.rng.f64() >= self.scenario.metrics.silent;
         let created_at_ms = self.created_at_ms(id);
         let has_past_metrics = !self.scenario.metrics.past.is_zero();
-        let machine = self
-            .droplets
-            .get(&id)
-            .filter(|_| has_past_metrics)
-            .map(|droplet| self.machine_at_simulation_start(droplet));
-        if let Some(droplet) = self.droplets.get_mut(&id) {
-            droplet.machine = machine.unwrap_or_else(|| droplet.machine.clone());
-            droplet.created_at_ms = created_at_ms;
-            droplet.state = State::Active;
-            droplet.ready_at_ms = Some(created_at_ms);
-            droplet.agent_reports &= reports;
-            droplet.change_tags(i64::MIN + 1, |_| {});
+        let aged_machine = match self.droplets.get(&id) {
+            Some(droplet) if has_past_metrics => Some(self.machine_at_simulation_start(droplet)),
+            _ => None,
+        };
+
+        let Some(droplet) = self.droplets.get_mut(&id) else { return };
+        if let Some(machine) = aged_machine {
+            droplet.machine = machine;
         }
+        droplet.created_at_ms = created_at_ms;
+        droplet.state = State::Active;
+        droplet.ready_at_ms = Some(created_at_ms);
+        droplet.agent_reports &= reports;
+        // An empty change at the earliest time makes even outdated lists show the current tags.
+        droplet.change_tags(i64::MIN + 1, |_| {});
     }
 
     pub(super) fn add_image(&mut self, name: &str, droplet: u64) -> u64 {
         let number = self.next_id();
-        let id = number + 130_000_000;
-        let (created_at_ms, region) = (self.created_at_ms(number), self.scenario.region.clone());
-        let (name, flaw) = (name.to_owned(), Flaw::None);
+        let id = FIRST_IMAGE_ID + number;
         self.images.push(Image {
             id,
-            name,
-            created_at_ms,
+            name: name.to_owned(),
+            created_at_ms: self.created_at_ms(number),
             droplet,
             min_disk_gib: 25,
-            region,
-            flaw,
+            region: self.scenario.region.clone(),
+            flaw: Flaw::None,
         });
         id
     }
 
     /// Applies the settings of the cluster's snapshot, which is the last one.
     fn change_snapshot(&mut self, config: &SnapshotConfig) {
-        let now = self.now_ms;
         let Some(image) = self.images.last_mut() else { return };
-        image.created_at_ms = config.age.map_or(image.created_at_ms, |age| now - ms(age));
-        image.min_disk_gib = config.min_disk.unwrap_or(image.min_disk_gib);
-        image.region = config.region.clone().unwrap_or_else(|| image.region.clone());
+        if let Some(age) = config.age {
+            image.created_at_ms = self.now_ms - ms(age);
+        }
+        if let Some(min_disk) = config.min_disk {
+            image.min_disk_gib = min_disk;
+        }
+        if let Some(region) = &config.region {
+            image.region.clone_from(region);
+        }
     }
 
     pub(super) fn add_balancer(&mut self, name: &str, tag: Option<String>) {

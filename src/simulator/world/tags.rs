@@ -56,34 +56,40 @@ impl World {
         self.require_tag(tag)?;
         self.tags.remove(tag);
         let ids: Vec<u64> = self.droplets.keys().copied().collect();
-        ids.into_iter().try_for_each(|id| self.set_tag(tag, id, false))
+        for id in ids {
+            self.remove_tag_from(tag, id)?;
+        }
+        Ok(())
     }
 
     /// Adds a tag to a droplet. The tag must have existed for `consistency.tag_usable_after`.
     pub fn tag_droplet(&mut self, tag: &str, id: u64) -> Result<(), ApiError> {
         let usable_since = self.now_ms - ms(self.scenario.consistency.tag_usable_after);
-        self.tags
-            .get(tag)
-            .filter(|created_at| **created_at <= usable_since)
-            .ok_or_else(ApiError::not_found)?;
-        self.set_tag(tag, id, true)
+        let is_usable = self.tags.get(tag).is_some_and(|created_at| *created_at <= usable_since);
+        if !is_usable {
+            return Err(ApiError::not_found());
+        }
+
+        let droplet = self.droplets.get_mut(&id).ok_or_else(ApiError::not_found)?;
+        if !droplet.tags.contains(tag) {
+            droplet.change_tags(self.now_ms, |tags| {
+                tags.insert(tag.to_owned());
+            });
+            self.update_members();
+        }
+        Ok(())
     }
 
     pub fn untag_droplet(&mut self, tag: &str, id: u64) -> Result<(), ApiError> {
         self.require_tag(tag)?;
-        self.set_tag(tag, id, false)
+        self.remove_tag_from(tag, id)
     }
 
-    fn set_tag(&mut self, tag: &str, id: u64, is_set: bool) -> Result<(), ApiError> {
-        let now = self.now_ms;
+    fn remove_tag_from(&mut self, tag: &str, id: u64) -> Result<(), ApiError> {
         let droplet = self.droplets.get_mut(&id).ok_or_else(ApiError::not_found)?;
-        if droplet.tags.contains(tag) != is_set {
-            droplet.change_tags(now, |tags| {
-                if is_set {
-                    tags.insert(tag.to_owned());
-                } else {
-                    tags.remove(tag);
-                }
+        if droplet.tags.contains(tag) {
+            droplet.change_tags(self.now_ms, |tags| {
+                tags.remove(tag);
             });
             self.update_members();
         }
