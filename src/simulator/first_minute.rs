@@ -22,6 +22,8 @@ use crate::model::cluster::{Droplet, DropletId, Nonce};
 
 /// The exit code of apt while another program has its lock.
 const LOCKED: i32 = 100;
+/// The exit code of cloud-init when it has finished with a warning.
+const CLOUD_INIT_WARNING: i32 = 2;
 
 /// What happens on a droplet, in times since its boot.
 #[derive(Debug, Clone, Default)]
@@ -42,24 +44,40 @@ impl FirstMinute {
     /// Chooses faults that each pass within two minutes, and sometimes a preparation that outlives
     /// this timeout.
     pub fn random(rng: &mut Rng, timeout: Duration) -> Self {
-        let mut maybe =
-            |longest_s| Duration::from_secs(if rng.bool() { rng.u64(0..longest_s) } else { 0 });
-        let (key_after, cloud_init) = (maybe(120), maybe(90));
+        let key_after = random_delay(rng, 120);
+        let cloud_init = random_delay(rng, 90);
+
         let mut outages = Vec::new();
-        // Whoever was refused has logged in by then, so that two faults are never one long one.
+        // The first outage starts after a refused client has logged in, so that two faults never
+        // add up to one long one.
         let mut start = if key_after.is_zero() {
             Duration::ZERO
         } else {
             key_after * 3 + Duration::from_secs(20)
         };
         for _ in 0..3 {
-            start += maybe(300);
-            let end = start + Duration::from_secs(1) + maybe(119);
+            start += random_delay(rng, 300);
+            let end = start + Duration::from_secs(1) + random_delay(rng, 119);
             outages.push(start..end);
             start = end + Duration::from_secs(180);
         }
-        let share = if rng.u8(0..6) == 0 { 1.1 + rng.f64() * 2.0 } else { rng.f64() * 0.9 };
+
+        let outlives_timeout = rng.u8(0..6) == 0;
+        let share = if outlives_timeout { 1.1 + rng.f64() * 2.0 } else { rng.f64() * 0.9 };
         Self { key_after, cloud_init, outages, preparation: timeout.mul_f64(share), exit_code: 0 }
+    }
+}
+
+/// Returns no delay in half of the cases.
+fn random_delay(rng: &mut Rng, longest_s: u64) -> Duration {
+    if rng.bool() { Duration::from_secs(rng.u64(0..longest_s)) } else { Duration::ZERO }
+}
+
+/// Waits until the next outage of a droplet of this age starts, which may be never.
+async fn next_outage(outages: &[Range<Duration>], age: Duration) {
+    match outages.iter().filter_map(|outage| outage.start.checked_sub(age)).min() {
+        Some(time_left) => sleep(time_left).await,
+        None => pending().await,
     }
 }
 
@@ -137,14 +155,23 @@ impl SshServers {
 
     /// Returns the droplet's age.
     fn log_in(&self, id: u64, minute: &FirstMinute) -> Result<Duration, SshError> {
-        let age =
-            self.age(id).filter(|age| !minute.outages.iter().any(|outage| outage.contains(age)));
-        let age = age.ok_or_else(|| SshError::Connection("connection refused".to_owned()))?;
+        let unreachable = || SshError::Connection("connection refused".to_owned());
+        let age = self.age(id).ok_or_else(unreachable)?;
+        if minute.outages.iter().any(|outage| outage.contains(&age)) {
+            return Err(unreachable());
+        }
         if age < minute.key_after {
             self.log().refusals += 1;
             return Err(SshError::Refused("permission denied".to_owned()));
         }
         Ok(age)
+    }
+
+    fn is_preparing(&self, id: DropletId, mark: &Nonce) -> bool {
+        let now_ms = self.now_ms();
+        let log = self.log();
+        let Some(runs) = log.preparations.get(&id.0) else { return false };
+        runs.iter().any(|(run_mark, end_ms)| run_mark.as_ref() == Some(mark) && *end_ms > now_ms)
     }
 
     /// Starts `clone.prepare`, and returns how long it takes and its exit code.
@@ -154,14 +181,19 @@ impl SshServers {
         minute: &FirstMinute,
         age: Duration,
     ) -> (Duration, i32) {
-        let (now_ms, log) = (self.now_ms(), &mut *self.log());
+        let now_ms = self.now_ms();
+        let mut log = self.log();
         let runs = log.preparations.entry(call.droplet.id.0).or_default();
-        if age < minute.cloud_init || runs.iter().any(|(_, end_ms)| *end_ms > now_ms) {
+        let is_still_running = runs.iter().any(|(_, end_ms)| *end_ms > now_ms);
+        if age < minute.cloud_init || is_still_running {
             return (Duration::ZERO, LOCKED);
         }
+
         let time_ms = i64::try_from(minute.preparation.as_millis()).unwrap_or(i64::MAX);
         runs.push((call.mark.clone(), now_ms.saturating_add(time_ms)));
-        log.overruns += u64::from(minute.preparation > call.limit);
+        if minute.preparation > call.limit {
+            log.overruns += 1;
+        }
         (minute.preparation, minute.exit_code)
     }
 }
@@ -183,8 +215,8 @@ impl fmt::Debug for Client {
 }
 
 impl Client {
-    /// Logs in, and runs a command until it ends or the connection drops. It gets the droplet's
-    /// age.
+    /// Logs in, and runs a command until it ends or the connection drops. `command` gets the
+    /// droplet's age.
     async fn connect<T, F: Future<Output = Result<T, HookError>>>(
         &self,
         id: DropletId,
@@ -194,15 +226,10 @@ impl Client {
         let login = async { Ok(self.servers.log_in(id.0, &minute)?) };
         let result = match self.pauses.attempt((id, "root"), Purpose::Hook, login).await {
             Ok(age) => {
-                let left =
-                    minute.outages.iter().filter_map(|outage| outage.start.checked_sub(age)).min();
-                let outage = async {
-                    if let Some(left) = left { sleep(left).await } else { pending().await }
-                };
                 tokio::select! {
                     biased;
-                    result = command(minute, age) => result,
-                    () = outage => {
+                    result = command(minute.clone(), age) => result,
+                    () = next_outage(&minute.outages, age) => {
                         self.servers.log().drops += 1;
                         Err(HookError::ConnectionLost)
                     }
@@ -210,9 +237,13 @@ impl Client {
             }
             Err(error) => Err(error.into()),
         };
-        let attempt =
-            (self.servers.now_ms(), result.as_ref().is_err_and(HookError::is_of_connection));
-        self.servers.log().last_attempts.insert((self.number, id.0), attempt);
+
+        let ended_at_ms = self.servers.now_ms();
+        let connection_failed = result.as_ref().is_err_and(HookError::is_of_connection);
+        self.servers
+            .log()
+            .last_attempts
+            .insert((self.number, id.0), (ended_at_ms, connection_failed));
         result
     }
 
@@ -223,19 +254,16 @@ impl Client {
         minute: FirstMinute,
         age: Duration,
     ) -> Result<(), HookError> {
+        let preparation = self.settings.prepare.as_ref();
+        let is_preparation = preparation.is_some_and(|hook| hook.command == call.command);
         let (time, code) = if line == WAIT_FOR_CLOUD_INIT {
-            // As after a warning.
-            (minute.cloud_init.saturating_sub(age), 2)
-        } else if self
-            .settings
-            .prepare
-            .as_ref()
-            .is_some_and(|preparation| preparation.command == call.command)
-        {
+            (minute.cloud_init.saturating_sub(age), CLOUD_INIT_WARNING)
+        } else if is_preparation {
             self.servers.start_preparation(call, &minute, age)
         } else {
             return self.programs.run(call.here(&[line.to_owned()])).await.map(drop);
         };
+
         timeout(call.limit, sleep(time)).await.map_err(|_| HookError::TimedOut)?;
         if code == 0 {
             Ok(())
@@ -259,25 +287,20 @@ impl Hooks for Client {
         droplet: &Droplet,
         mark: &Nonce,
     ) -> BoxFuture<'static, Result<bool, HookError>> {
-        let (client, id, mark) = (self.clone(), droplet.id, Some(mark.clone()));
+        let client = self.clone();
+        let id = droplet.id;
+        let mark = mark.clone();
         Box::pin(async move {
-            let find = |_, _| async {
-                let (now_ms, log) = (client.servers.now_ms(), client.servers.log());
-                Ok(log
-                    .preparations
-                    .get(&id.0)
-                    .into_iter()
-                    .flatten()
-                    .any(|run| run.0 == mark && run.1 > now_ms))
-            };
-            client.connect(id, find).await
+            let check = |_, _| async { Ok(client.servers.is_preparing(id, &mark)) };
+            client.connect(id, check).await
         })
     }
 
     fn run_for(&self, call: CloneCall) -> BoxFuture<'static, HookEnd> {
-        let (client, HookCommand::Remote(line)) = (self.clone(), call.command.clone()) else {
+        let HookCommand::Remote(line) = call.command.clone() else {
             return self.programs.run_for(call);
         };
+        let client = self.clone();
         async move {
             let result = client
                 .connect(call.droplet.id, |minute, age| client.run_line(&line, &call, minute, age))

@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use jiff::Timestamp;
 use tokio::time::sleep;
 
-use super::{LabelledSamples, SharedWorld, World};
+use super::{Droplet, LabelledSamples, SharedWorld, World};
 use crate::io::logs::{
     LogEnd, LogLine, LogNotice, LogOrigin, LogQuery, LogReader, LogReport, LogSink, Severity,
 };
@@ -43,7 +43,11 @@ enum Condition {
 }
 
 /// A program, and what it writes.
-type Message = (&'static str, Severity, String);
+struct Message {
+    program: &'static str,
+    severity: Severity,
+    text: String,
+}
 
 impl LogReader for SharedWorld {
     fn read(
@@ -52,42 +56,53 @@ impl LogReader for SharedWorld {
         query: LogQuery,
         sink: LogSink,
     ) -> BoxFuture<'static, ()> {
-        let world = self.clone();
-        Box::pin(async move {
-            let now = || world.clock().now().as_second();
-            let lines = |seconds| {
-                let mut lines = world.with(|world| log_lines(world, &sink.origin, seconds));
-                lines.retain(|line| {
-                    line.at >= query.since && contains_ignoring_case(&line.text, &query.grep)
-                });
-                lines
-            };
-            sink.notify(LogNotice::Connected).await;
-            let mut until =
-                if let LogEnd::At(end) = query.end { end.as_second().min(now()) } else { now() };
-            let mut past = lines(query.since.as_second()..until);
-            if past.drain(..past.len().saturating_sub(query.max_past_lines)).count() > 0 {
-                sink.notify(LogNotice::Truncated(query.max_past_lines)).await;
-            }
-            sink.send(LogReport::Past(past)).await;
-            if query.end != LogEnd::Never {
-                return;
-            }
-            loop {
-                sleep(Duration::from_secs(1)).await;
-                let since = std::mem::replace(&mut until, now());
-                for line in lines(since..until) {
-                    sink.send(LogReport::Line(line)).await;
-                }
-            }
-        })
+        Box::pin(send_logs(self.clone(), query, sink))
     }
+}
+
+async fn send_logs(world: SharedWorld, query: LogQuery, sink: LogSink) {
+    let now = || world.clock().now().as_second();
+    sink.notify(LogNotice::Connected).await;
+
+    let mut until =
+        if let LogEnd::At(end) = query.end { end.as_second().min(now()) } else { now() };
+    let mut past = matching_lines(&world, &query, &sink.origin, query.since.as_second()..until);
+    let excess = past.len().saturating_sub(query.max_past_lines);
+    if excess > 0 {
+        past.drain(..excess);
+        sink.notify(LogNotice::Truncated(query.max_past_lines)).await;
+    }
+    sink.send(LogReport::Past(past)).await;
+    if query.end != LogEnd::Never {
+        return;
+    }
+
+    loop {
+        sleep(Duration::from_secs(1)).await;
+        let since = until;
+        until = now();
+        for line in matching_lines(&world, &query, &sink.origin, since..until) {
+            sink.send(LogReport::Line(line)).await;
+        }
+    }
+}
+
+fn matching_lines(
+    world: &SharedWorld,
+    query: &LogQuery,
+    origin: &Arc<LogOrigin>,
+    seconds: Range<i64>,
+) -> Vec<LogLine> {
+    let mut lines = world.with(|world| log_lines(world, origin, seconds));
+    lines.retain(|line| line.at >= query.since && contains_ignoring_case(&line.text, &query.grep));
+    lines
 }
 
 impl World {
     /// Returns the last minute of a droplet's journal.
     pub(crate) fn last_log_lines(&self, droplet: &cluster::Droplet) -> Vec<String> {
-        let (origin, now) = (LogOrigin::new(droplet), self.now_ms() / 1000);
+        let origin = LogOrigin::new(droplet);
+        let now = self.now_ms() / 1000;
         let format = |line: &LogLine| {
             format!("{:.0} {} {}: {}", line.at, droplet.name, line.source, line.text)
         };
@@ -99,57 +114,71 @@ impl World {
 fn log_lines(world: &World, origin: &Arc<LogOrigin>, seconds: Range<i64>) -> Vec<LogLine> {
     let mut lines = Vec::new();
     for (second, condition) in conditions(world, origin.id.0, seconds).unwrap_or_default() {
-        let mut rng = Rng::with_seed(Rng::with_seed(origin.id.0).u64(..) ^ second.unsigned_abs());
+        let mut rng = rng_for_second(origin.id.0, second);
         let at = Timestamp::new(second, rng.i32(0..1_000_000_000)).unwrap_or_default();
-        let line = |(source, severity, text): Message| LogLine {
-            at,
-            origin: Arc::clone(origin),
-            source: source.to_owned(),
-            severity,
-            text,
-        };
-        lines.extend(messages(condition, &mut rng).into_iter().map(line));
+        for Message { program, severity, text } in messages(condition, &mut rng) {
+            let source = program.to_owned();
+            lines.push(LogLine { at, origin: Arc::clone(origin), source, severity, text });
+        }
     }
     lines
+}
+
+/// Returns random numbers that depend only on the droplet and the second, so that each read of that
+/// second gives the same result.
+pub(super) fn rng_for_second(id: u64, second: i64) -> Rng {
+    Rng::with_seed(Rng::with_seed(id).u64(..) ^ second.unsigned_abs())
 }
 
 fn conditions(world: &World, id: u64, seconds: Range<i64>) -> Option<Vec<(i64, Condition)>> {
     let droplet = world.droplet(id).ok()?;
     let ready_at = droplet.ready_at_ms? / 1000;
-    let start = seconds.start - i64::try_from(world.scenario().metrics.step.as_secs()).ok()? * 3;
-    let load = world.droplet_series(id, DropletSeries::Load1, start, seconds.end).pop();
-    let checks = world.balancers().last().filter(|_| droplet.unhealthy).and_then(|balancer| {
-        let all = world.balancer_series(
-            &balancer.id,
-            LoadBalancerSeries::HealthChecks,
-            start,
-            seconds.end,
-        );
-        all.into_iter().find(|(labels, _)| labels.get("server") == Some(&format!("node-{id}")))
-    });
-    let condition = |second| {
-        if second == ready_at {
+
+    // The first seconds need a sample from before them.
+    let step_s = i64::try_from(world.scenario().metrics.step.as_secs()).ok()?;
+    let start = seconds.start - step_s * 3;
+    let loads = world.droplet_series(id, DropletSeries::Load1, start, seconds.end).pop();
+    let checks =
+        if droplet.unhealthy { health_checks(world, id, start, seconds.end) } else { None };
+
+    let mut conditions = Vec::new();
+    for second in seconds.start.max(ready_at)..seconds.end {
+        let condition = if second == ready_at {
             Condition::Starting
-        } else if droplet.answers_errors
-            && droplet.machine.runaway_since_s.is_some_and(|since| since < second)
-        {
-            Condition::Starved
-        } else if droplet.unhealthy
-            && value_at(checks.as_ref(), second).is_none_or(|result| result == 0.0)
-        {
-            Condition::Unhealthy
-        } else if droplet.answers_errors {
-            Condition::AnswersErrors
         } else {
-            let load = value_at(load.as_ref(), second).unwrap_or(BUSY_LOAD / 2.0);
-            Condition::Serving(load / f64::from(droplet.size.vcpus))
-        }
-    };
-    Some(
-        (seconds.start.max(ready_at)..seconds.end)
-            .map(|second| (second, condition(second)))
-            .collect(),
-    )
+            running_condition(droplet, second, loads.as_ref(), checks.as_ref())
+        };
+        conditions.push((second, condition));
+    }
+    Some(conditions)
+}
+
+fn health_checks(world: &World, id: u64, start: i64, end: i64) -> Option<LabelledSamples> {
+    let balancer = world.balancers().last()?;
+    let all = world.balancer_series(&balancer.id, LoadBalancerSeries::HealthChecks, start, end);
+    let server = format!("node-{id}");
+    all.into_iter().find(|(labels, _)| labels.get("server") == Some(&server))
+}
+
+fn running_condition(
+    droplet: &Droplet,
+    second: i64,
+    loads: Option<&LabelledSamples>,
+    checks: Option<&LabelledSamples>,
+) -> Condition {
+    let has_runaway = droplet.machine.runaway_since_s.is_some_and(|since| since < second);
+    let passed_check = value_at(checks, second).is_some_and(|result| result != 0.0);
+
+    if droplet.answers_errors && has_runaway {
+        Condition::Starved
+    } else if droplet.unhealthy && !passed_check {
+        Condition::Unhealthy
+    } else if droplet.answers_errors {
+        Condition::AnswersErrors
+    } else {
+        let load = value_at(loads, second).unwrap_or(BUSY_LOAD / 2.0);
+        Condition::Serving(load / f64::from(droplet.size.vcpus))
+    }
 }
 
 /// Returns the last sample up to a second, or else the first one.
@@ -161,20 +190,15 @@ pub(super) fn value_at(series: Option<&LabelledSamples>, second: i64) -> Option<
 }
 
 fn messages(condition: Condition, rng: &mut Rng) -> Vec<Message> {
-    let (request, variation) = (REQUESTS[rng.usize(..REQUESTS.len())], 0.5 + rng.f64());
-    let shop = |severity, text: &str| ("shop", severity, text.to_owned());
-    let response = |status: u16, ms: f64| {
-        (
-            "nginx",
-            if status >= 500 { Severity::Error } else { Severity::Info },
-            format!("{request} {status} {ms:.0} ms"),
-        )
-    };
+    let request = REQUESTS[rng.usize(..REQUESTS.len())];
+    let variation = 0.5 + rng.f64();
+    let response = |status, ms| nginx(request, status, ms);
+
     match condition {
         Condition::Starting => vec![shop(Severity::Info, "listening on port 8080 with 8 workers")],
         Condition::Unhealthy => vec![
             shop(Severity::Error, "cannot connect to the database: too many open files"),
-            ("nginx", Severity::Error, "GET /health 503 2 ms".to_owned()),
+            nginx("GET /health", 503, 2.0),
         ],
         Condition::Starved => match rng.u8(..3) {
             0 => vec![shop(Severity::Info, "still resizing upload 8841 (212 MB)")],
@@ -204,4 +228,13 @@ fn messages(condition: Condition, rng: &mut Rng) -> Vec<Message> {
         }
         Condition::Serving(load) => vec![response(200, 30.0 / (1.0 - load) * variation)],
     }
+}
+
+fn shop(severity: Severity, text: &str) -> Message {
+    Message { program: "shop", severity, text: text.to_owned() }
+}
+
+fn nginx(request: &str, status: u16, ms: f64) -> Message {
+    let severity = if status >= 500 { Severity::Error } else { Severity::Info };
+    Message { program: "nginx", severity, text: format!("{request} {status} {ms:.0} ms") }
 }
