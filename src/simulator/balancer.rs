@@ -58,14 +58,12 @@ pub struct Traffic {
 impl Traffic {
     /// Returns the traffic of this many requests with the responses of all members.
     pub fn new(requests_per_second: f64, responses: impl IntoIterator<Item = Response>) -> Self {
-        responses.into_iter().fold(
-            Self { requests_per_second, ..Self::default() },
-            |traffic, response| Self {
-                responses_per_second: traffic.responses_per_second + response.per_second,
-                p95_s: traffic.p95_s.max(response.p95_s),
-                ..traffic
-            },
-        )
+        let mut traffic = Self { requests_per_second, ..Self::default() };
+        for response in responses {
+            traffic.responses_per_second += response.per_second;
+            traffic.p95_s = traffic.p95_s.max(response.p95_s);
+        }
+        traffic
     }
 }
 
@@ -92,7 +90,9 @@ impl Balancer {
         for (id, member) in &mut self.members {
             if is_ready(*id) {
                 let since = *member.passing_since_ms.get_or_insert(now_ms);
-                member.healthy |= now_ms - since >= healthy_after_ms;
+                if now_ms - since >= healthy_after_ms {
+                    member.healthy = true;
+                }
             } else {
                 *member = Member::default();
             }

@@ -73,8 +73,9 @@ impl SimulatedCloud {
         if self.hides_releases {
             droplet.tags.retain(|tag| !tag.starts_with("dropscale-"));
             for tag in &mut droplet.tags {
-                for new in ["dropscale:releasing:", "dropscale:deploying:", "dropscale:limits:"] {
-                    *tag = tag.replace(new, "dropscale:unknown:");
+                for prefix in ["dropscale:releasing:", "dropscale:deploying:", "dropscale:limits:"]
+                {
+                    *tag = tag.replace(prefix, "dropscale:unknown:");
                 }
             }
         }
@@ -95,6 +96,7 @@ impl SimulatedCloud {
         let failed = |kind, status, message: &str| {
             Err(CloudError { kind, request: request.clone(), status, message: message.to_owned() })
         };
+
         // Half of the latency passes before the server gets the request, half after.
         let latency = admission.latency / 2;
         sleep(latency).await;
@@ -113,9 +115,11 @@ impl SimulatedCloud {
             ApiFault::CallerKilled { done: false } => std::future::pending().await,
             _ => {}
         }
+
         let result = self.world.with(|world| world.execute(&admission, call));
         sleep(latency).await;
         self.clock.sync(self.world.clock().now());
+
         match admission.fault {
             ApiFault::ErrorAfter(error) => Err(error.into_cloud_error(request)),
             ApiFault::CallerKilled { .. } => std::future::pending().await,
@@ -160,6 +164,16 @@ fn ignore_not_found(result: Result<()>) -> Result<()> {
     }
 }
 
+/// Returns the droplets with a tag as a list shows them, in which their tags may be outdated.
+fn list_tagged(world: &World, tag: &str) -> Vec<Droplet> {
+    let mut listed = Vec::new();
+    for droplet in world.droplets_tagged(tag) {
+        let tags = droplet.tags_at(world.listed_ms()).unwrap_or(&droplet.tags);
+        listed.push(Droplet { tags: tags.iter().cloned().collect(), ..to_droplet(droplet, world) });
+    }
+    listed
+}
+
 fn ids(droplets: &[DropletId]) -> Vec<u64> {
     droplets.iter().map(|id| id.0).collect()
 }
@@ -172,22 +186,12 @@ impl Cloud for SimulatedCloud {
 
     async fn droplets(&self, tag: &str) -> Result<Vec<Droplet>> {
         let path = format!("/v2/droplets?tag_name={tag}");
-        let droplets = self.call("GET", path.clone(), |world| {
-            let listed = |droplet: &droplet::Droplet| Droplet {
-                tags: droplet
-                    .tags_at(world.listed_ms())
-                    .unwrap_or(&droplet.tags)
-                    .iter()
-                    .cloned()
-                    .collect(),
-                ..to_droplet(droplet, world)
-            };
-            Ok(world.droplets_tagged(tag).into_iter().map(listed).collect::<Vec<_>>())
-        });
-        let mut droplets = droplets.await?;
+        let mut droplets =
+            self.call("GET", path.clone(), |world| Ok(list_tagged(world, tag))).await?;
         for droplet in &mut droplets {
             self.hide_tags(droplet);
         }
+
         // Further pages cost further requests.
         let pages = 2..=droplets.len().div_ceil(DROPLETS_PER_PAGE);
         future::try_join_all(
@@ -402,9 +406,11 @@ impl Cloud for SimulatedCloud {
                 name: name.to_owned(),
                 droplets: u64::try_from(droplets).unwrap_or(u64::MAX),
             };
-            let is_known =
-                |(name, _): &(&str, usize)| !self.hides_releases || !name.starts_with("dropscale-");
-            Ok(world.tags().into_iter().filter(is_known).map(summary).collect())
+            let mut tags = world.tags();
+            if self.hides_releases {
+                tags.retain(|(name, _)| !name.starts_with("dropscale-"));
+            }
+            Ok(tags.into_iter().map(summary).collect())
         })
         .await
     }
@@ -460,7 +466,8 @@ impl Cloud for SimulatedCloud {
         series: DropletSeries,
         window: Window,
     ) -> Result<Vec<LabelledSeries>> {
-        let (start, end) = (window.start.as_second(), window.end.as_second());
+        let start = window.start.as_second();
+        let end = window.end.as_second();
         let path = format!("/v2/monitoring/metrics/droplet/{series:?}?host_id={id}");
         self.call("GET", path, |world| {
             Ok(to_series(world.droplet_series(id.0, series, start, end)))
@@ -474,7 +481,8 @@ impl Cloud for SimulatedCloud {
         series: LoadBalancerSeries,
         window: Window,
     ) -> Result<Vec<LabelledSeries>> {
-        let (start, end) = (window.start.as_second(), window.end.as_second());
+        let start = window.start.as_second();
+        let end = window.end.as_second();
         let path = format!("/v2/monitoring/metrics/load_balancer/{series:?}?lb_id={id}");
         self.call("GET", path, |world| {
             Ok(to_series(world.balancer_series(&id.0, series, start, end)))

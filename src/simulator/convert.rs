@@ -82,7 +82,7 @@ pub fn to_load_balancer(balancer: &Balancer, now_ms: i64) -> LoadBalancer {
         id: LoadBalancerId(balancer.id.clone()),
         name: balancer.name.clone(),
         status: status.to_owned(),
-        ip: (!ip.is_empty()).then(|| ip.to_owned()),
+        ip: if ip.is_empty() { None } else { Some(ip.to_owned()) },
         region: balancer.region.clone(),
         vpc: Some(balancer.vpc.clone()),
         project: Some(PROJECT.to_owned()),
@@ -101,16 +101,18 @@ pub fn to_load_balancer(balancer: &Balancer, now_ms: i64) -> LoadBalancer {
 
 pub fn to_droplet_action(action: &world::Action, now_ms: i64) -> DropletAction {
     let status = action.status(now_ms);
+    let completed_at = if status == ActionStatus::Completed {
+        action.completed_at_ms.map(timestamp)
+    } else {
+        None
+    };
     DropletAction {
         id: ActionId(action.id),
         droplet: Some(DropletId(action.droplet)),
         kind: action.kind.to_owned(),
         status,
         started_at: timestamp(action.started_at_ms),
-        completed_at: action
-            .completed_at_ms
-            .filter(|_| status == ActionStatus::Completed)
-            .map(timestamp),
+        completed_at,
     }
 }
 

@@ -145,12 +145,19 @@ impl Droplet {
         if self.is_locked() {
             return Vec::new();
         }
-        let (high, low) = ((self.id / 250) % 250, self.id % 250 + 2);
-        let public = (!self.is_private).then(|| (format!("198.18.{high}.{low}"), true));
-        let ipv6 = self
-            .has_ipv6
-            .then(|| (format!("2001:db8::{:x}:{:x}", self.id >> 16, self.id & 0xffff), true));
-        [(format!("198.19.{high}.{low}"), false)].into_iter().chain(public).chain(ipv6).collect()
+
+        let host = format!("{}.{}", (self.id / 250) % 250, self.id % 250 + 2);
+        let private = |ip| (ip, false);
+        let public = |ip| (ip, true);
+
+        let mut addresses = vec![private(format!("198.19.{host}"))];
+        if !self.is_private {
+            addresses.push(public(format!("198.18.{host}")));
+        }
+        if self.has_ipv6 {
+            addresses.push(public(format!("2001:db8::{:x}:{:x}", self.id >> 16, self.id & 0xffff)));
+        }
+        addresses
     }
 
     pub fn change_tags(&mut self, now_ms: i64, change: impl FnOnce(&mut BTreeSet<String>)) {

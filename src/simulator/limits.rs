@@ -40,16 +40,20 @@ impl Limits {
         while self.requests_ms.front().is_some_and(|at| *at <= now_ms - HOUR_MS) {
             self.requests_ms.pop_front();
         }
+
         let in_hour = self.requests_ms.len();
         if self.hour > 0 && in_hour >= self.hour as usize {
             return (self.headers(now_ms, 0), Err(ApiError::rate_limited(None)));
         }
+
         let in_minute = self.count_since(now_ms - MINUTE_MS);
         if self.minute > 0 && in_minute >= self.minute as usize {
-            let free_at_ms = self.requests_ms[in_hour - in_minute] + MINUTE_MS;
+            let oldest_in_minute_ms = self.requests_ms[in_hour - in_minute];
+            let free_at_ms = oldest_in_minute_ms + MINUTE_MS;
             let wait_s = u64::try_from((free_at_ms - now_ms) / 1000 + 1).unwrap_or(1);
             return (self.headers(now_ms, 0), Err(ApiError::rate_limited(Some(wait_s))));
         }
+
         self.total += 1;
         if self.hour > 0 || self.minute > 0 {
             self.requests_ms.push_back(now_ms);
@@ -60,7 +64,7 @@ impl Limits {
     /// Returns the current usage. Without limits nothing seems to be used.
     pub fn usage(&self, now_ms: i64) -> Usage {
         let unused = Usage { sent: self.total, ..Usage::default() };
-        if (self.hour, self.minute) == (0, 0) {
+        if self.hour == 0 && self.minute == 0 {
             return unused;
         }
         Usage {

@@ -13,6 +13,8 @@ const MAX_QUEUE_S: f64 = 1.0;
 const IDLE_VCPUS: f64 = 0.02;
 /// The number of processes that one second of queued work adds to the load.
 const PROCESSES_PER_QUEUED_S: f64 = 2.0;
+const MIB: f64 = 1_048_576.0;
+const GIB: f64 = 1_073_741_824.0;
 
 /// All metrics of a droplet at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
@@ -87,8 +89,8 @@ impl Machine {
         seed: u64,
         load_smoothing_s: f64,
     ) -> Self {
-        let memory_total = memory_mib as f64 * 1_048_576.0;
-        let disk_size = disk_gib as f64 * 1_073_741_824.0;
+        let memory_total = memory_mib as f64 * MIB;
+        let disk_size = disk_gib as f64 * GIB;
         let mut machine = Self {
             vcpus: f64::from(vcpus),
             load_smoothing_s,
@@ -114,26 +116,47 @@ impl Machine {
         if seconds <= 0.0 {
             return;
         }
-        let demand = (requests_per_second * CPU_SECONDS + self.own_vcpus.unwrap_or(0.0))
-            * self.variation
-            + IDLE_VCPUS;
-        let work = demand * seconds + self.queue;
+
+        let requested_vcpus = requests_per_second * CPU_SECONDS + self.own_vcpus.unwrap_or(0.0);
+        let needed_vcpus = requested_vcpus * self.variation + IDLE_VCPUS;
+
+        // Work is counted in CPU seconds. What is not done is queued, and what does not fit into
+        // the queue is dropped.
+        let work = needed_vcpus * seconds + self.queue;
         let done = work.min(self.vcpus * seconds);
         let max_queue = self.vcpus * MAX_QUEUE_S;
-        let failed = (work - done - max_queue).max(0.0) / CPU_SECONDS / self.variation / seconds;
         self.queue = (work - done).min(max_queue);
-        let runaway = if self.runaway_since_s.is_some() { 1.0 } else { 0.0 };
-        self.busy_vcpus = (done / seconds + runaway).min(self.vcpus);
-        let load = demand.min(self.vcpus) + runaway + self.queue * PROCESSES_PER_QUEUED_S;
-        let keep = (-seconds / self.load_smoothing_s.max(0.1)).exp();
-        self.metrics.load = self.metrics.load * keep + load * (1.0 - keep);
+        let dropped = (work - done - max_queue).max(0.0);
+
+        let working_vcpus = done / seconds;
+        self.update_load(seconds, needed_vcpus, working_vcpus);
         self.update_cpu(seconds);
         self.update_memory(seconds);
-        // As in a single queue, responses take longer near saturation. Queued work adds to that.
-        let utilisation = (done / seconds / self.vcpus).min(0.97);
+
+        let failures_per_second = dropped / CPU_SECONDS / self.variation / seconds;
+        let responses = requests_per_second - failures_per_second.min(requests_per_second);
+        self.response = Response { per_second: responses, p95_s: self.p95_s(working_vcpus) };
+        self.update_bandwidth(responses);
+    }
+
+    fn update_load(&mut self, seconds: f64, needed_vcpus: f64, working_vcpus: f64) {
+        let runaway_vcpus = if self.runaway_since_s.is_some() { 1.0 } else { 0.0 };
+        self.busy_vcpus = (working_vcpus + runaway_vcpus).min(self.vcpus);
+
+        let load =
+            needed_vcpus.min(self.vcpus) + runaway_vcpus + self.queue * PROCESSES_PER_QUEUED_S;
+        let old_weight = (-seconds / self.load_smoothing_s.max(0.1)).exp();
+        self.metrics.load = self.metrics.load * old_weight + load * (1.0 - old_weight);
+    }
+
+    /// As in a single queue, responses take longer near saturation. Queued work adds to that.
+    fn p95_s(&self, working_vcpus: f64) -> f64 {
+        let utilisation = (working_vcpus / self.vcpus).min(0.97);
         let average_s = CPU_SECONDS * 3.0 / (1.0 - utilisation) + self.queue / self.vcpus;
-        let responses = requests_per_second - failed.min(requests_per_second);
-        self.response = Response { per_second: responses, p95_s: average_s * 2.4 };
+        average_s * 2.4
+    }
+
+    fn update_bandwidth(&mut self, responses: f64) {
         self.metrics.public_out = responses * RESPONSE_MEGABITS * self.variation;
         self.metrics.public_in = responses * REQUEST_MEGABITS;
         self.metrics.private_out = responses * REQUEST_MEGABITS * 0.5;
@@ -143,6 +166,7 @@ impl Machine {
     fn update_cpu(&mut self, seconds: f64) {
         let busy = self.busy_vcpus * seconds;
         let idle = (self.vcpus * seconds - busy).max(0.0);
+        // In the order of `CPU_MODES`.
         let parts =
             [idle * 0.99, idle * 0.01, 0.0, 0.0, busy * 0.03, busy * 0.02, busy * 0.2, busy * 0.75];
         for (mode, part) in self.metrics.cpu_s.iter_mut().zip(parts) {
@@ -152,9 +176,11 @@ impl Machine {
 
     /// Programs need more memory under load. The page cache slowly fills the rest.
     fn update_memory(&mut self, seconds: f64) {
-        let (utilisation, queue) = (self.busy_vcpus / self.vcpus, self.queue / self.vcpus);
+        let utilisation = self.busy_vcpus / self.vcpus;
+        let queue = self.queue / self.vcpus;
         let total = self.metrics.memory_total;
         let available = total * (1.0 - (0.26 + 0.22 * utilisation.min(1.0) + 0.1 * queue.min(1.0)));
+
         let keep = (-seconds / 3600.0).exp();
         let cached = self.metrics.memory_cached * keep + available * 0.8 * (1.0 - keep);
         self.metrics.memory_cached = cached.min(available * 0.95);
@@ -164,7 +190,9 @@ impl Machine {
 
     /// Restarts the machine, which resets all counters.
     pub fn reboot(&mut self) {
-        (self.queue, self.busy_vcpus, self.runaway_since_s) = (0.0, 0.0, None);
+        self.queue = 0.0;
+        self.busy_vcpus = 0.0;
+        self.runaway_since_s = None;
         let Snapshot { memory_total, disk_free, disk_size, .. } = self.metrics;
         self.metrics = Snapshot { memory_total, disk_free, disk_size, ..Snapshot::default() };
         self.response = Response::default();
@@ -198,7 +226,8 @@ mod tests {
 
     #[test]
     fn half_the_requests_are_half_the_load() {
-        let (all, half) = (after(60.0).snapshot(), after(30.0).snapshot());
+        let all = after(60.0).snapshot();
+        let half = after(30.0).snapshot();
         assert!((1.8..2.1).contains(&(all.load / half.load)));
         assert!(all.memory_available < half.memory_available);
         assert!(all.public_out > 1.9 * half.public_out);
@@ -206,7 +235,8 @@ mod tests {
 
     #[test]
     fn requests_queue_and_fail_beyond_the_capacity() {
-        let (calm, overloaded) = (after(40.0), after(140.0));
+        let calm = after(40.0);
+        let overloaded = after(140.0);
         assert!(overloaded.snapshot().load > 1.5);
         assert!(overloaded.response().per_second < 120.0 && calm.response().per_second > 39.9);
     }

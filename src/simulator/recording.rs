@@ -46,17 +46,22 @@ pub struct Recording {
 impl Recording {
     /// Reads a trace whose file is relative to `folder`.
     pub fn read(trace: &Trace, folder: Option<&Path>) -> Result<Self, String> {
-        let path = folder.map_or_else(|| trace.file.clone(), |folder| folder.join(&trace.file));
+        let path = match folder {
+            Some(folder) => folder.join(&trace.file),
+            None => trace.file.clone(),
+        };
         let shown = path.display();
         let file =
             File::open(&path).map_err(|error| format!("cannot read the trace {shown}: {error}"))?;
+
         let options = TraceOptions { rows_are_minutes: true, ..trace.format.clone() };
-        let setting = |name: &str, value: &str| format!("format = {{ {name} = {value:?} }}");
+        let format_setting = |name: &str, value: &str| format!("format = {{ {name} = {value:?} }}");
         let recorded = trace::read(file, &options)
-            .map_err(|error| format!("the trace {shown}: {}", error.explain(setting)))?;
+            .map_err(|error| format!("the trace {shown}: {}", error.explain(format_setting)))?;
+
         let start = recorded.samples.first().map(|sample| sample.at).unwrap_or_default();
-        let sample = |sample: &Sample| (elapsed(start, sample.at).as_secs_f64(), sample.value);
-        let samples: Vec<(f64, f64)> = recorded.samples.iter().map(sample).collect();
+        let since_start = |sample: &Sample| (elapsed(start, sample.at).as_secs_f64(), sample.value);
+        let samples: Vec<(f64, f64)> = recorded.samples.iter().map(since_start).collect();
         let length = samples.last().map_or(0.0, |(end, _)| end + recorded.step.as_secs_f64());
         Ok(Self {
             samples,
@@ -69,11 +74,12 @@ impl Recording {
 
     /// Interpolates between the samples, and repeats the trace at its end.
     pub fn requests_per_second(&self, seconds_since_start: f64) -> f64 {
-        let Some(first) = self.samples.first() else { return 0.0 };
+        let Some(&(_, first_value)) = self.samples.first() else { return 0.0 };
         let t = (seconds_since_start * self.speed).rem_euclid(self.length);
         let next = self.samples.partition_point(|(second, _)| *second <= t);
         let (start, value) = self.samples[next.saturating_sub(1)];
-        let (end, next_value) = self.samples.get(next).copied().unwrap_or((self.length, first.1));
+        let (end, next_value) =
+            self.samples.get(next).copied().unwrap_or((self.length, first_value));
         (value + (next_value - value) * (t - start) / (end - start)) * self.scale
     }
 }

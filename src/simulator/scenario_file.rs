@@ -9,7 +9,10 @@ use crate::model::cluster::{CloneSpec, ClusterSpec, LogSource, Timing};
 #[derive(Debug, thiserror::Error)]
 pub enum ScenarioError {
     /// No built-in scenario and no file has this name.
-    #[error("unknown scenario {0:?}. Pass a file or one of {names}", names = Scenario::names().join(", "))]
+    #[error(
+        "unknown scenario {0:?}. Pass a file or one of {names}",
+        names = Scenario::names().join(", ")
+    )]
     Unknown(String),
     /// The file cannot be read.
     #[error("cannot read the scenario {path}: {error}", path = path.display())]
@@ -100,46 +103,46 @@ impl Scenario {
     }
 
     fn check(&self) -> Result<(), String> {
-        let is_share = |value: f64| (0.0..=1.0).contains(&value);
-        let shares = [
-            ("boot.jitter", self.boot.jitter),
-            ("boot.stuck", self.boot.stuck),
-            ("boot.vanish", self.boot.vanish),
-            ("boot.sick", self.boot.sick),
-            ("metrics.silent", self.metrics.silent),
-            ("consistency.late_share", self.consistency.late_share),
-            ("consistency.lag_jitter", self.consistency.lag_jitter),
-        ];
-        let others = self
-            .droplets
-            .iter()
-            .flat_map(|it| [("droplets.cpu", it.cpu), ("droplets.disk", it.disk)]);
-        if let Some((key, value)) =
-            shares.into_iter().chain(others).find(|(_, value)| !is_share(*value))
-        {
-            return Err(format!("{key} must be between 0 and 1, not {value}"));
+        check_share("boot.jitter", self.boot.jitter)?;
+        check_share("boot.stuck", self.boot.stuck)?;
+        check_share("boot.vanish", self.boot.vanish)?;
+        check_share("boot.sick", self.boot.sick)?;
+        check_share("metrics.silent", self.metrics.silent)?;
+        check_share("consistency.late_share", self.consistency.late_share)?;
+        check_share("consistency.lag_jitter", self.consistency.lag_jitter)?;
+        for droplets in &self.droplets {
+            check_share("droplets.cpu", droplets.cpu)?;
+            check_share("droplets.disk", droplets.disk)?;
         }
-        if let Some(fault) = self.faults.iter().find(|fault| !is_share(fault.probability)) {
-            return Err(format!(
-                "the probability of a fault must be between 0 and 1, not {}",
-                fault.probability
-            ));
+        for fault in &self.faults {
+            check_share("the probability of a fault", fault.probability)?;
         }
+
         if self.metrics.step < Duration::from_secs(1) {
             return Err("metrics.step must be at least 1s".to_owned());
         }
         if self.latency.min > self.latency.max {
             return Err("latency.min must not be greater than latency.max".to_owned());
         }
-        let mut sizes = self
-            .droplets
-            .iter()
-            .map(|it| ("droplets", &it.size))
-            .chain([("cluster", &self.cluster.size)]);
-        if let Some((table, size)) = sizes.find(|(_, size)| size::by_slug(size).is_none()) {
-            let sizes: Vec<&str> = size::SIZES.iter().map(|size| size.slug).collect();
-            return Err(format!("unknown {table}.size {size:?}. Use one of {}", sizes.join(", ")));
+
+        for droplets in &self.droplets {
+            check_size("droplets", &droplets.size)?;
         }
-        Ok(())
+        check_size("cluster", &self.cluster.size)
     }
+}
+
+fn check_share(name: &str, value: f64) -> Result<(), String> {
+    if !(0.0..=1.0).contains(&value) {
+        return Err(format!("{name} must be between 0 and 1, not {value}"));
+    }
+    Ok(())
+}
+
+fn check_size(table: &str, slug: &str) -> Result<(), String> {
+    if size::by_slug(slug).is_none() {
+        let known = size::SIZES.map(|size| size.slug).join(", ");
+        return Err(format!("unknown {table}.size {slug:?}. Use one of {known}"));
+    }
+    Ok(())
 }

@@ -64,6 +64,17 @@ pub struct Ramp {
     pub add: f64,
 }
 
+impl Ramp {
+    /// Returns how much of the change has happened, from 0 to 1.
+    fn progress(&self, seconds_since_start: f64) -> f64 {
+        let elapsed = seconds_since_start - self.at.as_secs_f64();
+        if self.over.is_zero() {
+            return if elapsed >= 0.0 { 1.0 } else { 0.0 };
+        }
+        (elapsed / self.over.as_secs_f64()).clamp(0.0, 1.0)
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Bursts {
@@ -91,28 +102,33 @@ impl Workload {
     /// Checks a configuration and loads its trace from `folder`.
     pub fn new(config: &WorkloadConfig, folder: Option<&Path>, seed: u64) -> Result<Self, String> {
         check(config)?;
-        let recording =
-            config.trace.as_ref().map(|trace| Recording::read(trace, folder)).transpose()?;
-        let before = config
-            .before
-            .as_deref()
-            .map(|before| Self::new(before, folder, seed))
-            .transpose()?
-            .map(Box::new);
+        let recording = match &config.trace {
+            Some(trace) => Some(Recording::read(trace, folder)?),
+            None => None,
+        };
+        let before = match &config.before {
+            Some(before) => Some(Box::new(Self::new(before, folder, seed)?)),
+            None => None,
+        };
         Ok(Self { config: config.clone(), seed, recording, before })
     }
 
     /// Returns the requests per second. The time may be before the start.
     pub fn requests_per_second(&self, seconds_since_start: f64) -> f64 {
         let t = seconds_since_start;
-        let noise = self.before.as_deref().filter(|_| t < 0.0).unwrap_or(self).noise(t);
+        let noise = match &self.before {
+            Some(before) if t < 0.0 => before.noise(t),
+            _ => self.noise(t),
+        };
         self.usual_requests_per_second(t) * noise.max(0.0)
     }
 
     /// Returns the requests per second without random variation.
     pub fn usual_requests_per_second(&self, seconds_since_start: f64) -> f64 {
         let t = seconds_since_start;
-        if let Some(before) = self.before.as_deref().filter(|_| t < 0.0) {
+        if t < 0.0
+            && let Some(before) = &self.before
+        {
             return before.usual_requests_per_second(t);
         }
         let base = match &self.recording {
@@ -123,17 +139,16 @@ impl Workload {
     }
 
     fn wave(&self, t: f64) -> f64 {
-        self.config.wave.as_ref().map_or(1.0, |wave| {
-            let turns = t / wave.period.as_secs_f64() + wave.phase;
-            let height = (turns * std::f64::consts::TAU).sin();
-            // Peaks start and end at the base, so each can have its own height.
-            let share = if height > 0.0 {
-                1.0 - wave.variation * self.random(turns.floor()).f64()
-            } else {
-                1.0
-            };
-            1.0 + wave.amplitude * height * share
-        })
+        let Some(wave) = &self.config.wave else { return 1.0 };
+        let turns = t / wave.period.as_secs_f64() + wave.phase;
+        let height = (turns * std::f64::consts::TAU).sin();
+        // Peaks start and end at the base, so each can have its own height.
+        let share = if height > 0.0 {
+            1.0 - wave.variation * self.random(turns.floor()).f64()
+        } else {
+            1.0
+        };
+        1.0 + wave.amplitude * height * share
     }
 
     /// Returns 1 in the middle of the day and the least at midnight.
@@ -143,22 +158,14 @@ impl Workload {
     }
 
     fn ramped(&self, t: f64) -> f64 {
-        let part = |ramp: &Ramp| match ramp.over.as_secs_f64() {
-            over if over > 0.0 => ((t - ramp.at.as_secs_f64()) / over).clamp(0.0, 1.0),
-            _ => f64::from(u8::from(t >= ramp.at.as_secs_f64())),
-        };
-        self.config.ramps.iter().map(|ramp| ramp.add * part(ramp)).sum()
+        self.config.ramps.iter().map(|ramp| ramp.add * ramp.progress(t)).sum()
     }
 
     fn burst(&self, t: f64) -> f64 {
-        self.config.bursts.as_ref().map_or(1.0, |bursts| {
-            let every = bursts.every.as_secs_f64();
-            if t >= every && t.rem_euclid(every) < bursts.length.as_secs_f64() {
-                bursts.factor
-            } else {
-                1.0
-            }
-        })
+        let Some(bursts) = &self.config.bursts else { return 1.0 };
+        let every = bursts.every.as_secs_f64();
+        let is_in_burst = t >= every && t.rem_euclid(every) < bursts.length.as_secs_f64();
+        if is_in_burst { bursts.factor } else { 1.0 }
     }
 
     /// Returns random numbers that depend on the seed and this number only.
@@ -182,50 +189,55 @@ impl Workload {
 }
 
 fn check(config: &WorkloadConfig) -> Result<(), String> {
-    let positive = |name: &str, value: f64| {
-        if value.is_finite() && value >= 0.0 {
-            Ok(())
-        } else {
-            Err(format!("workload.{name} is {value}, but must be 0 or more"))
-        }
-    };
-    positive("base", config.base)?;
-    positive("noise", config.noise)?;
-    if !(0.0..=1.0).contains(&config.night) {
-        return Err(format!("workload.night is {}, but must be from 0 to 1", config.night));
-    }
-    let finite = |name: &str, value: f64| {
-        if value.is_finite() {
-            Ok(())
-        } else {
-            Err(format!("workload.{name} is {value}, but must be a finite number"))
-        }
-    };
+    check_not_negative("base", config.base)?;
+    check_not_negative("noise", config.noise)?;
+    check_share("night", config.night)?;
     for ramp in &config.ramps {
-        finite("ramps.add", ramp.add)?;
+        check_finite("ramps.add", ramp.add)?;
     }
+
     if let Some(wave) = &config.wave {
-        finite("wave.phase", wave.phase)?;
-        for (name, value) in [("amplitude", wave.amplitude), ("variation", wave.variation)] {
-            if !(0.0..=1.0).contains(&value) {
-                return Err(format!("workload.wave.{name} is {value}, but must be from 0 to 1"));
-            }
-        }
+        check_finite("wave.phase", wave.phase)?;
+        check_share("wave.amplitude", wave.amplitude)?;
+        check_share("wave.variation", wave.variation)?;
         if wave.period.is_zero() {
             return Err("workload.wave.period must be more than 0".to_owned());
         }
     }
+
     if let Some(bursts) = &config.bursts {
-        positive("bursts.factor", bursts.factor)?;
+        check_not_negative("bursts.factor", bursts.factor)?;
         if bursts.every.is_zero() || bursts.length > bursts.every {
             return Err(
                 "workload.bursts.every must be more than 0 and not less than its length".to_owned()
             );
         }
     }
+
     if let Some(trace) = &config.trace {
-        positive("trace.speed", trace.speed)?;
-        positive("trace.scale", trace.scale)?;
+        check_not_negative("trace.speed", trace.speed)?;
+        check_not_negative("trace.scale", trace.scale)?;
+    }
+    Ok(())
+}
+
+fn check_not_negative(name: &str, value: f64) -> Result<(), String> {
+    if !value.is_finite() || value < 0.0 {
+        return Err(format!("workload.{name} is {value}, but must be 0 or more"));
+    }
+    Ok(())
+}
+
+fn check_finite(name: &str, value: f64) -> Result<(), String> {
+    if !value.is_finite() {
+        return Err(format!("workload.{name} is {value}, but must be a finite number"));
+    }
+    Ok(())
+}
+
+fn check_share(name: &str, value: f64) -> Result<(), String> {
+    if !(0.0..=1.0).contains(&value) {
+        return Err(format!("workload.{name} is {value}, but must be from 0 to 1"));
     }
     Ok(())
 }
@@ -274,7 +286,9 @@ mod tests {
     #[test]
     fn noise_depends_on_the_seed_only() {
         let noisy = "base = 100.0\nnoise = 0.1";
-        let (a, b, c) = (workload(noisy, 1), workload(noisy, 1), workload(noisy, 2));
+        let a = workload(noisy, 1);
+        let b = workload(noisy, 1);
+        let c = workload(noisy, 2);
         let mut backwards = rates(&b, &[3.0, 2.0, 1.0]);
         backwards.reverse();
         assert_eq!(rates(&a, &[1.0, 2.0, 3.0]), backwards);
