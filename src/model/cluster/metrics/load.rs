@@ -48,24 +48,32 @@ impl Estimate {
     pub fn exact(value: f64) -> Self {
         Self { value, margin: 0.0 }
     }
+
     /// Estimates the mean of `population` droplets from a random sample of their values. Returns
     /// `None` without values.
     pub fn from_sample(values: &[f64], population: usize) -> Option<Self> {
+        if values.is_empty() {
+            return None;
+        }
+
         let count = values.len() as f64;
         let value = values.iter().sum::<f64>() / count;
         let moment = |power: i32| values.iter().map(|v| (v - value).powi(power)).sum::<f64>();
         let variance = moment(2) / (count - 1.0);
         if values.len() >= population || variance <= 0.0 {
-            return (!values.is_empty()).then_some(Self::exact(value));
+            return Some(Self::exact(value));
         }
+
         // Approximates the 97.5% quantile of Student's t-distribution.
         let quantile = 1.96 + 2.4 / (count - 2.0).max(0.2);
         // A few droplets at their limit make the distribution skewed, and the usual interval too
         // narrow.
         let skewness = moment(3).abs() / count / variance.powf(1.5);
         let correction = skewness * (1.0 + 2.0 * quantile * quantile) / (12.0 * count.sqrt());
-        let unread = 1.0 - count / population as f64;
-        Some(Self { value, margin: (variance / count * unread).sqrt() * (quantile + correction) })
+
+        let unread_share = 1.0 - count / population as f64;
+        let standard_error = (variance / count * unread_share).sqrt();
+        Some(Self { value, margin: standard_error * (quantile + correction) })
     }
 }
 

@@ -360,17 +360,14 @@ impl Unit {
     }
 
     fn format_finer(self, value: f64, more: usize) -> String {
-        let decimals = more
-            + match self {
-                Self::Plain if value.abs() < 100.0 => 2,
-                Self::Gigabytes | Self::MegabitsPerSecond | Self::PerSecond
-                    if value.abs() < 100.0 =>
-                {
-                    1
-                }
-                _ => 0,
-            };
-        // -0.0 would show as "-0".
+        let is_small = value.abs() < 100.0;
+        let usual_decimals = match self {
+            Self::Plain if is_small => 2,
+            Self::Gigabytes | Self::MegabitsPerSecond | Self::PerSecond if is_small => 1,
+            _ => 0,
+        };
+        let decimals = usual_decimals + more;
+        // Adding zero keeps -0.0 from showing as "-0".
         format!("{:.decimals$}", value + 0.0)
     }
 }

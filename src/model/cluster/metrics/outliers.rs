@@ -71,21 +71,24 @@ impl Outliers {
         members: &[Member],
         at: Timestamp,
         stale_after: Duration,
-        start: &dyn Fn(&Member) -> Timestamp,
+        started_at: &dyn Fn(&Member) -> Timestamp,
     ) -> Self {
         let usual: Vec<Usual> =
             METRICS.into_iter().filter_map(|metric| Usual::new(members, metric)).collect();
-        let odd = |member: &Member| {
-            let silent_since = member.last_sample.unwrap_or_else(|| start(member));
-            let is_silent =
-                member.metrics_fetched_at.is_some() && elapsed(silent_since, at) > stale_after;
-            let silence = Oddity::Silent(member.last_sample.map(|last| elapsed(last, at)));
-            let odd = (is_silent && member.is_sampled).then_some(silence);
-            let odd = odd.or_else(|| usual.iter().find_map(|usual| usual.compare(member)))?;
-            // The first samples of a droplet that is starting mean nothing.
-            member.serves().then_some((member.droplet.id, odd))
-        };
-        Self(members.iter().filter_map(odd).collect())
+
+        let mut oddities = BTreeMap::new();
+        // The first samples of a droplet that is starting mean nothing.
+        for member in members.iter().filter(|member| member.serves()) {
+            let is_polled = member.is_sampled && member.metrics_fetched_at.is_some();
+            let silent_since = member.last_sample.unwrap_or_else(|| started_at(member));
+            if is_polled && elapsed(silent_since, at) > stale_after {
+                let silence = member.last_sample.map(|last| elapsed(last, at));
+                oddities.insert(member.droplet.id, Oddity::Silent(silence));
+            } else if let Some(oddity) = usual.iter().find_map(|usual| usual.compare(member)) {
+                oddities.insert(member.droplet.id, oddity);
+            }
+        }
+        Self(oddities)
     }
 
     /// Returns why this droplet stands out, if it does.
@@ -95,11 +98,14 @@ impl Outliers {
 
     /// Returns the worst that is known about a droplet.
     pub fn symptom(&self, member: &Member) -> Option<Symptom> {
-        match member.health {
-            _ if member.is_unfinished() => None,
-            _ if !member.attached => Some(Symptom::Detached),
-            Health::Unhealthy => Some(Symptom::Unhealthy),
-            _ => self.find(member).map(Symptom::Odd),
+        if member.is_unfinished() {
+            None
+        } else if !member.attached {
+            Some(Symptom::Detached)
+        } else if member.health == Health::Unhealthy {
+            Some(Symptom::Unhealthy)
+        } else {
+            self.find(member).map(Symptom::Odd)
         }
     }
 
@@ -143,24 +149,17 @@ impl Usual {
         if values.len() < MIN_DROPLETS {
             return None;
         }
+
         let middle = median(&mut values);
-        for value in &mut values {
-            *value = (*value - middle).abs();
-        }
-        Some(Self {
-            metric,
-            median: middle,
-            distance: (median(&mut values) * MIN_RATIO).max(MIN_DISTANCE),
-        })
+        let mut deviations: Vec<f64> = values.iter().map(|value| (value - middle).abs()).collect();
+        let distance = (median(&mut deviations) * MIN_RATIO).max(MIN_DISTANCE);
+        Some(Self { metric, median: middle, distance })
     }
 
     fn compare(&self, member: &Member) -> Option<Oddity> {
         let value = member.readings.get(&self.metric)?.value;
-        ((value - self.median).abs() > self.distance).then_some(Oddity::Far(
-            self.metric,
-            value,
-            self.median,
-        ))
+        let is_far = (value - self.median).abs() > self.distance;
+        is_far.then_some(Oddity::Far(self.metric, value, self.median))
     }
 }
 
@@ -184,7 +183,8 @@ impl Oddity {
 
 fn median(values: &mut [f64]) -> f64 {
     let middle = values.len() / 2;
-    *values.select_nth_unstable_by(middle, f64::total_cmp).1
+    let (_, median, _) = values.select_nth_unstable_by(middle, f64::total_cmp);
+    *median
 }
 
 #[cfg(test)]
@@ -233,7 +233,8 @@ mod tests {
     #[test]
     fn the_sickest_droplet_comes_first() {
         let mut members = members(&[45.0, 50.0, 9.0, 97.0, 48.0, 52.0]);
-        (members[1].attached, members[5].health) = (false, Health::Unhealthy);
+        members[1].attached = false;
+        members[5].health = Health::Unhealthy;
         let sorted =
             Outliers::new(&members, Timestamp::UNIX_EPOCH, STALE_AFTER).sickest_first(&members);
         assert_eq!(
@@ -246,7 +247,8 @@ mod tests {
     fn a_silent_droplet_stands_out() {
         let mut members = members(&[50.0, 50.0, 50.0]);
         members[1].last_sample = None;
-        (members[2].last_sample, members[2].metrics_fetched_at) = (None, None);
+        members[2].last_sample = None;
+        members[2].metrics_fetched_at = None;
         let outliers = Outliers::new(&members, Timestamp::from_second(780).unwrap(), STALE_AFTER);
         let found: Vec<_> =
             members.iter().map(|member| outliers.find(member).map(Oddity::text)).collect();

@@ -33,25 +33,28 @@ impl Responses {
     ) -> Vec<Self> {
         let mut steps: BTreeMap<Timestamp, Self> = BTreeMap::new();
         for series in rates {
-            let is_code =
-                |text: &&String| text.len() == 3 && text.starts_with(['1', '2', '3', '4', '5']);
-            // Without a class, it would count as successful.
-            let Some(code) = series.labels.values().find(is_code) else { continue };
+            // Responses without a class would count as successful.
+            let Some(class) = status_class(series) else { continue };
             for sample in series.samples.iter().filter(|sample| sample.value > 0.0) {
                 let count = sample.value * step.as_secs_f64();
-                let sum =
+                let responses =
                     steps.entry(sample.at).or_insert(Self { at: sample.at, ..Self::default() });
-                sum.all += count;
-                sum.server_errors += if code.starts_with('5') { count } else { 0.0 };
-                sum.client_errors += if code.starts_with('4') { count } else { 0.0 };
+                responses.all += count;
+                if class.starts_with('5') {
+                    responses.server_errors += count;
+                } else if class.starts_with('4') {
+                    responses.client_errors += count;
+                }
             }
         }
-        for sample in
-            times.iter().flat_map(|series| &series.samples).filter(|sample| sample.value > 0.0)
-        {
-            steps.entry(sample.at).and_modify(|sum| {
-                sum.p95_ms = Some(sum.p95_ms.unwrap_or(0.0).max(sample.value * 1000.0))
-            });
+
+        for sample in times.iter().flat_map(|series| &series.samples) {
+            if sample.value > 0.0
+                && let Some(responses) = steps.get_mut(&sample.at)
+            {
+                let slowest_ms = responses.p95_ms.unwrap_or(0.0);
+                responses.p95_ms = Some(slowest_ms.max(sample.value * 1000.0));
+            }
         }
         steps.into_values().collect()
     }
@@ -76,6 +79,12 @@ impl Responses {
     pub(crate) fn successes(&self) -> f64 {
         self.all - self.server_errors - self.client_errors
     }
+}
+
+/// Returns the label that names a class of status codes, such as `5xx`.
+fn status_class(series: &LabelledSeries) -> Option<&String> {
+    let mut labels = series.labels.values();
+    labels.find(|label| label.len() == 3 && label.starts_with(['1', '2', '3', '4', '5']))
 }
 
 /// Returns the value that this percentage of the others does not exceed.

@@ -59,12 +59,14 @@ impl Series {
             if !sample.value.is_finite() {
                 continue;
             }
+
             // Most samples are newer than all others.
             if self.samples.last().is_none_or(|last| last.at < sample.at) {
                 self.samples.push(sample);
                 changed = true;
                 continue;
             }
+
             match self.samples.binary_search_by_key(&sample.at, |s| s.at) {
                 Ok(i) if self.samples[i] == sample => {}
                 Ok(i) => {
@@ -98,9 +100,15 @@ impl Series {
     /// Returns the mean of the last samples: those after `since` that are less than `window` older
     /// than the newest.
     pub fn recent_mean(&self, since: Timestamp, window: Duration) -> Option<Reading> {
-        let at = self.after(since).last()?.at;
-        let recent = self.after(since).iter().rev().take_while(|s| elapsed(s.at, at) < window);
-        let (sum, count) = recent.fold((0.0, 0_u32), |(sum, count), s| (sum + s.value, count + 1));
+        let samples = self.after(since);
+        let at = samples.last()?.at;
+
+        let mut sum = 0.0;
+        let mut count = 0_u32;
+        for sample in samples.iter().rev().take_while(|sample| elapsed(sample.at, at) < window) {
+            sum += sample.value;
+            count += 1;
+        }
         Some(Reading { value: sum / f64::from(count.max(1)), at })
     }
 }
