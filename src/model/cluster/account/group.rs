@@ -75,100 +75,114 @@ fn is_node(droplet: &Droplet) -> bool {
     droplet.has_tag("k8s") && droplet.tags.iter().any(|tag| tag.starts_with("k8s:"))
 }
 
+fn is_managed_by_dropscale(droplet: &Droplet) -> bool {
+    droplet.tags.iter().filter_map(|tag| TagKind::of(tag)).any(|kind| kind.shows(Sign::Managed))
+}
+
 impl Resources {
     /// Returns the groups in their order. Each droplet is listed in exactly one.
     pub fn groups(&self) -> Vec<Group> {
-        let mut tagged: BTreeMap<&String, usize> = BTreeMap::new();
-        for tag in self
-            .droplets
-            .values()
-            .flat_map(|droplet| &droplet.tags)
-            .filter(|tag| !is_reserved_tag(tag))
-        {
-            *tagged.entry(tag).or_default() += 1;
-        }
+        let mut listed: BTreeMap<GroupId, BTreeSet<DropletId>> = BTreeMap::new();
         // A load balancer without droplets is billed, too.
-        let balancers =
-            self.balancers.iter().map(|balancer| GroupId::LoadBalancer(balancer.id.clone()));
-        // A pool without droplets can create some at any time.
-        let empty_pools = self
-            .pools
-            .iter()
-            .filter(|pool| !pool.members.keys().any(|id| self.droplets.contains_key(id)));
-        let ids = balancers.chain(empty_pools.map(|pool| GroupId::Pool(pool.id.clone())));
-        let mut listed: BTreeMap<GroupId, BTreeSet<DropletId>> =
-            ids.map(|id| (id, BTreeSet::new())).collect();
-        for droplet in self.droplets.values() {
-            listed.entry(self.place(droplet, &tagged)).or_default().insert(droplet.id);
+        for balancer in &self.balancers {
+            listed.insert(GroupId::LoadBalancer(balancer.id.clone()), BTreeSet::new());
         }
-        let group = |(id, listed): (GroupId, BTreeSet<DropletId>)| self.build(id, &listed);
-        let mut groups: Vec<Group> = listed.into_iter().map(group).collect();
+        // A pool without droplets can create some at any time.
+        for pool in &self.pools {
+            let has_droplets = pool.members.keys().any(|id| self.droplets.contains_key(id));
+            if !has_droplets {
+                listed.insert(GroupId::Pool(pool.id.clone()), BTreeSet::new());
+            }
+        }
+
+        let tag_counts = self.count_tags();
+        for droplet in self.droplets.values() {
+            listed.entry(self.place(droplet, &tag_counts)).or_default().insert(droplet.id);
+        }
+
+        let mut groups: Vec<Group> =
+            listed.into_iter().map(|(id, droplets)| self.build(id, &droplets)).collect();
+        // The nodes behind a load balancer of Kubernetes already have a group.
         groups
             .retain(|group| !group.listed.is_empty() || group.manager != Some(Manager::Kubernetes));
         groups.stable_sort_by_key(|group| (group.id.rank(), group.name.to_lowercase()));
         groups
     }
 
+    /// Returns how many droplets have each of the user's tags.
+    fn count_tags(&self) -> BTreeMap<&String, usize> {
+        let mut counts = BTreeMap::new();
+        for tag in self.droplets.values().flat_map(|droplet| &droplet.tags) {
+            if !is_reserved_tag(tag) {
+                *counts.entry(tag).or_default() += 1;
+            }
+        }
+        counts
+    }
+
     /// Returns the group with this ID. A deleted group has no members.
     pub fn group(&self, id: &GroupId) -> Group {
-        let listed = (*id != GroupId::Account)
-            .then(|| self.groups().into_iter().find(|group| group.id == *id))
-            .flatten();
-        listed.unwrap_or_else(|| self.build(id.clone(), &BTreeSet::new()))
+        if *id != GroupId::Account
+            && let Some(group) = self.groups().into_iter().find(|group| group.id == *id)
+        {
+            return group;
+        }
+        self.build(id.clone(), &BTreeSet::new())
     }
 
     /// Finds a group by its name or ID, or else by any tag.
     pub fn find_group(&self, name: &str) -> Option<Group> {
-        let has_id = |group: &Group| match &group.id {
-            GroupId::LoadBalancer(LoadBalancerId(id)) | GroupId::Pool(id) => id == name,
-            _ => false,
-        };
-        let group = self
-            .groups()
-            .into_iter()
-            .find(|group| group.name.eq_ignore_ascii_case(name) || has_id(group));
-        let pool = || {
-            self.pools
-                .iter()
-                .find(|pool| pool.name == name || pool.id == name)
-                .map(|pool| GroupId::Pool(pool.id.clone()))
-        };
-        let tag = || {
-            self.droplets
-                .values()
-                .flat_map(|it| &it.tags)
-                .find(|tag| tag.eq_ignore_ascii_case(name))
-                .cloned()
-        };
-        group.or_else(|| Some(self.group(&pool().or_else(|| tag().map(GroupId::Tag))?)))
+        for group in self.groups() {
+            let has_id = match &group.id {
+                GroupId::LoadBalancer(LoadBalancerId(id)) | GroupId::Pool(id) => id == name,
+                _ => false,
+            };
+            if has_id || group.name.eq_ignore_ascii_case(name) {
+                return Some(group);
+            }
+        }
+
+        if let Some(pool) = self.pools.iter().find(|pool| pool.name == name || pool.id == name) {
+            return Some(self.group(&GroupId::Pool(pool.id.clone())));
+        }
+
+        let mut tags = self.droplets.values().flat_map(|droplet| &droplet.tags);
+        let tag = tags.find(|tag| tag.eq_ignore_ascii_case(name))?;
+        Some(self.group(&GroupId::Tag(tag.clone())))
     }
 
-    fn place(&self, droplet: &Droplet, tagged: &BTreeMap<&String, usize>) -> GroupId {
+    /// Returns the group in which a droplet is listed.
+    fn place(&self, droplet: &Droplet, tag_counts: &BTreeMap<&String, usize>) -> GroupId {
         if is_node(droplet) {
             return GroupId::Kubernetes;
         }
-        let balancer = self.balancers.iter().find(|balancer| is_behind(droplet, balancer));
-        let pool = || self.pools.iter().find(|pool| pool.members.contains_key(&droplet.id));
-        // The rarest shared tag says most about it: `worker` rather than `production`.
-        let counts = droplet.tags.iter().filter_map(|tag| Some((tag, *tagged.get(tag)?)));
-        let tag = || {
-            counts
-                .min_by_key(|(tag, count)| (*count == 1, *count, *tag))
-                .map(|(tag, _)| GroupId::Tag(tag.clone()))
-        };
-        let balancer = balancer.map(|balancer| GroupId::LoadBalancer(balancer.id.clone()));
-        balancer
-            .or_else(|| pool().map(|pool| GroupId::Pool(pool.id.clone())))
-            .or_else(tag)
-            .unwrap_or(GroupId::Others)
+        if let Some(balancer) = self.balancers.iter().find(|balancer| is_behind(droplet, balancer))
+        {
+            return GroupId::LoadBalancer(balancer.id.clone());
+        }
+        if let Some(pool) = self.pools.iter().find(|pool| pool.members.contains_key(&droplet.id)) {
+            return GroupId::Pool(pool.id.clone());
+        }
+
+        // The rarest shared tag says most about a droplet: `worker` rather than `production`. A tag
+        // that no other droplet has comes last.
+        let counts = droplet.tags.iter().filter_map(|tag| Some((tag, *tag_counts.get(tag)?)));
+        match counts.min_by_key(|&(tag, count)| (count == 1, count, tag)) {
+            Some((tag, _)) => GroupId::Tag(tag.clone()),
+            None => GroupId::Others,
+        }
     }
 
     fn build(&self, id: GroupId, listed: &BTreeSet<DropletId>) -> Group {
-        let balancer = self
-            .balancers
-            .iter()
-            .find(|it| matches!(&id, GroupId::LoadBalancer(id) if *id == it.id));
-        let pool = self.pools.iter().find(|it| matches!(&id, GroupId::Pool(id) if *id == it.id));
+        let balancer = match &id {
+            GroupId::LoadBalancer(id) => self.balancers.iter().find(|balancer| balancer.id == *id),
+            _ => None,
+        };
+        let pool = match &id {
+            GroupId::Pool(id) => self.pools.iter().find(|pool| pool.id == *id),
+            _ => None,
+        };
+
         let is_member = |droplet: &&Droplet| match &id {
             GroupId::Droplet(id) => *id == droplet.id,
             GroupId::Account => true,
@@ -181,6 +195,7 @@ impl Resources {
         };
         let mut droplets: Vec<&Droplet> = self.droplets.values().filter(is_member).collect();
         droplets.stable_sort_by_key(|droplet| (droplet.created_at, droplet.id));
+
         let name = match &id {
             GroupId::Droplet(_) => droplets.first().map_or("deleted", |droplet| &droplet.name),
             GroupId::Account => "account",
@@ -190,6 +205,7 @@ impl Resources {
             GroupId::Others => "Others",
             GroupId::Kubernetes => "Kubernetes",
         };
+
         let members: Vec<DropletId> = droplets.iter().map(|droplet| droplet.id).collect();
         let manager =
             if id == GroupId::Account { None } else { self.manager(&droplets, balancer.is_some()) };
@@ -206,27 +222,37 @@ impl Resources {
     /// A tag such as `production` spans droplets with different managers, so all must agree unless
     /// they share a load balancer.
     fn manager(&self, droplets: &[&Droplet], has_balancer: bool) -> Option<Manager> {
-        let holds = |is_true: &dyn Fn(&&Droplet) -> bool| {
-            droplets.iter().any(is_true) && (has_balancer || droplets.iter().all(is_true))
+        let agree = |condition: &dyn Fn(&&Droplet) -> bool| {
+            if has_balancer {
+                droplets.iter().any(condition)
+            } else {
+                !droplets.is_empty() && droplets.iter().all(condition)
+            }
         };
-        if holds(&|droplet| is_node(droplet)) {
+
+        if agree(&|droplet| is_node(droplet)) {
             return Some(Manager::Kubernetes);
         }
-        if let Some(pool) =
-            self.pools.iter().find(|pool| holds(&|droplet| pool.members.contains_key(&droplet.id)))
-        {
-            return Some(Manager::Pool(pool.clone()));
+        for pool in &self.pools {
+            if agree(&|droplet| pool.members.contains_key(&droplet.id)) {
+                return Some(Manager::Pool(pool.clone()));
+            }
         }
-        let is_ours = |tag: &String| TagKind::of(tag).is_some_and(|kind| kind.shows(Sign::Managed));
+        if agree(&|droplet| is_managed_by_dropscale(droplet)) {
+            return Some(Manager::Dropscale(self.scaling_host(droplets)));
+        }
+        None
+    }
+
+    /// Returns the machine that scales these droplets at the moment.
+    fn scaling_host(&self, droplets: &[&Droplet]) -> Option<String> {
         let tags = droplets.iter().flat_map(|droplet| &droplet.tags);
         let presences = tags.filter_map(|tag| match Tag::parse(tag)?.value {
             TagValue::Presence(presence) => Some(presence),
             _ => None,
         });
-        let newest = presences.max_by_key(|it| (it.at, !it.is_on));
-        let host =
-            newest.filter(|presence| presence.is_alive(self.at)).map(|presence| presence.host);
-        holds(&|droplet| droplet.tags.iter().any(is_ours)).then_some(Manager::Dropscale(host))
+        let newest = presences.max_by_key(|presence| (presence.at, !presence.is_on))?;
+        newest.is_alive(self.at).then_some(newest.host)
     }
 
     /// Returns the command that makes a cluster of a group, unless something else scales it.
@@ -235,20 +261,21 @@ impl Resources {
         if matches!(group.manager, Some(Manager::Pool(_) | Manager::Kubernetes)) {
             return None;
         }
-        let is_alike = !matches!(group.id, GroupId::Others | GroupId::Account);
-        let candidates = if is_alike { &group.members[..] } else { selected.as_slice() };
+
+        let has_common_purpose = !matches!(group.id, GroupId::Others | GroupId::Account);
+        let candidates = if has_common_purpose { &group.members[..] } else { selected.as_slice() };
         let is_clone =
             |droplet: &Droplet| droplet.tags.iter().any(|tag| owning_cluster(tag).is_some());
         let base = candidates
             .iter()
             .filter_map(|id| self.droplets.get(id))
-            .find(|it| it.status == DropletStatus::Active && !is_clone(it))?;
-        let mut command =
-            advice::command(["init", "--droplet", &base.argument_among(self.droplets.values())]);
-        if let Some(balancer) = group
-            .balancer
-            .as_ref()
-            .filter(|_| self.balancers.iter().filter(|it| is_behind(base, it)).count() > 1)
+            .find(|droplet| droplet.status == DropletStatus::Active && !is_clone(droplet))?;
+
+        let argument = base.argument_among(self.droplets.values());
+        let mut command = advice::command(["init", "--droplet", &argument]);
+        let balancers_of_base = self.balancers.iter().filter(|balancer| is_behind(base, balancer));
+        if balancers_of_base.count() > 1
+            && let Some(balancer) = &group.balancer
         {
             command = format!("{command} --load-balancer {}", balancer.id);
         }
@@ -282,23 +309,32 @@ impl GroupId {
 impl Group {
     /// Says what its droplets have in common, and what scales them.
     pub fn describe(&self) -> String {
-        let kind = match &self.id {
-            _ if self.balancer.as_ref().is_some_and(LoadBalancer::is_global) => {
-                Some("global load balancer".to_owned())
-            }
-            GroupId::Droplet(_) => Some("droplet".to_owned()),
-            GroupId::LoadBalancer(_) => Some("load balancer".to_owned()),
-            GroupId::Tag(_) => Some("tag".to_owned()),
-            GroupId::Others => Some("no load balancer, pool or tag".to_owned()),
+        let mut parts = Vec::new();
+        if let Some(kind) = self.kind_text() {
+            parts.push(kind.to_owned());
+        }
+        if let Some(manager) = &self.manager {
+            parts.push(match manager {
+                Manager::Pool(pool) => pool.to_string(),
+                Manager::Kubernetes => "nodes of managed Kubernetes".to_owned(),
+                Manager::Dropscale(Some(host)) => format!("scaled by dropscale on {host}"),
+                Manager::Dropscale(None) => "managed by dropscale".to_owned(),
+            });
+        }
+        parts.join(", ")
+    }
+
+    fn kind_text(&self) -> Option<&'static str> {
+        if self.balancer.as_ref().is_some_and(LoadBalancer::is_global) {
+            return Some("global load balancer");
+        }
+        match self.id {
+            GroupId::Droplet(_) => Some("droplet"),
+            GroupId::LoadBalancer(_) => Some("load balancer"),
+            GroupId::Tag(_) => Some("tag"),
+            GroupId::Others => Some("no load balancer, pool or tag"),
             GroupId::Account | GroupId::Pool(_) | GroupId::Kubernetes => None,
-        };
-        let manager = self.manager.as_ref().map(|manager| match manager {
-            Manager::Pool(pool) => pool.to_string(),
-            Manager::Kubernetes => "nodes of managed Kubernetes".to_owned(),
-            Manager::Dropscale(Some(host)) => format!("scaled by dropscale on {host}"),
-            Manager::Dropscale(None) => "managed by dropscale".to_owned(),
-        });
-        kind.into_iter().chain(manager).collect::<Vec<_>>().join(", ")
+        }
     }
 
     /// Returns the Autoscale Pool that scales the group.
@@ -321,8 +357,8 @@ mod tests {
     }
 
     fn balancer(name: &str, members: &[u64]) -> LoadBalancer {
-        let (id, members) =
-            (LoadBalancerId(name.to_owned()), members.iter().copied().map(DropletId).collect());
+        let id = LoadBalancerId(name.to_owned());
+        let members = members.iter().copied().map(DropletId).collect();
         LoadBalancer {
             id,
             name: name.to_owned(),

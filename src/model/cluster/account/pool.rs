@@ -28,14 +28,11 @@ impl fmt::Display for Pool {
             Some((min, max)) => write!(f, ", {min} to {max} droplets")?,
             None => {}
         }
-        self.targets.iter().try_for_each(|(metric, target)| {
-            write!(
-                f,
-                ", {} target {}",
-                if *metric == Metric::Cpu { "CPU" } else { "memory" },
-                metric.format(*target)
-            )
-        })
+        for (metric, target) in &self.targets {
+            let name = if *metric == Metric::Cpu { "CPU" } else { "memory" };
+            write!(f, ", {name} target {}", metric.format(*target))?;
+        }
+        Ok(())
     }
 }
 

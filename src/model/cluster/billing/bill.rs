@@ -9,8 +9,8 @@ use jiff::{Timestamp, ToSpan};
 use serde::Serialize;
 
 use crate::model::cluster::{
-    ClusterSpec, DropletId, LoadBalancer, LoadBalancerId, Member, Observation, Price, clone_number,
-    elapsed,
+    ClusterSpec, Droplet, DropletId, LoadBalancer, LoadBalancerId, Observation, Price,
+    clone_number, elapsed,
 };
 
 /// The prices of each node of a regional load balancer. The API does not tell them.
@@ -59,6 +59,10 @@ impl InvoiceItem {
         clone_number(&spec.clone_prefix, self.name()).is_some()
     }
 
+    fn is_for(&self, balancer: &LoadBalancer) -> bool {
+        self.uuid.as_ref() == Some(&balancer.id.0)
+    }
+
     pub(crate) fn name(&self) -> &str {
         self.description.split(' ').next().unwrap_or_default()
     }
@@ -92,43 +96,80 @@ pub struct BillPart {
 }
 
 impl BillPart {
-    fn sum(parts: impl Iterator<Item = Self>) -> Self {
-        let (so_far, forecast) =
-            parts.fold((0.0, 0.0), |sum, part| (sum.0 + part.so_far, sum.1 + part.forecast));
-        Self { so_far, forecast }
+    /// An amount that no longer grows.
+    fn fixed(amount: f64) -> Self {
+        Self { so_far: amount, forecast: amount }
+    }
+
+    /// Adds up the parts that are known.
+    fn sum(parts: &[Option<Self>]) -> Self {
+        let mut total = Self::fixed(0.0);
+        for part in parts.iter().flatten() {
+            total.so_far += part.so_far;
+            total.forecast += part.forecast;
+        }
+        total
     }
 }
 
 /// A month, and what the invoice says about it.
 struct Month<'a> {
+    first_day: Date,
     start: Timestamp,
     now: Timestamp,
     end: Timestamp,
     invoice: &'a [InvoiceItem],
 }
 
-impl Month<'_> {
+impl<'a> Month<'a> {
+    fn containing(now: Timestamp, invoice: &'a [InvoiceItem]) -> Self {
+        let first_day = now.to_zoned_datetime(TimeZone::UTC).date().first_of_month();
+        let midnight =
+            |date: Date| date.to_zoned_datetime(TimeZone::UTC).map_or(now, |time| time.timestamp());
+        let end = first_day.checked_add(1.month()).map_or(now, midnight);
+        Self { first_day, start: midnight(first_day), now, end, invoice }
+    }
+
+    fn charge_droplet(&self, droplet: &Droplet) -> Option<BillPart> {
+        let price = droplet.size.price?;
+        self.charge(|item| item.droplet == Some(droplet.id), Some(droplet.created_at), price)
+    }
+
+    fn charge_balancer(
+        &self,
+        balancer: &LoadBalancer,
+        billing: BalancerBilling,
+    ) -> Option<BillPart> {
+        let price = balancer.price(billing)?;
+        self.charge(|item| item.is_for(balancer), billing.created_at, price)
+    }
+
     /// Returns what a resource costs until now and until the end of the month.
     fn charge(
         &self,
-        is_it: impl Fn(&InvoiceItem) -> bool,
+        is_for_resource: impl Fn(&InvoiceItem) -> bool,
         created_at: Option<Timestamp>,
         price: Price,
     ) -> Option<BillPart> {
-        let items = || {
-            self.invoice
-                .iter()
-                .filter(|item| is_it(item))
-                .filter_map(|item| item.amount.zip(item.until))
+        let items: Vec<&InvoiceItem> = self
+            .invoice
+            .iter()
+            .filter(|item| is_for_resource(item) && item.amount.is_some() && item.until.is_some())
+            .collect();
+        let billed: f64 = items.iter().filter_map(|item| item.amount).sum();
+        let billed_until = items.iter().filter_map(|item| item.until).max();
+        let unbilled_since = billed_until.or(created_at)?.max(self.start);
+
+        // A cap that the invoice exceeds does not apply. The invoice rounds to cents.
+        let cap = match price.cap() {
+            Some(cap) if billed <= cap + 0.01 => cap,
+            _ => f64::INFINITY,
         };
-        let billed: f64 = items().map(|(amount, _)| amount).sum();
-        let from = items().map(|(_, until)| until).max().or(created_at)?.max(self.start);
-        let hours = |until| elapsed(from, until).as_secs_f64() / 3600.0;
-        // The invoice rounds to cents.
-        let cap = price.cap().filter(|cap| billed <= cap + 0.01).unwrap_or(f64::INFINITY);
-        let [so_far, forecast] = [self.now, self.end]
-            .map(|until| (billed + price.hourly * hours(until)).min(cap).max(billed));
-        Some(BillPart { so_far, forecast })
+        let cost_until = |until| {
+            let hours = elapsed(unbilled_since, until).as_secs_f64() / 3600.0;
+            (billed + price.hourly * hours).min(cap).max(billed)
+        };
+        Some(BillPart { so_far: cost_until(self.now), forecast: cost_until(self.end) })
     }
 }
 
@@ -189,28 +230,30 @@ impl Bill {
         balancers: &[LoadBalancer],
         was_member: impl Fn(&InvoiceItem) -> bool,
     ) -> Self {
-        let amounts = |is_it: &dyn Fn(&InvoiceItem) -> bool| {
-            let part = |item: &InvoiceItem| {
-                item.amount.map(|so_far| BillPart { so_far, forecast: so_far })
-            };
-            invoice.iter().filter(|item| is_it(item)).map(part).collect::<Vec<_>>()
-        };
-        let parts = [
-            amounts(&|item| item.droplet.and_then(|id| observation.member(id)).is_some()),
-            deleted(invoice, observation, was_member),
-            amounts(&|item| {
-                balancers.iter().any(|balancer| item.uuid.as_ref() == Some(&balancer.id.0))
-            }),
-        ];
+        let mut existing = Vec::new();
+        let mut balancer_costs = Vec::new();
+        for item in invoice {
+            let cost = item.amount.map(BillPart::fixed);
+            if item.droplet.is_some_and(|id| observation.member(id).is_some()) {
+                existing.push(cost);
+            }
+            if balancers.iter().any(|balancer| item.is_for(balancer)) {
+                balancer_costs.push(cost);
+            }
+        }
+        let deleted = deleted(invoice, observation, was_member);
+
         // A load balancer that is not on the invoice may have had a predecessor.
-        let has_balancer = !parts[2].is_empty();
-        let is_complete =
-            parts.iter().flatten().all(Option::is_some) && (has_balancer || balancers.is_empty());
-        let [droplets, deleted, balancer] =
-            parts.map(|parts| BillPart::sum(parts.into_iter().flatten()));
+        let has_balancer = !balancer_costs.is_empty();
+        let are_all_known =
+            existing.iter().chain(&deleted).chain(&balancer_costs).all(Option::is_some);
+        let is_complete = are_all_known && (has_balancer || balancers.is_empty());
+
+        let droplets = BillPart::sum(&existing);
+        let deleted_droplets = Some(BillPart::sum(&deleted));
+        let load_balancer = has_balancer.then(|| BillPart::sum(&balancer_costs));
         let BillPart { so_far, forecast } =
-            BillPart::sum([droplets, deleted, balancer].into_iter());
-        let (deleted_droplets, load_balancer) = (Some(deleted), has_balancer.then_some(balancer));
+            BillPart::sum(&[Some(droplets), deleted_droplets, load_balancer]);
         Self { month, so_far, forecast, is_complete, droplets, deleted_droplets, load_balancer }
     }
 
@@ -221,46 +264,32 @@ impl Bill {
         was_member: impl Fn(&InvoiceItem) -> bool,
         billing: impl Fn(&LoadBalancerId) -> BalancerBilling,
     ) -> Self {
-        let now = observation.at;
-        let first = now.to_zoned_datetime(TimeZone::UTC).date().first_of_month();
-        let midnight =
-            |date: Date| date.to_zoned_datetime(TimeZone::UTC).map_or(now, |time| time.timestamp());
-        let end = first.checked_add(1.month()).map_or(now, midnight);
-        let month =
-            Month { start: midnight(first), now, end, invoice: invoice.unwrap_or_default() };
-        let charge = |Member { droplet, .. }: &Member| {
-            month.charge(
-                |item| item.droplet == Some(droplet.id),
-                Some(droplet.created_at),
-                droplet.size.price?,
-            )
-        };
-        let existing: Vec<Option<BillPart>> = observation.members.iter().map(charge).collect();
-        let deleted = deleted(month.invoice, observation, was_member);
-        let charge = |balancer: &LoadBalancer| {
-            let billing = billing(&balancer.id);
-            month.charge(
-                |item| item.uuid.as_ref() == Some(&balancer.id.0),
-                billing.created_at,
-                balancer.price(billing)?,
-            )
-        };
-        let balancers: Vec<Option<BillPart>> = balancers.iter().map(charge).collect();
-        let is_complete = invoice.is_some()
-            && existing.iter().chain(&deleted).chain(&balancers).all(Option::is_some);
-        let load_balancer = balancers
+        let month = Month::containing(observation.at, invoice.unwrap_or_default());
+        let existing: Vec<_> = observation
+            .members
             .iter()
-            .any(Option::is_some)
-            .then(|| BillPart::sum(balancers.into_iter().flatten()));
-        let droplets = BillPart::sum(existing.into_iter().flatten());
-        let deleted_droplets = invoice.map(|_| BillPart::sum(deleted.into_iter().flatten()));
-        let BillPart { so_far, forecast } =
-            BillPart::sum([Some(droplets), deleted_droplets, load_balancer].into_iter().flatten());
+            .map(|member| month.charge_droplet(&member.droplet))
+            .collect();
+        let deleted = deleted(month.invoice, observation, was_member);
+        let balancer_costs: Vec<_> = balancers
+            .iter()
+            .map(|balancer| month.charge_balancer(balancer, billing(&balancer.id)))
+            .collect();
+
+        let has_invoice = invoice.is_some();
+        let has_balancer = balancer_costs.iter().any(Option::is_some);
+        let are_all_known =
+            existing.iter().chain(&deleted).chain(&balancer_costs).all(Option::is_some);
+
+        let droplets = BillPart::sum(&existing);
+        let deleted_droplets = has_invoice.then(|| BillPart::sum(&deleted));
+        let load_balancer = has_balancer.then(|| BillPart::sum(&balancer_costs));
+        let total = BillPart::sum(&[Some(droplets), deleted_droplets, load_balancer]);
         Self {
-            month: first,
-            so_far,
-            forecast,
-            is_complete,
+            month: month.first_day,
+            so_far: total.so_far,
+            forecast: total.forecast,
+            is_complete: has_invoice && are_all_known,
             droplets,
             deleted_droplets,
             load_balancer,
@@ -275,14 +304,18 @@ fn deleted(
     observation: &Observation,
     was_member: impl Fn(&InvoiceItem) -> bool,
 ) -> Vec<Option<BillPart>> {
-    let is_deleted = |item: &&InvoiceItem| {
-        was_member(item)
-            && item.droplet.map_or(item.uuid.is_none(), |id| observation.member(id).is_none())
-    };
-    let part = |item: &InvoiceItem| {
-        item.droplet.and(item.amount).map(|so_far| BillPart { so_far, forecast: so_far })
-    };
-    invoice.iter().filter(is_deleted).map(part).collect()
+    let mut costs = Vec::new();
+    for item in invoice.iter().filter(|item| was_member(item)) {
+        match item.droplet {
+            Some(id) if observation.member(id).is_none() => {
+                costs.push(item.amount.map(BillPart::fixed));
+            }
+            // The item may be a deleted member, so the total is unknown.
+            None if item.uuid.is_none() => costs.push(None),
+            _ => {}
+        }
+    }
+    costs
 }
 
 /// The time after which the invoice may have changed.
@@ -292,7 +325,7 @@ pub const INVOICE_INTERVAL: Duration = Duration::from_secs(6 * 3600);
 mod tests {
     use super::*;
     use crate::control::scaling::tests::spec;
-    use crate::model::cluster::{Droplet, Membership, Role};
+    use crate::model::cluster::{Member, Membership, Role};
 
     fn at(text: &str) -> Timestamp {
         text.parse().unwrap()
