@@ -126,10 +126,15 @@ impl ReleaseRecord {
     pub(crate) fn from_fields(fields: &str) -> Option<Self> {
         let mut parts = fields.split(':');
         let origin = parse_unix_seconds(parts.next()?)?;
-        let (id, number) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
-        let (at, word) = (parse_unix_seconds(parts.next()?)?, parts.next()?);
-        let (version, previous) = (Version::parse(&mut parts)?, Version::parse(&mut parts));
-        let (base_image, options) = (parts.next()?.parse().ok(), parts.next()?);
+        let id = parts.next()?.parse().ok()?;
+        let number = parts.next()?.parse().ok()?;
+        let at = parse_unix_seconds(parts.next()?)?;
+        let word = parts.next()?;
+        let version = Version::parse(&mut parts)?;
+        let previous = Version::parse(&mut parts);
+        let base_image = parts.next()?.parse().ok();
+        let options = parts.next()?;
+
         Some(Self {
             origin,
             id,
@@ -151,23 +156,36 @@ impl ReleaseRecord {
     /// Its tag. The name of the machine is cut where a tag ends.
     pub(crate) fn tag(&self, prefix: &str) -> String {
         let version = |version: &Version| format!("{}:{}", version.image, version.size);
-        let options = [(self.retires_base, 'r'), (self.returns_base, 'a'), (self.is_strict, 's')];
         let parts = [
-            format!(
-                "dropscale-deploy:{prefix}:{}:{}:{}",
-                self.origin.as_second(),
-                self.id,
-                self.number
-            ),
-            format!("{}:{}:{}", self.at.as_second(), self.kind.word(), version(&self.version)),
+            format!("dropscale-deploy:{prefix}"),
+            self.origin.as_second().to_string(),
+            self.id.to_string(),
+            self.number.to_string(),
+            self.at.as_second().to_string(),
+            self.kind.word().to_owned(),
+            version(&self.version),
             self.previous.as_ref().map_or_else(|| ":".to_owned(), version),
             self.base_image.map(|image| image.to_string()).unwrap_or_default(),
-            options.into_iter().filter_map(|(is_set, letter)| is_set.then_some(letter)).collect(),
+            self.option_letters(),
             self.minutes.map(|minutes| minutes.to_string()).unwrap_or_default(),
             self.verdict.as_ref().map(Verdict::code).unwrap_or_default(),
             host_label(&self.host),
         ];
         parts.join(":").chars().take(MAX_TAG_LENGTH).collect()
+    }
+
+    fn option_letters(&self) -> String {
+        let mut letters = String::new();
+        if self.retires_base {
+            letters.push('r');
+        }
+        if self.returns_base {
+            letters.push('a');
+        }
+        if self.is_strict {
+            letters.push('s');
+        }
+        letters
     }
 
     /// Returns the last record of each release of a cluster, oldest first. Those after `release`
@@ -181,12 +199,12 @@ impl ReleaseRecord {
             .filter(|record| record.origin == origin && record.number <= release.number)
             .collect();
         records.stable_sort_by_key(|record| (record.number, record.minutes));
-        records
-            .into_iter()
-            .map(|record| (record.id, record))
-            .collect::<BTreeMap<_, _>>()
-            .into_values()
-            .collect()
+
+        let mut last_by_id = BTreeMap::new();
+        for record in records {
+            last_by_id.insert(record.id, record);
+        }
+        last_by_id.into_values().collect()
     }
 }
 
@@ -201,7 +219,8 @@ mod tests {
         for _ in 0..2000 {
             let mut version =
                 || Version { image: rng.u64(..1 << 32), size: "s".repeat(rng.usize(1..=28)) };
-            let (in_use, other) = (version(), version());
+            let in_use = version();
+            let other = version();
             let release = Release {
                 number: rng.u32(..9999),
                 state: ReleaseState::Trial,

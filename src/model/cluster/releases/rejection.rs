@@ -6,23 +6,28 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::model::cluster::{
-    Member, Observation, Release, ReleaseKind, ReleaseRecord, ReleaseState, Verdict, Version,
-    elapsed, format_duration,
+    Member, Observation, ReleaseKind, ReleaseRecord, ReleaseState, Verdict, Version, elapsed,
+    format_duration,
 };
 
 /// Why a snapshot must not return to service unasked. It reads like "rejected 5m ago: …".
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Rejection {
     age: Option<Duration>,
-    /// `None` if a person has taken it back.
+    /// `None` if a person has rolled it back.
     failure: Option<String>,
     host: String,
 }
 
 impl Rejection {
     fn new(record: &ReleaseRecord, observation: &Observation) -> Self {
-        let failure = record.verdict.as_ref().filter(|_| record.has_failed()).map(Verdict::reason);
-        let at = record.ended_at().filter(|_| failure.is_some()).unwrap_or(record.at);
+        let mut failure = None;
+        let mut at = record.at;
+        if record.has_failed() {
+            failure = record.verdict.as_ref().map(Verdict::reason);
+            at = record.ended_at().unwrap_or(record.at);
+        }
+
         let minutes = elapsed(at, observation.at).as_secs() / 60;
         Self { age: Some(Duration::from_secs(minutes * 60)), failure, host: record.host.clone() }
     }
@@ -47,37 +52,52 @@ impl Observation {
     /// Returns why a snapshot was rejected or rolled back, unless it was released again. A failed
     /// renewal or resize does not count.
     pub(crate) fn rejection(&self, image: u64) -> Option<Rejection> {
-        let release = self
-            .release
-            .as_ref()
-            .filter(|it| it.in_use.image != image && it.target().image != image)?;
-        let (mut rejection, mut tried) = (None, None);
-        for (record, before) in self.records_with_version_before() {
-            let (asked, in_use) = (record.version.image, before.map(|version| version.image));
-            let given_up = match record.kind {
-                ReleaseKind::Release => {
-                    Some(asked).filter(|_| record.has_failed() && Some(asked) != in_use)
-                }
-                ReleaseKind::Cancel => tried.filter(|tried| *tried != asked),
-                ReleaseKind::Undo => in_use.filter(|in_use| *in_use != asked),
-                ReleaseKind::Repair => None,
-            };
-            if given_up == Some(image) {
-                rejection = Some(Rejection::new(record, self));
-            } else if asked == image {
-                rejection = None;
-            }
-            tried =
-                Some(asked).filter(|_| record.kind == ReleaseKind::Release && !record.has_failed());
+        let release = self.release.as_ref()?;
+        if release.in_use.image == image || release.target().image == image {
+            return None;
         }
+        if let Some(record) = self.rejecting_record(image) {
+            return Some(Rejection::new(record, self));
+        }
+
         // Earlier records may be missing, and the first versions of dropscale wrote none.
-        let is_other = release.state == ReleaseState::Rejected && release.other.image == image;
-        rejection.or_else(|| {
-            let last = self.release_records.last().filter(|last| last.belongs_to(release));
-            let unknown = || Rejection { age: None, failure: None, host: String::new() };
-            let last = last.filter(|last| last.kind != ReleaseKind::Repair);
-            is_other.then(|| last.map_or_else(unknown, |last| Rejection::new(last, self)))
-        })
+        let was_rejected_last =
+            release.state == ReleaseState::Rejected && release.other.image == image;
+        if !was_rejected_last {
+            return None;
+        }
+        if let Some(last) = self.release_records.last()
+            && last.belongs_to(release)
+            && last.kind != ReleaseKind::Repair
+        {
+            return Some(Rejection::new(last, self));
+        }
+        Some(Rejection { age: None, failure: None, host: String::new() })
+    }
+
+    /// Returns the last record that gave up a snapshot, unless a later one asked for it again.
+    fn rejecting_record(&self, image: u64) -> Option<&ReleaseRecord> {
+        let mut rejecting = None;
+        let mut was_on_trial = false;
+        for (record, before) in self.records_with_version_before() {
+            let is_requested = record.version.image == image;
+            let was_in_use = before.is_some_and(|version| version.image == image);
+            let is_given_up = match record.kind {
+                ReleaseKind::Release => is_requested && record.has_failed() && !was_in_use,
+                ReleaseKind::Cancel => was_on_trial && !is_requested,
+                ReleaseKind::Undo => was_in_use && !is_requested,
+                ReleaseKind::Repair => false,
+            };
+
+            if is_given_up {
+                rejecting = Some(record);
+            } else if is_requested {
+                rejecting = None;
+            }
+            was_on_trial =
+                is_requested && record.kind == ReleaseKind::Release && !record.has_failed();
+        }
+        rejecting
     }
 
     pub(crate) fn runs_rejected(&self, member: &Member) -> bool {
@@ -87,12 +107,17 @@ impl Observation {
     /// Like [`Self::runs_rejected`], but also true if only the records of earlier releases could
     /// tell, and those were not read.
     pub(crate) fn may_run_rejected(&self, member: &Member) -> bool {
+        if self.runs_rejected(member) {
+            return true;
+        }
         let lacks_records = matches!(&self.release_records[..], [only] if only.at != only.origin);
-        let is_earlier =
-            |(image, it): (u64, &Release)| ![it.in_use.image, it.other.image].contains(&image);
-        self.runs_rejected(member)
-            || (lacks_records
-                && self.image_of(member).zip(self.release.as_ref()).is_some_and(is_earlier))
+        if lacks_records
+            && let Some(image) = self.image_of(member)
+            && let Some(release) = &self.release
+        {
+            return image != release.in_use.image && image != release.other.image;
+        }
+        false
     }
 
     /// Says which rejected version a droplet runs, for the confirmation of what would let it serve.
@@ -111,14 +136,15 @@ impl Observation {
     pub(crate) fn records_with_version_before(
         &self,
     ) -> impl Iterator<Item = (&ReleaseRecord, Option<Version>)> {
-        self.release_records.iter().scan(self.version_before_records(), |in_use, record| {
-            let after = if names_version_in_use(record) {
-                Some(record.version.clone())
-            } else {
-                in_use.clone()
-            };
-            Some((record, std::mem::replace(in_use, after)))
-        })
+        let mut in_use = self.version_before_records();
+        let mut records = Vec::new();
+        for record in &self.release_records {
+            records.push((record, in_use.clone()));
+            if names_version_in_use(record) {
+                in_use = Some(record.version.clone());
+            }
+        }
+        records.into_iter()
     }
 
     /// Only a later record names the version that was in use before the first one.
@@ -128,19 +154,22 @@ impl Observation {
         let Some(first) = records.next() else {
             return Some(self.release.as_ref()?.in_use.clone());
         };
+
         match first.kind {
             ReleaseKind::Cancel | ReleaseKind::Repair => Some(first.version.clone()),
             ReleaseKind::Undo => None,
             ReleaseKind::Release => {
-                let named = records.find_map(|next| match next.kind {
-                    ReleaseKind::Release => Some(next.previous.clone()),
-                    ReleaseKind::Undo => Some(Some(next.version.clone())),
-                    ReleaseKind::Cancel | ReleaseKind::Repair => None,
-                });
-                // Without a previous version, the first one was a renewal.
-                named
-                    .unwrap_or_else(|| self.previous_version())
-                    .or_else(|| Some(first.version.clone()))
+                let next_change = records
+                    .find(|next| matches!(next.kind, ReleaseKind::Release | ReleaseKind::Undo));
+                let previous = match next_change {
+                    Some(rollback) if rollback.kind == ReleaseKind::Undo => {
+                        Some(rollback.version.clone())
+                    }
+                    Some(release) => release.previous.clone(),
+                    None => self.previous_version(),
+                };
+                // Without a previous version, the first release was a renewal.
+                Some(previous.unwrap_or_else(|| first.version.clone()))
             }
         }
     }

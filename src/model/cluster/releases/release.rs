@@ -29,7 +29,8 @@ impl Version {
 
     /// Parses image and size.
     pub(super) fn parse<'a>(parts: &mut impl Iterator<Item = &'a str>) -> Option<Self> {
-        let (image, size) = (parts.next()?, parts.next().filter(|size| !size.is_empty())?);
+        let image = parts.next()?;
+        let size = parts.next().filter(|size| !size.is_empty())?;
         Some(Self { image: image.parse().ok()?, size: size.to_owned() })
     }
 }
@@ -42,7 +43,7 @@ pub enum ReleaseState {
     Trial,
     /// It works and is in use.
     Accepted,
-    /// It does not work, or a person has taken it back. The earlier version is in use.
+    /// It does not work, or a person has rolled it back. The earlier version is in use.
     Rejected,
 }
 
@@ -80,7 +81,8 @@ impl Release {
         let number = parts.next()?.parse().ok()?;
         let word = parts.next()?;
         let (state, _) = ReleaseState::ALL.into_iter().find(|(_, known)| *known == word)?;
-        let (in_use, other) = (Version::parse(&mut parts)?, Version::parse(&mut parts)?);
+        let in_use = Version::parse(&mut parts)?;
+        let other = Version::parse(&mut parts)?;
         let has_extra = match (parts.next(), parts.next()) {
             (None, _) => false,
             (Some("extra"), None) => true,
@@ -96,7 +98,8 @@ impl Release {
             .find(|(known, _)| known == state)
             .map_or("", |(_, word)| word);
         let extra = if *has_extra { ":extra" } else { "" };
-        let (image, size) = (in_use.image, &in_use.size);
+        let image = in_use.image;
+        let size = &in_use.size;
         format!(
             "dropscale-release:{prefix}:{number}:{word}:{image}:{size}:{}:{}{extra}",
             other.image, other.size
@@ -111,7 +114,8 @@ impl Release {
     /// The release after the new version has passed its trial.
     #[must_use]
     pub fn accepted(&self) -> Self {
-        let (in_use, other) = (self.other.clone(), self.in_use.clone());
+        let in_use = self.other.clone();
+        let other = self.in_use.clone();
         Self {
             number: self.number + 1,
             state: ReleaseState::Accepted,
@@ -121,10 +125,11 @@ impl Release {
         }
     }
 
-    /// The release after the new version has failed, or a person has taken it back.
+    /// The release after the new version has failed, or a person has rolled it back.
     #[must_use]
     pub fn rejected(&self) -> Self {
-        let (number, state) = (self.number + 1, ReleaseState::Rejected);
+        let number = self.number + 1;
+        let state = ReleaseState::Rejected;
         match self.state {
             ReleaseState::Accepted => Self { number, state, ..self.accepted() },
             ReleaseState::Trial | ReleaseState::Rejected => Self { number, state, ..self.clone() },

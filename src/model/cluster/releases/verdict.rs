@@ -4,6 +4,9 @@ use std::fmt;
 
 use serde::Serialize;
 
+/// Tags cannot contain a decimal point, so a share of 1 is written as this number.
+const BASIS_POINTS: f64 = 1e4;
+
 /// What a release found out about a version.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Verdict {
@@ -56,7 +59,11 @@ pub enum ReleaseFailure {
     #[error("{name} is off or does not pass `clone.check`")]
     Worker { name: String },
     /// The load balancer answers more requests with an error.
-    #[error("{:.1}% of all responses are server errors, {:.1}% before", since * 100.0, before * 100.0)]
+    #[error(
+        "{:.1}% of all responses are server errors, {:.1}% before",
+        since * 100.0,
+        before * 100.0
+    )]
     Errors {
         /// The share of server errors before, from 0 to 1.
         before: f64,
@@ -64,7 +71,11 @@ pub enum ReleaseFailure {
         since: f64,
     },
     /// Many requests that succeeded are refused now.
-    #[error("{:.0}% of all responses have a status of 4xx, {:.0}% before", since * 100.0, before * 100.0)]
+    #[error(
+        "{:.0}% of all responses have a status of 4xx, {:.0}% before",
+        since * 100.0,
+        before * 100.0
+    )]
     ClientErrors {
         /// Their share before, from 0 to 1.
         before: f64,
@@ -87,11 +98,11 @@ pub enum ReleaseFailure {
 impl Verdict {
     /// Returns it in the characters of a tag. Shares are in hundredths of a percent.
     pub(super) fn code(&self) -> String {
-        let parts = |share: &f64| (share * 1e4).round();
+        let points = |share: &f64| (share * BASIS_POINTS).round();
         match self {
             Self::Works { requests, before, since } => {
-                let before = before.map(|share| format!("-{}", parts(&share))).unwrap_or_default();
-                format!("works-{}-{}{before}", requests.round(), parts(since))
+                let before = before.map(|share| format!("-{}", points(&share))).unwrap_or_default();
+                format!("works-{}-{}{before}", requests.round(), points(since))
             }
             Self::NotChecked(Unchecked::NoHttp) => "tcp".to_owned(),
             Self::NotChecked(Unchecked::NoLoadBalancer) => "jobs".to_owned(),
@@ -99,7 +110,7 @@ impl Verdict {
             Self::NotChecked(Unchecked::Off) => "off".to_owned(),
             Self::Fails(ReleaseFailure::Strict) => "strict".to_owned(),
             Self::Fails(ReleaseFailure::ClientErrors { before, since }) => {
-                format!("4xx-{}-{}", parts(before), parts(since))
+                format!("4xx-{}-{}", points(before), points(since))
             }
             Self::Fails(ReleaseFailure::Slow { before_ms, since_ms }) => {
                 format!("slow-{before_ms:.0}-{since_ms:.0}")
@@ -110,7 +121,7 @@ impl Verdict {
             Self::Fails(ReleaseFailure::HealthUnknown { .. }) => "silent".to_owned(),
             Self::Fails(ReleaseFailure::Worker { .. }) => "worker".to_owned(),
             Self::Fails(ReleaseFailure::Errors { before, since }) => {
-                format!("5xx-{}-{}", parts(before), parts(since))
+                format!("5xx-{}-{}", points(before), points(since))
             }
         }
     }
@@ -123,8 +134,8 @@ impl Verdict {
         Some(match word {
             "works" => Self::Works {
                 requests: number()?,
-                since: number()? / 1e4,
-                before: number().map(|parts| parts / 1e4),
+                since: number()? / BASIS_POINTS,
+                before: number().map(|points| points / BASIS_POINTS),
             },
             "tcp" => Self::NotChecked(Unchecked::NoHttp),
             "jobs" => Self::NotChecked(Unchecked::NoLoadBalancer),
@@ -132,8 +143,8 @@ impl Verdict {
             "off" => Self::NotChecked(Unchecked::Off),
             "strict" => Self::Fails(ReleaseFailure::Strict),
             "4xx" => Self::Fails(ReleaseFailure::ClientErrors {
-                before: number()? / 1e4,
-                since: number()? / 1e4,
+                before: number()? / BASIS_POINTS,
+                since: number()? / BASIS_POINTS,
             }),
             "slow" => {
                 Self::Fails(ReleaseFailure::Slow { before_ms: number()?, since_ms: number()? })
@@ -144,8 +155,8 @@ impl Verdict {
             "silent" => Self::Fails(ReleaseFailure::HealthUnknown { name }),
             "worker" => Self::Fails(ReleaseFailure::Worker { name }),
             "5xx" => Self::Fails(ReleaseFailure::Errors {
-                before: number()? / 1e4,
-                since: number()? / 1e4,
+                before: number()? / BASIS_POINTS,
+                since: number()? / BASIS_POINTS,
             }),
             _ => return None,
         })
@@ -163,20 +174,7 @@ impl Verdict {
     pub(crate) fn reason(&self) -> String {
         match self {
             Self::Works { requests, before, since } => {
-                let percent = |share: f64| format!("{:.1}%", share * 100.0);
-                let errors = match *before {
-                    None => format!("{} errors", percent(*since)),
-                    Some(before) if *since < before + 0.0005 => {
-                        format!("no more errors than before ({})", percent(before))
-                    }
-                    Some(before) => {
-                        format!(
-                            "no clear rise of errors ({}, {} before)",
-                            percent(*since),
-                            percent(before)
-                        )
-                    }
-                };
+                let errors = compare_errors(*before, *since);
                 format!("about {} requests, {errors}", round_count(*requests))
             }
             Self::NotChecked(why @ Unchecked::NoLoadBalancer) => {
@@ -187,6 +185,21 @@ impl Verdict {
             }
             Self::Fails(failure) => failure.to_string(),
         }
+    }
+}
+
+/// Describes the share of server errors of a version that works.
+fn compare_errors(before: Option<f64>, since: f64) -> String {
+    const ROUNDING_ERROR: f64 = 0.0005;
+
+    let percent = |share: f64| format!("{:.1}%", share * 100.0);
+    let Some(before) = before else {
+        return format!("{} errors", percent(since));
+    };
+    if since < before + ROUNDING_ERROR {
+        format!("no more errors than before ({})", percent(before))
+    } else {
+        format!("no clear rise of errors ({}, {} before)", percent(since), percent(before))
     }
 }
 

@@ -1,14 +1,16 @@
 //! Which version a cluster uses, and which of its droplets run what.
 
+use jiff::Timestamp;
+
 use crate::model::cluster::{
-    ClusterSpec, DropletId, Image, Member, Observation, Problem, Release, ReleaseRecord,
+    ClusterSpec, Droplet, DropletId, Image, Member, Observation, Problem, Release, ReleaseRecord,
     ReleaseState, Role, Tag, TagValue, Version,
 };
 
 impl Observation {
     /// The new droplets of a release whose predecessors still exist.
     pub fn replacements(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().filter(|m| m.replaces.is_some())
+        self.members.iter().filter(|member| member.replaces.is_some())
     }
 
     /// Returns true for a new droplet of a release until its predecessor starts to leave. Until
@@ -19,10 +21,10 @@ impl Observation {
 
     /// How many droplets a release may add to the maximum.
     pub fn extra_places(&self) -> usize {
-        usize::from(
-            self.releasing.is_some()
-                && self.release.as_ref().is_some_and(|release| release.has_extra),
-        )
+        match &self.release {
+            Some(release) if release.has_extra && self.releasing.is_some() => 1,
+            _ => 0,
+        }
     }
 
     /// Returns true if a release has replaced the version of this clone.
@@ -77,41 +79,42 @@ impl Observation {
     pub(crate) fn release_record(&self) -> Option<ReleaseRecord> {
         let release = self.release.as_ref()?;
         let last = self.release_records.last();
-        last.filter(|record| record.belongs_to(release)).cloned().or_else(|| {
-            let images = [&release.in_use, &release.other]
-                .into_iter()
-                .filter_map(|version| self.image(version.image));
-            let newest = images
-                .filter(|image| self.is_of_base(image))
-                .max_by_key(|image| (image.created_at, image.id));
-            let tags = self.base_member().into_iter().flat_map(|base| &base.droplet.tags);
-            let running = tags.filter_map(|tag| match Tag::parse(tag)?.value {
-                TagValue::Releasing(_, at) => Some(at),
-                _ => None,
-            });
-            let started_at = running.min();
-            let (base_image, origin) =
-                (newest.map(|image| image.id), last.map_or(self.at, |record| record.origin));
-            Some(ReleaseRecord {
-                origin,
-                base_image,
-                ..ReleaseRecord::implied(release, started_at.unwrap_or(self.at))
-            })
+        if let Some(record) = last
+            && record.belongs_to(release)
+        {
+            return Some(record.clone());
+        }
+
+        let newest_of_base = [&release.in_use, &release.other]
+            .into_iter()
+            .filter_map(|version| self.image(version.image))
+            .filter(|image| self.is_of_base(image))
+            .max_by_key(|image| (image.created_at, image.id));
+        let started_at = self.tagged_release_start().unwrap_or(self.at);
+        Some(ReleaseRecord {
+            origin: last.map_or(self.at, |record| record.origin),
+            base_image: newest_of_base.map(|image| image.id),
+            ..ReleaseRecord::implied(release, started_at)
         })
+    }
+
+    /// When the running release started, according to the base droplet's tags.
+    fn tagged_release_start(&self) -> Option<Timestamp> {
+        let tags = &self.base_member()?.droplet.tags;
+        let starts = tags.iter().filter_map(|tag| match Tag::parse(tag)?.value {
+            TagValue::Releasing(_, at) => Some(at),
+            _ => None,
+        });
+        starts.min()
     }
 
     /// The version that was in use before the one that is now.
     pub(crate) fn previous_version(&self) -> Option<Version> {
         let release = self.release.as_ref()?;
-        let previous = match release.state {
-            ReleaseState::Accepted if release.other != release.in_use => {
-                Some(release.other.clone())
-            }
-            ReleaseState::Accepted | ReleaseState::Trial | ReleaseState::Rejected => {
-                self.release_record()?.previous
-            }
-        };
-        previous.filter(|previous| *previous != release.in_use)
+        if release.state == ReleaseState::Accepted && release.other != release.in_use {
+            return Some(release.other.clone());
+        }
+        self.release_record()?.previous.filter(|previous| *previous != release.in_use)
     }
 
     /// Returns true if a cluster without a release uses the same snapshot with this one.
@@ -129,21 +132,28 @@ impl Observation {
     /// newest one that was either taken from it and released, or that it was built from.
     pub(crate) fn base_image(&self) -> Option<u64> {
         let base = &self.base_member()?.droplet;
-        let taken = match self.release_record() {
-            Some(record) => {
-                record.base_image.filter(|_| base.created_at.as_second() <= record.at.as_second())
-            }
-            None => {
-                self.snapshot.as_ref().filter(|image| self.is_of_base(image)).map(|image| image.id)
-            }
-        };
         let built_from = base.image.as_ref().and_then(|image| self.image(image.id));
-        let is_newer = |image: &&Image| {
-            taken.is_none_or(|id| {
-                self.image(id).is_some_and(|taken| taken.created_at < image.created_at)
-            })
+        let Some(released_id) = self.image_released_from(base) else {
+            return built_from.map(|image| image.id);
         };
-        built_from.filter(is_newer).map(|image| image.id).or(taken)
+
+        if let Some(built_from) = built_from
+            && let Some(released) = self.image(released_id)
+            && released.created_at < built_from.created_at
+        {
+            return Some(built_from.id);
+        }
+        Some(released_id)
+    }
+
+    /// The last snapshot that was taken from the base droplet and released.
+    fn image_released_from(&self, base: &Droplet) -> Option<u64> {
+        if let Some(record) = self.release_record() {
+            let is_base_replaced = base.created_at.as_second() > record.at.as_second();
+            return if is_base_replaced { None } else { record.base_image };
+        }
+        let snapshot = self.snapshot.as_ref()?;
+        self.is_of_base(snapshot).then_some(snapshot.id)
     }
 
     /// The snapshot whose version a droplet runs, if known.
@@ -167,10 +177,10 @@ impl Observation {
         self.outdated_base()?;
         let is_current =
             |member: &&Member| member.role == Role::Clone && !self.is_outdated(member, spec);
-        // A protected one stays anyway.
+        // A protected clone is preferred, because it stays anyway.
         self.serving()
             .filter(is_current)
             .min_by_key(|clone| !clone.droplet.is_protected(spec))
-            .map(|it| it.droplet.id)
+            .map(|clone| clone.droplet.id)
     }
 }
