@@ -134,7 +134,8 @@ impl Backoff {
     }
 
     pub fn remaining(&self, now: Timestamp) -> Option<Duration> {
-        Some(elapsed(now, self.until)).filter(|left| !left.is_zero())
+        let left = elapsed(now, self.until);
+        if left.is_zero() { None } else { Some(left) }
     }
 }
 

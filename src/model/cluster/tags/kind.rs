@@ -118,8 +118,9 @@ impl TagKind {
             Remover::CleanUp => "clean-up",
             Remover::Undo => "`init --undo`",
         });
-        let (fields, removers) =
-            (fields.replace('|', "\\|"), removers.collect::<Vec<_>>().join(", "));
+
+        let fields = fields.replace('|', "\\|");
+        let removers = removers.collect::<Vec<_>>().join(", ");
         format!("| `{start}{prefix}{fields}` | {carrier} | {meaning} | {end} | {removers} |\n")
     }
 }

@@ -38,20 +38,23 @@ pub fn missing_tags(droplet: &Droplet, spec: &ClusterSpec) -> Vec<String> {
     if !is_unfinished {
         return Vec::new();
     }
-    let is_owned = droplet.is_owned(spec);
-    let is_clone =
-        clone_number(&spec.clone_prefix, &droplet.name).is_some() && !spec.is_base(droplet);
-    if !is_owned && (!is_clone || droplet.tags.iter().any(|tag| owning_cluster(tag).is_some())) {
-        return Vec::new();
+
+    let mut missing = Vec::new();
+    if !droplet.is_owned(spec) {
+        let is_clone =
+            clone_number(&spec.clone_prefix, &droplet.name).is_some() && !spec.is_base(droplet);
+        let has_other_owner = droplet.tags.iter().any(|tag| owning_cluster(tag).is_some());
+        if !is_clone || has_other_owner {
+            return Vec::new();
+        }
+        missing.push(spec.ownership_tag());
     }
-    // A tag for this droplet alone, because a finished removal deletes its tag everywhere.
-    let draining = || {
-        OperationTag { at: droplet.created_at, nonce: Nonce::new(droplet.id.0).for_clone(0) }
-            .draining()
-    };
-    let ownership = (!is_owned).then(|| spec.ownership_tag());
-    let draining = (is_leaving && droplet.draining().is_none()).then(draining);
-    ownership.into_iter().chain(draining).collect()
+    if is_leaving && droplet.draining().is_none() {
+        // The tag is for this droplet alone, because a finished removal deletes its tag everywhere.
+        let nonce = Nonce::new(droplet.id.0).for_clone(0);
+        missing.push(OperationTag { at: droplet.created_at, nonce }.draining());
+    }
+    missing
 }
 
 #[cfg(test)]
@@ -66,8 +69,8 @@ mod tests {
 
     #[test]
     fn unfinished_operations_prove_that_a_clone_is_ours() {
-        let (ownership, pending) =
-            ("dropscale:clone:web:web", "dropscale:pending:1763935200:476ba9be24b2df3e");
+        let ownership = "dropscale:clone:web:web";
+        let pending = "dropscale:pending:1763935200:476ba9be24b2df3e";
         let draining = "dropscale:draining:1763935200:476ba9be24b2df3e";
         let leaving = "dropscale:leaving:web";
         for tags in [&["web", pending][..], &["web", draining], &[leaving, draining]] {

@@ -47,15 +47,14 @@ impl TemporaryLimits {
 
     pub(super) fn from_fields(fields: &str) -> Option<Self> {
         let mut parts = fields.split(':');
-        let (at, until) = (parse_unix_seconds(parts.next()?)?, parse_unix_seconds(parts.next()?)?);
+        let at = parse_unix_seconds(parts.next()?)?;
+        let until = parse_unix_seconds(parts.next()?)?;
         let count = |text: &str| if text.is_empty() { Some(Self::OPEN) } else { text.parse().ok() };
-        let (min, max) = (count(parts.next()?)?, count(parts.next()?)?);
-        (parts.next().is_none() && (min <= max || max == Self::OPEN)).then_some(Self {
-            at,
-            until,
-            min,
-            max,
-        })
+        let min = count(parts.next()?)?;
+        let max = count(parts.next()?)?;
+
+        let is_valid = parts.next().is_none() && (min <= max || max == Self::OPEN);
+        is_valid.then_some(Self { at, until, min, max })
     }
 
     /// Parses the tags that belong to this clone prefix. The last limits count.

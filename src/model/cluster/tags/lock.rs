@@ -36,7 +36,8 @@ impl Lock {
         let host = host_label(name);
         let digits = host.bytes().flat_map(|byte| [byte >> 4, byte & 15]);
         let suffix = digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect();
-        Self { host: Some(host).filter(|host| !host.is_empty()), suffix, ..self }
+        let host = if host.is_empty() { None } else { Some(host) };
+        Self { host, suffix, ..self }
     }
 
     /// The same lock with a new time.
@@ -59,6 +60,7 @@ impl Lock {
         let (nonce, suffix) = holder.split_at_checked(Nonce::DIGITS).unwrap_or((holder, ""));
         let host = match suffix.strip_prefix(':') {
             Some(host) if host.contains(':') => return None,
+            // An earlier version wrote the host as plain text.
             Some(host) => Some(host.to_owned()),
             None if suffix.is_empty() => None,
             None => Some(parse_hexadecimal(suffix)?),

@@ -32,20 +32,21 @@ impl LostTags {
             return Self::default();
         };
         let search = TagSearch { unused, observation, prefix: &spec.clone_prefix, founded_at };
+
         let mut lost = Self::default();
-        match (&observation.release, search.newest_release()) {
-            (Some(release), _) => lost.restorable = search.companions(release),
-            (None, Some(release)) if search.is_confirmed(&release) => {
+        if let Some(release) = &observation.release {
+            lost.restorable = search.companions(release);
+        } else if let Some(release) = search.newest_release() {
+            let is_configured =
+                observation.version_in_use(spec).is_ok_and(|version| version == release.in_use);
+            if search.is_confirmed(&release) {
                 lost.restorable = search.companions(&release);
                 lost.restorable.push(release.tag(search.prefix));
-            }
-            (None, release) => {
-                let configured = observation.version_in_use(spec).ok();
-                lost.version = release
-                    .map(|release| release.in_use)
-                    .filter(|lost| Some(lost) != configured.as_ref());
+            } else if !is_configured {
+                lost.version = Some(release.in_use);
             }
         }
+
         lost.pauses = unused.iter().filter_map(|tag| Pause::parse(search.prefix, tag)).collect();
         lost.pauses.retain(|pause| pause.until > observation.at);
         lost.limits = TemporaryLimits::parse_all(search.prefix, unused);
@@ -69,23 +70,28 @@ impl TagSearch<'_> {
     }
 
     fn newest_release(&self) -> Option<Release> {
-        let configured = self.observation.snapshot.as_ref().map(|image| image.id);
-        let is_ours = |release: &Release| {
-            let image = release.in_use.image;
-            let is_recent =
-                self.earliest_start(release).is_some_and(|at| self.is_since_founding(at));
-            is_recent || (Some(image) != configured && self.has_clone_of(image))
-        };
         let releases = self.unused.iter().filter_map(|tag| Release::parse(self.prefix, tag));
-        releases.filter(is_ours).max_by_key(|release| {
-            (self.record(release).map(|(_, record)| record.at), release.number)
+        releases.filter(|release| self.is_of_this_cluster(release)).max_by_key(|release| {
+            let started_at = self.record(release).map(|(_, record)| record.at);
+            (started_at, release.number)
         })
+    }
+
+    fn is_of_this_cluster(&self, release: &Release) -> bool {
+        if self.earliest_start(release).is_some_and(|at| self.is_since_founding(at)) {
+            return true;
+        }
+        let configured = self.observation.snapshot.as_ref().map(|image| image.id);
+        let image = release.in_use.image;
+        Some(image) != configured && self.has_clone_of(image)
     }
 
     /// Without a record, it is only known that a release is younger than its snapshot.
     fn earliest_start(&self, release: &Release) -> Option<Timestamp> {
-        let snapshot = || self.observation.image(release.target().image)?.created_at;
-        self.record(release).map(|(_, record)| record.at).or_else(snapshot)
+        match self.record(release) {
+            Some((_, record)) => Some(record.at),
+            None => self.observation.image(release.target().image)?.created_at,
+        }
     }
 
     fn has_clone_of(&self, image: u64) -> bool {
@@ -122,8 +128,16 @@ impl TagSearch<'_> {
     fn companions(&self, release: &Release) -> Vec<String> {
         let has_record =
             self.observation.release_records.iter().any(|record| record.belongs_to(release));
-        let running = self.running_tag(release).filter(|_| self.observation.releasing.is_none());
-        let record = self.record(release).map(|(tag, _)| tag).filter(|_| !has_record);
-        running.into_iter().chain(record).cloned().collect()
+
+        let mut tags = Vec::new();
+        if self.observation.releasing.is_none()
+            && let Some(tag) = self.running_tag(release)
+        {
+            tags.push(tag.clone());
+        }
+        if !has_record && let Some((tag, _)) = self.record(release) {
+            tags.push(tag.clone());
+        }
+        tags
     }
 }

@@ -15,7 +15,10 @@ pub(crate) fn preparation_tag(prefix: &str, time: Duration) -> String {
 
 /// Returns the clone prefix and the time in such a tag.
 pub(crate) fn parse_preparation(text: &str) -> Option<(&str, Duration)> {
-    let tag = text.starts_with(START).then(|| Tag::parse(text))??;
+    if !text.starts_with(START) {
+        return None;
+    }
+    let tag = Tag::parse(text)?;
     if let TagValue::Preparation(time) = tag.value { Some((tag.prefix?, time)) } else { None }
 }
 
@@ -40,6 +43,9 @@ impl Observation {
     /// Returns how much later a new clone serves because it is prepared.
     pub(crate) fn preparation_time(&self) -> Duration {
         let tags = self.base_member().into_iter().flat_map(|base| &base.droplet.tags);
-        tags.filter_map(|tag| Some(parse_preparation(tag)?.1)).max().unwrap_or_default()
+        tags.filter_map(|tag| parse_preparation(tag))
+            .map(|(_, time)| time)
+            .max()
+            .unwrap_or_default()
     }
 }

@@ -52,7 +52,8 @@ impl Presence {
             "off" => false,
             _ => return None,
         };
-        let (min, max) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        let min = parts.next()?.parse().ok()?;
+        let max = parts.next()?.parse().ok()?;
         let host = parts.next()?.to_owned();
         parts.next().is_none().then_some(Self { at, is_on, min, max, host })
     }

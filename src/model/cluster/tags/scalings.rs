@@ -92,9 +92,13 @@ impl RecordedReason {
         let code = format!("{}{one}", name.replace('.', "_"));
         let fits = name.len() <= MAX_NAME_LENGTH
             && code.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
-        // With a name like `load`, it would be read as a metric with invalid numbers.
-        let read = Self::parse(&code).filter(|read| fits && matches!(read, Self::Word(_)));
-        read.unwrap_or_else(|| Self::Word(format!("a-droplet{one}")))
+        // With a name like `load`, the code would be read as a metric with invalid numbers.
+        let is_read_as_word = matches!(Self::parse(&code), Some(Self::Word(_)));
+        if fits && is_read_as_word {
+            Self::Word(code)
+        } else {
+            Self::Word(format!("a-droplet{one}"))
+        }
     }
 
     /// A reason in one of the known words.
@@ -159,25 +163,25 @@ impl fmt::Display for RecordedReason {
                     metric.format(*limit)
                 )
             }
-            Self::Word(word) => match WORDS.iter().find(|(known, _)| known == word) {
-                Some((_, text)) => f.write_str(text),
-                None => match word.split('-').collect::<Vec<_>>()[..] {
-                    // A user's metric, which another configuration may not have.
-                    [name, value, target] if target.starts_with(|c: char| c.is_ascii_digit()) => {
-                        write!(
-                            f,
-                            "{name} {}, target {}",
-                            value.replace('_', "."),
-                            target.replace('_', ".")
-                        )
-                    }
-                    _ => {
-                        f.write_str(&describe_loss(word).unwrap_or_else(|| word.replace('-', " ")))
-                    }
-                },
-            },
+            Self::Word(word) => f.write_str(&describe_word(word)),
         }
     }
+}
+
+fn describe_word(word: &str) -> String {
+    if let Some((_, text)) = WORDS.into_iter().find(|(known, _)| *known == word) {
+        return text.to_owned();
+    }
+
+    // The word may name a user's metric, which this machine's configuration need not have.
+    let parts: Vec<&str> = word.split('-').collect();
+    if let [name, value, target] = parts[..]
+        && target.starts_with(|c: char| c.is_ascii_digit())
+    {
+        return format!("{name} {}, target {}", value.replace('_', "."), target.replace('_', "."));
+    }
+
+    describe_loss(word).unwrap_or_else(|| word.replace('-', " "))
 }
 
 /// Describes the loss of one droplet, whose name keeps its hyphens and dots.
@@ -217,8 +221,10 @@ impl ScalingRecord {
     pub(super) fn from_fields(fields: &str) -> Option<Self> {
         let mut parts = fields.split(':');
         let at = parse_unix_seconds(parts.next()?)?;
-        let (from, to) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
-        let (reason, host) = (RecordedReason::parse(parts.next()?)?, parts.next()?.to_owned());
+        let from = parts.next()?.parse().ok()?;
+        let to = parts.next()?.parse().ok()?;
+        let reason = RecordedReason::parse(parts.next()?)?;
+        let host = parts.next()?.to_owned();
         parts.next().is_none().then_some(Self { at, from, to, reason, host })
     }
 

@@ -82,21 +82,23 @@ impl<'a> Tag<'a> {
         if !Self::looks_like_ours(text) {
             return None;
         }
-        TagKind::all().find_map(|kind| {
-            let rest = kind.strip_start(text)?;
-            let (prefix, fields) = match kind.scope {
-                TagScope::Droplet | TagScope::ClusterTag | TagScope::Clones => {
-                    return Some(Self { kind, prefix: None, value: (kind.read)(rest)? });
-                }
-                TagScope::Prefix => rest.split_once(':')?,
-                TagScope::ReleasePrefix => {
-                    let (prefix, fields) = rest.split_once(':')?;
-                    (prefix.strip_suffix(OF_RELEASE)?, fields)
-                }
-                TagScope::MarkerPrefix => rest.rsplit_once('-')?,
-            };
-            Some(Self { kind, prefix: Some(prefix), value: (kind.read)(fields)? })
-        })
+        TagKind::all().find_map(|kind| Self::parse_as(kind, text))
+    }
+
+    fn parse_as(kind: &'static TagKind, text: &'a str) -> Option<Self> {
+        let rest = kind.strip_start(text)?;
+        let (prefix, fields) = match kind.scope {
+            TagScope::Droplet | TagScope::ClusterTag | TagScope::Clones => {
+                return Some(Self { kind, prefix: None, value: (kind.read)(rest)? });
+            }
+            TagScope::Prefix => rest.split_once(':')?,
+            TagScope::ReleasePrefix => {
+                let (prefix, fields) = rest.split_once(':')?;
+                (prefix.strip_suffix(OF_RELEASE)?, fields)
+            }
+            TagScope::MarkerPrefix => rest.rsplit_once('-')?,
+        };
+        Some(Self { kind, prefix: Some(prefix), value: (kind.read)(fields)? })
     }
 
     /// Returns true if it starts like the tags of any version, including later ones.

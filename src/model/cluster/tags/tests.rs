@@ -69,7 +69,8 @@ proptest! {
         second in prop_oneof![0..12_i64, 1_111_111_111..1_111_111_122_i64],
     ) {
         prop_assume!(own != other);
-        let (at, nonce) = (at(second), Nonce::new(0x1111));
+        let at = at(second);
+        let nonce = Nonce::new(0x1111);
         let lock = Lock::new(at, nonce).with_host(&other);
         let backoff = Backoff { until: at, failures: 1, class: FailureClass::Api };
         prop_assert_eq!(Marker::parse(&own, &Marker { at }.tag(&own)), Some(Marker { at }));
@@ -96,7 +97,8 @@ proptest! {
 
 /// A tag of each kind, as the program writes it.
 fn examples(prefix: &str) -> Vec<String> {
-    let (at, nonce) = (at(1_763_935_200), Nonce::new(0xdead_beef));
+    let at = at(1_763_935_200);
+    let nonce = Nonce::new(0xdead_beef);
     let operation = OperationTag { at, nonce: nonce.for_clone(1) };
     let backoff = Backoff { until: at, failures: 2, class: FailureClass::Api };
     let version = |image| Version { image, size: "s-1vcpu-2gb".to_owned() };
@@ -363,14 +365,16 @@ fn damage(tag: &mut String, rng: &mut fastrand::Rng) {
 
 #[test]
 fn the_table_answers_like_the_lists_before_it() {
-    let (spec, mut rng) = (spec(), fastrand::Rng::with_seed(1));
+    let spec = spec();
+    let mut rng = fastrand::Rng::with_seed(1);
     let mut examples = ["web", "web", "web-", "we", "web-1"].map(examples).concat();
     examples.retain(|text| HandKept(text).is_reserved() && !HandKept(text).is_unknown());
     assert_eq!(examples.len(), 5 * 29);
     for _ in 0..20_000 {
         let mut text = rng.choice(&examples).unwrap().clone();
         (0..rng.u8(..3)).for_each(|_| damage(&mut text, &mut rng));
-        let (old, tag) = (HandKept(&text), Tag::of("web", &text));
+        let old = HandKept(&text);
+        let tag = Tag::of("web", &text);
         let is = |question: fn(&Tag<'_>) -> bool| tag.as_ref().is_some_and(question);
         assert_eq!(is_reserved_tag(&text), old.is_reserved(), "{text}");
         assert_eq!(is_unknown_tag(&text), old.is_unknown(), "{text}");
