@@ -43,10 +43,9 @@ impl Droplet {
 
     /// Returns true if the drain command has recently reported it idle.
     pub(crate) fn is_reported_idle(&self, now: Timestamp) -> bool {
-        let reports = self.draining().zip(self.finishing());
-        reports.is_some_and(|(idle, asked)| {
-            idle.nonce == asked.nonce && elapsed(idle.at, now) <= IDLE_VALID_FOR
-        })
+        let Some(report) = self.draining() else { return false };
+        let Some(request) = self.finishing() else { return false };
+        report.nonce == request.nonce && elapsed(report.at, now) <= IDLE_VALID_FOR
     }
 
     /// Returns true if a person has made sure that no removal of it continues.
@@ -74,11 +73,16 @@ impl Observation {
     /// worker before it fails.
     pub(crate) fn frozen_clone(&self, spec: &ClusterSpec) -> Option<&Member> {
         let mut stuck = self.finishing().filter(|member| self.stuck_drain(member, spec).is_some());
-        let only = stuck.next().filter(|_| stuck.next().is_none())?;
+        let only = stuck.next()?;
+        if stuck.next().is_some() {
+            return None;
+        }
+
         let others_pass = self.mass_failure().is_none()
             && self.serving().any(|other| other.health == Health::Healthy);
-        (others_pass && only.health == Health::Unhealthy && self.may_be_frozen(only, spec))
-            .then_some(only)
+        let is_frozen =
+            others_pass && only.health == Health::Unhealthy && self.may_be_frozen(only, spec);
+        is_frozen.then_some(only)
     }
 
     /// Returns true if the drain command has got no result from a clone. `clone.check` then tells
@@ -89,7 +93,11 @@ impl Observation {
 
     /// Returns why a finishing clone will not be removed without help.
     pub(crate) fn stuck_drain(&self, member: &Member, spec: &ClusterSpec) -> Option<StuckDrain> {
-        let since = member.droplet.finishing().filter(|_| member.is_finishing())?.at;
+        if !member.is_finishing() {
+            return None;
+        }
+        let since = member.droplet.finishing()?.at;
+
         if member.droplet.is_kept(spec) {
             Some(StuckDrain::Kept)
         } else if member.is_off() {
@@ -98,8 +106,10 @@ impl Observation {
             Some(StuckDrain::NoCommand)
         } else if member.droplet.has_tag(DRAIN_FAILED_TAG) {
             Some(StuckDrain::Fails)
+        } else if elapsed(since, self.at) > spec.clone.drain_timeout {
+            Some(StuckDrain::TimedOut)
         } else {
-            (elapsed(since, self.at) > spec.clone.drain_timeout).then_some(StuckDrain::TimedOut)
+            None
         }
     }
 }

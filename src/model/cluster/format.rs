@@ -29,25 +29,30 @@ pub fn short_list<T, N: fmt::Display>(items: &[T], name: impl Fn(&T) -> N) -> St
 /// Formats a duration in its two largest units: `250ms`, `12s`, `3m 20s`, `5d`.
 pub fn format_duration(duration: Duration) -> String {
     const UNITS: [(u64, &str); 4] = [(86_400, "d"), (3600, "h"), (60, "m"), (1, "s")];
+
+    if duration.is_zero() {
+        return "0s".to_owned();
+    }
     let seconds = duration.as_secs();
     let Some(largest) = UNITS.iter().position(|(length, _)| seconds >= *length) else {
-        return if duration.is_zero() {
-            "0s".to_owned()
-        } else {
-            format!("{}ms", duration.as_millis())
-        };
+        return format!("{}ms", duration.as_millis());
     };
+
     let (length, unit) = UNITS[largest];
-    let text = format!("{}{unit}", seconds / length);
-    match UNITS.get(largest + 1).map(|(smaller, unit)| (seconds % length / smaller, unit)) {
-        Some((rest, unit)) if rest > 0 => format!("{text} {rest}{unit}"),
-        _ => text,
+    let count = seconds / length;
+    let rest = seconds % length;
+    if let Some(&(next_length, next_unit)) = UNITS.get(largest + 1)
+        && rest >= next_length
+    {
+        return format!("{count}{unit} {}{next_unit}", rest / next_length);
     }
+    format!("{count}{unit}")
 }
 
 /// The seconds left of a wait, rounded up: a wait that is not over has at least one.
 pub fn seconds_left(left: Duration) -> u64 {
-    left.as_secs().saturating_add(u64::from(left.subsec_nanos() > 0)).max(1)
+    let whole = left.as_secs();
+    if left.subsec_nanos() > 0 { whole.saturating_add(1) } else { whole.max(1) }
 }
 
 /// Formats what is left of a wait, rounded up to a second.

@@ -126,17 +126,22 @@ impl MassFailure {
         members: impl Iterator<Item = &'a Member>,
         balancer: Option<&LoadBalancer>,
     ) -> Option<Self> {
-        // A clone that has lost the cluster's tag can still be checked.
-        let is_checked = |member: &&Member| {
+        let mut failing = 0;
+        let mut checked = 0;
+        for member in members {
+            // A clone that has lost the cluster's tag can still be checked.
             let is_behind = member.attached
                 || balancer.is_some_and(|balancer| balancer.sends_to(&member.droplet));
-            is_behind && member.stage().is_running()
-        };
-        let (mut failing, mut checked) = (0, 0);
-        for member in members.filter(is_checked) {
+            if !is_behind || !member.stage().is_running() {
+                continue;
+            }
             checked += 1;
-            failing += usize::from(member.health == Health::Unhealthy);
+            if member.health == Health::Unhealthy {
+                failing += 1;
+            }
         }
-        (failing * 2 > checked).then_some(Self { failing, checked })
+
+        let is_majority = failing * 2 > checked;
+        is_majority.then_some(Self { failing, checked })
     }
 }

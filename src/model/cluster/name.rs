@@ -28,10 +28,11 @@ pub fn check_prefix(prefix: &str) -> Result<(), PrefixError> {
     if prefix.is_empty() {
         return Err(PrefixError::Empty);
     }
-    let is_valid =
-        |(index, c): &(usize, char)| c.is_ascii_alphanumeric() || (*c == '-' && *index > 0);
-    if let Some((_, character)) = prefix.char_indices().find(|character| !is_valid(character)) {
-        return Err(PrefixError::Character { prefix: prefix.to_owned(), character });
+    for (index, character) in prefix.char_indices() {
+        let is_valid = character.is_ascii_alphanumeric() || (character == '-' && index > 0);
+        if !is_valid {
+            return Err(PrefixError::Character { prefix: prefix.to_owned(), character });
+        }
     }
     if prefix.len() > 40 {
         return Err(PrefixError::TooLong(prefix.to_owned()));

@@ -147,12 +147,12 @@ impl Observation {
 
     /// The number of members that are powered off.
     pub fn count_off(&self) -> usize {
-        self.members.iter().filter(|m| m.is_off()).count()
+        self.members.iter().filter(|member| member.is_off()).count()
     }
 
     /// The number of members that dropscale did not create.
     pub fn count_guests(&self) -> usize {
-        self.members.iter().filter(|m| m.role == Role::Guest).count()
+        self.members.iter().filter(|member| member.role == Role::Guest).count()
     }
 
     pub fn base_member(&self) -> Option<&Member> {
@@ -191,8 +191,10 @@ impl Observation {
     /// Fails if a later version of dropscale may be managing the cluster. Then nothing may be
     /// changed.
     pub fn require_known_tags(&self) -> Result<(), Problem> {
-        self.reported_problem(|problem| matches!(problem, Problem::UnknownTag { .. }))
-            .map_or(Ok(()), Err)
+        match self.reported_problem(|problem| matches!(problem, Problem::UnknownTag { .. })) {
+            Some(problem) => Err(problem),
+            None => Ok(()),
+        }
     }
 
     /// Finds the problem that explains more than a missing name, such as a similar one.
@@ -201,43 +203,47 @@ impl Observation {
     }
 
     pub fn member(&self, id: DropletId) -> Option<&Member> {
-        self.members.iter().find(|m| m.droplet.id == id)
+        self.members.iter().find(|member| member.droplet.id == id)
     }
 
     pub fn droplet(&self, id: DropletId) -> Option<&Droplet> {
-        self.member(id).map(|m| &m.droplet)
+        self.member(id).map(|member| &member.droplet)
     }
 
     /// The members that handle requests.
     pub fn serving(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().filter(|m| m.serves())
+        self.members.iter().filter(|member| member.serves())
     }
 
     /// The running clones outside the load balancer that no person has taken out or protected, and
     /// that no operation works on. Those of a rejected version do not count, since they must stay
     /// outside.
     pub(crate) fn stray_clones(&self, spec: &ClusterSpec) -> impl Iterator<Item = &Member> {
-        let clones =
-            self.members.iter().filter(|m| m.role == Role::Clone && self.load_balancer.is_some());
-        clones.filter(move |m| {
-            m.stage() == Stage::Out(Absence::Stray)
-                && !m.droplet.is_protected(spec)
-                && !self.may_run_rejected(m)
+        let clones = self
+            .members
+            .iter()
+            .filter(|member| member.role == Role::Clone && self.load_balancer.is_some());
+        clones.filter(move |member| {
+            member.stage() == Stage::Out(Absence::Stray)
+                && !member.droplet.is_protected(spec)
+                && !self.may_run_rejected(member)
         })
     }
 
     /// The clones that DigitalOcean is still creating.
     pub fn being_created(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().filter(|m| m.is_being_created(self.at))
+        self.members.iter().filter(|member| member.is_being_created(self.at))
     }
 
     /// The clones that an operation is adding or removing, or that an interrupted one left behind.
     /// Without those that are still being created or finishing their jobs: the rest has to wait.
     pub fn unfinished(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().filter(|m| match m.stage() {
-            Stage::Creating | Stage::Abandoned => m.is_rolling() || !m.is_being_created(self.at),
+        self.members.iter().filter(|member| match member.stage() {
+            Stage::Creating | Stage::Abandoned => {
+                member.is_rolling() || !member.is_being_created(self.at)
+            }
             Stage::Joining | Stage::Leaving => true,
-            Stage::InService | Stage::Out(_) | Stage::Off | Stage::Finishing => m.is_rolling(),
+            Stage::InService | Stage::Out(_) | Stage::Off | Stage::Finishing => member.is_rolling(),
         })
     }
 
@@ -247,8 +253,8 @@ impl Observation {
         MassFailure::find(self.members.iter(), self.load_balancer.as_ref())
     }
 
-    /// Returns true if all workers fail `clone.check`, and the last new clone has failed it, too.
-    /// More clones would not pass it either, so the failing ones count as present. The backoff
+    /// Returns true if all queue workers fail `clone.check`, and the last new clone has failed it,
+    /// too. More clones would not pass it either, so the failing ones count as present. The backoff
     /// tells every machine about that clone.
     pub(crate) fn is_check_suspect(&self) -> bool {
         let has_failed =
@@ -260,7 +266,7 @@ impl Observation {
 
     /// Like [`Self::mass_failure`], now or as soon as this droplet is gone.
     pub fn mass_failure_without(&self, id: DropletId) -> Option<MassFailure> {
-        let others = self.members.iter().filter(|m| m.droplet.id != id);
+        let others = self.members.iter().filter(|member| member.droplet.id != id);
         self.mass_failure().or_else(|| MassFailure::find(others, self.load_balancer.as_ref()))
     }
 
@@ -280,14 +286,15 @@ impl Observation {
 
     /// Returns true if enough droplets serve without these ones.
     pub fn can_spare_all(&self, ids: &BTreeSet<DropletId>, min: usize) -> bool {
-        let is_healthy = |m: &Member| m.health == Health::Healthy;
+        let is_healthy = |member: &Member| member.health == Health::Healthy;
         // A new droplet whose health is not known yet may not respond. Without any results, all are
         // taken for healthy.
         let is_health_known = self.members.iter().any(is_healthy);
-        let others = self
-            .serving()
-            .filter(|m| !ids.contains(&m.droplet.id) && (is_healthy(m) || !is_health_known));
-        others.take(min.max(1)).count() == min.max(1)
+        let others = self.serving().filter(|member| {
+            !ids.contains(&member.droplet.id) && (is_healthy(member) || !is_health_known)
+        });
+        let needed = min.max(1);
+        others.take(needed).count() == needed
     }
 
     /// Returns true if clones leave the load balancer by losing the cluster's tag.
@@ -303,40 +310,39 @@ impl Observation {
         spec: &ClusterSpec,
         is_requested: bool,
     ) -> impl Iterator<Item = &Member> {
-        let is_removable = move |m: &&Member| match m.stage() {
-            // It would be chosen first, only because it does not serve during its reboot.
-            _ if m.droplet.has_tag(REBOOTING_TAG) => false,
-            Stage::InService => true,
-            Stage::Off => is_requested,
-            stage @ Stage::Out(_) => is_requested && stage.is_detached(),
-            Stage::Creating
-            | Stage::Joining
-            | Stage::Finishing
-            | Stage::Leaving
-            | Stage::Abandoned => false,
-        };
-        let pairs = self.replacements().flat_map(|m| [Some(m.droplet.id), m.replaces]);
-        let kept = self.kept_clone(spec).filter(|_| !is_requested);
-        let in_release: BTreeSet<DropletId> = pairs.chain([kept]).flatten().collect();
-        let is_free =
-            move |m: &&Member| !m.droplet.is_protected(spec) && !in_release.contains(&m.droplet.id);
-        self.members.iter().filter(|m| m.role == Role::Clone).filter(is_removable).filter(is_free)
+        let mut kept_for_release = BTreeSet::new();
+        for replacement in self.replacements() {
+            kept_for_release.insert(replacement.droplet.id);
+            if let Some(predecessor) = replacement.replaces {
+                kept_for_release.insert(predecessor);
+            }
+        }
+        if !is_requested && let Some(clone) = self.kept_clone(spec) {
+            kept_for_release.insert(clone);
+        }
+
+        self.members.iter().filter(move |member| {
+            member.role == Role::Clone
+                && is_in_removable_stage(member, is_requested)
+                && !member.droplet.is_protected(spec)
+                && !kept_for_release.contains(&member.droplet.id)
+        })
     }
 
     /// The clone that scaling down removes first. One that does not serve comes before all others:
     /// one that is off, then the one that has failed its health check for longest, then a detached
     /// one. Among serving clones it is the newest of an old version, or the newest of all.
     pub fn next_to_remove(&self, spec: &ClusterSpec, is_requested: bool) -> Option<&Member> {
-        self.removable(spec, is_requested).max_by_key(|m| {
-            let failing_since = m.failing_since.map(Reverse);
-            let is_outdated = self.is_outdated(m, spec);
+        self.removable(spec, is_requested).max_by_key(|member| {
+            let failing_since = member.failing_since.map(Reverse);
+            let is_outdated = self.is_outdated(member, spec);
             (
-                m.is_off(),
+                member.is_off(),
                 failing_since,
-                !m.attached,
+                !member.attached,
                 is_outdated,
-                m.droplet.created_at,
-                m.droplet.id,
+                member.droplet.created_at,
+                member.droplet.id,
             )
         })
     }
@@ -346,10 +352,13 @@ impl Observation {
         // Only a machine's newest tag counts, because it can stop without deleting the previous
         // one.
         let mut hosts = BTreeSet::new();
-        self.presences
-            .iter()
-            .rev()
-            .find(|presence| hosts.insert(&presence.host) && presence.is_alive(self.at))
+        for presence in self.presences.iter().rev() {
+            let is_newest_of_host = hosts.insert(&presence.host);
+            if is_newest_of_host && presence.is_alive(self.at) {
+                return Some(presence);
+            }
+        }
+        None
     }
 
     /// The locks that have not expired, oldest first.
@@ -374,7 +383,7 @@ impl Observation {
 
     /// The rest of the cooldown.
     pub fn cooldown(&self, interval: Duration) -> Option<Duration> {
-        self.markers.iter().filter_map(|m| m.remaining(self.at, interval)).max()
+        self.markers.iter().filter_map(|marker| marker.remaining(self.at, interval)).max()
     }
 
     /// The backoff that delays automatic operations, and the rest of it. One that ends later than
@@ -405,9 +414,10 @@ impl Observation {
             return Some((*reading, self.serving().count()));
         }
         let readings: Vec<Reading> =
-            self.serving().filter_map(|m| m.readings.get(&metric).copied()).collect();
-        let at = readings.iter().map(|r| r.at).min()?;
-        let value = readings.iter().map(|r| r.value).sum::<f64>() / readings.len() as f64;
+            self.serving().filter_map(|member| member.readings.get(&metric).copied()).collect();
+        let at = readings.iter().map(|reading| reading.at).min()?;
+        let value =
+            readings.iter().map(|reading| reading.value).sum::<f64>() / readings.len() as f64;
         Some((Reading { value, at }, readings.len()))
     }
 
@@ -417,16 +427,20 @@ impl Observation {
             .members
             .iter()
             .filter_map(|member| Some((member, member.readings.get(&Metric::Disk)?.value)));
-        known.max_by(|a, b| a.1.total_cmp(&b.1))
+        known.max_by(|(_, left), (_, right)| left.total_cmp(right))
     }
 
     /// Returns when a droplet has first booted. The API's time of creation is that of the request,
     /// which can be half an hour earlier. All clones are taken to have needed as long as the newest
     /// one.
     pub(crate) fn booted_at(&self, member: &Member) -> Timestamp {
-        let creation =
-            self.creation_time.filter(|_| member.role == Role::Clone).unwrap_or_default();
-        member.droplet.created_at.checked_add(creation).unwrap_or(member.droplet.created_at)
+        let requested_at = member.droplet.created_at;
+        if member.role == Role::Clone
+            && let Some(creation_time) = self.creation_time
+        {
+            return requested_at.checked_add(creation_time).unwrap_or(requested_at);
+        }
+        requested_at
     }
 
     /// The size with this slug, if it is known.
@@ -438,10 +452,9 @@ impl Observation {
     /// The responses of the last three samples, as far as they are recent.
     pub(crate) fn recent_responses(&self, timing: &Timing) -> Option<&[super::Responses]> {
         let last = super::last(self.responses.as_deref()?, 3);
-        Some(
-            &last[last
-                .partition_point(|step| elapsed(step.at, self.at) > timing.metrics_step * 5)..],
-        )
+        let max_age = timing.metrics_step * 5;
+        let first_recent = last.partition_point(|step| elapsed(step.at, self.at) > max_age);
+        Some(&last[first_recent..])
     }
 
     /// The price of a new clone, if it is known.
@@ -466,6 +479,21 @@ impl Observation {
     }
 
     pub fn cost(&self) -> Cost {
-        Cost::sum(self.members.iter().map(|m| m.droplet.size.price))
+        Cost::sum(self.members.iter().map(|member| member.droplet.size.price))
+    }
+}
+
+fn is_in_removable_stage(clone: &Member, is_requested: bool) -> bool {
+    // A rebooting clone would be chosen first, only because it does not serve for a moment.
+    if clone.droplet.has_tag(REBOOTING_TAG) {
+        return false;
+    }
+    match clone.stage() {
+        Stage::InService => true,
+        Stage::Off => is_requested,
+        stage @ Stage::Out(_) => is_requested && stage.is_detached(),
+        Stage::Creating | Stage::Joining | Stage::Finishing | Stage::Leaving | Stage::Abandoned => {
+            false
+        }
     }
 }

@@ -50,19 +50,27 @@ pub(crate) enum Absence {
 impl Stage {
     /// Returns the stage that the operation tags give a clone, if it has any.
     pub(crate) fn of_operation(clone: &Droplet) -> Option<Self> {
-        let (mut is_pending, mut is_draining, mut is_finishing) = (false, false, false);
+        let mut is_pending = false;
+        let mut is_draining = false;
+        let mut is_finishing = false;
         for value in clone.tags.iter().filter_map(|tag| binding_value(tag)) {
             is_pending |= matches!(value, TagValue::Pending(_) | TagValue::Adding(_));
             is_draining |= matches!(value, TagValue::Draining(_));
             is_finishing |= matches!(value, TagValue::Finishing(_));
         }
-        match (is_pending, is_draining, is_finishing) {
-            (false, false, false) => None,
-            (true, false, false) if clone.status == DropletStatus::New => Some(Self::Creating),
-            (true, false, false) => Some(Self::Joining),
-            (true, _, _) => Some(Self::Abandoned),
-            (false, false, true) => Some(Self::Finishing),
-            (false, true, _) => Some(Self::Leaving),
+
+        if is_pending && (is_draining || is_finishing) {
+            Some(Self::Abandoned)
+        } else if is_pending && clone.status == DropletStatus::New {
+            Some(Self::Creating)
+        } else if is_pending {
+            Some(Self::Joining)
+        } else if is_draining {
+            Some(Self::Leaving)
+        } else if is_finishing {
+            Some(Self::Finishing)
+        } else {
+            None
         }
     }
 
@@ -120,9 +128,14 @@ impl Stage {
 impl Member {
     pub(crate) fn stage(&self) -> Stage {
         let droplet = &self.droplet;
-        let operation = if self.role == Role::Clone { Stage::of_operation(droplet) } else { None };
+        if self.role == Role::Clone
+            && let Some(stage) = Stage::of_operation(droplet)
+        {
+            return stage;
+        }
+
         let taken_out = if self.role == Role::Base { RETIRED_TAG } else { DETACHED_TAG };
-        operation.unwrap_or_else(|| match droplet.status {
+        match droplet.status {
             DropletStatus::Off | DropletStatus::Archive => Stage::Off,
             DropletStatus::New => Stage::Out(Absence::New),
             DropletStatus::Unknown => Stage::Out(Absence::UnknownStatus),
@@ -130,7 +143,7 @@ impl Member {
             DropletStatus::Active if self.is_rolling() => Stage::Out(Absence::Rolling),
             DropletStatus::Active if droplet.has_tag(taken_out) => Stage::Out(Absence::TakenOut),
             DropletStatus::Active => Stage::Out(Absence::Stray),
-        })
+        }
     }
 
     /// Returns the word for its stage, on every screen.

@@ -25,9 +25,9 @@ impl Firewall {
     /// balancers by losing the tag that the load balancer selects.
     pub fn covers_clones(&self, spec: &ClusterSpec, balancer: Option<&LoadBalancer>) -> bool {
         let is_lost = |tag: &String| balancer.is_some_and(|balancer| balancer.selects(tag));
-        let tags =
-            spec.clone.extra_tags.iter().chain([&spec.tag]).filter(|tag| !is_lost(tag)).cloned();
-        let mut kept = tags.chain([spec.ownership_tag()]);
-        kept.any(|tag| self.tags.iter().any(|own| own.eq_ignore_ascii_case(&tag)))
+        let ownership = spec.ownership_tag();
+        let configured = spec.clone.extra_tags.iter().chain([&spec.tag]);
+        let mut kept = configured.filter(|tag| !is_lost(tag)).chain([&ownership]);
+        kept.any(|tag| self.tags.iter().any(|covered| covered.eq_ignore_ascii_case(tag)))
     }
 }

@@ -120,6 +120,7 @@ impl LoadBalancer {
         let curl = |flags: &str, url: &str| {
             format!("curl {flags} --http1.0 -H Host: {}", shell_words::quote(url))
         };
+
         let command = match self.health_check.as_deref() {
             Some(check) if check.protocol == "tcp" => {
                 format!("nc -vz {} {}", shell_words::quote(address), check.port)
