@@ -15,7 +15,7 @@ use serde::Serialize;
 use super::Policy;
 use super::target::round_up;
 use crate::model::cluster::{
-    LoadSample, Metric, Observation, Series, elapsed, format_duration, plural,
+    Estimate, LoadSample, Metric, Observation, Series, elapsed, format_duration, plural,
 };
 
 /// How far back the forecast looks.
@@ -67,6 +67,10 @@ const MAX_CPU: f64 = 80.0;
 const CROWDED_CPU: f64 = 85.0;
 /// From this CPU usage on, the load balancer's requests are only a lower bound.
 const SATURATED_CPU: f64 = 93.0;
+/// A metric may be off by this share of its target.
+const NOISE: f64 = 0.05;
+/// Requests explain up to this multiple of their usual work.
+const REQUEST_ALLOWANCE: f64 = 1.05;
 
 /// The smallest rise over the previous hour's mean that can count as a spike.
 const MIN_SPIKE_RISE: f64 = 0.2;
@@ -103,7 +107,10 @@ pub struct Forecast {
 impl fmt::Display for Forecast {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "needs {}", plural(self.droplets, "droplet"))?;
-        self.explain_growth().map_or(Ok(()), |growth| write!(f, ", since {growth}"))
+        if let Some(growth) = self.explain_growth() {
+            write!(f, ", since {growth}")?;
+        }
+        Ok(())
     }
 }
 
@@ -119,7 +126,8 @@ impl Forecast {
 
     pub(super) fn explain_growth(&self) -> Option<String> {
         let verb = if self.is_usual { "usually rises" } else { "is unusual and may rise" };
-        let (percent, within) = (self.growth * 100.0, format_duration(self.within));
+        let percent = self.growth * 100.0;
+        let within = format_duration(self.within);
         (percent >= 0.5).then(|| format!("the load {verb} by up to {percent:.0}% within {within}"))
     }
 }
@@ -150,23 +158,22 @@ pub fn forecast(
     let past = PastRequests::new(&observation.requests, policy)?;
     let work = Work::new(&observation.history, metric, target, &past, observation.at)?;
     let last = work.levels.last()?;
-    let creation = past.whole_steps(
-        observation.creation_time.unwrap_or_default() + observation.preparation_time(),
-    );
-    let until = past.steps(UNTIL_SERVING).max(creation + past.steps(REACTION_TIME));
-    let window = (until - past.steps(REACTION_TIME), until);
-    let soon = |level: &WorkLevel| {
-        let (expected, trust) = past.expect(level, work.per_request, window, COVERED);
-        (level.needed(level.low, expected, trust), trust)
-    };
-    let (needed, trust) = soon(last);
-    // With `scale_up_after`, the samples since then must all show the need.
-    let confirming = count(past.whole_steps(policy.stabilization_up) + 1);
-    let exceeds = |level: &WorkLevel| round_up(soon(level).0 * (1.0 - TOLERANCE)) > current;
-    let is_certain = work.levels.len() >= confirming && work.latest(confirming, &past).all(exceeds);
-    let droplets = round_up(needed);
-    let droplets = if is_certain { droplets } else { droplets.min(current) };
-    let within = Duration::from_secs((until * past.step_s).unsigned_abs());
+
+    let creation_time =
+        observation.creation_time.unwrap_or_default() + observation.preparation_time();
+    let reaction_steps = past.steps(REACTION_TIME);
+    let steps_until_serving =
+        past.steps(UNTIL_SERVING).max(past.whole_steps(creation_time) + reaction_steps);
+    let window = steps_until_serving - reaction_steps..=steps_until_serving;
+
+    let expected = past.expect(last, work.per_request, &window, COVERED);
+    let needed = last.needed(last.low, expected);
+    let mut droplets = round_up(needed);
+    if !work.confirms_more_than(current, &window, &past, policy) {
+        droplets = droplets.min(current);
+    }
+
+    let within = Duration::from_secs((steps_until_serving * past.step_s).unsigned_abs());
     let may_remove = droplets <= current && past.may_remove(last, observation);
     Some(Forecast {
         at: observation.at.checked_add(within).unwrap_or(observation.at),
@@ -174,8 +181,8 @@ pub fn forecast(
         droplets,
         work: last.value,
         growth: (needed / last.value.max(0.1) - 1.0).max(0.0),
-        is_usual: trust >= 1.0,
-        later: may_remove.then(|| work.needed_later(&past, trust, policy).max(droplets)),
+        is_usual: expected.trust >= 1.0,
+        later: may_remove.then(|| work.needed_later(&past, expected.trust, policy).max(droplets)),
     })
 }
 
@@ -196,8 +203,83 @@ struct WorkLevel {
 impl WorkLevel {
     /// Returns the droplets that are needed, as far as the past can be trusted. Surprises get the
     /// target.
-    fn needed(&self, work: f64, expected: f64, trust: f64) -> f64 {
-        work.max(expected) * trust + work * self.reserve * (1.0 - trust)
+    fn needed(&self, work: f64, expected: Expectation) -> f64 {
+        work.max(expected.work) * expected.trust + work * self.reserve * (1.0 - expected.trust)
+    }
+}
+
+/// What the past says about a window of later steps.
+#[derive(Clone, Copy)]
+struct Expectation {
+    work: f64,
+    /// How far the past can be trusted about it: 1 if completely.
+    trust: f64,
+}
+
+/// A metric and the requests during one step.
+struct WorkSample {
+    step: i64,
+    metric: Metric,
+    mean: Estimate,
+    serving: f64,
+    /// The requests per second, if known.
+    rate: Option<f64>,
+}
+
+impl WorkSample {
+    fn is_saturated(&self) -> bool {
+        self.metric == Metric::Cpu && self.mean.value >= SATURATED_CPU
+    }
+
+    /// Returns how much work a request per second was, if this sample can tell.
+    fn work_per_request(&self, target: f64) -> Option<f64> {
+        let rate = self.rate?;
+        if self.is_saturated() || rate <= 0.0 {
+            return None;
+        }
+        Some(self.mean.value * self.serving / planned_limit(self.metric, target) / rate)
+    }
+
+    /// Returns the work that a crowded CPU hides, as a share of the measured work.
+    fn hidden_share(&self) -> f64 {
+        if self.metric != Metric::Cpu {
+            return 0.0;
+        }
+        0.5 * (self.mean.value - CROWDED_CPU).max(0.0) / (100.0 - CROWDED_CPU)
+    }
+
+    fn level(&self, target: f64, per_request: f64) -> WorkLevel {
+        let limit = planned_limit(self.metric, target);
+        // This factor turns a value of the metric into work.
+        let to_work = self.serving / limit;
+        let hidden = self.hidden_share();
+        let measured = self.mean.value * (1.0 + hidden) * to_work;
+        let noise = target * NOISE * to_work;
+
+        let mut value = measured;
+        let mut unexplained = 0.0;
+        if let Some(rate) = self.rate {
+            let by_requests = rate * per_request;
+            // Requests are measured more exactly than CPU usage.
+            if !self.is_saturated() {
+                value = by_requests.clamp(measured - noise, measured + noise);
+            }
+            unexplained =
+                (self.mean.value * to_work - by_requests * REQUEST_ALLOWANCE - noise).max(0.0);
+        }
+
+        let margin = self.mean.margin * to_work;
+        // The hidden work is a guess for the same unknown rise as the reserve, so only the larger
+        // one counts.
+        let reserve = (limit / target / (1.0 + hidden)).max(1.0);
+        WorkLevel {
+            step: self.step,
+            value,
+            low: value - margin,
+            high: value + margin,
+            unexplained,
+            reserve,
+        }
     }
 }
 
@@ -217,57 +299,44 @@ impl Work {
         past: &PastRequests,
         now: Timestamp,
     ) -> Option<Self> {
-        let is_cpu = metric == Metric::Cpu;
-        let limit = planned_limit(metric, target);
-        let recent = history.iter().filter(|sample| elapsed(sample.at, now) <= LOOKBACK);
-        let samples: Vec<_> = recent
-            .filter_map(|sample| {
-                let step = past.step_of(sample.at);
-                Some((sample, *sample.values.get(&metric)?, step, past.rate(step)))
-            })
-            .collect();
-        let is_saturated = |value: f64| is_cpu && value >= SATURATED_CPU;
-        let mut ratios: Vec<f64> = samples
-            .iter()
-            .filter(|(_, estimate, ..)| !is_saturated(estimate.value))
-            .filter_map(|(sample, estimate, _, rate)| {
-                Some(estimate.value * sample.serving / limit / rate.filter(|rate| *rate > 0.0)?)
-            })
-            .collect();
-        ratios.sort_by(f64::total_cmp);
-        let per_request = *ratios.get(ratios.len() / 2)?;
-        let levels = samples.into_iter().map(|(sample, estimate, step, rate)| {
-            let droplets = sample.serving / limit;
-            let hidden = if is_cpu {
-                0.5 * (estimate.value - CROWDED_CPU).max(0.0) / (100.0 - CROWDED_CPU)
-            } else {
-                0.0
-            };
-            let measured = estimate.value * (1.0 + hidden) * droplets;
-            let noise = target * 0.05 * droplets;
-            let explained = rate.map(|rate| rate * per_request);
-            let by_requests = explained.filter(|_| !is_saturated(estimate.value));
-            // Requests are measured more exactly than CPU usage.
-            let value =
-                by_requests.map_or(measured, |work| work.clamp(measured - noise, measured + noise));
-            let unexplained = explained
-                .map_or(0.0, |work| estimate.value * droplets - work * 1.05 - noise)
-                .max(0.0);
-            let margin = estimate.margin * droplets;
-            // The hidden work is a guess for the same unknown rise as the reserve, so only the
-            // larger one counts.
-            let reserve = (limit / target / (1.0 + hidden)).max(1.0);
-            WorkLevel {
+        let mut samples = Vec::new();
+        for sample in history.iter().filter(|sample| elapsed(sample.at, now) <= LOOKBACK) {
+            let Some(&mean) = sample.values.get(&metric) else { continue };
+            let step = past.step_of(sample.at);
+            samples.push(WorkSample {
                 step,
-                value,
-                low: value - margin,
-                high: value + margin,
-                unexplained,
-                reserve,
-            }
-        });
-        let levels: Vec<WorkLevel> = levels.collect();
-        (!levels.is_empty()).then_some(Self { levels, per_request })
+                metric,
+                mean,
+                serving: sample.serving,
+                rate: past.rate(step),
+            });
+        }
+
+        let mut ratios: Vec<f64> =
+            samples.iter().filter_map(|sample| sample.work_per_request(target)).collect();
+        ratios.sort_by(f64::total_cmp);
+        let median_ratio = *ratios.get(ratios.len() / 2)?;
+
+        let levels = samples.iter().map(|sample| sample.level(target, median_ratio)).collect();
+        Some(Self { levels, per_request: median_ratio })
+    }
+
+    /// Returns true if all samples within `scale_up_after` show a need for more droplets.
+    fn confirms_more_than(
+        &self,
+        current: usize,
+        window: &RangeInclusive<i64>,
+        past: &PastRequests,
+        policy: &Policy,
+    ) -> bool {
+        let samples = count(past.whole_steps(policy.stabilization_up) + 1);
+        if self.levels.len() < samples {
+            return false;
+        }
+        self.latest(samples, past).all(|level| {
+            let expected = past.expect(level, self.per_request, window, COVERED);
+            round_up(level.needed(level.low, expected) * (1.0 - TOLERANCE)) > current
+        })
     }
 
     /// Returns the levels that stand for this many of the last samples, newest first.
@@ -277,23 +346,30 @@ impl Work {
 
     /// Returns the most droplets that are needed until a removal has paid off.
     fn needed_later(&self, past: &PastRequests, trust: f64, policy: &Policy) -> usize {
-        let agreement = if trust >= 1.0 { AGREEMENT } else { AGREEMENT_IF_UNKNOWN };
-        let last = self.levels.last().map_or(0, |level| level.step);
-        let within = |steps: i64| {
-            self.levels.iter().rev().take_while(move |level| last - level.step < steps)
+        let last_step = self.levels.last().map_or(0, |level| level.step);
+        let levels_within = |steps: i64| {
+            self.levels.iter().rev().take_while(move |level| last_step - level.step < steps)
         };
-        let jobs =
-            within(past.steps(HOUR_BEFORE)).map(|level| level.unexplained).fold(0.0, f64::max);
-        let by_past = self.latest(count(past.steps(agreement)), past).map(|level| {
-            let ago = last - level.step;
-            let window = (ago + 1, ago + past.steps(BEFORE_REMOVAL));
-            let (expected, trust) =
-                past.expect(level, self.per_request, window, COVERED_AFTER_REMOVAL);
-            level.needed(level.high, expected, trust) + jobs
-        });
-        let recent =
-            within(past.whole_steps(policy.stabilization_down) + 1).map(|level| level.high);
-        round_up(by_past.chain(recent).fold(0.0, f64::max))
+        // A job of the last hour may run again.
+        let largest_job = levels_within(past.steps(HOUR_BEFORE))
+            .map(|level| level.unexplained)
+            .fold(0.0, f64::max);
+
+        // Each of the last samples makes a forecast for the same period, which starts now.
+        let mut most = 0.0_f64;
+        let agreement = if trust >= 1.0 { AGREEMENT } else { AGREEMENT_IF_UNKNOWN };
+        for level in self.latest(count(past.steps(agreement)), past) {
+            let steps_ago = last_step - level.step;
+            let window = steps_ago + 1..=steps_ago + past.steps(BEFORE_REMOVAL);
+            let expected = past.expect(level, self.per_request, &window, COVERED_AFTER_REMOVAL);
+            most = most.max(level.needed(level.high, expected) + largest_job);
+        }
+
+        // The work within `scale_down_after` counts as it was.
+        for level in levels_within(past.whole_steps(policy.stabilization_down) + 1) {
+            most = most.max(level.high);
+        }
+        round_up(most)
     }
 }
 
@@ -303,38 +379,56 @@ struct PastRequests {
     first: i64,
     /// `NaN` if unknown.
     rates: Vec<f64>,
-    /// The sum of the known rates before each step, and their number.
-    sums: Vec<(f64, f64)>,
-    /// The steps back to each earlier moment, with its weight.
-    moments: Vec<(i64, f64)>,
+    /// The known rates before each step, and after the last one.
+    totals: Vec<RunningTotal>,
+    moments: Vec<Moment>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct RunningTotal {
+    sum: f64,
+    count: f64,
+}
+
+/// An earlier moment that the present is compared with.
+struct Moment {
+    steps_back: i64,
+    weight: f64,
+}
+
+/// How the work went on after an earlier moment.
+struct Case {
+    /// How much that moment differs from the present.
+    distance: f64,
+    rise: f64,
+    weight: f64,
 }
 
 impl PastRequests {
     fn new(requests: &Series, policy: &Policy) -> Option<Self> {
         let step_s = policy.metrics_step.as_secs().cast_signed().max(1);
         let step = |at: Timestamp| at.as_second().div_euclid(step_s);
-        let (first, last) = (step(requests.samples().first()?.at), requests.last()?.at);
-        let count = usize::try_from(step(last) - first + 1).ok()?;
-        let mut rates = vec![f64::NAN; count];
+        let first = step(requests.samples().first()?.at);
+        let last_at = requests.last()?.at;
+
+        let mut rates = vec![f64::NAN; count(step(last_at) - first + 1)];
         for sample in requests.samples() {
-            if let Some(rate) =
-                usize::try_from(step(sample.at) - first).ok().and_then(|index| rates.get_mut(index))
-            {
+            if let Some(rate) = rates.get_mut(count(step(sample.at) - first)) {
                 *rate = sample.value;
             }
         }
-        let add = |sum: &mut (f64, f64), rate: &f64| {
-            let before = *sum;
+
+        let mut total = RunningTotal::default();
+        let mut totals = Vec::with_capacity(rates.len() + 1);
+        totals.push(total);
+        for rate in &rates {
             if !rate.is_nan() {
-                *sum = (sum.0 + rate, sum.1 + 1.0);
+                total.sum += rate;
+                total.count += 1.0;
             }
-            Some(before)
-        };
-        let mut sums: Vec<(f64, f64)> = rates.iter().scan((0.0, 0.0), add).collect();
-        let all = rates.iter().filter(|rate| !rate.is_nan());
-        sums.push(all.fold((0.0, 0.0), |(sum, count), rate| (sum + rate, count + 1.0)));
-        let moments = moments(last, step_s, policy);
-        Some(Self { step_s, first, rates, sums, moments })
+            totals.push(total);
+        }
+        Some(Self { step_s, first, rates, totals, moments: moments(last_at, step_s, policy) })
     }
 
     /// Returns how many steps it takes to cover a duration.
@@ -357,48 +451,58 @@ impl PastRequests {
     }
 
     /// Returns the mean of the hour that ends with a step.
-    fn hour(&self, step: i64) -> f64 {
+    fn hourly_mean(&self, step: i64) -> f64 {
         let index =
             |step: i64| usize::try_from(step - self.first).unwrap_or(0).min(self.rates.len());
-        let (from, before) = self.sums[index(step + 1 - self.steps(HOUR_BEFORE))];
-        let (to, after) = self.sums[index(step + 1)];
-        if after > before { (to - from) / (after - before) } else { 0.0 }
+        let start = self.totals[index(step + 1 - self.steps(HOUR_BEFORE))];
+        let end = self.totals[index(step + 1)];
+        if end.count > start.count {
+            (end.sum - start.sum) / (end.count - start.count)
+        } else {
+            0.0
+        }
     }
 
     /// Returns how far the work was above the mean of the hour before.
     fn jump(&self, step: i64, rate: f64, per_request: f64) -> f64 {
-        let mean = self.hour(step) * per_request;
+        let mean = self.hourly_mean(step) * per_request;
         (rate * per_request - mean) / spread(mean)
     }
 
-    /// Returns the work that is expected in a window of later steps, and how far the past can be
-    /// trusted about it: 1 if completely.
+    /// Returns the work that is expected in a window of later steps.
     fn expect(
         &self,
         level: &WorkLevel,
         per_request: f64,
-        (first, last): (i64, i64),
+        window: &RangeInclusive<i64>,
         covered: f64,
-    ) -> (f64, f64) {
-        let Some(now) = self.rate(level.step) else { return (level.value, 0.0) };
-        let jump = self.jump(level.step, now, per_request);
-        let mut cases: Vec<(f64, f64, f64)> = Vec::with_capacity(self.moments.len());
-        let mut as_high = 0;
-        for (back, weight) in &self.moments {
-            let then = level.step - back;
+    ) -> Expectation {
+        let Some(rate_now) = self.rate(level.step) else {
+            return Expectation { work: level.value, trust: 0.0 };
+        };
+        let jump_now = self.jump(level.step, rate_now, per_request);
+
+        let mut cases = Vec::with_capacity(self.moments.len());
+        let mut jumps_as_high = 0;
+        for moment in &self.moments {
+            let then = level.step - moment.steps_back;
             let Some(rate) = self.rate(then) else { continue };
-            let highest =
-                (then + first..=then + last).filter_map(|step| self.rate(step)).reduce(f64::max);
-            let Some(highest) = highest else { continue };
-            let difference = self.jump(then, rate, per_request) - jump;
-            as_high += usize::from(difference >= 0.0);
+            let later_rates = window.clone().filter_map(|steps| self.rate(then + steps));
+            let Some(highest) = later_rates.reduce(f64::max) else { continue };
+
+            let difference = self.jump(then, rate, per_request) - jump_now;
+            if difference >= 0.0 {
+                jumps_as_high += 1;
+            }
             let rise = (highest - rate) * per_request / spread(rate * per_request);
-            cases.push((difference.abs(), rise, *weight));
+            cases.push(Case { distance: difference.abs(), rise, weight: moment.weight });
         }
-        let is_spike =
-            as_high < MIN_OCCURRENCES && now > self.hour(level.step) * (1.0 + MIN_SPIKE_RISE);
+
+        // The past says nothing about a jump that has hardly ever happened.
+        let is_spike = jumps_as_high < MIN_OCCURRENCES
+            && rate_now > self.hourly_mean(level.step) * (1.0 + MIN_SPIKE_RISE);
         let trust = if is_spike { 0.0 } else { (cases.len() as f64 / ENOUGH_MOMENTS).min(1.0) };
-        (level.value + rise(&mut cases, covered) * spread(level.value), trust)
+        Expectation { work: level.value + rise(&mut cases, covered) * spread(level.value), trust }
     }
 
     /// Returns false right after a change, and after what may be an outage.
@@ -413,47 +517,57 @@ impl PastRequests {
 
     /// Returns true if the requests fell very far, and hardly ever did at earlier moments.
     fn is_outage(&self, step: i64) -> bool {
-        let fall = |step: i64| Some(self.rate(step)? / self.hour(step).max(f64::MIN_POSITIVE));
+        let fall =
+            |step: i64| Some(self.rate(step)? / self.hourly_mean(step).max(f64::MIN_POSITIVE));
         let Some(now) = fall(step).filter(|share| *share < OUTAGE) else { return false };
-        self.moments
+        let as_low = self
+            .moments
             .iter()
-            .filter(|(back, _)| fall(step - back).is_some_and(|share| share <= now))
-            .count()
-            < MIN_OCCURRENCES
+            .filter_map(|moment| fall(step - moment.steps_back))
+            .filter(|share| *share <= now);
+        as_low.count() < MIN_OCCURRENCES
     }
 }
 
 /// Returns the steps back to each earlier moment, with its weight. The time of day follows the
 /// clocks of the time zone.
-fn moments(now: Timestamp, step_s: i64, policy: &Policy) -> Vec<(i64, f64)> {
+fn moments(now: Timestamp, step_s: i64, policy: &Policy) -> Vec<Moment> {
     let offset = |at: Timestamp| i64::from(policy.schedule.time_zone.to_offset(at).seconds());
-    let moment = |hours: i64| {
-        if hours % 24 != 0 {
-            return (hours <= HOURS).then_some((hours * HOUR_S / step_s, 1.0));
+
+    let mut moments = Vec::new();
+    for hours in 1..=DAYS * 24 {
+        let seconds = hours * HOUR_S;
+        let is_same_time_of_day = hours % 24 == 0;
+        if is_same_time_of_day {
+            let Ok(then) = Timestamp::from_second(now.as_second() - seconds) else { continue };
+            let clock_change = offset(then) - offset(now);
+            moments
+                .push(Moment { steps_back: (seconds + clock_change) / step_s, weight: DAY_WEIGHT });
+        } else if hours <= HOURS {
+            moments.push(Moment { steps_back: seconds / step_s, weight: 1.0 });
         }
-        let then = Timestamp::from_second(now.as_second() - hours * HOUR_S).ok()?;
-        Some(((hours * HOUR_S + offset(then) - offset(now)) / step_s, DAY_WEIGHT))
-    };
-    (1..=DAYS * 24).filter_map(moment).collect()
+    }
+    moments
 }
 
 /// Returns the rise that was not exceeded in this share of the half of all cases that are most like
 /// now.
-fn rise(cases: &mut [(f64, f64, f64)], covered: f64) -> f64 {
-    cases.sort_by(|(a, ..), (b, ..)| a.total_cmp(b));
+fn rise(cases: &mut [Case], covered: f64) -> f64 {
+    cases.sort_by(|left, right| left.distance.total_cmp(&right.distance));
     let half = (cases.len() / 2 + 1).min(cases.len());
-    let alike = &mut cases[..half];
-    alike.sort_by(|(_, a, _), (_, b, _)| b.total_cmp(a));
-    let mut left = (1.0 - covered) * alike.iter().map(|(.., weight)| weight).sum::<f64>();
-    let mut found = 0.0;
-    for (count, (_, rise, weight)) in (1..).zip(alike) {
-        found = *rise;
-        left -= *weight;
-        if left < 0.0 && count >= MIN_OCCURRENCES {
-            break;
+    let similar = &mut cases[..half];
+
+    // The highest rises are skipped until the weight that may stay uncovered is used up.
+    similar.sort_by(|left, right| right.rise.total_cmp(&left.rise));
+    let total_weight: f64 = similar.iter().map(|case| case.weight).sum();
+    let mut uncovered_weight = (1.0 - covered) * total_weight;
+    for (index, case) in similar.iter().enumerate() {
+        uncovered_weight -= case.weight;
+        if uncovered_weight < 0.0 && index + 1 >= MIN_OCCURRENCES {
+            return case.rise;
         }
     }
-    found
+    similar.last().map_or(0.0, |lowest| lowest.rise)
 }
 
 fn count(steps: i64) -> usize {
