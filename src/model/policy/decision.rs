@@ -112,8 +112,13 @@ impl Rule {
         side: &str,
         format: impl Fn(Metric, f64) -> String,
     ) -> String {
-        let [value, threshold] = [self.value, threshold]
-            .map(|v| v.map_or_else(|| "unknown".to_owned(), |v| format(self.metric, v)));
+        let describe = |number| match number {
+            Some(number) => format(self.metric, number),
+            None => "unknown".to_owned(),
+        };
+        let value = describe(self.value);
+        let threshold = describe(threshold);
+
         // The two can look the same after rounding.
         let just = if value == threshold && !side.starts_with("not") { "just " } else { "" };
         format!("{} {value} is {just}{side} {threshold}", self.metric.title())
@@ -161,8 +166,11 @@ impl Need {
     /// its target, or if the number of droplets can be calculated.
     pub fn explain_patience(&self) -> Option<&'static str> {
         let is_busy = super::stepwise::applies_to(self.metric) && self.value > self.target;
-        is_busy.then_some(match self.droplets {
-            // It also has no number while it waits for samples.
+        if !is_busy {
+            return None;
+        }
+        Some(match self.droplets {
+            // Memory also needs 0 droplets while it waits for samples.
             0 if self.metric == Metric::Memory => "more droplets may not help",
             0 => "more droplets did not help",
             _ => "waiting for more samples",
@@ -178,8 +186,11 @@ impl Need {
     /// Replaces what the target alone needs by a forecast.
     #[must_use]
     pub(super) fn with_forecast(self, forecast: Option<Forecast>, current: usize) -> Self {
+        let Some(known) = forecast else { return self };
         // Data from a minority of the droplets is no reason to add any.
-        let Some(known) = forecast.filter(|_| self.droplets > 0) else { return self };
+        if self.droplets == 0 {
+            return self;
+        }
         let recent = known.later.unwrap_or_else(|| known.droplets.max(current));
         Self { forecast, droplets: known.droplets, recent, recent_at: self.at, peak: None, ..self }
     }
@@ -316,11 +327,12 @@ impl Decision {
             }
             Reason::Busy { metrics } => {
                 let rule = self.rules.iter().find(|rule| metrics.contains(&rule.metric));
-                let values = rule.and_then(|rule| Some((rule.metric, rule.value?, rule.up?)));
-                values.map_or_else(
-                    || RecordedReason::word("other"),
-                    |(metric, value, limit)| RecordedReason::Threshold(metric, value, limit),
-                )
+                match rule {
+                    Some(&Rule { metric, value: Some(value), up: Some(limit), .. }) => {
+                        RecordedReason::Threshold(metric, value, limit)
+                    }
+                    _ => RecordedReason::word("other"),
+                }
             }
             Reason::Calm => RecordedReason::word("calm"),
             Reason::Surge { .. } => RecordedReason::word("surge"),

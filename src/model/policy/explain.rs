@@ -7,7 +7,7 @@ use unicode_width::UnicodeWidthStr;
 
 use super::refusal::titles;
 use super::target::round_up;
-use super::{Decision, Reason, Refusal, Rule, ScalingAction, Vote, stepwise};
+use super::{Decision, Reason, Refusal, ScalingAction, Vote};
 use crate::model::cluster::{
     Absence, Health, Loss, Member, Metric, Observation, RecordedReason, Role, Stage, elapsed,
     format_duration, format_time_left, short_list,
@@ -40,10 +40,23 @@ impl fmt::Display for Explanation {
 
 /// Returns the first text that fits, or else the start of the last one.
 pub(super) fn first_fitting<const N: usize>(texts: [String; N]) -> String {
-    let text = texts
-        .into_iter()
-        .reduce(|text, next| if text.width() <= CAUSE_WIDTH { text } else { next });
-    text.map(|text| fit(&text, CAUSE_WIDTH)).unwrap_or_default()
+    let mut chosen = String::new();
+    for text in texts {
+        chosen = text;
+        if chosen.width() <= CAUSE_WIDTH {
+            break;
+        }
+    }
+    fit(&chosen, CAUSE_WIDTH)
+}
+
+/// Lists the first text, and those of the others that still fit.
+fn list_fitting(mut texts: impl Iterator<Item = String>) -> String {
+    let mut list = texts.next().unwrap_or_default();
+    for text in texts {
+        list = first_fitting([format!("{list}, {text}"), list]);
+    }
+    list
 }
 
 impl Decision {
@@ -60,19 +73,24 @@ impl Decision {
     /// With the observation, the cause can be a change of the traffic, or a droplet that has
     /// stopped serving.
     pub(crate) fn explain(&self, observation: Option<&Observation>) -> Explanation {
-        let leaving =
-            observation.map_or(0, |seen| seen.members.iter().filter(|it| it.is_draining()).count());
-        let (from, change) = (self.count.saturating_sub(leaving), self.change());
+        let members = observation.iter().flat_map(|observation| &observation.members);
+        let leaving = members.filter(|member| member.is_draining()).count();
+        let from = self.count.saturating_sub(leaving);
+        let change = self.change();
         let to = if self.action == ScalingAction::Up {
             from + change
         } else {
             from.saturating_sub(change)
         };
-        let (cause, recorded) = match observation.and_then(|seen| self.explain_loss(seen)) {
-            Some(explained) => explained,
-            None => (self.cause(observation, &Metric::format), self.logged_reason()),
-        };
-        Explanation { counts: [from, to], cause, recorded }
+        let counts = [from, to];
+
+        if let Some(observation) = observation
+            && let Some((cause, recorded)) = self.explain_loss(observation)
+        {
+            return Explanation { counts, cause, recorded };
+        }
+        let cause = self.cause(observation, &Metric::format);
+        Explanation { counts, cause, recorded: self.logged_reason() }
     }
 
     fn cause(
@@ -80,22 +98,19 @@ impl Decision {
         observation: Option<&Observation>,
         format: &dyn Fn(Metric, f64) -> String,
     ) -> String {
-        let list = |is_named: &dyn Fn(&Rule) -> bool, explain: &dyn Fn(&Rule) -> String| {
-            let texts = self.rules.iter().filter(|rule| is_named(rule)).map(explain);
-            texts
-                .reduce(|all, next| first_fitting([format!("{all}, {next}"), all]))
-                .unwrap_or_default()
-        };
         match &self.reason {
             Reason::Busy { metrics } => {
-                list(&|rule| metrics.contains(&rule.metric), &|rule| rule.explain_busy(format))
+                let busy = self.rules.iter().filter(|rule| metrics.contains(&rule.metric));
+                list_fitting(busy.map(|rule| rule.explain_busy(format)))
             }
             Reason::Calm => {
-                list(&|rule| rule.vote == Vote::Down, &|rule| rule.explain_calm(format))
+                let calm = self.rules.iter().filter(|rule| rule.vote == Vote::Down);
+                list_fitting(calm.map(|rule| rule.explain_calm(format)))
             }
             Reason::Between => "all metrics are between their thresholds".to_owned(),
             Reason::NotAllCalm { others, .. } => {
-                list(&|rule| others.contains(&rule.metric), &|rule| rule.explain_not_calm(format))
+                let not_calm = self.rules.iter().filter(|rule| others.contains(&rule.metric));
+                list_fitting(not_calm.map(|rule| rule.explain_not_calm(format)))
             }
             Reason::Target { need } => self.named_need(need).explain(self, observation),
             Reason::Forecast { forecast } => forecast
@@ -131,37 +146,48 @@ impl Decision {
             }
             Reason::NoThresholds => "no thresholds are set".to_owned(),
             Reason::NoneServing => "no droplet is serving".to_owned(),
-            // Its advice is worth a second line.
+            // The text is not cut, because its advice is worth a second line.
             Reason::NoLoadBalancer { problem } => problem.to_string(),
         }
     }
 
     /// Names the droplets that an addition makes up for, if the load would not need it otherwise.
     fn explain_loss(&self, observation: &Observation) -> Option<(String, RecordedReason)> {
-        let (needed, effect, is_load_same) = match self.reason {
-            Reason::Target { need } if !stepwise::applies_to(need.metric) => {
-                (need.droplets, need.measured(self), need.droplets <= round_up(need.serving))
-            }
-            Reason::BelowMinimum { min } => (min, format!("and the minimum is {min}"), true),
-            _ => return None,
-        };
-        // One that has been off for long does not explain a higher load.
-        let is_cause = |loss: &Loss| is_load_same || *loss == Loss::Failed;
-        let missing = observation
-            .members
-            .iter()
-            .filter_map(|member| Some((member, loss(member).filter(is_cause)?)));
-        let missing: Vec<(&Member, Loss)> = missing.collect();
-        let (_, loss) = *missing.first()?;
-        if self.wanted != ScalingAction::Up || needed > self.current + missing.len() {
+        if self.wanted != ScalingAction::Up {
             return None;
         }
-        let loss =
-            if missing.iter().all(|(_, other)| *other == loss) { loss } else { Loss::Various };
-        let names: Vec<&str> =
-            missing.iter().map(|(member, _)| member.droplet.name.as_str()).collect();
-        let recorded = RecordedReason::loss(&names, loss);
-        Some((first_fitting([format!("{recorded}, {effect}"), recorded.to_string()]), recorded))
+
+        let (recorded, effect) = match self.reason {
+            Reason::Target { need } if need.is_shared() => {
+                let mut lost = lost_droplets(observation);
+                let has_load_risen = need.droplets > round_up(need.serving);
+                if has_load_risen {
+                    // A droplet that has been off for long does not explain a higher load.
+                    lost.retain(|droplet| droplet.loss == Loss::Failed);
+                }
+                (self.blame(&lost, need.droplets)?, need.measured(self))
+            }
+            Reason::BelowMinimum { min } => {
+                let lost = lost_droplets(observation);
+                (self.blame(&lost, min)?, format!("and the minimum is {min}"))
+            }
+            _ => return None,
+        };
+        let cause = first_fitting([format!("{recorded}, {effect}"), recorded.to_string()]);
+        Some((cause, recorded))
+    }
+
+    /// Names the lost droplets as the reason, if the cluster would be large enough with them.
+    fn blame(&self, lost: &[LostDroplet<'_>], needed: usize) -> Option<RecordedReason> {
+        let first = lost.first()?;
+        if needed > self.current + lost.len() {
+            return None;
+        }
+
+        let is_same_loss = lost.iter().all(|droplet| droplet.loss == first.loss);
+        let kind = if is_same_loss { first.loss } else { Loss::Various };
+        let names: Vec<&str> = lost.iter().map(|droplet| droplet.name).collect();
+        Some(RecordedReason::loss(&names, kind))
     }
 
     /// Like its `Display`, with the cause that the observation shows.
@@ -183,6 +209,10 @@ impl Decision {
 
     /// Says what prevents the wanted action, if anything does.
     pub(crate) fn explain_refusals(&self) -> Option<String> {
+        if self.action == self.wanted {
+            return None;
+        }
+
         let explain = |refusal: &Refusal| match refusal {
             Refusal::MassFailure(_) if self.is_held_by_health_check() => {
                 format!("{refusal}; the newest clone fails it too, and the load is low")
@@ -190,8 +220,22 @@ impl Decision {
             _ => refusal.to_string(),
         };
         let refusals: Vec<String> = self.blocked_by.iter().map(explain).collect();
-        (self.action != self.wanted).then(|| format!("{}: {}", self.action, refusals.join("; ")))
+        Some(format!("{}: {}", self.action, refusals.join("; ")))
     }
+}
+
+/// A droplet that has stopped serving.
+struct LostDroplet<'a> {
+    name: &'a str,
+    loss: Loss,
+}
+
+fn lost_droplets(observation: &Observation) -> Vec<LostDroplet<'_>> {
+    observation
+        .members
+        .iter()
+        .filter_map(|member| Some(LostDroplet { name: &member.droplet.name, loss: loss(member)? }))
+        .collect()
 }
 
 fn loss(member: &Member) -> Option<Loss> {
@@ -205,8 +249,8 @@ fn loss(member: &Member) -> Option<Loss> {
 }
 
 fn explain_missing_data(metrics: &[Metric], droplets: &[String]) -> String {
-    let (metrics, names) =
-        (titles(metrics), short_list(droplets, |name| fit_name(name, NAME_WIDTH)));
+    let metrics = titles(metrics);
+    let names = short_list(droplets, |name| fit_name(name, NAME_WIDTH));
     if droplets.is_empty() {
         return first_fitting([format!("no data for {metrics}")]);
     }

@@ -47,20 +47,28 @@ impl Need {
     /// Returns the mean for the droplets that serve now, if their number has changed since the
     /// sample.
     pub(crate) fn expected(&self, decision: &Decision) -> Option<f64> {
-        let (metric, serving) = (self.metric, decision.serving as f64);
+        let metric = self.metric;
+        let serving = decision.serving as f64;
         let has_changed =
             self.is_shared() && serving > 0.0 && (self.serving - serving).abs() > 0.01;
-        let value = has_changed
-            .then(|| self.value * hidden_load(metric, self.value) * self.serving / serving)?;
-        let value = if metric == Metric::Cpu { value.min(100.0) } else { value };
-        (metric.format(value) != metric.format(self.value)).then_some(value)
+        if !has_changed {
+            return None;
+        }
+
+        let mut value = self.value * hidden_load(metric, self.value) * self.serving / serving;
+        if metric == Metric::Cpu {
+            value = value.min(100.0);
+        }
+        let looks_different = metric.format(value) != metric.format(self.value);
+        looks_different.then_some(value)
     }
 
     /// Returns the droplets for the newest sample alone: without peaks, growth or patience.
     pub(crate) fn plain_count(&self) -> usize {
-        let by_target =
-            || self.value * hidden_load(self.metric, self.value) * self.serving / self.target;
-        round_up(self.forecast.map_or_else(by_target, |forecast| forecast.work))
+        if let Some(forecast) = self.forecast {
+            return round_up(forecast.work);
+        }
+        round_up(self.value * hidden_load(self.metric, self.value) * self.serving / self.target)
     }
 
     /// Returns the mean that droplets are planned for. With a full forecast, it is above the
@@ -72,11 +80,14 @@ impl Need {
     /// Estimates the mean from which another droplet is needed. Peaks and the usual growth lower
     /// it.
     pub(crate) fn ceiling(&self) -> f64 {
-        let by_peak =
-            |peak: f64| (peak / self.value.max(f64::MIN_POSITIVE)).min(2.0) / PEAK_ALLOWANCE;
-        let reserve =
-            self.forecast.map(|forecast| 1.0 + forecast.growth).or(self.peak.map(by_peak));
-        self.limit() / reserve.unwrap_or(1.0).max(1.0)
+        let reserve = if let Some(forecast) = self.forecast {
+            1.0 + forecast.growth
+        } else if let Some(peak) = self.peak {
+            (peak / self.value.max(f64::MIN_POSITIVE)).min(2.0) / PEAK_ALLOWANCE
+        } else {
+            1.0
+        };
+        self.limit() / reserve.max(1.0)
     }
 
     fn title(&self) -> String {
@@ -84,9 +95,10 @@ impl Need {
     }
 
     fn format_value(&self, decision: &Decision) -> String {
-        let expected =
-            self.expected(decision).map(|value| format!("{} expected", self.metric.format(value)));
-        expected.unwrap_or_else(|| self.metric.format(self.value))
+        match self.expected(decision) {
+            Some(value) => format!("{} expected", self.metric.format(value)),
+            None => self.metric.format(self.value),
+        }
     }
 
     /// Returns the metric with its value: `CPU 84%`.
@@ -103,58 +115,78 @@ impl Need {
     }
 
     fn explain_change(&self, decision: &Decision, observation: Option<&Observation>) -> String {
-        let (measured, is_up) = (self.measured(decision), decision.wanted == ScalingAction::Up);
-        let fits_now = is_up && self.is_shared() && self.plain_count() <= decision.current;
-        let (now, before) = (decision.serving, round_up(self.serving));
-        let (head, tail) = match self
-            .forecast
-            .filter(|forecast| forecast.is_usual)
-            .and_then(|it| it.explain_growth())
-        {
-            Some(growth) if fits_now => (growth, Some(measured)),
-            _ if fits_now && self.forecast.is_none() => {
-                (format!("{measured} needs room for peaks"), None)
+        if decision.wanted != ScalingAction::Up || !self.is_shared() {
+            return self.explain_load(decision, observation);
+        }
+
+        let measured = self.measured(decision);
+        let fits_now = self.plain_count() <= decision.current;
+        if fits_now {
+            let Some(forecast) = self.forecast else {
+                return first_fitting([format!("{measured} needs room for peaks")]);
+            };
+            if forecast.is_usual
+                && let Some(growth) = forecast.explain_growth()
+            {
+                return first_fitting([format!("{growth}, {measured}"), growth]);
             }
-            _ if is_up && self.is_shared() && self.droplets <= before => {
-                (format!("the load of {before} droplets is now on {now}"), Some(measured))
-            }
-            _ => return self.explain_load(decision, observation),
-        };
-        first_fitting([[head.clone()].into_iter().chain(tail).collect::<Vec<_>>().join(", "), head])
+        }
+
+        let served_before = round_up(self.serving);
+        if self.droplets <= served_before {
+            let shift =
+                format!("the load of {served_before} droplets is now on {}", decision.serving);
+            return first_fitting([format!("{shift}, {measured}"), shift]);
+        }
+        self.explain_load(decision, observation)
     }
 
     /// Names the change of the load, as far as the samples show one.
     fn explain_load(&self, decision: &Decision, observation: Option<&Observation>) -> String {
-        let (measured, target) = (self.measured(decision), self.metric.format(self.target));
-        let verb = if decision.wanted == ScalingAction::Up { "rose" } else { "fell" };
-        let (value, remark) = (self.format_value(decision), self.remark(decision));
-        let with_target = |text: String| match self.forecast {
-            // The forecast plans for more than the target.
-            Some(_) if remark.is_some() => text,
-            _ => format!("{text}, target {target}"),
+        let trend =
+            observation.and_then(|observation| Trend::find(self, decision.wanted, observation));
+        let remark = self.remark(decision);
+        // The forecast plans for more than the target, so the target would confuse its remark.
+        let names_target = self.forecast.is_none() || remark.is_none();
+
+        let load = self.describe_load(decision, trend, names_target);
+        match remark {
+            Some(remark) => first_fitting([format!("{load}, {remark}"), load]),
+            None => first_fitting([load]),
+        }
+    }
+
+    fn describe_load(
+        &self,
+        decision: &Decision,
+        trend: Option<Trend>,
+        names_target: bool,
+    ) -> String {
+        let is_up = decision.wanted == ScalingAction::Up;
+        let verb = if is_up { "rose" } else { "fell" };
+        let value = self.format_value(decision);
+        let target = self.metric.format(self.target);
+
+        if let Some(Trend::Requests(rate)) = trend {
+            let effect = if self.metric == Metric::Requests {
+                format!("{value} per droplet")
+            } else {
+                self.measured(decision)
+            };
+            return format!("requests {verb} to {}, {effect}", Metric::Requests.format(rate));
+        }
+        if value == target {
+            let side = if is_up { "just above" } else { "at" };
+            return format!("{} is {side} its target of {target}", self.title());
+        }
+
+        let has_moved = matches!(trend, Some(Trend::Metric)) && self.expected(decision).is_none();
+        let text = if has_moved {
+            format!("{} {verb} to {value}", self.title())
+        } else {
+            self.measured(decision)
         };
-        let head = match observation.and_then(|seen| Trend::find(self, decision.wanted, seen)) {
-            Some(Trend::Requests(rate)) => {
-                let effect = if self.metric == Metric::Requests {
-                    format!("{value} per droplet")
-                } else {
-                    measured
-                };
-                format!("requests {verb} to {}, {effect}", Metric::Requests.format(rate))
-            }
-            _ if value == target => {
-                let side = if decision.wanted == ScalingAction::Up { "just above" } else { "at" };
-                format!("{} is {side} its target of {target}", self.title())
-            }
-            Some(Trend::Metric) if self.expected(decision).is_none() => {
-                with_target(format!("{} {verb} to {value}", self.title()))
-            }
-            _ => with_target(measured),
-        };
-        first_fitting([
-            remark.map_or_else(|| head.clone(), |remark| format!("{head}, {remark}")),
-            head,
-        ])
+        if names_target { format!("{text}, target {target}") } else { text }
     }
 
     /// Says why the new count is not the one that follows from the value and the target.
@@ -163,13 +195,20 @@ impl Need {
             let is_by_forecast = self.forecast.is_some() && self.recent == decision.desired;
             return is_by_forecast.then(|| format!("and the forecast needs only {}", self.recent));
         }
+        if !self.is_shared() {
+            return None;
+        }
+        if self.droplets > decision.desired {
+            return Some(format!("needs {} droplets", self.droplets));
+        }
+        if is_saturated(self.metric, self.value) {
+            return Some("and a full CPU hides some load".to_owned());
+        }
+        if self.droplets <= self.plain_count() {
+            return None;
+        }
+
         let remark = match self.forecast {
-            _ if !self.is_shared() => return None,
-            _ if self.droplets > decision.desired => {
-                return Some(format!("needs {} droplets", self.droplets));
-            }
-            _ if is_saturated(self.metric, self.value) => "and a full CPU hides some load",
-            _ if self.droplets <= self.plain_count() => return None,
             Some(forecast) if forecast.is_usual => "and the load usually rises further",
             Some(_) => "with a reserve for unusual load",
             None => "with room for peaks",
@@ -179,45 +218,70 @@ impl Need {
 
     /// Explains why the count stays.
     fn explain_count(&self, decision: &Decision) -> String {
-        let (measured, needed) = (self.measured(decision), plural(self.droplets, "droplet"));
-        let with_target = format!("{measured}, target {}", self.metric.format(self.target));
-        let (head, tail) = match self.forecast {
-            _ if self.droplets == 0 => (&measured, ", but most droplets sent no data".to_owned()),
-            Some(forecast) if self.recent > self.droplets => match forecast.later {
-                Some(later) => (&measured, format!(", but {later} droplets may be needed soon")),
-                None => (&measured, ", but it is too early to scale down".to_owned()),
-            },
-            _ if self.plain_count() > decision.current => {
-                (&with_target, ": waiting for more samples".to_owned())
-            }
-            Some(_) => (&measured, format!(", and the forecast needs {needed}")),
-            None if self.recent > self.droplets => {
-                let ago = format_duration(elapsed(self.recent_at, decision.at));
-                (&measured, format!(", but {} droplets were needed {ago} ago", self.recent))
-            }
-            None if self.droplets > self.plain_count() => {
-                (&measured, format!(" needs {needed} with room for peaks"))
-            }
-            None => (&with_target, format!(", needs {}", plural(self.plain_count(), "droplet"))),
+        let measured = self.measured(decision);
+        let target = self.metric.format(self.target);
+        let needed = plural(self.droplets, "droplet");
+        let plain = |ending: &str| first_fitting([format!("{measured}{ending}")]);
+        let with_target = |ending: &str| {
+            first_fitting([
+                format!("{measured}, target {target}{ending}"),
+                format!("{measured}{ending}"),
+            ])
         };
-        first_fitting([format!("{head}{tail}"), format!("{measured}{tail}")])
+
+        if self.droplets == 0 {
+            return plain(", but most droplets sent no data");
+        }
+        let keeps_more = self.recent > self.droplets;
+        if keeps_more && let Some(forecast) = self.forecast {
+            return match forecast.later {
+                Some(later) => plain(&format!(", but {later} droplets may be needed soon")),
+                None => plain(", but it is too early to scale down"),
+            };
+        }
+        if self.plain_count() > decision.current {
+            return with_target(": waiting for more samples");
+        }
+        if self.forecast.is_some() {
+            return plain(&format!(", and the forecast needs {needed}"));
+        }
+        if keeps_more {
+            let ago = format_duration(elapsed(self.recent_at, decision.at));
+            return plain(&format!(", but {} droplets were needed {ago} ago", self.recent));
+        }
+        if self.droplets > self.plain_count() {
+            return plain(&format!(" needs {needed} with room for peaks"));
+        }
+        with_target(&format!(", needs {}", plural(self.plain_count(), "droplet")))
     }
 
     /// Explains why a metric from which no count can be calculated changes nothing.
     fn explain_step(&self, decision: &Decision) -> String {
-        let (measured, target) = (self.measured(decision), self.metric.format(self.target));
-        let why = match (self.explain_patience(), self.calm_below()) {
-            (Some(why), _) => why,
-            (None, None) => "this target only adds droplets",
-            _ if decision.current <= 1 => "one droplet is enough",
-            (None, Some(limit)) => {
-                let (verb, more) =
-                    if self.value < limit { ("stay", " longer") } else { ("fall", "") };
-                let condition =
-                    format!("{measured} must {verb} below {}{more}", self.metric.format(limit));
-                return first_fitting([format!("{condition} to scale down"), condition]);
-            }
+        let measured = self.measured(decision);
+        let target = self.metric.format(self.target);
+        let because = |why: &str| {
+            first_fitting([
+                format!("{measured}, target {target}: {why}"),
+                format!("{measured}: {why}"),
+            ])
         };
-        first_fitting([format!("{measured}, target {target}: {why}"), format!("{measured}: {why}")])
+
+        if let Some(why) = self.explain_patience() {
+            return because(why);
+        }
+        let Some(calm_below) = self.calm_below() else {
+            return because("this target only adds droplets");
+        };
+        if decision.current <= 1 {
+            return because("one droplet is enough");
+        }
+
+        let limit = self.metric.format(calm_below);
+        let condition = if self.value < calm_below {
+            format!("{measured} must stay below {limit} longer")
+        } else {
+            format!("{measured} must fall below {limit}")
+        };
+        first_fitting([format!("{condition} to scale down"), condition])
     }
 }

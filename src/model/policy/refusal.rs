@@ -76,7 +76,10 @@ pub enum Refusal {
     #[error("the account's limit of {limit} droplets is reached: ask DigitalOcean to raise it")]
     DropletLimit { limit: u64 },
     /// Another operation runs on the cluster.
-    #[error("another operation is running on this cluster{}", holder(host.as_deref(), *lock_expires_in))]
+    #[error(
+        "another operation is running on this cluster{}",
+        holder(host.as_deref(), *lock_expires_in)
+    )]
     InFlight {
         /// The machine that it runs on, if known.
         host: Option<String>,
@@ -302,8 +305,8 @@ impl Refusal {
         )
     }
 
-    /// Names the workers that take up room although they are being removed, if it is for lack of
-    /// room.
+    /// Names the queue workers that take up room although they are being removed, if it is for lack
+    /// of room.
     pub(crate) fn describe_leavers(&self, observation: &Observation) -> Option<String> {
         let lacks_room = matches!(
             self,
@@ -311,10 +314,13 @@ impl Refusal {
                 | Self::SpendingLimit { is_price_known: true, .. }
                 | Self::DropletLimit { .. }
         );
+        if !lacks_room {
+            return None;
+        }
+
         let names: Vec<&str> =
             observation.finishing().map(|member| member.droplet.name.as_str()).collect();
         match names[..] {
-            _ if !lacks_room => None,
             [] => None,
             [name] => Some(format!("{name} takes up room until it has finished its jobs")),
             _ => {
@@ -326,8 +332,10 @@ impl Refusal {
 
     /// Describes it, with the droplets that are its cause.
     pub(crate) fn explain(&self, observation: &Observation) -> String {
-        self.describe_leavers(observation)
-            .map_or_else(|| self.to_string(), |leavers| format!("{self}; {leavers}"))
+        match self.describe_leavers(observation) {
+            Some(leavers) => format!("{self}; {leavers}"),
+            None => self.to_string(),
+        }
     }
 
     /// Returns the refusal that follows from the flags the program was started with.
@@ -353,10 +361,18 @@ impl Refusal {
         observation: &Observation,
         spec: &ClusterSpec,
     ) -> impl Iterator<Item = Self> + use<> {
-        let backoff = observation.backoff(&spec.timing).map(|(backoff, remaining)| {
-            Self::BackingOff { remaining, failures: backoff.failures, class: backoff.class }
-        });
-        observation.pause().map(|remaining| Self::Paused { remaining }).into_iter().chain(backoff)
+        let mut refusals = Vec::new();
+        if let Some(remaining) = observation.pause() {
+            refusals.push(Self::Paused { remaining });
+        }
+        if let Some((backoff, remaining)) = observation.backoff(&spec.timing) {
+            refusals.push(Self::BackingOff {
+                remaining,
+                failures: backoff.failures,
+                class: backoff.class,
+            });
+        }
+        refusals.into_iter()
     }
 
     /// The refusal while another controller holds this lock.
@@ -410,12 +426,15 @@ fn guests_stay(guests: usize) -> String {
 }
 
 fn holder(host: Option<&str>, lock_expires_in: Option<Duration>) -> String {
-    let host = host.map(|host| format!("started on {host}"));
-    let expiry = lock_expires_in.map(|left| {
-        format!("if it was interrupted, its lock expires in {}", format_time_left(left))
-    });
-    let all: Vec<String> = host.into_iter().chain(expiry).collect();
-    if all.is_empty() { String::new() } else { format!(" ({})", all.join("; ")) }
+    let mut facts = Vec::new();
+    if let Some(host) = host {
+        facts.push(format!("started on {host}"));
+    }
+    if let Some(left) = lock_expires_in {
+        let left = format_time_left(left);
+        facts.push(format!("if it was interrupted, its lock expires in {left}"));
+    }
+    if facts.is_empty() { String::new() } else { format!(" ({})", facts.join("; ")) }
 }
 
 pub(super) fn titles(metrics: &[Metric]) -> String {

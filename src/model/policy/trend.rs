@@ -1,7 +1,7 @@
 //! What has changed before a scaling. It only chooses words: no decision reads it.
 
 use super::{Need, ScalingAction};
-use crate::model::cluster::{LoadSample, Observation, last};
+use crate::model::cluster::{Observation, last};
 
 /// The samples that are compared: half an hour of the API's.
 const SAMPLES: usize = 16;
@@ -9,6 +9,7 @@ const SAMPLES: usize = 16;
 /// A smaller change may be noise.
 const MIN_FACTOR: f64 = 1.1;
 
+#[derive(Clone, Copy)]
 pub(super) enum Trend {
     /// The requests have moved to this rate, and far enough to account for the load.
     Requests(f64),
@@ -18,27 +19,47 @@ pub(super) enum Trend {
 
 impl Trend {
     pub fn find(need: &Need, direction: ScalingAction, observation: &Observation) -> Option<Self> {
-        let value =
-            |sample: &LoadSample| Some((sample.values.get(&need.metric)?.value, sample.serving));
-        let known: Vec<(f64, f64)> = observation.history.iter().filter_map(value).collect();
-        let (means, loads): (Vec<f64>, Vec<f64>) =
-            last(&known, SAMPLES).iter().map(|(mean, serving)| (*mean, mean * serving)).unzip();
-        let requests = observation.requests.samples();
-        let requests =
-            last(&requests[..requests.partition_point(|sample| sample.at <= need.at)], SAMPLES);
-        let rates: Vec<f64> = requests.iter().map(|sample| sample.value).collect();
-        let load = if need.is_shared() { factor(&loads, direction) } else { Some(1.0) };
-        // A runaway program must not be blamed on a little more traffic. A queue has nothing to do
-        // with requests.
-        let is_cause = need.metric.own_kind().is_none()
-            && factor(&rates, direction)
-                .zip(load)
-                .is_some_and(|(requests, load)| requests * requests >= load);
-        match requests.last() {
-            Some(newest) if is_cause && newest.at == need.at => Some(Self::Requests(newest.value)),
-            _ => factor(&means, direction).map(|_| Self::Metric),
+        let mut means = Vec::new();
+        let mut loads = Vec::new();
+        for sample in &observation.history {
+            if let Some(mean) = sample.values.get(&need.metric) {
+                means.push(mean.value);
+                loads.push(mean.value * sample.serving);
+            }
         }
+
+        if let Some(rate) =
+            causing_request_rate(need, last(&loads, SAMPLES), direction, observation)
+        {
+            return Some(Self::Requests(rate));
+        }
+        let has_metric_moved = factor(last(&means, SAMPLES), direction).is_some();
+        has_metric_moved.then_some(Self::Metric)
     }
+}
+
+/// Returns the newest request rate, if its change accounts for that of the loads.
+fn causing_request_rate(
+    need: &Need,
+    loads: &[f64],
+    direction: ScalingAction,
+    observation: &Observation,
+) -> Option<f64> {
+    // A queue has nothing to do with requests.
+    if need.metric.own_kind().is_some() {
+        return None;
+    }
+    let newest_rate = observation.requests.at(need.at)?;
+
+    let samples = observation.requests.samples();
+    let until_need = &samples[..samples.partition_point(|sample| sample.at <= need.at)];
+    let rates: Vec<f64> = last(until_need, SAMPLES).iter().map(|sample| sample.value).collect();
+    let request_factor = factor(&rates, direction)?;
+    let load_factor = if need.is_shared() { factor(loads, direction)? } else { 1.0 };
+
+    // A runaway program must not be blamed on a little more traffic.
+    let is_cause = request_factor * request_factor >= load_factor;
+    is_cause.then_some(newest_rate)
 }
 
 /// Returns by which factor the last value has risen or fallen, unless that is noise or it has
