@@ -14,20 +14,34 @@ use super::evaluate::{
 use super::in_vain::failure_without_load;
 use super::{
     Decision, Forecast, ForecastMode, Policy, Reason, Refusal, Rule, ScalingAction, ScalingMode,
-    Surge, Vote, forecast, target,
+    Surge, Vote, forecast, stepwise, target,
 };
 use crate::model::cluster::{
-    ClusterSpec, DropletStatus, Member, Metric, Observation, Problem, Role, Scope, elapsed,
+    ClusterSpec, DropletStatus, Member, Metric, Observation, Problem, Role, Scope, Timing, elapsed,
 };
 
 /// With the fast path, the load removes no droplet until the newest clone has this age.
 const SURGE_HOLD: Duration = Duration::from_secs(10 * 60);
+
+/// Autoscaling is no person's request, so it leaves clones alone that are off or detached.
+const NOT_REQUESTED: bool = false;
 
 /// What the cluster needs, whether it is possible or not.
 struct Recommendation {
     action: ScalingAction,
     desired: usize,
     reason: Reason,
+}
+
+impl Recommendation {
+    fn resize(current: usize, desired: usize, reason: Reason) -> Self {
+        let action = match desired.cmp(&current) {
+            Ordering::Greater => ScalingAction::Up,
+            Ordering::Less => ScalingAction::Down,
+            Ordering::Equal => ScalingAction::NoChange,
+        };
+        Self { action, desired, reason }
+    }
 }
 
 /// Decides what to do with a cluster, and why.
@@ -43,19 +57,8 @@ pub fn decide(observation: &Observation, spec: &ClusterSpec, policy: &Policy) ->
             None => compare_with_thresholds(metric, observation, policy),
         })
         .collect();
-    let forecast = match policy.forecast {
-        // With `Full`, it is a part of what each metric needs.
-        ForecastMode::Off | ForecastMode::Full => None,
-        ForecastMode::Advise | ForecastMode::On => {
-            let shared = policy.targets.iter().filter(|(metric, _)| {
-                !super::stepwise::applies_to(**metric) && metric.own_kind().is_none()
-            });
-            let forecasts = shared.filter_map(|(metric, target)| {
-                forecast(observation, *metric, *target, current, policy)
-            });
-            forecasts.max_by_key(|forecast| forecast.droplets)
-        }
-    };
+    let forecast = separate_forecast(observation, current, policy);
+
     let Recommendation { action: wanted, desired, reason } =
         recommend(&rules, &tracked, forecast, observation, spec, policy);
     let blocked_by = match wanted {
@@ -63,6 +66,7 @@ pub fn decide(observation: &Observation, spec: &ClusterSpec, policy: &Policy) ->
         ScalingAction::Down => refusals_down(&rules, &reason, observation, spec, policy),
         ScalingAction::NoChange => Vec::new(),
     };
+
     Decision {
         at: observation.at,
         wanted,
@@ -76,6 +80,25 @@ pub fn decide(observation: &Observation, spec: &ClusterSpec, policy: &Policy) ->
         count: observation.count(),
         serving: observation.serving().count(),
     }
+}
+
+/// Returns the forecast that needs the most droplets, in the modes that keep it apart from what the
+/// metrics need.
+fn separate_forecast(
+    observation: &Observation,
+    current: usize,
+    policy: &Policy,
+) -> Option<Forecast> {
+    // With `Full`, the forecast is a part of what each metric needs.
+    if matches!(policy.forecast, ForecastMode::Off | ForecastMode::Full) {
+        return None;
+    }
+    policy
+        .targets
+        .iter()
+        .filter(|(metric, _)| !stepwise::applies_to(**metric) && metric.own_kind().is_none())
+        .filter_map(|(metric, target)| forecast(observation, *metric, *target, current, policy))
+        .max_by_key(|forecast| forecast.droplets)
 }
 
 /// Applies the limits and the largest step to a desired count.
@@ -95,8 +118,9 @@ fn limit(
         }
         ScalingAction::Down => {
             let removable =
-                observation.removable(spec, false).filter(|member| member.serves()).count();
-            desired.max(policy.min).max(current - removable.min(step).min(current)).min(current)
+                observation.removable(spec, NOT_REQUESTED).filter(|member| member.serves()).count();
+            let fewest = current.saturating_sub(removable.min(step)).max(policy.min);
+            desired.max(fewest).min(current)
         }
         ScalingAction::NoChange => current,
     }
@@ -116,6 +140,7 @@ fn recommend(
         let reason = Reason::NoLoadBalancer { problem };
         return Recommendation { action: ScalingAction::NoChange, desired: current, reason };
     }
+
     let by_load = if policy.targets.is_empty() {
         let (action, reason) = recommend_by_thresholds(rules, observation, spec, policy);
         let desired = match action {
@@ -128,13 +153,18 @@ fn recommend(
         recommend_by_targets(tracked, forecast, observation, spec, policy)
     };
     let by_load = recommend_by_surge(&by_load, observation, policy).unwrap_or(by_load);
+
     // Adding a droplet is more urgent than replacing a failing one, unless there is no room.
-    let can_replace =
-        by_load.action != ScalingAction::Up || policy.room_for_clones(observation, spec).0 == 0;
-    match clone_to_replace(observation, spec, policy).filter(|_| can_replace) {
-        Some(reason) => Recommendation { action: ScalingAction::Down, desired: current, reason },
-        None => by_load,
+    if by_load.action == ScalingAction::Up {
+        let (room, _) = policy.room_for_clones(observation, spec);
+        if room > 0 {
+            return by_load;
+        }
     }
+    if let Some(reason) = clone_to_replace(observation, spec, policy) {
+        return Recommendation { action: ScalingAction::Down, desired: current, reason };
+    }
+    by_load
 }
 
 /// What the fast path asks for, if that is more.
@@ -143,10 +173,11 @@ fn recommend_by_surge(
     observation: &Observation,
     policy: &Policy,
 ) -> Option<Recommendation> {
-    let live = observation
-        .live
-        .as_ref()
-        .filter(|_| policy.fast_path && !matches!(other.reason, Reason::AboveMaximum { .. }))?;
+    if !policy.fast_path || matches!(other.reason, Reason::AboveMaximum { .. }) {
+        return None;
+    }
+
+    let live = observation.live.as_ref()?;
     let surge = Surge::find(live, observation.serving().count())?;
     let is_more = surge.droplets > other.desired.max(available_count(observation));
     is_more.then_some(Recommendation {
@@ -159,8 +190,10 @@ fn recommend_by_surge(
 /// Returns how long new clones stay because of the fast path. The API's samples show a surge
 /// minutes after the clones were added.
 fn surge_hold(observation: &Observation, policy: &Policy) -> Option<Duration> {
-    let clones =
-        observation.serving().filter(|member| policy.fast_path && member.role == Role::Clone);
+    if !policy.fast_path {
+        return None;
+    }
+    let clones = observation.serving().filter(|member| member.role == Role::Clone);
     let age = clones.map(|clone| elapsed(clone.droplet.created_at, observation.at)).min()?;
     (policy.paced(SURGE_HOLD) + observation.preparation_time()).checked_sub(age)
 }
@@ -174,33 +207,42 @@ fn recommend_by_targets(
     policy: &Policy,
 ) -> Recommendation {
     let current = available_count(observation);
+    let resize_to = |desired, reason| Recommendation::resize(current, desired, reason);
+
     let surplus = removable_count(observation).saturating_sub(policy.max);
-    let (desired, reason) = if surplus > 0 {
-        (current.saturating_sub(surplus), Reason::AboveMaximum { max: policy.max })
-    } else if current < policy.min {
-        (tracked.desired.max(policy.min), Reason::BelowMinimum { min: policy.min })
-    } else if observation.serving().next().is_none()
-        && !(observation.is_check_suspect() && tracked.desired > current)
+    if surplus > 0 {
+        return resize_to(
+            current.saturating_sub(surplus),
+            Reason::AboveMaximum { max: policy.max },
+        );
+    }
+    if current < policy.min {
+        return resize_to(
+            tracked.desired.max(policy.min),
+            Reason::BelowMinimum { min: policy.min },
+        );
+    }
+
+    let needs_more = tracked.desired > current;
+    let grows_despite_check = needs_more && observation.is_check_suspect();
+    if observation.serving().next().is_none() && !grows_despite_check {
+        return resize_to(current, Reason::NoneServing);
+    }
+    if !needs_more && !tracked.unknown.is_empty() {
+        let reason = explain_missing_data(tracked.unknown.clone(), observation, spec, policy);
+        return resize_to(current, reason);
+    }
+
+    if policy.forecast == ForecastMode::On
+        && let Some(forecast) = forecast
+        && forecast.droplets > tracked.desired
     {
-        (current, Reason::NoneServing)
-    } else if tracked.desired <= current && !tracked.unknown.is_empty() {
-        (current, explain_missing_data(tracked.unknown.clone(), observation, spec, policy))
-    } else if let Some(forecast) =
-        forecast.filter(|f| policy.forecast == ForecastMode::On && f.droplets > tracked.desired)
-    {
-        (forecast.droplets, Reason::Forecast { forecast })
-    } else {
-        match tracked.needs.first() {
-            Some(need) => (tracked.desired, Reason::Target { need: *need }),
-            None => (current, Reason::NoThresholds),
-        }
-    };
-    let action = match desired.cmp(&current) {
-        Ordering::Greater => ScalingAction::Up,
-        Ordering::Less => ScalingAction::Down,
-        Ordering::Equal => ScalingAction::NoChange,
-    };
-    Recommendation { action, desired, reason }
+        return resize_to(forecast.droplets, Reason::Forecast { forecast });
+    }
+    match tracked.needs.first() {
+        Some(need) => resize_to(tracked.desired, Reason::Target { need: *need }),
+        None => resize_to(current, Reason::NoThresholds),
+    }
 }
 
 /// What limits and thresholds ask for.
@@ -222,6 +264,7 @@ fn recommend_by_thresholds(
     if observation.serving().next().is_none() {
         return (ScalingAction::NoChange, Reason::NoneServing);
     }
+
     let busy = metrics_where(rules, |rule| rule.vote == Vote::Up);
     if !busy.is_empty() {
         return (ScalingAction::Up, Reason::Busy { metrics: busy });
@@ -230,9 +273,10 @@ fn recommend_by_thresholds(
     if !unknown.is_empty() {
         return (ScalingAction::NoChange, explain_missing_data(unknown, observation, spec, policy));
     }
-    let mut with_threshold =
-        rules.iter().filter(|rule| rule.down.is_some() && rule.vote != Vote::Ignored).peekable();
-    if with_threshold.peek().is_some() && with_threshold.all(|rule| rule.vote == Vote::Down) {
+
+    let voters: Vec<&Rule> =
+        rules.iter().filter(|rule| rule.down.is_some() && rule.vote != Vote::Ignored).collect();
+    if !voters.is_empty() && voters.iter().all(|rule| rule.vote == Vote::Down) {
         return (ScalingAction::Down, Reason::Calm);
     }
     let calm = metrics_where(rules, |rule| rule.vote == Vote::Down);
@@ -247,18 +291,20 @@ fn recommend_by_thresholds(
 /// powered off or detached, are not ours to remove, so they never cause the removal of a working
 /// clone.
 fn removable_count(observation: &Observation) -> usize {
-    let counts =
-        |m: &&Member| m.role == Role::Base || (m.role == Role::Clone && m.is_in_rotation());
+    let counts = |member: &&Member| {
+        member.role == Role::Base || (member.role == Role::Clone && member.is_in_rotation())
+    };
     observation.members.iter().filter(counts).filter(|member| !observation.is_extra(member)).count()
 }
 
 /// The number of droplets that serve or soon will. A droplet with an unknown status is not missing,
 /// and one that a release replaces counts once.
 fn available_count(observation: &Observation) -> usize {
-    let is_unknown = |m: &Member| m.droplet.status == DropletStatus::Unknown && !m.is_draining();
+    let is_unknown =
+        |member: &Member| member.droplet.status == DropletStatus::Unknown && !member.is_draining();
     let is_present =
         if observation.is_check_suspect() { Member::is_in_rotation } else { Member::serves };
-    let counts = |m: &&Member| is_present(m) || m.is_pending() || is_unknown(m);
+    let counts = |member: &&Member| is_present(member) || member.is_pending() || is_unknown(member);
     observation.members.iter().filter(counts).filter(|member| !observation.is_extra(member)).count()
 }
 
@@ -269,9 +315,10 @@ fn clone_to_replace(
     policy: &Policy,
 ) -> Option<Reason> {
     let limit = policy.replace_unhealthy_after?;
-    let clone = observation.next_to_remove(spec, false)?;
+    let clone = observation.next_to_remove(spec, NOT_REQUESTED)?;
     let failing_for = elapsed(clone.failing_since?, observation.at);
-    let (droplet, name) = (clone.droplet.id, clone.droplet.name.clone());
+    let droplet = clone.droplet.id;
+    let name = clone.droplet.name.clone();
     (failing_for >= limit).then_some(Reason::Unhealthy { droplet, name, failing_for })
 }
 
@@ -286,37 +333,52 @@ fn explain_missing_data(
     spec: &ClusterSpec,
     policy: &Policy,
 ) -> Reason {
-    let now = observation.at;
     if let Some(reason) = explain_custom_metrics(&metrics, observation, policy) {
         return reason;
     }
-    let (window, silence) = (spec.timing.metrics_window, spec.timing.metrics_silent);
-    let lacks_data = |member: &&Member| {
+
+    let lacks_data = |member: &Member| {
         let mut of_droplets = metrics.iter().filter(|metric| metric.scope() == Scope::Droplet);
-        of_droplets.any(|metric| fresh_reading(member, *metric, now, policy).is_none())
+        of_droplets.any(|metric| fresh_reading(member, *metric, observation.at, policy).is_none())
     };
-    let droplets: Vec<&Member> =
-        observation.serving().filter(|m| m.is_sampled).filter(lacks_data).collect();
-    // Samples from before the last scaling are not used, so that all droplets lack data for a
-    // moment.
-    let after_scaling = observation
-        .last_scaled_at()
-        .and_then(|at| at.checked_add(window).ok())
-        .filter(|end| *end > now);
-    let expected_by = |member: &&Member| {
-        let is_sending = member.last_sample.is_some_and(|at| elapsed(at, now) <= silence);
-        let first_sample =
-            observation.booted_at(member).checked_add(silence).ok().filter(|end| *end > now);
-        after_scaling.filter(|_| is_sending).or(first_sample)
-    };
-    let expected: Option<Vec<Timestamp>> = droplets.iter().map(expected_by).collect();
-    match expected.and_then(|times| times.into_iter().max().or(after_scaling)) {
-        Some(until) => Reason::WaitingForSamples { metrics, until },
-        None => Reason::Unknown {
-            metrics,
-            droplets: droplets.iter().map(|m| m.droplet.name.clone()).collect(),
-        },
+    let without_data: Vec<&Member> =
+        observation.serving().filter(|member| member.is_sampled && lacks_data(member)).collect();
+
+    if let Some(until) = samples_expected_by(&without_data, observation, &spec.timing) {
+        return Reason::WaitingForSamples { metrics, until };
     }
+    let droplets = without_data.iter().map(|member| member.droplet.name.clone()).collect();
+    Reason::Unknown { metrics, droplets }
+}
+
+/// Returns when all these droplets should have sent samples, or `None` if any are overdue.
+fn samples_expected_by(
+    members: &[&Member],
+    observation: &Observation,
+    timing: &Timing,
+) -> Option<Timestamp> {
+    let now = observation.at;
+    let future_end =
+        |start: Timestamp, wait: Duration| start.checked_add(wait).ok().filter(|end| *end > now);
+    // Samples from before the last scaling are not used, so all droplets lack data for a moment.
+    let after_scaling =
+        observation.last_scaled_at().and_then(|at| future_end(at, timing.metrics_window));
+    if members.is_empty() {
+        return after_scaling;
+    }
+
+    let mut latest = now;
+    for member in members {
+        let is_sending =
+            member.last_sample.is_some_and(|at| elapsed(at, now) <= timing.metrics_silent);
+        let expected_by = match after_scaling {
+            Some(end) if is_sending => end,
+            // A new droplet gets some time for its first sample.
+            _ => future_end(observation.booted_at(member), timing.metrics_silent)?,
+        };
+        latest = latest.max(expected_by);
+    }
+    Some(latest)
 }
 
 /// Explains the user's metrics among those that lack data: a source has failed, or has not been
@@ -328,38 +390,47 @@ fn explain_custom_metrics(
 ) -> Option<Reason> {
     let metrics: Vec<Metric> =
         metrics.iter().copied().filter(|metric| metric.own_kind().is_some()).collect();
+    if metrics.is_empty() {
+        return None;
+    }
+
     let known_at =
         |metric: &Metric| target::enough_history_at(&observation.history, *metric, policy);
     let times: Option<Vec<Timestamp>> = metrics.iter().map(known_at).collect();
     let has_failed =
         observation.problems.iter().any(|problem| matches!(problem, Problem::OwnMetric { .. }));
-    Some(match times.filter(|_| !has_failed) {
-        Some(times) => Reason::WaitingForSamples { until: times.into_iter().max()?, metrics },
-        None if metrics.is_empty() => return None,
-        None => Reason::Unknown { metrics, droplets: Vec::new() },
-    })
+    if !has_failed && let Some(times) = times {
+        return Some(Reason::WaitingForSamples { until: times.into_iter().max()?, metrics });
+    }
+    Some(Reason::Unknown { metrics, droplets: Vec::new() })
 }
 
 /// What prevents any automatic operation.
 fn refusals(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<Refusal> {
-    let mut refusals: Vec<Refusal> =
-        observation.require_base(spec).err().map(Refusal::from).into_iter().collect();
-    refusals.extend(observation.require_known_tags().err().map(Refusal::from));
-    refusals.extend((policy.mode == ScalingMode::Advise).then_some(Refusal::AdviseOnly));
+    let mut refusals = Vec::new();
+    if let Err(problem) = observation.require_base(spec) {
+        refusals.push(Refusal::from(problem));
+    }
+    if let Err(problem) = observation.require_known_tags() {
+        refusals.push(Refusal::from(problem));
+    }
+    if policy.mode == ScalingMode::Advise {
+        refusals.push(Refusal::AdviseOnly);
+    }
+
     if let Some(lock) = observation.lock() {
         refusals.push(Refusal::in_flight(lock, observation.at));
     } else {
         let droplets: Vec<String> =
-            observation.unfinished().map(|m| m.droplet.name.clone()).collect();
+            observation.unfinished().map(|member| member.droplet.name.clone()).collect();
         if !droplets.is_empty() {
             refusals.push(Refusal::Unfinished { droplets });
         }
     }
-    refusals.extend(
-        observation
-            .cooldown(policy.scaling_interval)
-            .map(|remaining| Refusal::Cooldown { remaining }),
-    );
+
+    if let Some(remaining) = observation.cooldown(policy.scaling_interval) {
+        refusals.push(Refusal::Cooldown { remaining });
+    }
     refusals.extend(Refusal::of_pause_or_backoff(observation, spec));
     refusals
 }
@@ -381,14 +452,19 @@ fn refusals_up(
         }
     }
     // Live samples are newer than those that show a low load.
-    if !matches!(reason, Reason::Surge { .. }) {
-        found.extend(
-            failure_without_load(rules, observation, spec, policy).map(Refusal::MassFailure),
-        );
+    if !matches!(reason, Reason::Surge { .. })
+        && let Some(failure) = failure_without_load(rules, observation, spec, policy)
+    {
+        found.push(Refusal::MassFailure(failure));
     }
-    let (room, refusal) = policy.room_for_clones(observation, spec);
-    found.extend((room == 0).then_some(refusal));
-    found.extend(observation.require_snapshot(spec).err().map(Refusal::from));
+
+    let (room, limit) = policy.room_for_clones(observation, spec);
+    if room == 0 {
+        found.push(limit);
+    }
+    if let Err(problem) = observation.require_snapshot(spec) {
+        found.push(Refusal::from(problem));
+    }
     found.extend(refusals(observation, spec, policy));
     found
 }
@@ -402,41 +478,58 @@ fn refusals_down(
 ) -> Vec<Refusal> {
     let mut found = Vec::new();
     let is_replacement = matches!(reason, Reason::Unhealthy { .. });
-    found
-        .extend((policy.mode == ScalingMode::UpOnly && !is_replacement).then_some(Refusal::UpOnly));
-    let clone = observation.next_to_remove(spec, false);
-    match clone {
-        None if observation.serving().count() <= policy.min => {
-            found.push(Refusal::AtMinimum { min: policy.min })
-        }
-        None if observation.kept_clone(spec).is_some() => found.push(Refusal::LastOfVersion),
-        None => found.push(Refusal::NoClone { guests: observation.count_guests() }),
-        Some(clone)
-            if clone.serves() && !observation.can_scale_down(clone.droplet.id, policy.min) =>
-        {
-            found.push(Refusal::AtMinimum { min: policy.min });
-        }
-        Some(_) => {}
+    if policy.mode == ScalingMode::UpOnly && !is_replacement {
+        found.push(Refusal::UpOnly);
     }
-    let failure = clone.map_or_else(
-        || observation.mass_failure(),
-        |c| observation.mass_failure_without(c.droplet.id),
-    );
-    found.extend(failure.map(Refusal::MassFailure));
+
+    let clone = observation.next_to_remove(spec, NOT_REQUESTED);
+    found.extend(why_none_to_spare(clone, observation, spec, policy.min));
+    let mass_failure = match clone {
+        Some(clone) => observation.mass_failure_without(clone.droplet.id),
+        None => observation.mass_failure(),
+    };
+    if let Some(failure) = mass_failure {
+        found.push(Refusal::MassFailure(failure));
+    }
     found.extend(Refusal::of_drains(observation, spec));
-    let hold = surge_hold(observation, policy)
-        .filter(|_| matches!(reason, Reason::Calm | Reason::Target { .. }));
-    let is_longer = |hold: &Duration| Some(*hold) > observation.cooldown(policy.scaling_interval);
+
     if *reason == Reason::Calm && clone.is_some_and(Member::serves) {
-        let metrics = metrics_where(rules, |rule| rule.projected.is_some_and(|p| p.too_busy));
+        let metrics = metrics_where(rules, |rule| rule.projected.is_some_and(|mean| mean.too_busy));
         if !metrics.is_empty() {
             found.push(Refusal::WouldOverload { metrics });
         }
     }
     found.extend(refusals(observation, spec, policy));
-    if let Some(remaining) = hold.filter(is_longer) {
+
+    // The hold after a surge replaces a shorter cooldown.
+    let is_for_load = matches!(reason, Reason::Calm | Reason::Target { .. });
+    if is_for_load
+        && let Some(hold) = surge_hold(observation, policy)
+        && observation.cooldown(policy.scaling_interval).is_none_or(|cooldown| hold > cooldown)
+    {
         found.retain(|refusal| !matches!(refusal, Refusal::Cooldown { .. }));
-        found.push(Refusal::Cooldown { remaining });
+        found.push(Refusal::Cooldown { remaining: hold });
     }
     found
+}
+
+/// Returns why the next clone to remove has to stay, or why there is none.
+fn why_none_to_spare(
+    next_to_remove: Option<&Member>,
+    observation: &Observation,
+    spec: &ClusterSpec,
+    min: usize,
+) -> Option<Refusal> {
+    if let Some(clone) = next_to_remove {
+        let is_needed = clone.serves() && !observation.can_scale_down(clone.droplet.id, min);
+        return is_needed.then_some(Refusal::AtMinimum { min });
+    }
+
+    if observation.serving().count() <= min {
+        Some(Refusal::AtMinimum { min })
+    } else if observation.kept_clone(spec).is_some() {
+        Some(Refusal::LastOfVersion)
+    } else {
+        Some(Refusal::NoClone { guests: observation.count_guests() })
+    }
 }

@@ -28,28 +28,28 @@ impl Policy {
         extra: usize,
         observation: &Observation,
     ) -> (usize, Refusal) {
-        let count = observation.count() + observation.other_droplets.unwrap_or_default();
-        let account = observation.droplet_limit.map(|limit| {
-            (
-                usize::try_from(limit).unwrap_or(usize::MAX).saturating_sub(count),
-                Refusal::DropletLimit { limit },
-            )
-        });
-        let by_id = observation
-            .load_balancer
-            .iter()
-            .filter(|balancer| balancer.membership == Membership::ById);
-        let load_balancer = by_id.map(|balancer| {
+        let (mut room, mut refusal) = self.room_for(price, extra, observation);
+
+        if let Some(limit) = observation.droplet_limit {
+            let count = observation.count() + observation.other_droplets.unwrap_or_default();
+            let in_account = usize::try_from(limit).unwrap_or(usize::MAX).saturating_sub(count);
+            if in_account < room {
+                room = in_account;
+                refusal = Refusal::DropletLimit { limit };
+            }
+        }
+
+        if let Some(balancer) = &observation.load_balancer
+            && balancer.membership == Membership::ById
+        {
             let count = balancer.members.len();
-            (
-                MAX_MEMBERS_BY_ID.saturating_sub(count),
-                Refusal::LoadBalancerFull { name: balancer.name.clone(), count },
-            )
-        });
-        let others = account.into_iter().chain(load_balancer);
-        others.fold(self.room_for(price, extra, observation), |least, next| {
-            if next.0 < least.0 { next } else { least }
-        })
+            let in_balancer = MAX_MEMBERS_BY_ID.saturating_sub(count);
+            if in_balancer < room {
+                room = in_balancer;
+                refusal = Refusal::LoadBalancerFull { name: balancer.name.clone(), count };
+            }
+        }
+        (room, refusal)
     }
 
     fn room_for(
@@ -59,10 +59,13 @@ impl Policy {
         observation: &Observation,
     ) -> (usize, Refusal) {
         let room = (self.max + extra).saturating_sub(observation.count());
-        let affordable = self.max_monthly_cost.map(|limit| affordable(limit, price, observation));
-        affordable.filter(|(affordable, _)| *affordable < room).unwrap_or_else(|| {
-            (room, Refusal::AtMaximum { max: self.max, off: observation.count_off() })
-        })
+        if let Some(limit) = self.max_monthly_cost {
+            let (count, refusal) = affordable(limit, price, observation);
+            if count < room {
+                return (count, refusal);
+            }
+        }
+        (room, Refusal::AtMaximum { max: self.max, off: observation.count_off() })
     }
 }
 
@@ -75,11 +78,15 @@ impl Policy {
 )]
 fn affordable(limit: u32, price: Option<Price>, observation: &Observation) -> (usize, Refusal) {
     let cost = observation.cost();
-    let price = price.filter(|_| cost.unknown == 0);
+    let price = match price {
+        Some(price) if cost.unknown == 0 => price,
+        _ => return (0, Refusal::SpendingLimit { limit, is_price_known: false }),
+    };
+
     // A hundredth of a cent absorbs rounding errors.
     let left = (f64::from(limit) + 0.0001 - cost.monthly).max(0.0);
-    let count = price.map_or(0, |price| (left / price.monthly.max(0.01)) as usize);
-    (count, Refusal::SpendingLimit { limit, is_price_known: price.is_some() })
+    let count = (left / price.monthly.max(0.01)) as usize;
+    (count, Refusal::SpendingLimit { limit, is_price_known: true })
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Limits that depend on the day and time.
 
 use std::fmt;
+use std::ops::Range;
 
 use jiff::civil::{DateTime, Time, Weekday};
 use jiff::tz::TimeZone;
@@ -84,23 +85,25 @@ impl Schedule {
                 if days.contains(&date.weekday()) {
                     // If daylight saving skips the time, the entry starts later. If it repeats the
                     // time, the entry starts the first time.
-                    let at = date.to_datetime(*time).to_zoned_datetime(self.time_zone.clone());
-                    found.extend(at.map(|at| (at.timestamp(), *time, entry)));
+                    let local = date.to_datetime(*time);
+                    if let Ok(start) = local.to_zoned_datetime(self.time_zone.clone()) {
+                        found.push((start.timestamp(), *time, entry));
+                    }
                 }
             }
         }
+
+        // If daylight saving makes two entries start together, the one with the later time wins.
         found.stable_sort_by_key(|(at, time, _)| (*at, *time));
         found.into_iter().map(|(at, _, entry)| (at, entry)).collect()
     }
 
     /// Returns the entries for dates, with their start and end.
-    fn dates(&self) -> impl Iterator<Item = ((Timestamp, Timestamp), &ScheduleEntry)> {
+    fn dates(&self) -> impl Iterator<Item = (Range<Timestamp>, &ScheduleEntry)> {
         let resolve =
             |time: DateTime| Some(time.to_zoned_datetime(self.time_zone.clone()).ok()?.timestamp());
         self.entries.iter().filter_map(move |entry| match entry.period {
-            SchedulePeriod::Dates { from, until } => {
-                Some(((resolve(from)?, resolve(until)?), entry))
-            }
+            SchedulePeriod::Dates { from, until } => Some((resolve(from)?..resolve(until)?, entry)),
             SchedulePeriod::Weekly { .. } => None,
         })
     }
@@ -138,42 +141,54 @@ impl Policy {
     }
 
     fn scheduled_limits(&self, now: Timestamp) -> Limits {
-        let weekly = self
-            .schedule
-            .starts(now)
-            .into_iter()
-            .rfind(|(at, _)| *at <= now)
-            .map(|(_, entry)| entry);
-        let dates =
-            self.schedule.dates().filter(|((from, until), _)| (*from..*until).contains(&now));
-        let entries = weekly.into_iter().chain(dates.map(|(_, entry)| entry));
-        entries.fold(self.usual_limits(), |limits, entry| Self::limits_with(entry, limits))
+        let mut limits = self.usual_limits();
+        let weekly = self.schedule.starts(now);
+        if let Some((_, entry)) = weekly.iter().rfind(|(start, _)| *start <= now) {
+            limits = Self::limits_with(entry, limits);
+        }
+        for (period, entry) in self.schedule.dates() {
+            if period.contains(&now) {
+                limits = Self::limits_with(entry, limits);
+            }
+        }
+        limits
     }
 
     /// Returns the limits at this time if nobody changes them.
     fn limits_at(&self, at: Timestamp, temporary: Option<&TemporaryLimits>) -> Limits {
-        let temporary = temporary.filter(|limits| at < limits.until);
-        let usual = self.scheduled_limits(at);
-        let (min, max) =
-            temporary.map_or((usual.min, usual.max), |limits| limits.or(usual.min, usual.max));
+        let Limits { mut min, mut max } = self.scheduled_limits(at);
+        if let Some(temporary) = temporary
+            && at < temporary.until
+        {
+            (min, max) = temporary.or(min, max);
+        }
         Limits { min: min.min(max), max }
     }
 
     /// Returns the next limits of the cluster, and when they start.
     pub fn next_limits(&self, observation: &Observation) -> Option<(ZonedDateTime, Limits)> {
-        let (now, temporary) = (observation.at, observation.temporary_limits());
-        let dates = self.schedule.dates().flat_map(|((from, until), _)| [from, until]);
-        let starts = self.schedule.starts(now).into_iter().map(|(at, _)| at);
+        let now = observation.at;
+        let temporary = observation.temporary_limits();
+
         let mut changes: Vec<Timestamp> =
-            starts.chain(dates).chain(temporary.map(|limits| limits.until)).collect();
+            self.schedule.starts(now).into_iter().map(|(at, _)| at).collect();
+        for (period, _) in self.schedule.dates() {
+            changes.extend([period.start, period.end]);
+        }
+        if let Some(temporary) = temporary {
+            changes.push(temporary.until);
+        }
+        changes.retain(|at| *at > now);
         changes.stable_sort();
+
         let current = self.limits_at(now, temporary);
-        let later = changes
-            .into_iter()
-            .filter(|at| *at > now)
-            .map(|at| (at, self.limits_at(at, temporary)));
-        let (at, limits) = later.into_iter().find(|(_, limits)| *limits != current)?;
-        Some((at.to_zoned_datetime(self.schedule.time_zone.clone()), limits))
+        for at in changes {
+            let limits = self.limits_at(at, temporary);
+            if limits != current {
+                return Some((at.to_zoned_datetime(self.schedule.time_zone.clone()), limits));
+            }
+        }
+        None
     }
 }
 

@@ -170,17 +170,22 @@ impl Policy {
     /// Adapts a window of the rule to a cloud with another pace than DigitalOcean's, such as that
     /// of the demo.
     pub(super) fn paced(&self, window: Duration) -> Duration {
-        let (step, usual) =
-            (self.metrics_step.as_millis(), Timing::default().metrics_step.as_millis());
+        let step = self.metrics_step.as_millis();
+        let usual = Timing::default().metrics_step.as_millis();
         Duration::from_millis(u64::try_from(window.as_millis() * step / usual).unwrap_or(u64::MAX))
     }
 
     /// The metrics that decisions depend on: those with a target, or else those with a threshold.
     pub fn metrics(&self) -> impl Iterator<Item = Metric> {
-        let has_threshold =
-            |m: &Metric| self.scale_up.contains_key(m) || self.scale_down.contains_key(m);
-        Metric::ALL.into_iter().chain(self.own_metrics.keys().copied()).filter(move |m| {
-            if self.targets.is_empty() { has_threshold(m) } else { self.targets.contains_key(m) }
+        let has_threshold = |metric: &Metric| {
+            self.scale_up.contains_key(metric) || self.scale_down.contains_key(metric)
+        };
+        Metric::ALL.into_iter().chain(self.own_metrics.keys().copied()).filter(move |metric| {
+            if self.targets.is_empty() {
+                has_threshold(metric)
+            } else {
+                self.targets.contains_key(metric)
+            }
         })
     }
 }
