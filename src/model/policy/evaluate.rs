@@ -21,56 +21,73 @@ pub(super) fn fresh_reading(
     member.readings.get(&metric).copied().filter(|reading| reading.age(now) <= policy.stale_after)
 }
 
+/// What fresh readings say about a metric. The counts are those of a [`Rule`].
+struct Measurement {
+    mean: Option<Estimate>,
+    at: Option<Timestamp>,
+    known: usize,
+    serving: usize,
+}
+
+fn measure_droplets(metric: Metric, observation: &Observation, policy: &Policy) -> Measurement {
+    let sampled: Vec<&Member> = observation.serving().filter(|member| member.is_sampled).collect();
+    let readings: Vec<Reading> = sampled
+        .iter()
+        .filter_map(|member| fresh_reading(member, metric, observation.at, policy))
+        .collect();
+    let values: Vec<f64> = readings.iter().map(|reading| reading.value).collect();
+
+    // Only sampling causes a margin of error. Failed readings prevent scaling down instead.
+    let serving = observation.serving().count();
+    let population = if sampled.len() < serving { serving } else { values.len() };
+    Measurement {
+        mean: Estimate::from_sample(&values, population),
+        at: readings.iter().map(|reading| reading.at).min(),
+        known: readings.len(),
+        serving: sampled.len(),
+    }
+}
+
+fn measure_cluster(metric: Metric, observation: &Observation, policy: &Policy) -> Measurement {
+    let serving = observation.serving().count();
+    match observation.cluster_readings.get(&metric) {
+        Some(reading) if reading.age(observation.at) <= policy.stale_after => Measurement {
+            mean: Some(Estimate::exact(reading.value)),
+            at: Some(reading.at),
+            known: serving,
+            serving,
+        },
+        _ => Measurement { mean: None, at: None, known: 0, serving },
+    }
+}
+
 pub(super) fn compare_with_thresholds(
     metric: Metric,
     observation: &Observation,
     policy: &Policy,
 ) -> Rule {
-    let now = observation.at;
-    let population = observation.serving().count();
+    let measurement = match metric.scope() {
+        Scope::Droplet => measure_droplets(metric, observation, policy),
+        Scope::LoadBalancer | Scope::Own => measure_cluster(metric, observation, policy),
+    };
+    let value = measurement.mean.map(|mean| mean.value);
     let up = policy.scale_up.get(&metric).copied();
     let down = policy.scale_down.get(&metric).copied();
-    let (estimate, at, known, serving) = match metric.scope() {
-        Scope::Droplet => {
-            let read: Vec<&Member> =
-                observation.serving().filter(|member| member.is_sampled).collect();
-            let readings: Vec<Reading> = read
-                .iter()
-                .filter_map(|member| fresh_reading(member, metric, now, policy))
-                .collect();
-            let values: Vec<f64> = readings.iter().map(|reading| reading.value).collect();
-            // Failed readings are no reason for a margin: they prevent scaling down.
-            let estimate = Estimate::from_sample(
-                &values,
-                if read.len() < population { population } else { 0 },
-            );
-            (estimate, readings.iter().map(|r| r.at).min(), readings.len(), read.len())
-        }
-        Scope::LoadBalancer | Scope::Own => {
-            let reading = observation
-                .cluster_readings
-                .get(&metric)
-                .filter(|r| r.age(now) <= policy.stale_after);
-            let known = if reading.is_some() { population } else { 0 };
-            (reading.map(|r| Estimate::exact(r.value)), reading.map(|r| r.at), known, population)
-        }
-    };
-    let value = estimate.map(|estimate| estimate.value);
+
     let is_ignored = up.is_some_and(|up| is_unreachable(metric, up, observation));
-    let vote =
-        if is_ignored { Vote::Ignored } else { vote(metric, estimate, (known, serving), up, down) };
+    let vote = if is_ignored { Vote::Ignored } else { vote(metric, &measurement, up, down) };
     let projected = match (value, up) {
         (Some(value), Some(up)) if !is_ignored => project(metric, value, up, observation),
         _ => None,
     };
-    let margin = estimate.map_or(0.0, |estimate| estimate.margin);
+
     Rule {
         metric,
         value,
-        margin,
-        at,
-        known,
-        serving,
+        margin: measurement.mean.map_or(0.0, |mean| mean.margin),
+        at: measurement.at,
+        known: measurement.known,
+        serving: measurement.serving,
         target: None,
         need: None,
         up,
@@ -88,37 +105,35 @@ pub(super) fn compare_with_target(
     observation: &Observation,
     policy: &Policy,
 ) -> Rule {
+    let need = tracked.needs.iter().find(|need| need.metric == metric);
+    let needs_more = need.is_some_and(|need| need.droplets > current);
+    // A metric that needs 0 droplets does not matter for their number.
+    let needs_fewer = need.is_some_and(|need| need.recent > 0 && need.recent < current);
+    let vote = if needs_more {
+        Vote::Up
+    } else if tracked.unknown.contains(&metric) {
+        Vote::Unknown
+    } else if needs_fewer {
+        Vote::Down
+    } else {
+        Vote::NoChange
+    };
+
     let without_thresholds =
         Policy { scale_up: Thresholds::new(), scale_down: Thresholds::new(), ..policy.clone() };
-    let need = tracked.needs.iter().find(|need| need.metric == metric);
-    let vote = match need {
-        Some(need) if need.droplets > current => Vote::Up,
-        _ if tracked.unknown.contains(&metric) => Vote::Unknown,
-        // More droplets do not improve this metric, so it does not matter for their number.
-        Some(need) if need.recent == 0 => Vote::NoChange,
-        Some(need) if need.recent < current => Vote::Down,
-        _ => Vote::NoChange,
-    };
-    Rule {
-        target: Some(target),
-        need: need.copied(),
-        vote,
-        ..compare_with_thresholds(metric, observation, &without_thresholds)
-    }
+    let measured = compare_with_thresholds(metric, observation, &without_thresholds);
+    Rule { target: Some(target), need: need.copied(), vote, ..measured }
 }
 
 /// Compares a mean with its thresholds. It must cross them by more than its margin of error.
-fn vote(
-    metric: Metric,
-    estimate: Option<Estimate>,
-    (known, serving): (usize, usize),
-    up: Option<f64>,
-    down: Option<f64>,
-) -> Vote {
+fn vote(metric: Metric, measurement: &Measurement, up: Option<f64>, down: Option<f64>) -> Vote {
+    let Measurement { mean, known, serving, .. } = *measurement;
+    let Some(mean) = mean else { return Vote::Unknown };
     // At least half of the serving droplets must have data.
-    let Some(mean) = estimate.filter(|_| serving > 0 && known * 2 >= serving) else {
+    if serving == 0 || known * 2 < serving {
         return Vote::Unknown;
-    };
+    }
+
     let (calmest, busiest) = match metric.busy() {
         Busy::High => (mean.value - mean.margin, mean.value + mean.margin),
         Busy::Low => (mean.value + mean.margin, mean.value - mean.margin),
@@ -137,17 +152,24 @@ fn vote(
 /// Returns true if even an idle droplet would cross this scale-up threshold.
 fn is_unreachable(metric: Metric, up: f64, observation: &Observation) -> bool {
     metric == Metric::FreeMemory
-        && observation.serving().any(|m| up >= m.droplet.size.idle_free_memory_mb())
+        && observation.serving().any(|member| up >= member.droplet.size.idle_free_memory_mb())
 }
 
 /// Returns true if this metric is only busy until the clones that are being created serve.
 pub(super) fn will_be_relieved(rule: &Rule, observation: &Observation) -> bool {
-    let (serving, coming) = (observation.serving().count(), observation.being_created().count());
-    let (Some(value), Some(up)) = (rule.value, rule.up) else { return false };
-    // Whether more droplets improve the other metrics is only known when they serve.
-    coming > 0
-        && mean_with(serving + coming, rule.metric, value, observation)
-            .is_none_or(|value| !rule.metric.is_busier(value, up))
+    let serving = observation.serving().count();
+    let coming = observation.being_created().count();
+    if coming == 0 {
+        return false;
+    }
+    let Some(value) = rule.value else { return false };
+    let Some(up) = rule.up else { return false };
+
+    match mean_with(serving + coming, rule.metric, value, observation) {
+        Some(expected) => !rule.metric.is_busier(expected, up),
+        // Whether more droplets improve this metric is only known when they serve.
+        None => true,
+    }
 }
 
 /// Calculates the mean of a metric if this many droplets shared the load. `None` if it does not
@@ -164,7 +186,8 @@ fn mean_with(
         Projection::Shared => Some(value * growth),
         Projection::Remaining => {
             let total =
-                observation.serving().map(|m| m.droplet.size.memory_mb()).sum::<f64>() / serving;
+                observation.serving().map(|member| member.droplet.size.memory_mb()).sum::<f64>()
+                    / serving;
             Some(total - (total - value) * growth)
         }
         Projection::None => None,

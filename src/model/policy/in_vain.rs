@@ -51,7 +51,7 @@ pub(super) fn failure_without_load(
     spec: &ClusterSpec,
     policy: &Policy,
 ) -> Option<MassFailure> {
-    // Queue workers have `Observation::is_check_suspect`.
+    // Without a load balancer, `Observation::is_check_suspect` decides instead.
     observation.load_balancer.as_ref()?;
     let failure = observation.mass_failure()?;
 
@@ -65,10 +65,9 @@ pub(super) fn failure_without_load(
     if metrics.is_empty() {
         metrics.push(Metric::Cpu);
     }
-    metrics
-        .into_iter()
-        .all(|metric| is_low_everywhere(metric, observation, spec, policy))
-        .then_some(failure)
+    let is_load_low =
+        metrics.into_iter().all(|metric| is_low_everywhere(metric, observation, spec, policy));
+    is_load_low.then_some(failure)
 }
 
 /// Returns true if the newest clone was created during the failure, and has failed from its start.
@@ -84,12 +83,13 @@ fn has_new_clone_failed(observation: &Observation, spec: &ClusterSpec, policy: &
         return true;
     }
 
-    let is_new = checked()
+    let is_created_during_failure = checked()
         .filter_map(|member| member.failing_since)
         .any(|at| at <= newest.droplet.created_at);
     let time_to_join =
         spec.timing.boot + observation.preparation_time() + spec.timing.health_known();
-    is_new && elapsed(observation.booted_at(newest), failing_since) <= time_to_join
+    let fails_from_start = elapsed(observation.booted_at(newest), failing_since) <= time_to_join;
+    is_created_during_failure && fails_from_start
 }
 
 /// Returns true if every droplet is known to have little load. A silent one may be overloaded.
@@ -130,11 +130,10 @@ fn last_value(
     if let Some(reading) = fresh_reading(member, metric, observation.at, policy) {
         return Some(reading.value);
     }
+
     let sample = observation.history.last()?;
-    if !member.serves()
-        || sample.missing > 0
-        || elapsed(sample.at, observation.at) > policy.stale_after
-    {
+    let is_stale = elapsed(sample.at, observation.at) > policy.stale_after;
+    if !member.serves() || sample.missing > 0 || is_stale {
         return None;
     }
     Some(sample.values.get(&metric)?.value)
@@ -161,7 +160,7 @@ impl<'a> BusyBase<'a> {
     }
 
     fn find_by(metric: Metric, observation: &'a Observation, policy: &Policy) -> Option<Self> {
-        // One long job keeps a single queue worker busy.
+        // This needs a load balancer, because one long job keeps a single queue worker busy.
         observation.load_balancer.as_ref()?;
         let base = observation.base_member().filter(|base| base.serves())?;
         let value = fresh_reading(base, metric, observation.at, policy)?.value;
@@ -190,14 +189,15 @@ impl<'a> BusyBase<'a> {
         let clones = settled_clones(observation, policy);
         policy.processor_metrics().into_iter().all(|metric| {
             let share = |member: &Member| {
-                fresh_reading(member, metric, observation.at, policy)
-                    .map(|it| processor_share(metric, it.value))
+                let reading = fresh_reading(member, metric, observation.at, policy)?;
+                Some(processor_share(metric, reading.value))
             };
             // The margins keep a value near its limit from being reported again and again.
-            let has_work = |clone: &&Member| {
-                share(clone).is_some_and(|share| !is_idle(clone, base, share / 2.0))
-            };
-            share(base).is_some_and(|share| share < LOW_SHARE) || clones.iter().any(has_work)
+            let is_base_calm = share(base).is_some_and(|share| share < LOW_SHARE);
+            let has_clone_work = clones
+                .iter()
+                .any(|clone| share(clone).is_some_and(|share| !is_idle(clone, base, share / 2.0)));
+            is_base_calm || has_clone_work
         })
     }
 
@@ -207,9 +207,8 @@ impl<'a> BusyBase<'a> {
         let Some(newest) = observation.history.last() else { return false };
         for sample in observation.history.iter().rev() {
             let Some(mean) = sample.values.get(&self.metric) else { return false };
-            if processor_share(self.metric, mean.value * sample.serving - self.clones_total)
-                < LOW_SHARE
-            {
+            let base_value = mean.value * sample.serving - self.clones_total;
+            if processor_share(self.metric, base_value) < LOW_SHARE {
                 return false;
             }
             if elapsed(sample.at, newest.at) >= policy.paced(LASTING_TIME) {

@@ -38,23 +38,32 @@ pub(super) fn need(
     let known: Vec<&LoadSample> =
         history.iter().filter(|sample| sample.values.contains_key(&metric)).collect();
     let last = *known.last()?;
-    let during =
-        |period: Duration| known.iter().filter(move |sample| elapsed(sample.at, last.at) <= period);
-    // One busy sample may be chance, and so may data from a minority of the droplets.
-    let is_busy = last.share_known(metric) >= 0.5
-        && during(policy.stabilization_up.max(policy.metrics_step))
-            .all(|sample| sample.values.get(&metric).is_some_and(|e| e.value - e.margin > target));
-    let is_calm = during(policy.stabilization_down).all(|sample| {
-        sample.values.get(&metric).is_some_and(|e| e.value + e.margin < target * CALM)
-    });
-    let droplets = match last_addition(&known, metric, target, policy.paced(COMPARED)) {
-        Addition::None | Addition::Helped if is_busy => current + 1,
-        // Zero means that the metric does not matter for the number of droplets.
-        Addition::Useless if is_busy => 0,
-        _ if metric == Metric::Memory => 0,
-        _ if is_calm => current.saturating_sub(1).max(1),
-        _ => current,
+    let estimates_during = |period: Duration| {
+        let recent = known.iter().filter(move |sample| elapsed(sample.at, last.at) <= period);
+        recent.filter_map(|sample| sample.values.get(&metric))
     };
+
+    // One busy sample may be chance, and so may data from a minority of the droplets.
+    let busy_period = policy.stabilization_up.max(policy.metrics_step);
+    let is_busy = last.share_known(metric) >= 0.5
+        && estimates_during(busy_period).all(|mean| mean.value - mean.margin > target);
+    let is_calm = estimates_during(policy.stabilization_down)
+        .all(|mean| mean.value + mean.margin < target * CALM);
+
+    let addition = last_addition(&known, metric, target, policy.paced(COMPARED));
+    let should_add = is_busy && matches!(addition, Addition::None | Addition::Helped);
+    let is_beyond_help = is_busy && matches!(addition, Addition::Useless);
+    let droplets = if should_add {
+        current + 1
+    } else if is_beyond_help || metric == Metric::Memory {
+        // Zero means that the metric does not matter for the number of droplets.
+        0
+    } else if is_calm {
+        current.saturating_sub(1).max(1)
+    } else {
+        current
+    };
+
     Some(Need {
         metric,
         target,
@@ -86,32 +95,31 @@ fn last_addition(
     target: f64,
     compared: Duration,
 ) -> Addition {
-    let has_grown = |i: &usize| samples[*i].serving > samples[i - 1].serving + 0.01;
+    // An addition can span several samples, from `start` to `end`.
+    let has_grown = |&index: &usize| samples[index].serving > samples[index - 1].serving + 0.01;
     let Some(end) = (1..samples.len()).rfind(has_grown) else { return Addition::None };
     let start = (1..=end).rev().take_while(has_grown).last().unwrap_or(end);
-    let mean = |samples: &[&LoadSample]| {
-        let values = samples
-            .iter()
-            .filter_map(|sample| sample.values.get(&metric))
-            .map(|estimate| estimate.value);
-        let (sum, count) =
-            values.fold((0.0, 0.0), |(sum, count), value| (sum + value, count + 1.0));
-        sum / count
-    };
-    let first =
-        samples.partition_point(|sample| elapsed(sample.at, samples[start - 1].at) >= compared);
-    let before = mean(&samples[first..start]);
-    let after = &samples[end + 1..];
-    match after {
-        [] => Addition::Pending,
-        // It says nothing about a problem that started later.
-        _ if samples[start - 1..].chunks(1).any(|sample| mean(sample) <= target) => Addition::None,
-        _ if mean(
-            &after[..after.partition_point(|sample| elapsed(after[0].at, sample.at) < compared)],
-        ) <= before * (1.0 - HELPED) =>
-        {
-            Addition::Helped
-        }
-        _ => Addition::Useless,
+
+    let last_before = samples[start - 1];
+    let Some(first_after) = samples.get(end + 1) else { return Addition::Pending };
+
+    // An addition says nothing about a problem that started later.
+    let mut means_since =
+        samples[start - 1..].iter().filter_map(|sample| sample.values.get(&metric));
+    if means_since.any(|mean| mean.value <= target) {
+        return Addition::None;
     }
+
+    let before =
+        samples[..start].iter().filter(|sample| elapsed(sample.at, last_before.at) < compared);
+    let after =
+        samples[end + 1..].iter().filter(|sample| elapsed(first_after.at, sample.at) < compared);
+    let has_helped = mean(after.copied(), metric) <= mean(before.copied(), metric) * (1.0 - HELPED);
+    if has_helped { Addition::Helped } else { Addition::Useless }
+}
+
+fn mean<'a>(samples: impl Iterator<Item = &'a LoadSample>, metric: Metric) -> f64 {
+    let values: Vec<f64> =
+        samples.filter_map(|sample| Some(sample.values.get(&metric)?.value)).collect();
+    values.iter().sum::<f64>() / values.len() as f64
 }

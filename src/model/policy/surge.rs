@@ -18,6 +18,10 @@ const GOAL_PERCENT: f64 = 75.0;
 /// From this CPU usage on, the work that a droplet cannot do is unknown.
 const SATURATED_PERCENT: f64 = 98.0;
 
+/// The periods in [`LiveCpu::percent`].
+const PREVIOUS: usize = 0;
+const LATEST: usize = 1;
+
 /// What live samples ask for.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Surge {
@@ -32,32 +36,38 @@ pub struct Surge {
 impl Surge {
     /// Returns the surge that this many serving droplets have, if any.
     pub(crate) fn find(live: &LiveLoad, serving: usize) -> Option<Self> {
-        let (all, new) =
-            (|| live.measured.iter(), || live.measured.iter().filter(|droplet| droplet.is_new));
-        // Until the new droplets are busy, too, the last addition may be enough.
-        let awaits_new = live.awaits_new || serving > live.serving;
-        let is_repeated_too_soon = awaits_new || (new().next().is_some() && !is_busy(&new()));
-        if live.measured.len() * 2 <= live.sampled || is_repeated_too_soon || !is_busy(&all()) {
+        let measured = &live.measured;
+        let are_most_measured = measured.len() * 2 > live.sampled;
+        if !are_most_measured || !is_busy(measured) {
             return None;
         }
-        let cpu = mean(all(), 1);
-        let is_saturated = all().filter(|droplet| droplet.percent[1] >= SATURATED_PERCENT).count()
-            * 2
-            > live.measured.len();
+
+        // Until the new droplets are busy, too, the last addition may be enough.
+        let awaits_new = live.awaits_new || serving > live.serving;
+        let new_droplets: Vec<LiveCpu> =
+            measured.iter().copied().filter(|droplet| droplet.is_new).collect();
+        let have_new_ones_room = !new_droplets.is_empty() && !is_busy(&new_droplets);
+        if awaits_new || have_new_ones_room {
+            return None;
+        }
+
+        let cpu = mean(measured, LATEST);
+        let saturated =
+            measured.iter().filter(|droplet| droplet.percent[LATEST] >= SATURATED_PERCENT);
+        let is_saturated = saturated.count() * 2 > measured.len();
         let droplets =
             if is_saturated { serving * 2 } else { round_up(serving as f64 * cpu / GOAL_PERCENT) };
         Some(Self { cpu, is_saturated, droplets })
     }
 }
 
-fn is_busy<'a>(droplets: &(impl Iterator<Item = &'a LiveCpu> + Clone)) -> bool {
-    (0..2).all(|period| mean(droplets.clone(), period) > TRIGGER_PERCENT)
+fn is_busy(droplets: &[LiveCpu]) -> bool {
+    mean(droplets, PREVIOUS) > TRIGGER_PERCENT && mean(droplets, LATEST) > TRIGGER_PERCENT
 }
 
-fn mean<'a>(droplets: impl Iterator<Item = &'a LiveCpu>, period: usize) -> f64 {
-    let (sum, count) = droplets
-        .fold((0.0, 0.0), |(sum, count), droplet| (sum + droplet.percent[period], count + 1.0));
-    sum / count
+fn mean(droplets: &[LiveCpu], period: usize) -> f64 {
+    let sum: f64 = droplets.iter().map(|droplet| droplet.percent[period]).sum();
+    sum / droplets.len() as f64
 }
 
 impl fmt::Display for Surge {

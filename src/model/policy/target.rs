@@ -5,6 +5,7 @@
 //! Everything is calculated from the samples, so a single run decides exactly like a program that
 //! runs for weeks.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -54,45 +55,74 @@ pub fn recommend(
     current: usize,
     policy: &Policy,
 ) -> TargetRecommendation {
-    let (history, now) = (&observation.history, observation.at);
-    let lookback = policy.paced(LOOKBACK);
-    let start = history.partition_point(|sample| elapsed(sample.at, now) > lookback);
-    let history = &history[start..];
     let mut needs = Vec::new();
     let mut unknown = Vec::new();
     for (&metric, &target) in &policy.targets {
-        let need = if stepwise::applies_to(metric) {
-            stepwise::need(history, metric, target, current, policy)
-        } else {
-            let is_full = policy.forecast == ForecastMode::Full && metric.own_kind().is_none();
-            let forecast =
-                is_full.then(|| forecast(observation, metric, target, current, policy)).flatten();
-            need(history, metric, target, policy).map(|need| need.with_forecast(forecast, current))
-        };
-        let need = need.filter(|need| elapsed(need.at, now) <= policy.stale_after);
-        let is_early = |need: &Need| {
-            need.recent < current
-                && enough_history_at(history, metric, policy).is_some_and(|at| at > need.at)
-        };
-        if metric != Metric::Memory
-            && need.as_ref().is_none_or(|need| !need.is_complete || is_early(need))
-        {
+        let need = fresh_need(observation, metric, target, current, policy);
+        let is_known =
+            need.is_some_and(|need| has_enough_data(&need, observation, current, policy));
+        // Memory only adds droplets, so scaling down does not need its data.
+        if !is_known && metric != Metric::Memory {
             unknown.push(metric);
         }
-        needs.extend(need);
+        if let Some(need) = need {
+            needs.push(need);
+        }
     }
-    let up = needs.iter().map(|need| need.droplets).max().unwrap_or(0);
-    let down = needs.iter().map(|need| need.recent).max().unwrap_or(0);
-    let can_shrink = unknown.is_empty() && down > 0;
-    let desired = if up > current || !can_shrink { up.max(current) } else { down.min(current) };
-    needs.stable_sort_by_key(|need| {
-        std::cmp::Reverse(if up > current {
-            (need.droplets, 0)
-        } else {
-            (need.recent, need.droplets)
-        })
-    });
+
+    let needed_now = needs.iter().map(|need| need.droplets).max().unwrap_or(0);
+    if needed_now > current {
+        needs.stable_sort_by_key(|need| Reverse(need.droplets));
+        return TargetRecommendation { desired: needed_now, needs, unknown };
+    }
+
+    let needed_recently = needs.iter().map(|need| need.recent).max().unwrap_or(0);
+    let can_shrink = unknown.is_empty() && needed_recently > 0;
+    let desired = if can_shrink { needed_recently.min(current) } else { current };
+    needs.stable_sort_by_key(|need| Reverse((need.recent, need.droplets)));
     TargetRecommendation { desired, needs, unknown }
+}
+
+/// Returns the samples that decisions are based on.
+fn recent_history<'a>(observation: &'a Observation, policy: &Policy) -> &'a [LoadSample] {
+    let history = &observation.history;
+    let lookback = policy.paced(LOOKBACK);
+    let start = history.partition_point(|sample| elapsed(sample.at, observation.at) > lookback);
+    &history[start..]
+}
+
+/// Calculates what a metric needs, unless its newest sample is too old.
+fn fresh_need(
+    observation: &Observation,
+    metric: Metric,
+    target: f64,
+    current: usize,
+    policy: &Policy,
+) -> Option<Need> {
+    let history = recent_history(observation, policy);
+    let need = if stepwise::applies_to(metric) {
+        stepwise::need(history, metric, target, current, policy)?
+    } else if policy.forecast == ForecastMode::Full && metric.own_kind().is_none() {
+        let forecast = forecast(observation, metric, target, current, policy);
+        shared_need(history, metric, target, policy)?.with_forecast(forecast, current)
+    } else {
+        shared_need(history, metric, target, policy)?
+    };
+
+    let is_fresh = elapsed(need.at, observation.at) <= policy.stale_after;
+    is_fresh.then_some(need)
+}
+
+fn has_enough_data(
+    need: &Need,
+    observation: &Observation,
+    current: usize,
+    policy: &Policy,
+) -> bool {
+    let history = recent_history(observation, policy);
+    let would_shrink_too_early = need.recent < current
+        && enough_history_at(history, need.metric, policy).is_some_and(|at| at > need.at);
+    need.is_complete && !would_shrink_too_early
 }
 
 /// Returns when the samples of a user's metric cover `scale_down_after`. Unlike the API, its source
@@ -116,7 +146,10 @@ pub fn droplets_at_target(
     value: f64,
     serving: f64,
 ) -> Option<f64> {
-    let target = policy.targets.get(&metric).filter(|_| !stepwise::applies_to(metric))?;
+    if stepwise::applies_to(metric) {
+        return None;
+    }
+    let target = policy.targets.get(&metric)?;
     Some(value * serving * hidden_load(metric, value) / target)
 }
 
@@ -143,13 +176,23 @@ struct Load {
 fn load(sample: &LoadSample, metric: Metric) -> Option<Load> {
     let estimate = sample.values.get(&metric)?;
     let scale = sample.serving * hidden_load(metric, estimate.value);
-    let (value, margin) = (estimate.value, estimate.margin);
+    let value = estimate.value;
+    let margin = estimate.margin;
     Some(Load {
         at: sample.at,
         total: value * scale,
         low: (value - margin) * scale,
         high: (value + margin) * scale,
     })
+}
+
+/// Returns how much a load differs from the one that is a reaction time older.
+fn change_within(reaction_time: Duration, load: &Load, loads: &[Load]) -> Option<f64> {
+    let old_enough = loads.partition_point(|other| elapsed(other.at, load.at) >= reaction_time);
+    let before = loads[..old_enough].last()?;
+    // After a gap, nothing is known about the change within the reaction time.
+    let is_after_gap = elapsed(before.at, load.at) >= reaction_time * 2;
+    if is_after_gap { None } else { Some(load.total - before.total) }
 }
 
 /// The loads of a metric, oldest first, and how to turn them into droplets.
@@ -165,17 +208,13 @@ impl PastLoad {
     fn new(history: &[LoadSample], metric: Metric, target: f64, policy: &Policy) -> Self {
         let loads: Vec<Load> = history.iter().filter_map(|sample| load(sample, metric)).collect();
         let reaction_time = policy.paced(REACTION_TIME);
-        let change = |load: &Load| {
-            let earlier = loads
-                .partition_point(|other| elapsed(other.at, load.at) >= reaction_time)
-                .checked_sub(1)?;
-            let before = &loads[earlier];
-            // After a gap, nothing is known about the change within the reaction time.
-            (elapsed(before.at, load.at) < reaction_time * 2).then_some(load.total - before.total)
-        };
         // A queue is the room for peaks itself.
         let is_queue = metric.own_kind() == Some(OwnKind::Total);
-        let changes = loads.iter().map(|load| change(load).filter(|_| !is_queue)).collect();
+        let changes = if is_queue {
+            vec![None; loads.len()]
+        } else {
+            loads.iter().map(|load| change_within(reaction_time, load, &loads)).collect()
+        };
         Self { loads, changes, target, change_window: policy.paced(CHANGE_WINDOW) }
     }
 
@@ -188,7 +227,8 @@ impl PastLoad {
     ) -> impl Iterator<Item = (usize, Timestamp)> {
         let first = self.loads.partition_point(|load| load.at < start);
         (first..self.loads.len()).map(move |i| {
-            let (load, at) = (bound(&self.loads[i]), self.loads[i].at);
+            let load = bound(&self.loads[i]);
+            let at = self.loads[i].at;
             // Old peaks alone add nothing, however high they were.
             let peaks = (PEAK_CHANGES * self.usual_change(i)).min(load);
             let with_peaks = load.max((load + peaks) / PEAK_ALLOWANCE);
@@ -201,37 +241,50 @@ impl PastLoad {
     fn usual_change(&self, last: usize) -> f64 {
         let at = self.loads[last].at;
         let first = self.loads.partition_point(|load| elapsed(load.at, at) >= self.change_window);
-        let changes = self.changes[first..=last].iter().flatten();
-        let (sum, count) =
-            changes.fold((0.0, 0.0), |(sum, count), change| (sum + change * change, count + 1.0));
+
+        let mut sum = 0.0;
+        let mut count = 0.0;
+        for change in self.changes[first..=last].iter().flatten() {
+            sum += change * change;
+            count += 1.0;
+        }
         f64::sqrt(sum / f64::max(count, 1.0))
     }
 }
 
 /// Calculates what a metric needs whose load is shared by the droplets.
-fn need(history: &[LoadSample], metric: Metric, target: f64, policy: &Policy) -> Option<Need> {
+fn shared_need(
+    history: &[LoadSample],
+    metric: Metric,
+    target: f64,
+    policy: &Policy,
+) -> Option<Need> {
     let sample = history.iter().rfind(|sample| sample.values.contains_key(&metric))?;
     let past = PastLoad::new(history, metric, target, policy);
+
+    // Adding follows the lowest need of its period, and removing follows the highest.
     let since = |period: Duration| sample.at.checked_sub(period).unwrap_or(sample.at);
     let (droplets, _) = past.counts(since(policy.stabilization_up), |load| load.low).min()?;
     let (recent, recent_at) =
         past.counts(since(policy.stabilization_down), |load| load.high).max()?;
-    let known = sample.share_known(metric);
+
+    let share_known = sample.share_known(metric);
     let total = past.loads.last()?.total;
     let expected_peak = total + PEAK_CHANGES * past.usual_change(past.loads.len() - 1);
+    let do_peaks_decide = expected_peak > total * PEAK_ALLOWANCE;
     Some(Need {
         metric,
         target,
         value: sample.values.get(&metric)?.value,
         forecast: None,
-        peak: (expected_peak > total * PEAK_ALLOWANCE).then_some(expected_peak / sample.serving),
+        peak: do_peaks_decide.then_some(expected_peak / sample.serving),
         serving: sample.serving,
         at: sample.at,
         // Data from a minority of the droplets is no reason to add any.
-        droplets: if known < 0.5 { 0 } else { droplets },
+        droplets: if share_known < 0.5 { 0 } else { droplets },
         recent: recent.max(droplets),
         recent_at,
-        is_complete: known >= 1.0,
+        is_complete: share_known >= 1.0,
     })
 }
 
