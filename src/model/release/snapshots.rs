@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Deployment, ReleaseStart, is_replaceable};
 use crate::model::cluster::{
-    ClusterSpec, Droplet, DropletId, Image, Observation, ReleaseKind, ReleaseRecord, ReleaseState,
+    ClusterSpec, DropletId, Image, Observation, ReleaseKind, ReleaseRecord, ReleaseState,
     SnapshotProof, Tag, TagValue, plural,
 };
 use crate::model::policy::Policy;
@@ -57,56 +57,76 @@ impl SnapshotUses {
         spec: &ClusterSpec,
         retention: &SnapshotRetention,
     ) -> Vec<UnneededSnapshot> {
-        let proofs =
-            self.tags.iter().filter_map(|tag| SnapshotProof::parse(&spec.clone_prefix, tag));
-        let proofs: BTreeMap<u64, SnapshotProof> = proofs
-            .filter(|proof| Some(proof.base) == observation.base)
-            .map(|proof| (proof.image, proof))
-            .collect();
-        let proof = |image: &Image| {
+        let related = self.related_newest_first(observation);
+        let proofs = self.tagged_proofs(observation, spec);
+        let proof_of = |image: &Image| {
             SnapshotProof::of(image).filter(|proof| proofs.get(&image.id) == Some(proof))
         };
-        let is_related = |image: &&Image| {
-            observation.is_of_base(image)
-                || observation.release_records.iter().any(|it| it.version.image == image.id)
-        };
-        let mut related: Vec<&Image> = self.snapshots.iter().filter(is_related).collect();
-        related.stable_sort_by_key(|image| Reverse((image.created_at, image.id)));
 
+        // Only snapshots from `deploy` that were not rejected count for `keep_snapshots`.
         let history = self.with_earlier_records(observation, spec);
-        let takes_place =
-            |image: &Image| proof(image).is_some() && history.rejection(image.id).is_none();
-        let newest =
-            related.iter().filter(|image| takes_place(image)).take(retention.keep.unwrap_or(0));
-        let needed: BTreeSet<u64> = (newest.map(|image| image.id))
-            .chain(needed_by_cluster(observation))
-            .chain(self.protected.iter().copied())
-            .chain(self.droplets.values().copied())
-            .chain(self.released_elsewhere(observation, spec))
-            .collect();
+        let retained = related
+            .iter()
+            .filter(|image| proof_of(image).is_some() && history.rejection(image.id).is_none())
+            .take(retention.keep.unwrap_or(0));
+
+        let mut needed = needed_by_cluster(observation);
+        needed.extend(retained.map(|image| image.id));
+        needed.extend(&self.protected);
+        needed.extend(self.droplets.values());
+        needed.extend(self.released_elsewhere(observation, spec));
         let names: BTreeSet<&String> =
             self.pool_images.iter().chain(&retention.configured).chain([&spec.snapshot]).collect();
-        let is_needed = |image: &Image| {
+
+        let mut unneeded = Vec::new();
+        for image in related.into_iter().rev() {
             // Deleting a snapshot also deletes its copies in other regions.
             let is_copied = image.regions.len() > 1;
-            is_copied
-                || needed.contains(&image.id)
-                || names.contains(&image.name)
-                || names.contains(&image.id.to_string())
-        };
-        let describe = |image: &Image| UnneededSnapshot {
-            image: image.clone(),
-            monthly: self.sizes_gb.get(&image.id).map(|size| size * PRICE_PER_GB),
-            proof: proof(image),
-        };
-        related.into_iter().rev().filter(|image| !is_needed(image)).map(describe).collect()
+            let is_named = names.contains(&image.name) || names.contains(&image.id.to_string());
+            if is_copied || is_named || needed.contains(&image.id) {
+                continue;
+            }
+            unneeded.push(UnneededSnapshot {
+                image: image.clone(),
+                monthly: self.sizes_gb.get(&image.id).map(|size| size * PRICE_PER_GB),
+                proof: proof_of(image),
+            });
+        }
+        unneeded
+    }
+
+    /// Returns the snapshots that were taken from the base droplet or released to the cluster.
+    fn related_newest_first(&self, observation: &Observation) -> Vec<&Image> {
+        let records = &observation.release_records;
+        let was_released = |id| records.iter().any(|record| record.version.image == id);
+        let mut related: Vec<&Image> = self
+            .snapshots
+            .iter()
+            .filter(|image| observation.is_of_base(image) || was_released(image.id))
+            .collect();
+        related.stable_sort_by_key(|image| Reverse((image.created_at, image.id)));
+        related
+    }
+
+    /// Returns the proofs for the cluster's base droplet, by the ID of their snapshot.
+    fn tagged_proofs(
+        &self,
+        observation: &Observation,
+        spec: &ClusterSpec,
+    ) -> BTreeMap<u64, SnapshotProof> {
+        self.tags
+            .iter()
+            .filter_map(|tag| SnapshotProof::parse(&spec.clone_prefix, tag))
+            .filter(|proof| Some(proof.base) == observation.base)
+            .map(|proof| (proof.image, proof))
+            .collect()
     }
 
     /// Adds the records of earlier releases, which not every observation has read.
     fn with_earlier_records(&self, observation: &Observation, spec: &ClusterSpec) -> Observation {
         let mut complete = observation.clone();
-        if let (Some(release), Some(first)) =
-            (&observation.release, observation.release_records.first())
+        if let Some(release) = &observation.release
+            && let Some(first) = observation.release_records.first()
         {
             let records =
                 self.tags.iter().filter_map(|tag| ReleaseRecord::parse(&spec.clone_prefix, tag));
@@ -176,27 +196,28 @@ impl SnapshotUses {
             Ok(ReleaseStart::Running) => observation.clone(),
             Ok(ReleaseStart::Unneeded) | Err(_) => return Vec::new(),
         };
-        if let Some(trial) = after.release.take_if(|release| release.state == ReleaseState::Trial) {
-            let accepted = trial.accepted();
-            if let Some(record) = after.release_records.last_mut() {
-                record.number = accepted.number;
-            }
-            after.release = Some(accepted);
-        }
+        assume_accepted(&mut after);
+
+        // The replaced clones no longer need their snapshots.
         let mut uses = self.clone();
         uses.droplets.retain(|id, _| {
             observation.member(*id).is_none_or(|member| !is_replaceable(member, spec))
         });
         after.members.retain(|member| !is_replaceable(member, spec));
+
         // The new snapshot counts as one of those that are kept.
-        if let Some(new) =
-            after.image(deployment.version().image).filter(|_| deployment.lacks_snapshot())
+        if deployment.lacks_snapshot()
+            && let Some(snapshot) = after.image(deployment.version().image)
         {
-            uses.tags.extend(SnapshotProof::of(new).map(|proof| proof.tag(&spec.clone_prefix)));
-            uses.snapshots.push(new.clone());
+            if let Some(proof) = SnapshotProof::of(snapshot) {
+                uses.tags.push(proof.tag(&spec.clone_prefix));
+            }
+            uses.snapshots.push(snapshot.clone());
         }
+
         let release_id = |seen: &Observation| seen.release_record().map(|record| record.id);
-        if release_id(&after) != release_id(observation) {
+        let is_new_release = release_id(&after) != release_id(observation);
+        if is_new_release {
             return uses.surplus(&after, spec, retention);
         }
         // A running release keeps its first plan, all of which another machine may delete.
@@ -206,30 +227,44 @@ impl SnapshotUses {
     /// Returns the images in the releases and release records of other clusters. Those can have the
     /// same clone prefix.
     fn released_elsewhere(&self, observation: &Observation, spec: &ClusterSpec) -> Vec<u64> {
-        let (base, origin) = (
-            observation.base_member(),
-            observation.release_record().map(|it| it.origin.as_second()),
-        );
-        let images = |text: &String| {
-            let tag = Tag::parse(text)?;
+        let base = observation.base_member();
+        let origin = observation.release_record().map(|record| record.origin.as_second());
+
+        let mut images = Vec::new();
+        for text in &self.tags {
+            let Some(tag) = Tag::parse(text) else { continue };
             let has_prefix = tag.prefix == Some(&spec.clone_prefix);
             match tag.value {
-                TagValue::Release(release) if !(has_prefix && base?.droplet.has_tag(text)) => {
-                    Some([Some(release.in_use.image), Some(release.other.image), None])
+                TagValue::Release(release) => {
+                    let is_ours = has_prefix && base.is_none_or(|base| base.droplet.has_tag(text));
+                    if !is_ours {
+                        images.extend([release.in_use.image, release.other.image]);
+                    }
                 }
-                TagValue::ReleaseRecord(record)
-                    if !(has_prefix && Some(record.origin.as_second()) == origin) =>
-                {
-                    Some([
-                        Some(record.version.image),
-                        record.previous.map(|it| it.image),
-                        record.base_image,
-                    ])
+                TagValue::ReleaseRecord(record) => {
+                    let is_ours = has_prefix && Some(record.origin.as_second()) == origin;
+                    if !is_ours {
+                        images.push(record.version.image);
+                        images.extend(record.previous.map(|version| version.image));
+                        images.extend(record.base_image);
+                    }
                 }
-                _ => None,
+                _ => {}
             }
-        };
-        self.tags.iter().filter_map(images).flatten().flatten().collect()
+        }
+        images
+    }
+}
+
+/// Changes an observation as if its trial had succeeded.
+fn assume_accepted(observation: &mut Observation) {
+    if let Some(release) = &mut observation.release
+        && release.state == ReleaseState::Trial
+    {
+        *release = release.accepted();
+        if let Some(record) = observation.release_records.last_mut() {
+            record.number = release.number;
+        }
     }
 }
 
@@ -239,17 +274,24 @@ pub(crate) fn has_ended_well(observation: &Observation) -> bool {
         && observation.release_record().is_some_and(|record| record.kind == ReleaseKind::Release)
 }
 
-/// Returns the images that the cluster uses, runs, or goes back to.
-fn needed_by_cluster(observation: &Observation) -> impl Iterator<Item = u64> {
-    let released =
-        observation.release.iter().flat_map(|release| [release.in_use.image, release.other.image]);
-    let previous = observation.previous_version().map(|version| version.image);
-    let built_from = |droplet: &Droplet| droplet.image.as_ref().map(|image| image.id);
-    let running = observation
-        .members
-        .iter()
-        .flat_map(move |it| [observation.image_of(it), built_from(&it.droplet)]);
-    released.chain(previous).chain(running.flatten())
+/// Returns the images that the cluster uses, runs, or would roll back to.
+fn needed_by_cluster(observation: &Observation) -> BTreeSet<u64> {
+    let mut needed = BTreeSet::new();
+    if let Some(release) = &observation.release {
+        needed.extend([release.in_use.image, release.other.image]);
+    }
+    if let Some(previous) = observation.previous_version() {
+        needed.insert(previous.image);
+    }
+    for member in &observation.members {
+        if let Some(running) = observation.image_of(member) {
+            needed.insert(running);
+        }
+        if let Some(built_from) = &member.droplet.image {
+            needed.insert(built_from.id);
+        }
+    }
+    needed
 }
 
 /// Returns the snapshots of the base droplet that this cluster has released and no longer needs.
@@ -261,12 +303,14 @@ pub(crate) fn unused_snapshots<'a>(
     if observation.release.is_none() || observation.releasing.is_some() {
         return Vec::new();
     }
-    let needed: BTreeSet<u64> = needed_by_cluster(observation).collect();
+
+    let needed = needed_by_cluster(observation);
     let records =
         observation.release_records.iter().filter(|record| record.kind == ReleaseKind::Release);
     let released: BTreeSet<u64> = records.map(|record| record.version.image).collect();
+
     let is_configured =
-        |image: &Image| [&image.name, &image.id.to_string()].contains(&&spec.snapshot);
+        |image: &Image| image.name == spec.snapshot || image.id.to_string() == spec.snapshot;
     let unused = released.difference(&needed).filter_map(|id| observation.image(*id));
     unused.filter(|image| observation.is_of_base(image) && !is_configured(image)).collect()
 }
@@ -274,7 +318,7 @@ pub(crate) fn unused_snapshots<'a>(
 impl UnneededSnapshot {
     /// Lists all names, since each one may be deleted.
     pub fn names<'a>(all: impl IntoIterator<Item = &'a Self>) -> String {
-        all.into_iter().map(|it| it.image.name.as_str()).collect::<Vec<_>>().join(", ")
+        all.into_iter().map(|snapshot| snapshot.image.name.as_str()).collect::<Vec<_>>().join(", ")
     }
 
     pub fn proofs(all: &[Self]) -> Vec<SnapshotProof> {
@@ -282,18 +326,18 @@ impl UnneededSnapshot {
     }
 
     pub fn delete_command<'a>(all: impl IntoIterator<Item = &'a Self>) -> String {
-        all.into_iter().fold("doctl compute snapshot delete".to_owned(), |command, it| {
-            format!("{command} {}", it.image.id)
-        })
+        let mut words = vec!["doctl compute snapshot delete".to_owned()];
+        words.extend(all.into_iter().map(|snapshot| snapshot.image.id.to_string()));
+        words.join(" ")
     }
 
     /// Returns what they cost each month, as far as that is known.
     pub fn monthly(all: &[Self]) -> f64 {
-        all.iter().filter_map(|it| it.monthly).fold(0.0, |sum, monthly| sum + monthly)
+        all.iter().filter_map(|snapshot| snapshot.monthly).fold(0.0, |sum, monthly| sum + monthly)
     }
 
     pub fn describe_cost(all: &[Self]) -> String {
-        match all.iter().filter(|it| it.monthly.is_none()).count() {
+        match all.iter().filter(|snapshot| snapshot.monthly.is_none()).count() {
             0 => format!("${:.2}/mo", Self::monthly(all)),
             unknown if unknown == all.len() => "an unknown amount".to_owned(),
             _ => format!("at least ${:.2}/mo", Self::monthly(all)),
@@ -302,13 +346,14 @@ impl UnneededSnapshot {
 
     /// Returns the sentence for the plan of a release, unless it deletes nothing.
     pub fn describe_deletion(all: &[Self]) -> Option<String> {
-        let (count, cost) = (plural(all.len(), "older snapshot"), Self::describe_cost(all));
+        if all.is_empty() {
+            return None;
+        }
+        let count = plural(all.len(), "older snapshot");
+        let cost = Self::describe_cost(all);
         let names = Self::names(all);
-        (!all.is_empty()).then(|| {
-            format!(
-                "If the release ends well, it deletes {count} for good, which saves {cost}: \
-                 {names}."
-            )
-        })
+        Some(format!(
+            "If the release ends well, it deletes {count} for good, which saves {cost}: {names}."
+        ))
     }
 }
