@@ -2,6 +2,8 @@
 //! reports only the sum of all droplets, so a change is attributed to the new ones according to
 //! their share of the traffic.
 
+use jiff::Timestamp;
+
 use super::Rollout;
 use super::verdict::CHECKS;
 use crate::model::cluster::{
@@ -25,6 +27,10 @@ const MORE_TRAFFIC: f64 = 1.3;
 const LEAST_SLOWDOWN_MS: f64 = 25.0;
 const LEAST_CLIENT_ERRORS: f64 = 0.1;
 
+/// These factors turn the two measures of variation into standard deviations.
+const SPREAD_TO_DEVIATION: f64 = 1.48;
+const JUMP_TO_DEVIATION: f64 = 0.62;
+
 /// A value before the release.
 #[derive(Debug, Clone, Copy, Default)]
 struct UsualValue {
@@ -47,20 +53,14 @@ struct EarlierSamples {
 
 impl EarlierSamples {
     fn new(trial: &Trial, rollout: &Rollout<'_>, old_share: f64) -> Self {
-        let was_tried = |step: &Responses, [record, next]: [&ReleaseRecord; 2]| {
-            let is_bad = record.has_failed()
-                || record.kind != ReleaseKind::Release
-                || next.kind == ReleaseKind::Cancel;
-            is_bad && (record.at..=record.ended_at().unwrap_or(next.at)).contains(&step.at)
-        };
-        let records = &rollout.observation.release_records;
-        let is_calm = |step: &Responses| {
-            !records.windows(2).any(|pair| was_tried(step, [&pair[0], &pair[1]]))
-        };
-        let mut all = [&trial.before[..], &trial.between].concat();
-        all.dedup_by_key(|step| step.at);
-        let (latest, now) = (last(&all, CHECKS).to_vec(), last(&trial.since, CHECKS).to_vec());
-        Self { calm: all.into_iter().filter(is_calm).collect(), latest, now, old_share }
+        let mut earlier = [&trial.before[..], &trial.between].concat();
+        earlier.dedup_by_key(|step| step.at);
+        let latest = last(&earlier, CHECKS).to_vec();
+
+        earlier.retain(|step| {
+            !may_bad_version_have_served(step.at, &rollout.observation.release_records)
+        });
+        Self { calm: earlier, latest, now: last(&trial.since, CHECKS).to_vec(), old_share }
     }
 
     /// Medians ignore a past incident. One that lasts until the new version serves sets the level.
@@ -70,27 +70,22 @@ impl EarlierSamples {
         chance: impl Fn(f64) -> f64,
     ) -> Option<UsualValue> {
         let values: Vec<f64> = self.calm.iter().filter_map(value).collect();
-        let levels = [
-            quantile(last(&values, LEVEL_SAMPLES).to_vec(), 50),
-            quantile(self.latest.iter().filter_map(value), 0),
-        ];
-        let level = levels.into_iter().flatten().max_by(f64::total_cmp)?;
+        let recent_median = quantile(last(&values, LEVEL_SAMPLES).to_vec(), 50);
+        let latest_minimum = quantile(self.latest.iter().filter_map(value), 0);
+        let mut level = match (recent_median, latest_minimum) {
+            (Some(median), Some(minimum)) => median.max(minimum),
+            (Some(only), None) | (None, Some(only)) => only,
+            (None, None) => return None,
+        };
+
         let median = quantile(values.iter().copied(), 50).unwrap_or(level);
-        // The factors turn both into standard deviations. The first sees slow waves, the second
-        // frequent bursts.
-        let spread =
-            quantile(values.iter().map(|value| (value - median).abs()), 50).unwrap_or(0.0) * 1.48;
-        let jumps = quantile(values.windows(2).map(|pair| (pair[1] - pair[0]).abs()), 75)
-            .unwrap_or(0.0)
-            * 0.62;
-        let variation =
-            (spread.max(jumps).powi(2) - (2.0 * chance(median)).powi(2)).max(0.0).sqrt();
-        let usual = median + DEVIATIONS * (variation + chance(median));
-        let incident = self.incident(last(&values, 2), usual, value);
-        Some(UsualValue {
-            level: incident.map_or(level, |incident| incident.max(level)),
-            variation,
-        })
+        let variation = variation_beyond_chance(&values, median, chance(median));
+
+        let highest_usual = median + DEVIATIONS * (variation + chance(median));
+        if let Some(incident) = self.incident(last(&values, 2), highest_usual, value) {
+            level = incident.max(level);
+        }
+        Some(UsualValue { level, variation })
     }
 
     /// Returns the level of an incident that began minutes before the new version served, as long
@@ -103,9 +98,36 @@ impl EarlierSamples {
         value: fn(&Responses) -> Option<f64>,
     ) -> Option<f64> {
         let &[first, second] = values else { return None };
-        let (level, now) = (first.max(second), quantile(self.now.iter().filter_map(value), 50)?);
-        (first.min(second) > usual && now >= level * self.old_share / 2.0).then_some(level)
+        let level = first.max(second);
+        let now = quantile(self.now.iter().filter_map(value), 50)?;
+        let are_both_unusual = first.min(second) > usual;
+        let is_lasting = now >= level * self.old_share / 2.0;
+        (are_both_unusual && is_lasting).then_some(level)
     }
+}
+
+/// Returns true during an earlier release that failed or was cancelled, a rollback or a repair.
+fn may_bad_version_have_served(at: Timestamp, records: &[ReleaseRecord]) -> bool {
+    records.iter().zip(records.iter().skip(1)).any(|(record, next)| {
+        let is_bad = record.has_failed()
+            || record.kind != ReleaseKind::Release
+            || next.kind == ReleaseKind::Cancel;
+        let ended_at = record.ended_at().unwrap_or(next.at);
+        is_bad && (record.at..=ended_at).contains(&at)
+    })
+}
+
+/// Estimates the standard deviation of values, without what chance explains.
+fn variation_beyond_chance(values: &[f64], median: f64, chance: f64) -> f64 {
+    // The distances from the median show slow waves.
+    let distances = values.iter().map(|value| (value - median).abs());
+    let by_spread = quantile(distances, 50).unwrap_or(0.0) * SPREAD_TO_DEVIATION;
+    // The jumps between neighbours show frequent bursts.
+    let jumps = values.windows(2).map(|pair| (pair[1] - pair[0]).abs());
+    let by_jumps = quantile(jumps, 75).unwrap_or(0.0) * JUMP_TO_DEVIATION;
+
+    let variance = by_spread.max(by_jumps).powi(2) - (2.0 * chance).powi(2);
+    variance.max(0.0).sqrt()
 }
 
 /// The standard deviation of a share among this many requests. One error more or less is always
@@ -130,22 +152,25 @@ pub(super) struct Baseline<'a> {
 impl<'a> Baseline<'a> {
     pub fn new(trial: &Trial, rollout: &Rollout<'a>) -> Self {
         let serving = || rollout.observation.serving();
-        let new = serving()
+        let new_clones = serving()
             .filter(|member| member.role == Role::Clone && rollout.has_target(member))
             .count();
-        let share = new.max(1) as f64 / serving().count().max(1) as f64;
+        let share = new_clones.max(1) as f64 / serving().count().max(1) as f64;
+
         let samples = EarlierSamples::new(trial, rollout, 1.0 - share);
         let requests = quantile(samples.calm.iter().map(|step| step.all), 50).unwrap_or(1.0);
+        let chance_of_share = |share| chance(share, requests);
+        let no_chance = |_| 0.0;
         Self {
             limits: &rollout.policy.release,
             is_trial: rollout.is_trial(),
             share,
-            errors: samples.usual(|step| Some(step.error_share()), |share| chance(share, requests)),
+            errors: samples.usual(|step| Some(step.error_share()), chance_of_share),
             client_errors: samples
-                .usual(|step| Some(step.client_errors / step.all), |share| chance(share, requests)),
-            p95_ms: samples.usual(|step| step.p95_ms, |_| 0.0),
+                .usual(|step| Some(step.client_errors / step.all), chance_of_share),
+            p95_ms: samples.usual(|step| step.p95_ms, no_chance),
             successes: samples
-                .usual(|step| Some(step.successes()), |_| 0.0)
+                .usual(|step| Some(step.successes()), no_chance)
                 .map(|usual| usual.level),
         }
     }
@@ -159,20 +184,24 @@ impl<'a> Baseline<'a> {
     pub fn compare(&self, steps: &[Responses]) -> Option<ReleaseFailure> {
         let sum = Responses::sum(steps)?;
         let traffic = self.traffic(sum.successes() / steps.len() as f64);
-        self.check_errors(&sum)
-            .or_else(|| self.check_client_errors(&sum, traffic))
-            .or_else(|| self.check_time(&sum, traffic))
+        if let Some(failure) = self.check_errors(&sum) {
+            return Some(failure);
+        }
+        if let Some(failure) = self.check_client_errors(&sum, traffic) {
+            return Some(failure);
+        }
+        self.check_time(&sum, traffic)
     }
 
     /// Returns true if a sample is worse, and overload cannot be the reason: that needs more
     /// traffic, and makes responses slower.
     pub fn is_clearly_worse(&self, step: &Responses) -> bool {
-        let is_as_fast = step
-            .p95_ms
-            .zip(self.p95_ms)
-            .is_some_and(|(now, usual)| now < usual.level * MORE_TRAFFIC);
-        self.compare(std::slice::from_ref(step)).is_some()
-            && (is_as_fast || self.traffic(step.successes()) < MORE_TRAFFIC)
+        let is_worse = self.compare(std::slice::from_ref(step)).is_some();
+        let is_as_fast = match (step.p95_ms, self.p95_ms) {
+            (Some(now), Some(usual)) => now < usual.level * MORE_TRAFFIC,
+            _ => false,
+        };
+        is_worse && (is_as_fast || self.traffic(step.successes()) < MORE_TRAFFIC)
     }
 
     /// How many times as many responses succeed as before.
@@ -182,38 +211,52 @@ impl<'a> Baseline<'a> {
 
     fn check_errors(&self, sum: &Responses) -> Option<ReleaseFailure> {
         // Without earlier requests, every error counts.
-        let (UsualValue { level: before, variation }, since) =
-            (self.errors.unwrap_or_default(), sum.error_share());
-        let of_new = before + (since - before) / self.share;
-        let is_clear = since - before
-            > DEVIATIONS * chance(before, sum.all) + (DEVIATIONS * variation).min(MOST_USUAL_RISE);
-        let has_risen = self
-            .limits
-            .error_rise
-            .is_some_and(|points| is_clear && of_new > before + points / 100.0);
-        // Later, the errors of a droplet that is not replaced would seem to be those of the new
-        // ones.
-        let most = self.limits.max_errors.filter(|_| self.is_trial && sum.server_errors >= 2.0);
-        let is_too_high = most
-            .is_some_and(|percent| since.min(of_new) > percent / 100.0 && of_new > before / 2.0);
-        (has_risen || is_too_high).then_some(ReleaseFailure::Errors { before, since })
+        let UsualValue { level: before, variation } = self.errors.unwrap_or_default();
+        let since = sum.error_share();
+        let rise = since - before;
+        let of_new_droplets = before + rise / self.share;
+
+        let usual_rise =
+            DEVIATIONS * chance(before, sum.all) + (DEVIATIONS * variation).min(MOST_USUAL_RISE);
+        if let Some(points) = self.limits.error_rise
+            && rise > usual_rise
+            && of_new_droplets > before + points / 100.0
+        {
+            return Some(ReleaseFailure::Errors { before, since });
+        }
+
+        // The absolute limit only applies to the canary. Later, the errors of a droplet that is not
+        // replaced would seem to be those of the new ones.
+        if self.is_trial
+            && let Some(percent) = self.limits.max_errors
+        {
+            let is_too_high =
+                sum.server_errors >= 2.0 && since.min(of_new_droplets) > percent / 100.0;
+            let is_no_repair = of_new_droplets > before / 2.0;
+            if is_too_high && is_no_repair {
+                return Some(ReleaseFailure::Errors { before, since });
+            }
+        }
+        None
     }
 
     /// A scanner adds client errors to the traffic. A broken version turns successful requests into
     /// them.
     fn check_client_errors(&self, sum: &Responses, traffic: f64) -> Option<ReleaseFailure> {
-        let (UsualValue { level: before, variation }, since) =
-            (self.client_errors?, sum.client_errors / sum.all);
-        let least = (self.limits.client_error_rise? / 100.0 * self.share * (1.0 - before))
-            .max(LEAST_CLIENT_ERRORS);
-        let is_gross =
-            since - before > least.max(DEVIATIONS * (chance(before, sum.all) + variation));
-        (is_gross && traffic < 1.0 - (since - before) / 2.0)
-            .then_some(ReleaseFailure::ClientErrors { before, since })
+        let UsualValue { level: before, variation } = self.client_errors?;
+        let since = sum.client_errors / sum.all;
+        let rise = since - before;
+
+        let allowed_rise = self.limits.client_error_rise? / 100.0 * self.share * (1.0 - before);
+        let usual_rise = DEVIATIONS * (chance(before, sum.all) + variation);
+        let is_gross = rise > allowed_rise.max(LEAST_CLIENT_ERRORS).max(usual_rise);
+        let has_lost_successes = traffic < 1.0 - rise / 2.0;
+        (is_gross && has_lost_successes).then_some(ReleaseFailure::ClientErrors { before, since })
     }
 
     fn check_time(&self, sum: &Responses, traffic: f64) -> Option<ReleaseFailure> {
-        let (UsualValue { level: before_ms, variation }, since_ms) = (self.p95_ms?, sum.p95_ms?);
+        let UsualValue { level: before_ms, variation } = self.p95_ms?;
+        let since_ms = sum.p95_ms?;
         let is_slow = since_ms > before_ms * self.limits.slowdown? * traffic.max(1.0);
         let is_clear = since_ms - before_ms > LEAST_SLOWDOWN_MS.max(DEVIATIONS * variation);
         (is_slow && is_clear).then_some(ReleaseFailure::Slow { before_ms, since_ms })

@@ -20,35 +20,44 @@ impl Suspicion {
     /// Returns the one that is left after all samples. `enough` requests of the new droplets can
     /// end it.
     pub fn find(samples: &[Responses], baseline: &Baseline<'_>, enough: f64) -> Option<Self> {
-        (1..=samples.len()).fold(None, |earlier: Option<Self>, end| {
-            let recent = last(&samples[..end], CHECKS);
-            let Some(failure) = baseline.compare(recent) else {
-                return earlier
-                    .filter(|it| !it.is_cleared_by(&samples[it.start + 1..end], baseline, enough));
-            };
-            let since = earlier.map_or(samples[end - 1].at, |earlier| earlier.since);
-            Some(Self { since, failure, start: end - recent.len(), requests: count(recent) })
-        })
+        let mut suspicion: Option<Self> = None;
+        for (index, sample) in samples.iter().enumerate() {
+            let so_far = &samples[..=index];
+            let recent = last(so_far, CHECKS);
+            if let Some(failure) = baseline.compare(recent) {
+                let since = suspicion.map_or(sample.at, |earlier| earlier.since);
+                let start = so_far.len() - recent.len();
+                suspicion = Some(Self { since, failure, start, requests: count(recent) });
+            } else if let Some(earlier) = &suspicion
+                && earlier.is_cleared_by(&so_far[earlier.start + 1..], baseline, enough)
+            {
+                suspicion = None;
+            }
+        }
+        suspicion
     }
 
     /// Returns true if there are enough later responses, and they would not be suspicious among as
     /// many requests as before.
     fn is_cleared_by(&self, later: &[Responses], baseline: &Baseline<'_>, enough: f64) -> bool {
         let needed = (enough / baseline.share).min(self.requests / 2.0);
-        let Some(start) = (0..=later.len().saturating_sub(CHECKS))
-            .rfind(|start| count(&later[*start..]) >= needed)
-        else {
-            return false;
-        };
-        let factor = (self.requests / count(&later[start..])).max(1.0);
-        let scale = |sample: &Responses| Responses {
-            all: sample.all * factor,
-            server_errors: sample.server_errors * factor,
-            client_errors: sample.client_errors * factor,
-            ..*sample
-        };
-        baseline.compare(&later[start..].iter().map(scale).collect::<Vec<_>>()).is_none()
+        let Some(samples) = last_with_requests(later, needed) else { return false };
+
+        let factor = (self.requests / count(samples)).max(1.0);
+        let mut scaled = samples.to_vec();
+        for sample in &mut scaled {
+            sample.all *= factor;
+            sample.server_errors *= factor;
+            sample.client_errors *= factor;
+        }
+        baseline.compare(&scaled).is_none()
     }
+}
+
+/// Returns the last [`CHECKS`] samples, or as many more as it takes to have this many requests.
+fn last_with_requests(samples: &[Responses], requests: f64) -> Option<&[Responses]> {
+    let latest_start = samples.len().saturating_sub(CHECKS);
+    (0..=latest_start).rev().map(|start| &samples[start..]).find(|tail| count(tail) >= requests)
 }
 
 fn count(samples: &[Responses]) -> f64 {
