@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::rollout::is_removable;
-use super::verdict::Evidence;
+use super::verdict::{CheckResult, Evidence};
 use super::{Blockage, Rollout, is_replaceable};
 use crate::model::cluster::{
-    Backoff, ClusterSpec, DropletId, FailureClass, Member, Nonce, Observation, RETIRED_TAG,
-    ReleaseFailure, ReleaseState, UNPREPARED_TAG, Verdict, Version,
+    Backoff, ClusterSpec, DropletId, FailureClass, Member, Nonce, Observation, Problem,
+    RETIRED_TAG, ReleaseFailure, ReleaseState, UNPREPARED_TAG, Verdict, Version,
 };
 use crate::model::policy::{NotReleased, Policy, Refusal};
 
@@ -82,36 +82,61 @@ pub enum Waiting {
     Doubt(ReleaseFailure),
 }
 
-/// Returns what the release does next. `own` is the caller's lock.
+/// Returns what the release does next. It does not wait for `own_lock`.
 pub(crate) fn next_step(
     observation: &Observation,
     spec: &ClusterSpec,
     policy: &Policy,
-    own: Option<&Nonce>,
+    own_lock: Option<&Nonce>,
 ) -> NextStep {
     let must_restore = !observation.lost.restorable.is_empty();
     if observation.releasing.is_none() && !must_restore {
         return NextStep::Ended;
     }
-    let parts = observation.require_base(spec).and(observation.require_intake(spec));
-    if let Err(problem) = parts.and(observation.require_known_tags()) {
+    if let Err(problem) = require_changeable(observation, spec) {
         return NextStep::Blocked(Refusal::from(problem).into());
     }
-    if let Some(remaining) = observation.pause().filter(|_| !must_restore) {
+    if !must_restore && let Some(remaining) = observation.pause() {
         return NextStep::Wait(Waiting::Pause(remaining));
     }
-    let lock = observation.live_locks().filter(|lock| Some(&lock.nonce) != own).last();
-    let step = match Rollout::running(observation, spec, policy) {
-        _ if must_restore => NextStep::Do(StepAction::Restore),
-        None => NextStep::Do(StepAction::Finish),
-        Some(rollout) => rollout.unfinished_step(lock.is_some()).unwrap_or_else(|| rollout.step()),
+
+    let other_lock = observation.live_locks().filter(|lock| Some(&lock.nonce) != own_lock).last();
+    let step = if must_restore {
+        NextStep::Do(StepAction::Restore)
+    } else if let Some(rollout) = Rollout::running(observation, spec, policy) {
+        rollout.unfinished_step(other_lock.is_some()).unwrap_or_else(|| rollout.step())
+    } else {
+        NextStep::Do(StepAction::Finish)
     };
-    match (step, lock) {
-        (NextStep::Do(_), Some(lock)) => {
-            NextStep::Wait(Waiting::Lock(Refusal::in_flight(lock, observation.at)))
-        }
-        (step, _) => step,
+
+    if matches!(step, NextStep::Do(_))
+        && let Some(lock) = other_lock
+    {
+        return NextStep::Wait(Waiting::Lock(Refusal::in_flight(lock, observation.at)));
     }
+    step
+}
+
+fn require_changeable(observation: &Observation, spec: &ClusterSpec) -> Result<(), Problem> {
+    observation.require_base(spec)?;
+    observation.require_intake(spec)?;
+    observation.require_known_tags()
+}
+
+/// A new droplet, and the one that should leave: its predecessor, or the new droplet itself.
+struct Departure<'a> {
+    successor: &'a Member,
+    leaving: &'a Member,
+}
+
+impl<'a> Departure<'a> {
+    fn of_successor(successor: &'a Member) -> Self {
+        Self { successor, leaving: successor }
+    }
+}
+
+fn keep(successor: &Member) -> NextStep {
+    NextStep::Do(StepAction::Keep(vec![successor.droplet.id]))
 }
 
 fn ids<'a>(members: impl IntoIterator<Item = &'a Member>) -> Vec<DropletId> {
@@ -126,125 +151,161 @@ impl Rollout<'_> {
     /// The step while droplets are being added or removed, by the release or by scaling.
     fn unfinished_step(&self, is_locked: bool) -> Option<NextStep> {
         let (leaving, joining): (Vec<&Member>, _) =
-            self.observation.unfinished().partition(|m| m.is_draining());
-        Some(match (is_locked, self.observation.backoff(&self.spec.timing)) {
-            _ if leaving.is_empty() && joining.is_empty() => return None,
-            (true, _) if joining.is_empty() => NextStep::Wait(Waiting::Removal(ids(leaving))),
-            (true, _) => NextStep::Wait(Waiting::Start(ids(joining))),
-            (false, Some((backoff, remaining))) => {
-                NextStep::Blocked(backing_off(backoff, remaining).into())
-            }
-            (false, None) => NextStep::Do(StepAction::Recover),
-        })
+            self.observation.unfinished().partition(|member| member.is_draining());
+        if leaving.is_empty() && joining.is_empty() {
+            return None;
+        }
+
+        if is_locked {
+            let waiting = if joining.is_empty() {
+                Waiting::Removal(ids(leaving))
+            } else {
+                Waiting::Start(ids(joining))
+            };
+            return Some(NextStep::Wait(waiting));
+        }
+        if let Some((backoff, remaining)) = self.observation.backoff(&self.spec.timing) {
+            return Some(NextStep::Blocked(backing_off(backoff, remaining).into()));
+        }
+        Some(NextStep::Do(StepAction::Recover))
     }
 
     /// The next step, without regard to pauses and other operations.
     pub(crate) fn step(&self) -> NextStep {
-        let step = self.choose_step().and_then(|step| self.check_backoff(&step).map(|()| step));
-        self.wait_for_jobs(&step).unwrap_or_else(|| {
-            step.unwrap_or_else(|refusal| NextStep::Blocked(self.blockage(refusal)))
-        })
+        let mut chosen = self.choose_step();
+        if let Ok(step) = &chosen
+            && let Err(refusal) = self.check_backoff(step)
+        {
+            chosen = Err(refusal);
+        }
+        if let Some(delay) = self.wait_for_jobs(&chosen) {
+            return delay;
+        }
+        chosen.unwrap_or_else(|refusal| NextStep::Blocked(self.blockage(refusal)))
     }
 
     /// Delays or blocks a step while clones finish their jobs. They count for `max`, and may run
     /// the old version.
     fn wait_for_jobs(&self, step: &Result<NextStep, Refusal>) -> Option<NextStep> {
-        let refusal = Refusal::of_drains(self.observation, self.spec);
         let finishing = self.observation.finishing();
-        let pending = match step {
+        match step {
             Ok(NextStep::Do(StepAction::Finish)) => {
-                ids(finishing.filter(|clone| self.is_outdated(clone)))
+                self.wait_for_drains(ids(finishing.filter(|clone| self.is_outdated(clone))))
             }
             Err(
                 Refusal::AtMaximum { .. }
                 | Refusal::SpendingLimit { .. }
                 | Refusal::DropletLimit { .. },
-            ) => ids(finishing),
-            // A bad version is withdrawn wherever the command works.
+            ) => self.wait_for_drains(ids(finishing)),
             Ok(NextStep::Do(
                 StepAction::Add { .. } | StepAction::Remove(_) | StepAction::Discard(_),
             )) => {
-                let refusal = refusal
-                    .filter(|refusal| *refusal == Refusal::NoDrainCommand || !self.is_going_back());
-                return refusal.map(|refusal| NextStep::Blocked(refusal.into()));
+                let refusal = Refusal::of_drains(self.observation, self.spec)?;
+                // A rollback goes on despite a stuck drain, since the command may work on other
+                // clones.
+                if self.is_going_back() && refusal != Refusal::NoDrainCommand {
+                    return None;
+                }
+                Some(NextStep::Blocked(refusal.into()))
             }
-            _ => return None,
-        };
+            _ => None,
+        }
+    }
+
+    fn wait_for_drains(&self, clones: Vec<DropletId>) -> Option<NextStep> {
+        if clones.is_empty() {
+            return None;
+        }
+
         // A frozen clone holds the release up only when nothing else is left to wait for.
-        let frozen = self
-            .observation
-            .frozen_clone(self.spec)
-            .filter(|frozen| pending == [frozen.droplet.id]);
-        let refusal = frozen
-            .map(|clone| Refusal::DrainStuck { droplets: vec![clone.droplet.name.clone()] })
-            .or(refusal);
-        (!pending.is_empty()).then(|| {
-            refusal.map_or(NextStep::Wait(Waiting::Jobs(pending)), |refusal| {
-                NextStep::Blocked(refusal.into())
-            })
-        })
+        if let Some(frozen) = self.observation.frozen_clone(self.spec)
+            && clones == [frozen.droplet.id]
+        {
+            let stuck = Refusal::DrainStuck { droplets: vec![frozen.droplet.name.clone()] };
+            return Some(NextStep::Blocked(stuck.into()));
+        }
+        if let Some(refusal) = Refusal::of_drains(self.observation, self.spec) {
+            return Some(NextStep::Blocked(refusal.into()));
+        }
+        Some(NextStep::Wait(Waiting::Jobs(clones)))
     }
 
     fn choose_step(&self) -> Result<NextStep, Refusal> {
-        let observation = self.observation;
         let (starting, ready): (Vec<&Member>, _) =
-            observation.replacements().partition(|new| new.is_unfinished());
-        let (new, needless): (Vec<&Member>, _) =
-            ready.into_iter().partition(|new| self.has_target(new));
+            self.observation.replacements().partition(|clone| clone.is_unfinished());
+        let (successors, needless): (Vec<&Member>, _) =
+            ready.into_iter().partition(|clone| self.has_target(clone));
         if !needless.is_empty() {
-            let step =
-                self.settle(needless.into_iter().map(|new| (new, new)), StepAction::Remove)?;
-            return Ok(self
-                .combine_with_addition(&step)
-                .filter(|both| self.check_backoff(both).is_ok())
-                .unwrap_or(step));
+            return self.remove_needless(needless);
         }
+
         match self.evidence() {
             Evidence::Against(failure) => {
                 return Ok(NextStep::Do(StepAction::Judge(Verdict::Fails(failure))));
             }
-            Evidence::Doubt(why) if new.iter().all(|new| new.serves()) => {
+            Evidence::Doubt(why) if successors.iter().all(|clone| clone.serves()) => {
                 return self.wait_for_metrics(Waiting::Doubt(why));
             }
             Evidence::Doubt(_) | Evidence::Fine => {}
         }
-        if starting.iter().any(|new| self.has_target(new)) {
+
+        if starting.iter().any(|clone| self.has_target(clone)) {
             return Ok(NextStep::Wait(Waiting::Start(ids(starting))));
         }
-        if !new.is_empty() {
-            return self.examine(&new);
+        if !successors.is_empty() {
+            return self.examine(&successors);
         }
+        self.start_batch_or_finish()
+    }
+
+    /// Removes new droplets whose version is no longer wanted.
+    fn remove_needless(&self, needless: Vec<&Member>) -> Result<NextStep, Refusal> {
+        let departures = needless.into_iter().map(Departure::of_successor);
+        let removal = self.remove_above_minimum(departures, StepAction::Remove)?;
+        if let Some(combined) = self.combine_with_addition(&removal)
+            && self.check_backoff(&combined).is_ok()
+        {
+            return Ok(combined);
+        }
+        Ok(removal)
+    }
+
+    fn start_batch_or_finish(&self) -> Result<NextStep, Refusal> {
         let mut replaced = self.next_replaced()?;
-        if let Some(left) = observation.requests_left.filter(|_| replaced.len() > 1) {
-            // With few requests left, it goes on more slowly.
-            replaced.truncate(
-                ((left as usize).saturating_sub(RESERVED_REQUESTS) / REQUESTS_PER_CLONE).max(1),
-            );
+        // With few API requests left, the release goes on more slowly.
+        if let Some(left) = self.observation.requests_left {
+            let affordable = (left as usize).saturating_sub(RESERVED_REQUESTS) / REQUESTS_PER_CLONE;
+            replaced.truncate(affordable.max(1));
         }
+
         if let Some(limit) = self.must_drain_for_room() {
-            let is_room_coming = observation.finishing().next().is_some();
-            return if is_room_coming {
-                Err(limit)
-            } else {
-                Ok(NextStep::Do(StepAction::Remove(replaced)))
-            };
-        }
-        if !replaced.is_empty() {
-            // A further batch could not be judged.
-            if self.is_judged() && !self.is_trial() {
-                self.require_metrics()?;
+            let is_room_coming = self.observation.finishing().next().is_some();
+            if is_room_coming {
+                return Err(limit);
             }
-            return Ok(self.addition(replaced, &[]));
+            return Ok(NextStep::Do(StepAction::Remove(replaced)));
         }
-        let late = ids(observation.being_created().filter(|clone| self.is_outdated(clone)));
+        if replaced.is_empty() {
+            return Ok(self.closing_step());
+        }
+
+        // Without metrics, a further batch could not be judged.
+        if self.is_judged() && !self.is_trial() {
+            self.require_metrics()?;
+        }
+        Ok(self.addition(replaced, &[]))
+    }
+
+    /// The step when no clone in service is left to replace.
+    fn closing_step(&self) -> NextStep {
+        let late = ids(self.observation.being_created().filter(|clone| self.is_outdated(clone)));
         if !late.is_empty() {
-            return Ok(NextStep::Wait(Waiting::Start(late)));
-        }
-        Ok(NextStep::Do(if self.must_return_base() {
-            StepAction::ReturnBase
+            NextStep::Wait(Waiting::Start(late))
+        } else if self.must_return_base() {
+            NextStep::Do(StepAction::ReturnBase)
         } else {
-            StepAction::Finish
-        }))
+            NextStep::Do(StepAction::Finish)
+        }
     }
 
     fn must_return_base(&self) -> bool {
@@ -259,41 +320,59 @@ impl Rollout<'_> {
     }
 
     /// The step for new droplets that have started.
-    fn examine(&self, new: &[&Member]) -> Result<NextStep, Refusal> {
-        if let Some(detached) = new.iter().find(|new| new.stage().is_detached()) {
-            // A person has taken it over before it was prepared. It cannot be put back, so another
-            // one has to be created.
-            if detached.droplet.has_tag(UNPREPARED_TAG) {
-                return Ok(NextStep::Do(StepAction::Keep(vec![detached.droplet.id])));
-            }
-            let (name, id) = (detached.droplet.name.clone(), detached.droplet.id);
-            let has_balancer = self.spec.has_load_balancer();
-            return Err(if has_balancer {
-                NotReleased::Detached { name }
-            } else {
-                NotReleased::Untagged { name, id }
-            }
-            .into());
+    fn examine(&self, successors: &[&Member]) -> Result<NextStep, Refusal> {
+        if let Some(detached) = successors.iter().find(|clone| clone.stage().is_detached()) {
+            return self.step_for_detached(detached);
         }
-        if self.is_judged() {
-            return match self.judge(new) {
-                None => self.wait_for_metrics(Waiting::Verdict),
-                Some(verdict @ Verdict::Fails(_)) => Ok(NextStep::Do(StepAction::Judge(verdict))),
-                Some(verdict) if self.is_trial() => Ok(NextStep::Do(StepAction::Judge(verdict))),
-                Some(_) => self.hand_over(new),
-            };
+        if !self.is_judged() {
+            return self.examine_health(successors);
         }
-        let health = |new: &Member| self.check_health(new, true).map(|health| health.is_ok());
-        let those = |wanted| {
-            new.iter().copied().filter(|new| health(new) == Some(wanted)).collect::<Vec<_>>()
+
+        let Some(verdict) = self.judge(successors) else {
+            return self.wait_for_metrics(Waiting::Verdict);
         };
-        match (those(true), those(false)) {
-            (healthy, _) if !healthy.is_empty() => self.hand_over(&healthy),
-            (_, failed) if !failed.is_empty() => {
-                self.settle(failed.into_iter().map(|new| (new, new)), StepAction::Discard)
-            }
-            _ => self.wait_for_metrics(Waiting::Verdict),
+        // After the canary, only a failure changes the stored verdict.
+        if self.is_trial() || matches!(verdict, Verdict::Fails(_)) {
+            return Ok(NextStep::Do(StepAction::Judge(verdict)));
         }
+        self.hand_over(successors)
+    }
+
+    fn step_for_detached(&self, successor: &Member) -> Result<NextStep, Refusal> {
+        // A person has taken the droplet over before it was prepared. It cannot be put back, so
+        // another one has to be created.
+        if successor.droplet.has_tag(UNPREPARED_TAG) {
+            return Ok(keep(successor));
+        }
+
+        let name = successor.droplet.name.clone();
+        if self.spec.has_load_balancer() {
+            Err(NotReleased::Detached { name }.into())
+        } else {
+            Err(NotReleased::Untagged { name, id: successor.droplet.id }.into())
+        }
+    }
+
+    /// The step for new droplets of a version that was in use before. They only have to be healthy.
+    fn examine_health(&self, successors: &[&Member]) -> Result<NextStep, Refusal> {
+        let is_proven = true;
+        let mut healthy = Vec::new();
+        let mut failed = Vec::new();
+        for &successor in successors {
+            match self.check_health(successor, is_proven) {
+                CheckResult::Passed => healthy.push(successor),
+                CheckResult::Failed(_) => failed.push(Departure::of_successor(successor)),
+                CheckResult::Pending => {}
+            }
+        }
+
+        if !healthy.is_empty() {
+            return self.hand_over(&healthy);
+        }
+        if !failed.is_empty() {
+            return self.remove_above_minimum(failed, StepAction::Discard);
+        }
+        self.wait_for_metrics(Waiting::Verdict)
     }
 
     fn wait_for_metrics(&self, waiting: Waiting) -> Result<NextStep, Refusal> {
@@ -303,83 +382,103 @@ impl Rollout<'_> {
 
     /// Lets the predecessors of working droplets leave. Where one has to stay, both do, unless that
     /// exceeds the maximum.
-    fn hand_over(&self, new: &[&Member]) -> Result<NextStep, Refusal> {
-        let (observation, mut pairs) = (self.observation, Vec::new());
-        for &new in new {
-            match new.replaces.and_then(|id| observation.member(id)) {
-                Some(old) if is_replaceable(old, self.spec) => pairs.push((new, old)),
-                Some(old) if observation.base == new.replaces && self.must_retire_base() => {
-                    self.check_base_can_leave()?;
-                    let is_spare =
-                        !old.serves() || observation.can_spare(old.droplet.id, self.policy.min);
-                    return if is_spare {
-                        Ok(NextStep::Do(StepAction::RetireBase))
-                    } else {
-                        self.fill_minimum(new)
-                    };
+    fn hand_over(&self, successors: &[&Member]) -> Result<NextStep, Refusal> {
+        let observation = self.observation;
+        let is_above_maximum = observation.count() > self.policy.max;
+
+        let mut departures = Vec::new();
+        for &successor in successors {
+            let predecessor = successor.replaces.and_then(|id| observation.member(id));
+            let replaces_base = successor.replaces == observation.base;
+            match predecessor {
+                Some(leaving) if is_replaceable(leaving, self.spec) => {
+                    departures.push(Departure { successor, leaving });
                 }
-                _ if observation.count() > self.policy.max => pairs.push((new, new)),
-                _ => return Ok(NextStep::Do(StepAction::Keep(vec![new.droplet.id]))),
+                Some(base) if replaces_base && self.must_retire_base() => {
+                    return self.retire_base(base, successor);
+                }
+                _ if is_above_maximum => departures.push(Departure::of_successor(successor)),
+                _ => return Ok(keep(successor)),
             }
         }
-        self.settle(pairs, StepAction::Remove)
+        self.remove_above_minimum(departures, StepAction::Remove)
     }
 
-    /// Removes the second droplet of each pair, as far as the minimum allows. The first one is the
-    /// new droplet.
-    fn settle<'m>(
+    fn retire_base(&self, base: &Member, successor: &Member) -> Result<NextStep, Refusal> {
+        self.check_base_can_leave()?;
+        if base.serves() && !self.observation.can_spare(base.droplet.id, self.policy.min) {
+            return self.fill_minimum(successor);
+        }
+        Ok(NextStep::Do(StepAction::RetireBase))
+    }
+
+    /// Removes the leaving droplets, as far as the minimum allows.
+    fn remove_above_minimum<'m>(
         &self,
-        pairs: impl IntoIterator<Item = (&'m Member, &'m Member)>,
+        departures: impl IntoIterator<Item = Departure<'m>>,
         remove: fn(Vec<DropletId>) -> StepAction,
     ) -> Result<NextStep, Refusal> {
-        let (mut removed, mut needed) = (BTreeSet::new(), None);
-        for (new, leaving) in pairs {
-            if !is_removable(leaving, self.spec) || !(leaving.is_off() || leaving.attached) {
-                return Ok(NextStep::Do(StepAction::Keep(vec![new.droplet.id])));
+        let mut removed = BTreeSet::new();
+        let mut blocked_successor = None;
+        for Departure { successor, leaving } in departures {
+            let is_detached = !leaving.is_off() && !leaving.attached;
+            if !is_removable(leaving, self.spec) || is_detached {
+                return Ok(keep(successor));
             }
-            let is_added = removed.insert(leaving.droplet.id);
-            if is_added
-                && leaving.serves()
-                && !self.observation.can_spare_all(&removed, self.policy.min)
-            {
+
+            // Two successors can name the same droplet.
+            if !removed.insert(leaving.droplet.id) {
+                continue;
+            }
+            if leaving.serves() && !self.observation.can_spare_all(&removed, self.policy.min) {
                 removed.remove(&leaving.droplet.id);
-                needed = Some(new);
+                blocked_successor = Some(successor);
             }
         }
-        match needed.filter(|_| removed.is_empty()) {
-            Some(new) => self.fill_minimum(new),
-            None => Ok(NextStep::Do(remove(removed.into_iter().collect()))),
+
+        if removed.is_empty()
+            && let Some(successor) = blocked_successor
+        {
+            return self.fill_minimum(successor);
         }
+        Ok(NextStep::Do(remove(removed.into_iter().collect())))
     }
 
     /// In a cluster below its minimum, a new droplet fills the gap, and the old one gets another
     /// successor.
-    fn fill_minimum(&self, new: &Member) -> Result<NextStep, Refusal> {
+    fn fill_minimum(&self, successor: &Member) -> Result<NextStep, Refusal> {
         let Policy { min, max, .. } = *self.policy;
         if self.observation.serving().count() > min || self.observation.count() > max {
             return Err(Refusal::AtMinimum { min });
         }
-        Ok(NextStep::Do(StepAction::Keep(vec![new.droplet.id])))
+        Ok(keep(successor))
     }
 
     /// Refuses a step that would fail like the last ones.
     fn check_backoff(&self, step: &NextStep) -> Result<(), Refusal> {
         use FailureClass::{Api, Boot, Health, Limit, Refused};
-        let (NextStep::Do(action), Some(backoff)) =
-            (step, self.observation.release_backoffs.last())
-        else {
-            return Ok(());
-        };
-        let (Backoff { failures, class, .. }, now) = (*backoff, self.observation.at);
+
+        let NextStep::Do(action) = step else { return Ok(()) };
+        let Some(backoff) = self.observation.release_backoffs.last() else { return Ok(()) };
+        let Backoff { failures, class, .. } = *backoff;
         let is_addition = matches!(action, StepAction::Add { .. });
+
         // Requests that are refused cost nothing, unlike droplets that fail.
-        if is_addition && failures >= MAX_FAILURES && !matches!(class, Api | Limit | Refused) {
+        let is_costly = !matches!(class, Api | Limit | Refused);
+        if is_addition && is_costly && failures >= MAX_FAILURES {
             return Err(NotReleased::GaveUp { failures, class }.into());
         }
-        let applies = is_addition || !matches!(class, Boot | Health | Limit);
-        let remaining = backoff
-            .remaining(now)
-            .filter(|_| applies && !backoff.ends_too_late(now, self.spec.timing.backoff_max));
-        remaining.map_or(Ok(()), |remaining| Err(backing_off(backoff, remaining)))
+        let only_concerns_additions = matches!(class, Boot | Health | Limit);
+        if only_concerns_additions && !is_addition {
+            return Ok(());
+        }
+
+        let now = self.observation.at;
+        if let Some(remaining) = backoff.remaining(now)
+            && !backoff.ends_too_late(now, self.spec.timing.backoff_max)
+        {
+            return Err(backing_off(backoff, remaining));
+        }
+        Ok(())
     }
 }

@@ -6,8 +6,8 @@ use super::Rollout;
 use super::baseline::Baseline;
 use super::suspicion::Suspicion;
 use crate::model::cluster::{
-    Health, Member, Metric, Observation, Problem, ReleaseFailure, Responses, Role, Unchecked,
-    Verdict, elapsed, last,
+    Health, Member, Metric, Observation, Problem, ReleaseFailure, Responses, Role, Trial,
+    Unchecked, Verdict, elapsed, last,
 };
 
 /// A new droplet must pass this many health checks in a row.
@@ -19,45 +19,59 @@ pub(crate) const JUDGED_STEPS: u32 = 60;
 /// A value that is higher by this factor is worth a remark.
 const WORSE: f64 = 1.25;
 
+/// The metrics that are compared, and the smallest difference that is worth a remark.
+const COMPARED: [(Metric, f64); 3] =
+    [(Metric::Cpu, 10.0), (Metric::Load, 0.2), (Metric::Memory, 10.0)];
+
+/// A doubt ends while its first samples are still read.
+const LONGEST_DOUBT_STEPS: u32 = JUDGED_STEPS - 10;
+
+/// Responses can arrive this many samples later than health checks.
+const RESPONSE_LAG: usize = 2;
+
 /// This long after its boot, a droplet has failed if only the health of others is reported.
 const LONGEST_TRIAL_S: u64 = 3600;
 
 /// Describes in what the new droplets are clearly worse than the others. That alone does not reject
 /// their version.
 pub fn differences(observation: &Observation) -> Vec<String> {
-    let mean = |metric: Metric, is_new: bool| {
-        let members = observation
-            .serving()
-            .filter(|member| member.role != Role::Guest && member.replaces.is_some() == is_new);
-        let values: Vec<f64> =
-            members.filter_map(|member| Some(member.readings.get(&metric)?.value)).collect();
-        (!values.is_empty()).then(|| values.iter().sum::<f64>() / values.len() as f64)
-    };
-    let compare = |(metric, least): (Metric, f64)| {
-        let (new, old) = (mean(metric, true)?, mean(metric, false)?);
-        let is_worse = new > old * WORSE && new - old > least;
-        is_worse.then(|| {
-            format!("{} {} instead of {}", metric.title(), metric.format(new), metric.format(old))
-        })
-    };
-    let mut found: Vec<String> = [(Metric::Cpu, 10.0), (Metric::Load, 0.2), (Metric::Memory, 10.0)]
-        .into_iter()
-        .filter_map(compare)
-        .collect();
-    let trial = observation.trial.as_ref();
-    if let Some((before, since)) =
-        trial.and_then(|trial| trial.response_time_before.zip(trial.response_time_since))
+    let (new_droplets, old_droplets): (Vec<&Member>, Vec<&Member>) = observation
+        .serving()
+        .filter(|member| member.role != Role::Guest)
+        .partition(|member| member.replaces.is_some());
+
+    let mut found = Vec::new();
+    for (metric, least_difference) in COMPARED {
+        if let Some(new_mean) = mean(&new_droplets, metric)
+            && let Some(old_mean) = mean(&old_droplets, metric)
+            && new_mean > old_mean * WORSE
+            && new_mean - old_mean > least_difference
+        {
+            found.push(describe_difference(metric, new_mean, old_mean));
+        }
+    }
+
+    if let Some(trial) = &observation.trial
+        && let Some(before) = trial.response_time_before
+        && let Some(since) = trial.response_time_since
         && since > before * WORSE
     {
-        let metric = Metric::ResponseTime;
-        found.push(format!(
-            "{} {} instead of {}",
-            metric.title(),
-            metric.format(since),
-            metric.format(before)
-        ));
+        found.push(describe_difference(Metric::ResponseTime, since, before));
     }
     found
+}
+
+fn mean(members: &[&Member], metric: Metric) -> Option<f64> {
+    let values: Vec<f64> =
+        members.iter().filter_map(|member| Some(member.readings.get(&metric)?.value)).collect();
+    if values.is_empty() {
+        return None;
+    }
+    Some(values.iter().sum::<f64>() / values.len() as f64)
+}
+
+fn describe_difference(metric: Metric, value: f64, usual: f64) -> String {
+    format!("{} {} instead of {}", metric.title(), metric.format(value), metric.format(usual))
 }
 
 /// Returns how many health checks in a row a new droplet has passed.
@@ -99,76 +113,108 @@ pub(super) enum Evidence {
     Against(ReleaseFailure),
 }
 
+/// What the health check says about a new droplet so far.
+pub(super) enum CheckResult {
+    Passed,
+    Pending,
+    Failed(ReleaseFailure),
+}
+
 impl Rollout<'_> {
     /// Fails if health or error counts cannot be read. That neither speaks for a version nor
     /// against it.
     pub(super) fn require_metrics(&self) -> Result<(), Problem> {
         let Observation { trial, problems, members, .. } = self.observation;
-        let problem = if !self.spec.has_load_balancer() {
-            problems
-                .iter()
-                .find(|problem| matches!(problem, Problem::CheckCannotRun { .. }))
-                .cloned()
+        if !self.spec.has_load_balancer() {
+            if let Some(problem) =
+                problems.iter().find(|problem| matches!(problem, Problem::CheckCannotRun { .. }))
+            {
+                return Err(problem.clone());
+            }
         } else if trial.is_none() {
-            trial_problem(self.observation).cloned()
-        } else {
-            members.iter().all(|member| member.health == Health::Unknown).then(|| {
-                Problem::MetricsUnread {
-                    sources: vec!["the load balancer".to_owned()],
-                    error: "it reports the health of no droplet".to_owned(),
-                }
-            })
-        };
-        problem.map_or(Ok(()), Err)
+            if let Some(problem) = trial_problem(self.observation) {
+                return Err(problem.clone());
+            }
+        } else if members.iter().all(|member| member.health == Health::Unknown) {
+            return Err(Problem::MetricsUnread {
+                sources: vec!["the load balancer".to_owned()],
+                error: "it reports the health of no droplet".to_owned(),
+            });
+        }
+        Ok(())
     }
 
-    /// Returns whether a new droplet is healthy, or `None` as long as that is unknown.
-    pub(super) fn check_health(
-        &self,
-        new: &Member,
-        is_proven: bool,
-    ) -> Option<Result<(), ReleaseFailure>> {
-        let name = || new.droplet.name.clone();
-        let age = elapsed(self.observation.booted_at(new), self.observation.at);
-        let is_late =
-            age.saturating_sub(self.observation.preparation_time()).as_secs() > LONGEST_TRIAL_S;
+    /// Returns whether a new droplet is healthy. To pass, it must also be proven, which means that
+    /// it has served for long enough.
+    pub(super) fn check_health(&self, clone: &Member, is_proven: bool) -> CheckResult {
+        if is_proven && clone.is_in_rotation() && self.counts_as_healthy(clone) {
+            return CheckResult::Passed;
+        }
+        match self.health_failure(clone) {
+            Some(failure) => CheckResult::Failed(failure),
+            None => CheckResult::Pending,
+        }
+    }
+
+    fn counts_as_healthy(&self, clone: &Member) -> bool {
         let has_no_check = !self.spec.has_load_balancer() && self.spec.clone.check.is_empty();
-        let was_reported =
-            self.spec.has_load_balancer() && passed_checks(new, self.observation) > 0;
-        let failure = match new.health {
-            _ if !new.is_in_rotation() => ReleaseFailure::Stopped { name: name() },
-            Health::Unhealthy => ReleaseFailure::Unhealthy { name: name() },
-            Health::Healthy if is_proven => return Some(Ok(())),
-            Health::Unknown if is_proven && has_no_check => return Some(Ok(())),
-            Health::Unknown if is_late && !was_reported && self.require_metrics().is_ok() => {
-                ReleaseFailure::HealthUnknown { name: name() }
-            }
-            _ => return None,
-        };
-        Some(Err(if self.spec.has_load_balancer() {
-            failure
+        clone.health == Health::Healthy || (clone.health == Health::Unknown && has_no_check)
+    }
+
+    fn health_failure(&self, clone: &Member) -> Option<ReleaseFailure> {
+        let name = || clone.droplet.name.clone();
+        let failure = if !clone.is_in_rotation() {
+            ReleaseFailure::Stopped { name: name() }
+        } else if clone.health == Health::Unhealthy {
+            ReleaseFailure::Unhealthy { name: name() }
+        } else if self.is_health_overdue(clone) {
+            ReleaseFailure::HealthUnknown { name: name() }
         } else {
-            ReleaseFailure::Worker { name: name() }
-        }))
+            return None;
+        };
+
+        if self.spec.has_load_balancer() {
+            Some(failure)
+        } else {
+            Some(ReleaseFailure::Worker { name: name() })
+        }
+    }
+
+    /// Returns true if a droplet's health should have been reported by now, and never was.
+    fn is_health_overdue(&self, clone: &Member) -> bool {
+        let observation = self.observation;
+        let age = elapsed(observation.booted_at(clone), observation.at);
+        let is_late =
+            age.saturating_sub(observation.preparation_time()).as_secs() > LONGEST_TRIAL_S;
+        let was_reported = self.spec.has_load_balancer() && passed_checks(clone, observation) > 0;
+        clone.health == Health::Unknown
+            && is_late
+            && !was_reported
+            && self.require_metrics().is_ok()
     }
 
     /// Three bad samples in a row speak against a version. If they are only worse together, it is
     /// in doubt, but not for ever.
     pub(super) fn evidence(&self) -> Evidence {
-        let Some(trial) = self.observation.trial.as_ref().filter(|_| self.is_judged()) else {
+        if !self.is_judged() {
             return Evidence::Fine;
-        };
-        let (baseline, step) = (Baseline::new(trial, self), self.spec.timing.metrics_step);
-        let recent = last(&trial.since, CHECKS);
+        }
+        let Some(trial) = &self.observation.trial else { return Evidence::Fine };
+
+        let baseline = Baseline::new(trial, self);
         let limits = &self.policy.release;
         let suspicion =
             Suspicion::find(&trial.since, &baseline, limits.min_requests.unwrap_or(1.0));
         let Some(Suspicion { since, failure, .. }) = suspicion else { return Evidence::Fine };
+
+        let recent = last(&trial.since, CHECKS);
         if recent.len() == CHECKS && recent.iter().all(|sample| baseline.is_clearly_worse(sample)) {
             return Evidence::Against(failure);
         }
+
         let Some(minutes) = limits.doubt_minutes else { return Evidence::Fine };
-        let patience = Duration::from_secs_f64(minutes * 60.0).min(step * (JUDGED_STEPS - 10));
+        let longest = self.spec.timing.metrics_step * LONGEST_DOUBT_STEPS;
+        let patience = Duration::from_secs_f64(minutes * 60.0).min(longest);
         if elapsed(since, self.observation.at) >= patience && self.require_metrics().is_ok() {
             Evidence::Against(failure)
         } else {
@@ -178,68 +224,101 @@ impl Rollout<'_> {
 
     /// Returns the verdict about new droplets against which the responses say nothing, or `None` as
     /// long as there is none.
-    pub(super) fn judge(&self, new: &[&Member]) -> Option<Verdict> {
+    pub(super) fn judge(&self, successors: &[&Member]) -> Option<Verdict> {
         let observation = self.observation;
-        // Checks that could not be read say nothing about the droplet.
-        let is_proven =
-            |new: &Member| observation.trial.is_none() || passed_checks(new, observation) >= CHECKS;
-        let health: Vec<_> = new.iter().map(|new| self.check_health(new, is_proven(new))).collect();
-        if let Some(failure) = health.iter().find_map(|health| health.clone()?.err()) {
-            return Some(Verdict::Fails(failure));
+        let mut is_health_pending = false;
+        for clone in successors {
+            // Checks that could not be read say nothing about the droplet.
+            let is_proven =
+                observation.trial.is_none() || passed_checks(clone, observation) >= CHECKS;
+            match self.check_health(clone, is_proven) {
+                CheckResult::Failed(failure) => return Some(Verdict::Fails(failure)),
+                CheckResult::Pending => is_health_pending = true,
+                CheckResult::Passed => {}
+            }
         }
-        let trial = observation.trial.as_ref().filter(|_| !health.contains(&None))?;
-        let samples =
-            &trial.since[trial.since.partition_point(|sample| Some(sample.at) < trial.joined_at)..];
-        // The first sample is only partly theirs, so it cannot show a clear failure. Responses can
-        // also arrive later than checks.
-        let needed = CHECKS + usize::from(self.policy.release.doubt_minutes.is_none());
-        let may_come = !(trial.before.is_empty() && samples.is_empty())
-            && new.iter().any(|new| passed_checks(new, observation) < needed + 2);
-        if samples.len() < needed && may_come {
+        if is_health_pending {
             return None;
         }
-        let (baseline, sum) = (Baseline::new(trial, self), Responses::sum(last(samples, CHECKS)));
+
+        let trial = observation.trial.as_ref()?;
+        let first = match trial.joined_at {
+            Some(joined_at) => trial.since.partition_point(|sample| sample.at < joined_at),
+            None => 0,
+        };
+        let samples = &trial.since[first..];
+        if self.awaits_responses(trial, samples, successors) {
+            return None;
+        }
+        self.judge_responses(trial, samples)
+    }
+
+    /// Returns true if there are too few samples, and more can be expected.
+    fn awaits_responses(
+        &self,
+        trial: &Trial,
+        samples: &[Responses],
+        successors: &[&Member],
+    ) -> bool {
+        // Without a time for doubts, only a clear failure counts. The first sample cannot show one,
+        // because the new droplets served only during a part of it.
+        let needed = if self.policy.release.doubt_minutes.is_none() { CHECKS + 1 } else { CHECKS };
+        let has_traffic = !trial.before.is_empty() || !samples.is_empty();
+        let is_early = successors
+            .iter()
+            .any(|clone| passed_checks(clone, self.observation) < needed + RESPONSE_LAG);
+        samples.len() < needed && has_traffic && is_early
+    }
+
+    fn judge_responses(&self, trial: &Trial, samples: &[Responses]) -> Option<Verdict> {
+        let baseline = Baseline::new(trial, self);
+        let sum = Responses::sum(last(samples, CHECKS));
         let requests = sum.map_or(0.0, |sum| sum.all * baseline.share);
+        let unchecked = self.unchecked(requests);
+
         let is_strict = self.record.is_strict && self.is_trial();
         let lacks_times =
-            self.policy.release.slowdown.is_some() && times_error(observation).is_some();
-        Some(match self.unchecked(requests) {
-            why if is_strict && (why.is_some() || lacks_times) => {
-                Verdict::Fails(ReleaseFailure::Strict)
-            }
-            Some(why) => Verdict::NotChecked(why),
-            None => Verdict::Works {
-                requests,
-                before: baseline.errors_before(),
-                since: sum?.error_share(),
-            },
+            self.policy.release.slowdown.is_some() && times_error(self.observation).is_some();
+        if is_strict && (unchecked.is_some() || lacks_times) {
+            return Some(Verdict::Fails(ReleaseFailure::Strict));
+        }
+        if let Some(why) = unchecked {
+            return Some(Verdict::NotChecked(why));
+        }
+        Some(Verdict::Works {
+            requests,
+            before: baseline.errors_before(),
+            since: sum?.error_share(),
         })
     }
 
     /// Says why a trial that starts now will not be able to judge the responses.
     pub fn expected_unchecked(&self) -> Option<Unchecked> {
-        let recent = self.observation.recent_responses(&self.spec.timing);
-        let all =
-            recent.map_or(f64::INFINITY, |recent| recent.iter().map(|sample| sample.all).sum());
-        self.unchecked(all / (self.observation.serving().count() + 1) as f64)
-            .filter(|_| self.is_trial())
+        if !self.is_trial() {
+            return None;
+        }
+        let requests = match self.observation.recent_responses(&self.spec.timing) {
+            Some(recent) => recent.iter().map(|sample| sample.all).sum(),
+            None => f64::INFINITY,
+        };
+        let serving_with_canary = self.observation.serving().count() + 1;
+        self.unchecked(requests / serving_with_canary as f64)
     }
 
     fn unchecked(&self, requests: f64) -> Option<Unchecked> {
         let limits = &self.policy.release;
         if !self.spec.has_load_balancer() {
             Some(Unchecked::NoLoadBalancer)
-        } else if self
-            .observation
-            .load_balancer
-            .as_ref()
-            .is_some_and(|balancer| !balancer.forwards_http)
+        } else if let Some(balancer) = &self.observation.load_balancer
+            && !balancer.forwards_http
         {
             Some(Unchecked::NoHttp)
         } else if limits.error_rise.is_none() {
             Some(Unchecked::Off)
+        } else if requests < limits.min_requests.unwrap_or(1.0) {
+            Some(Unchecked::FewRequests)
         } else {
-            (requests < limits.min_requests.unwrap_or(1.0)).then_some(Unchecked::FewRequests)
+            None
         }
     }
 }
