@@ -20,10 +20,37 @@ pub struct Blockage {
 impl Blockage {
     /// Says what to do. Empty if the reason says it.
     pub(crate) fn way_out(&self) -> String {
-        self.command.as_ref().map_or_else(
-            || self.advice.to_owned(),
-            |command| format!("{} `{command}`", self.advice),
-        )
+        match &self.command {
+            Some(command) => format!("{} `{command}`", self.advice),
+            None => self.advice.to_owned(),
+        }
+    }
+}
+
+const ROLLBACK_COMMAND: &str = "dropscale deploy --undo";
+
+/// The advice and the command of a [`Blockage`].
+#[derive(Default)]
+struct WayOut {
+    advice: &'static str,
+    command: Option<String>,
+}
+
+impl WayOut {
+    fn advise(advice: &'static str) -> Self {
+        Self { advice, command: None }
+    }
+
+    fn run(advice: &'static str, command: impl Into<String>) -> Self {
+        Self { advice, command: Some(command.into()) }
+    }
+
+    fn roll_back() -> Self {
+        Self::run("to roll back, run", ROLLBACK_COMMAND)
+    }
+
+    fn into_blockage(self, refusal: Refusal) -> Blockage {
+        Blockage { refusal, advice: self.advice, command: self.command }
     }
 }
 
@@ -52,13 +79,14 @@ impl fmt::Display for Blockage {
 /// can be run at any later time.
 pub(crate) fn deploy_command(image: u64, observation: &Observation) -> String {
     let name = observation.image_name(image);
-    let is_clear = observation
+    let is_name_unique = observation
         .snapshots
         .iter()
         .filter(|other| other.name == name)
         .map(|other| other.id)
         .eq([image]);
-    let snapshot = if is_clear { advice::name_or_id(&name, image) } else { image.to_string() };
+    let snapshot =
+        if is_name_unique { advice::name_or_id(&name, image) } else { image.to_string() };
     advice::command(["deploy", &snapshot])
 }
 
@@ -68,10 +96,10 @@ pub(crate) fn command_to_retire_base(
     observation: &Observation,
     spec: &ClusterSpec,
 ) -> Option<String> {
-    let release = observation
-        .release
-        .as_ref()
-        .filter(|_| spec.has_load_balancer() && !observation.leaves_by_tag(spec))?;
+    if !spec.has_load_balancer() || observation.leaves_by_tag(spec) {
+        return None;
+    }
+    let release = observation.release.as_ref()?;
     Some(deploy_command(release.target().image, observation))
 }
 
@@ -92,93 +120,98 @@ impl Rollout<'_> {
     /// Finds the way out for a running release.
     pub(super) fn blockage(&self, refusal: Refusal) -> Blockage {
         let again = deploy_command(self.target().image, self.observation);
-        let run = |advice, command: String| (advice, Some(command));
-        let undo = || run("to roll back, run", "dropscale deploy --undo".to_owned());
-        let (advice, command) = match &refusal {
-            Refusal::AtMaximum { .. }
-                if self
-                    .is_extra_enough(self.outdated().is_empty() && self.needs_lasting_clone()) =>
-            {
-                run("to allow one more meanwhile, run", format!("{again} --extra"))
+        let is_lasting = self.outdated().is_empty() && self.needs_lasting_clone();
+
+        let way_out = match &refusal {
+            Refusal::AtMaximum { .. } if self.is_extra_enough(is_lasting) => {
+                WayOut::run("to allow one more meanwhile, run", format!("{again} --extra"))
             }
             Refusal::AtMaximum { .. } | Refusal::AtMinimum { .. } => {
-                run("to make room, run", self.limits_command())
+                WayOut::run("to make room, run", self.limits_command())
             }
-            Refusal::NotReleased(NotReleased::Detached { name }) => {
-                // One request can create two droplets with the same name.
-                let member = self
-                    .observation
-                    .replacements()
-                    .find(|new| new.droplet.name == *name && !new.attached);
-                ("to put it back, run", member.map(|new| self.droplet_command("attach", new)))
-            }
-            Refusal::NotReleased(NotReleased::Untagged { id, .. }) => run(
+            Refusal::NotReleased(NotReleased::Detached { name }) => self.advise_on_detached(name),
+            Refusal::NotReleased(NotReleased::Untagged { id, .. }) => WayOut::run(
                 "to add it, run",
                 format!("doctl compute droplet tag {id} --tag-name {}", self.spec.tag),
             ),
             Refusal::NotReleased(NotReleased::GaveUp { .. }) => {
-                run("release another version, or try again with", again)
+                WayOut::run("release another version, or try again with", again)
             }
             Refusal::NotChanged { .. } => {
-                run("to let it serve, run", format!("{again} --retire-base=false"))
+                WayOut::run("to let it serve, run", format!("{again} --retire-base=false"))
             }
             Refusal::Incomplete {
                 problem: Problem::MetricsUnread { .. } | Problem::CheckCannotRun { .. },
-            } => {
-                if self.is_judged() {
-                    ("its new droplets stay and are billed meanwhile. To roll back, run", undo().1)
-                } else {
-                    (
-                        "old and new droplets stay and are billed until their health can be read",
-                        None,
-                    )
-                }
-            }
-            _ if self.is_trial() => undo(),
-            // Any other version needs a place, too.
-            Refusal::NotReleased(NotReleased::SnapshotDeleted { .. })
-                if self.observation.count() >= self.policy.max =>
-            {
-                run("release another one, after making room with", self.limits_command())
-            }
+            } => self.advise_on_unread_health(),
+            // During the canary, a rollback is the way out of all the rest.
+            _ if self.is_trial() => WayOut::roll_back(),
             Refusal::NotReleased(NotReleased::SnapshotDeleted { .. }) => {
-                let previous = self
-                    .observation
-                    .previous_version()
-                    .and_then(|version| self.observation.image(version.image));
-                let fresh = || {
-                    run(
-                        "name another snapshot, or take a new one with",
-                        "dropscale deploy".to_owned(),
-                    )
-                };
-                previous.filter(|_| self.is_judged()).map_or_else(fresh, |_| undo())
+                self.advise_on_deleted_snapshot()
             }
-            Refusal::BackingOff { .. } => run("to try again now, run", again),
-            _ => return self.make_room(refusal),
+            Refusal::BackingOff { .. } => WayOut::run("to try again now, run", again),
+            _ => self.make_room(&refusal),
         };
-        Blockage { refusal, advice, command }
+        way_out.into_blockage(refusal)
+    }
+
+    fn advise_on_detached(&self, name: &str) -> WayOut {
+        // One request can create two droplets with the same name.
+        let detached = self
+            .observation
+            .replacements()
+            .find(|clone| clone.droplet.name == name && !clone.attached);
+        let command = detached.map(|clone| self.droplet_command("attach", clone));
+        WayOut { advice: "to put it back, run", command }
+    }
+
+    fn advise_on_unread_health(&self) -> WayOut {
+        if self.is_judged() {
+            WayOut::run(
+                "its new droplets stay and are billed meanwhile. To roll back, run",
+                ROLLBACK_COMMAND,
+            )
+        } else {
+            WayOut::advise(
+                "old and new droplets stay and are billed until their health can be read",
+            )
+        }
+    }
+
+    fn advise_on_deleted_snapshot(&self) -> WayOut {
+        // Any other version needs a place, too.
+        if self.observation.count() >= self.policy.max {
+            return WayOut::run(
+                "release another one, after making room with",
+                self.limits_command(),
+            );
+        }
+        if self.is_judged()
+            && let Some(previous) = self.observation.previous_version()
+            && self.observation.image(previous.image).is_some()
+        {
+            return WayOut::roll_back();
+        }
+        WayOut::run("name another snapshot, or take a new one with", "dropscale deploy")
     }
 
     /// Finds the way out for a release that cannot start.
     pub(super) fn reason(&self, refusal: Refusal) -> Blockage {
         let is_lasting = self.needs_lasting_clone();
-        let (advice, command) = match &refusal {
-            Refusal::AtMaximum { .. } if self.is_extra_enough(is_lasting) => {
-                ("to allow one more while clones are replaced, run the command with --extra", None)
-            }
-            Refusal::AtMaximum { .. } if is_lasting => (
+        let way_out = match &refusal {
+            Refusal::AtMaximum { .. } if self.is_extra_enough(is_lasting) => WayOut::advise(
+                "to allow one more while clones are replaced, run the command with --extra",
+            ),
+            Refusal::AtMaximum { .. } if is_lasting => WayOut::advise(
                 "the base droplet runs another version, so one more clone has to stay: raise \
                  `max`, or remove a clone",
-                None,
             ),
-            Refusal::AtMaximum { .. } => ("to make room, run", Some(self.limits_command())),
+            Refusal::AtMaximum { .. } => WayOut::run("to make room, run", self.limits_command()),
             Refusal::NotReleased(NotReleased::SnapshotDeleted { .. }) => {
-                ("release another one with `dropscale deploy NAME`", None)
+                WayOut::advise("release another one with `dropscale deploy NAME`")
             }
-            _ => return self.make_room(refusal),
+            _ => self.make_room(&refusal),
         };
-        Blockage { refusal, advice, command }
+        way_out.into_blockage(refusal)
     }
 
     fn is_extra_enough(&self, is_lasting: bool) -> bool {
@@ -186,29 +219,25 @@ impl Rollout<'_> {
     }
 
     /// Where a place or money is missing, names a clone that can be spared.
-    fn make_room(&self, refusal: Refusal) -> Blockage {
-        let is_spare = |clone: &&Member| {
+    fn make_room(&self, refusal: &Refusal) -> WayOut {
+        let spare = self.outdated().into_iter().find(|clone| {
             !clone.serves() || self.observation.can_spare(clone.droplet.id, self.policy.min)
-        };
-        let down = self
-            .outdated()
-            .into_iter()
-            .find(is_spare)
-            .map(|clone| self.droplet_command("down", clone));
-        let (advice, command) = match (&refusal, down) {
+        });
+        let removal = spare.map(|clone| self.droplet_command("down", clone));
+
+        match (refusal, removal) {
             (Refusal::SpendingLimit { is_price_known: false, .. }, _) => {
-                ("give the token the scope sizes:read", None)
+                WayOut::advise("give the token the scope sizes:read")
             }
-            (Refusal::SpendingLimit { .. }, None) => ("raise `max_monthly_cost`", None),
-            (Refusal::SpendingLimit { .. }, down) => {
-                ("raise `max_monthly_cost`, or make room with", down)
+            (Refusal::SpendingLimit { .. }, None) => WayOut::advise("raise `max_monthly_cost`"),
+            (Refusal::SpendingLimit { .. }, Some(removal)) => {
+                WayOut::run("raise `max_monthly_cost`, or make room with", removal)
             }
-            (Refusal::DropletLimit { .. } | Refusal::LoadBalancerFull { .. }, down @ Some(_)) => {
-                ("or make room with", down)
+            (Refusal::DropletLimit { .. } | Refusal::LoadBalancerFull { .. }, Some(removal)) => {
+                WayOut::run("or make room with", removal)
             }
-            _ => ("", None),
-        };
-        Blockage { refusal, advice, command }
+            _ => WayOut::default(),
+        }
     }
 
     /// The command that allows one more droplet than there is, and those that the minimum lacks.
