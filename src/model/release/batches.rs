@@ -7,7 +7,8 @@ use crate::model::cluster::Timing;
 
 /// Returns how many of this many clones each step of a release replaces, beginning with the trial.
 pub fn release_batches(clones: usize) -> Vec<usize> {
-    let (mut batches, mut replaced) = (vec![1], 1);
+    let mut batches = vec![1];
+    let mut replaced = 1;
     while replaced < clones {
         let batch = next_batch(clones, replaced);
         batches.push(batch);

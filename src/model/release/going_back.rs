@@ -1,10 +1,11 @@
-//! Going back is urgent, because requests fail meanwhile: bad clones leave as soon as the others
+//! A rollback is urgent, because requests fail meanwhile: bad clones leave as soon as the others
 //! can do without them.
 
 use std::collections::BTreeSet;
 
+use super::rollout::TEMPORARY;
 use super::{NextStep, Rollout, StepAction};
-use crate::model::cluster::{DropletId, MassFailure, Member, ReleaseKind, Role};
+use crate::model::cluster::{DropletId, MassFailure, ReleaseKind, Role};
 use crate::model::policy::Refusal;
 
 /// The CPU usage in percent up to which droplets may take over the requests of others.
@@ -18,51 +19,68 @@ impl Rollout<'_> {
     /// Returns true if a clone may leave before its successor serves. If most droplets fail
     /// whatever their version, none does.
     fn may_remove_first(&self) -> bool {
+        if !self.is_going_back() {
+            return false;
+        }
         let observation = self.observation;
-        let is_bad = |m: &Member| {
-            m.role == Role::Clone && observation.image_of(m) == Some(self.release.other.image)
-        };
-        let among_others = MassFailure::find(
-            observation.members.iter().filter(|member| !is_bad(member)),
-            observation.load_balancer.as_ref(),
-        );
-        self.is_going_back() && observation.mass_failure().and(among_others).is_none()
+        if observation.mass_failure().is_none() {
+            return true;
+        }
+
+        let bad_image = Some(self.release.other.image);
+        let others = observation.members.iter().filter(|member| {
+            member.role != Role::Clone || observation.image_of(member) != bad_image
+        });
+        MassFailure::find(others, observation.load_balancer.as_ref()).is_none()
     }
 
     /// Returns a bad clone whose removal makes room for its successor, unless the minimum needs it.
     pub(super) fn clone_to_make_room(&self) -> Option<DropletId> {
-        let clone = self.outdated().into_iter().next().filter(|_| self.may_remove_first())?;
-        let (id, mut without) = (clone.droplet.id, self.observation.clone());
+        if !self.may_remove_first() {
+            return None;
+        }
+        let clone = *self.outdated().first()?;
+        let id = clone.droplet.id;
+        if clone.serves() && !self.observation.can_spare(id, self.policy.min) {
+            return None;
+        }
+
+        let mut without = self.observation.clone();
         without.members.retain(|member| member.droplet.id != id);
         if let Some(balancer) = &mut without.load_balancer {
             balancer.members.retain(|member| *member != id);
         }
-        let has_room = Rollout::running(&without, self.spec, self.policy)?.room(false).is_ok();
-        (has_room && (!clone.serves() || self.observation.can_spare(id, self.policy.min)))
-            .then_some(id)
+        let has_room = Rollout::running(&without, self.spec, self.policy)?.room(TEMPORARY).is_ok();
+        has_room.then_some(id)
     }
 
-    /// Returns the limit that forces a bad worker to leave first. It keeps its place until its last
-    /// job has ended, so its removal is a step of its own.
+    /// Returns the limit that forces a bad queue worker to leave first. It keeps its place until
+    /// its last job has ended, so its removal is a step of its own.
     pub fn must_drain_for_room(&self) -> Option<Refusal> {
-        let limit = self.room(false).err().filter(|_| !self.spec.has_load_balancer())?;
-        self.clone_to_make_room().map(|_| limit)
+        if !self.spec.has_load_balancer()
+            && let Err(limit) = self.room(TEMPORARY)
+            && self.clone_to_make_room().is_some()
+        {
+            return Some(limit);
+        }
+        None
     }
 
     /// The step that adds successors for these droplets, while `needless` ones leave.
     pub(super) fn addition(&self, replaced: Vec<DropletId>, needless: &[DropletId]) -> NextStep {
         let mut leaving: BTreeSet<DropletId> = needless.iter().copied().collect();
-        let is_full = self.room(false).is_err();
-        let old = self
-            .outdated()
-            .into_iter()
-            .filter(|old| self.may_remove_first() && replaced.contains(&old.droplet.id));
-        for Member { droplet, .. } in old {
-            leaving.insert(droplet.id);
-            if !is_full && !self.can_do_without(&leaving) {
-                leaving.remove(&droplet.id);
+        if self.may_remove_first() {
+            // In a full cluster, a clone has to leave whatever the load.
+            let is_full = self.room(TEMPORARY).is_err();
+            let outdated = self.outdated().into_iter().map(|clone| clone.droplet.id);
+            for id in outdated.filter(|id| replaced.contains(id)) {
+                leaving.insert(id);
+                if !is_full && !self.can_do_without(&leaving) {
+                    leaving.remove(&id);
+                }
             }
         }
+
         NextStep::Do(StepAction::Add {
             version: self.target().clone(),
             replaced,
@@ -73,10 +91,17 @@ impl Rollout<'_> {
     /// Lets all successors start during a removal, if there is room for that.
     pub(super) fn combine_with_addition(&self, step: &NextStep) -> Option<NextStep> {
         let NextStep::Do(StepAction::Remove(needless)) = step else { return None };
-        let (replaced, count) = (self.next_replaced().ok()?, self.outdated().len());
-        let is_first = self.observation.replacements().all(|new| !self.has_target(new));
-        (self.is_going_back() && is_first && count > 0 && self.room(false).ok()? >= count)
-            .then(|| self.addition(replaced, needless))
+        let has_successors = self.observation.replacements().any(|clone| self.has_target(clone));
+        if !self.is_going_back() || has_successors {
+            return None;
+        }
+
+        let outdated = self.outdated().len();
+        let room = self.room(TEMPORARY).ok()?;
+        if outdated == 0 || room < outdated {
+            return None;
+        }
+        Some(self.addition(self.next_replaced().ok()?, needless))
     }
 
     /// Returns true if the other droplets are known to carry the load, and keep the minimum.

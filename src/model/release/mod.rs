@@ -1,5 +1,5 @@
 //! Releases a version to all clones. Pure functions without I/O or clock: `scaling` carries the
-//! steps out, and `worker` drives them.
+//! steps out, and the control loop drives them.
 //!
 //! `request` checks what a person asks for, before anything is written. `step` is the state
 //! machine, `rollout` knows which droplets it has to replace, and `verdict` judges the new ones

@@ -15,7 +15,7 @@ impl Deployment {
         if self.is_undo() || self.is_resumed || self.release.in_use != self.release.other {
             return self;
         }
-        // It names the release with which it ends.
+        // A renewal names the accepted release with which it ends.
         Self {
             release: Release { state: ReleaseState::Accepted, ..self.release },
             is_from_base: false,
@@ -50,9 +50,11 @@ impl Rollout<'_> {
     /// Returns true if a renewal does not want a clone. One that has stopped only drops those that
     /// have not replaced theirs yet: any successor would be created like them.
     pub(super) fn is_dropped_by_renewal(&self, clone: &Member) -> bool {
+        if !self.is_renewal() {
+            return false;
+        }
         let is_successor = clone.replaces.is_some();
         let is_older = clone.droplet.created_at.as_second() < self.record.at.as_second();
-        self.is_renewal()
-            && if self.is_withdrawal() { is_successor } else { is_older && !is_successor }
+        if self.is_withdrawal() { is_successor } else { is_older && !is_successor }
     }
 }

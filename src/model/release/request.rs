@@ -1,10 +1,11 @@
-//! What a person asks for: a version, or the way back. It is checked before a snapshot or a tag
+//! What a person asks for: a version, or a rollback. It is checked before a snapshot or a tag
 //! exists, and again under the lock.
 
+use super::rollout::LASTING;
 use super::{NextStep, Rollout, StepAction, is_replaceable};
 use crate::model::cluster::{
     ClusterSpec, Image, Member, Observation, RETIRED_TAG, Release, ReleaseKind, ReleaseRecord,
-    ReleaseState, Role, Version,
+    ReleaseState, Role, Size, Version,
 };
 use crate::model::policy::{NotReleased, Policy, Refusal};
 use crate::util::advice;
@@ -90,13 +91,13 @@ impl Deployment {
         spec: &ClusterSpec,
     ) -> Result<Self, Refusal> {
         let in_use = observation.version_in_use(spec)?;
-        let running = observation
-            .release
-            .as_ref()
-            .map(Release::target)
-            .filter(|target| target.image == image.id);
-        let size = size.unwrap_or(&running.unwrap_or(&in_use).size).to_owned();
-        Ok(Self::start(image, &size, false, in_use, observation))
+        let default_size = match &observation.release {
+            Some(release) if release.target().image == image.id => &release.target().size,
+            _ => &in_use.size,
+        };
+        let size = size.unwrap_or(default_size).to_owned();
+        let has_extra = false;
+        Ok(Self::start(image, &size, has_extra, in_use, observation))
     }
 
     /// Releases a snapshot of the base droplet that has yet to be taken.
@@ -106,11 +107,13 @@ impl Deployment {
         spec: &ClusterSpec,
     ) -> Result<Self, Refusal> {
         let stem = format!("{}-{}", spec.clone_prefix, observation.at.strftime("%Y%m%d-%H%M"));
-        let mut names =
-            [stem.clone()].into_iter().chain((2..).map(|number| format!("{stem}-{number}")));
-        let name = names
-            .find(|name| observation.snapshots.iter().all(|image| image.name != *name))
-            .unwrap_or_default();
+        let mut name = stem.clone();
+        let mut number = 1;
+        while observation.snapshots.iter().any(|image| image.name == name) {
+            number += 1;
+            name = format!("{stem}-{number}");
+        }
+
         let image = expected_snapshot(name, observation, spec)?;
         Ok(Self { is_fresh: true, ..Self::of(&image, size, observation, spec)? })
     }
@@ -138,30 +141,34 @@ impl Deployment {
         self.is_fresh && self.release.other.image == NOT_TAKEN
     }
 
-    /// Goes back to the previous version, or continues going back. `None` if a person has done that
-    /// already.
+    /// Rolls back to the previous version, or continues a rollback. `None` if a person has done
+    /// that already.
     pub fn undo(observation: &Observation) -> Option<Self> {
         let current = observation.release.as_ref()?;
         let is_running = observation.releasing.is_some_and(|started| started <= current.number);
-        let release = match (current.state, observation.release_record()?.kind) {
-            (ReleaseState::Trial, _) => current.rejected(),
-            (ReleaseState::Accepted, _) if is_running && observation.renewal().is_some() => {
-                current.rejected()
-            }
-            (ReleaseState::Rejected, kind) if is_running && kind != ReleaseKind::Repair => {
-                current.rejected()
-            }
-            (_, ReleaseKind::Cancel | ReleaseKind::Undo) => return None,
-            _ => Release {
-                in_use: observation.previous_version()?,
-                other: current.in_use.clone(),
-                ..current.rejected()
-            },
+        let kind = observation.release_record()?.kind;
+
+        let is_rejecting_enough = match current.state {
+            ReleaseState::Trial => true,
+            ReleaseState::Accepted => is_running && observation.renewal().is_some(),
+            ReleaseState::Rejected => is_running && kind != ReleaseKind::Repair,
+        };
+        if is_rejecting_enough {
+            return Some(Self::new(current.rejected(), observation));
+        }
+        if matches!(kind, ReleaseKind::Cancel | ReleaseKind::Undo) {
+            return None;
+        }
+
+        let release = Release {
+            in_use: observation.previous_version()?,
+            other: current.in_use.clone(),
+            ..current.rejected()
         };
         Some(Self::new(release, observation))
     }
 
-    /// Returns true if there is a way back, and it does not lead to a rejected version.
+    /// Returns true if a rollback is possible, and does not lead to a rejected version.
     pub(crate) fn is_undo_advisable(observation: &Observation) -> bool {
         Self::undo(observation)
             .is_some_and(|undo| observation.rejection(undo.version().image).is_none())
@@ -173,16 +180,13 @@ impl Deployment {
         let started = observation.releasing?;
         let current = observation.release.as_ref().filter(|release| release.number >= started)?;
         observation.image(current.target().image)?;
-        let is_taken_back = current.state == ReleaseState::Rejected
+
+        let is_rolled_back = current.state == ReleaseState::Rejected
             && observation.release_record()?.kind != ReleaseKind::Repair;
-        let other = if is_taken_back { &current.other } else { current.target() }.clone();
-        Some(Self {
-            is_resumed: true,
-            ..Self::new(
-                Release { state: ReleaseState::Trial, other, ..current.clone() },
-                observation,
-            )
-        })
+        let wanted = if is_rolled_back { &current.other } else { current.target() };
+        let release =
+            Release { state: ReleaseState::Trial, other: wanted.clone(), ..current.clone() };
+        Some(Self { is_resumed: true, ..Self::new(release, observation) })
     }
 
     fn new(release: Release, observation: &Observation) -> Self {
@@ -213,15 +217,19 @@ impl Deployment {
         spec: &ClusterSpec,
         policy: &Policy,
     ) -> Option<Self> {
-        let retiring = self.clone().with_options(false, Some(true));
-        let ReleaseStart::Write(after) = retiring.check(observation, spec, policy).ok()? else {
+        let is_decided = self.retires_base.is_some()
+            || policy.release.retires_base
+            || observation.releasing.is_some();
+        if is_decided {
+            return None;
+        }
+
+        let retiring = Self { retires_base: Some(true), ..self.clone() };
+        let Ok(ReleaseStart::Write(after)) = retiring.check(observation, spec, policy) else {
             return None;
         };
-        let is_undecided = self.retires_base.is_none()
-            && !policy.release.retires_base
-            && observation.releasing.is_none();
-        (is_undecided && Rollout::running(&after, spec, policy)?.must_retire_base())
-            .then_some(retiring)
+        let makes_difference = Rollout::running(&after, spec, policy)?.must_retire_base();
+        makes_difference.then_some(retiring)
     }
 
     /// Returns true if the base droplet would serve a version that is rejected by then, unless it
@@ -232,8 +240,10 @@ impl Deployment {
         spec: &ClusterSpec,
         policy: &Policy,
     ) -> bool {
-        matches!(self.check(observation, spec, policy), Ok(ReleaseStart::Write(after))
-            if after.outdated_base().is_some_and(|base| after.runs_rejected(base)))
+        let Ok(ReleaseStart::Write(after)) = self.check(observation, spec, policy) else {
+            return false;
+        };
+        after.outdated_base().is_some_and(|base| after.runs_rejected(base))
     }
 
     pub fn version(&self) -> &Version {
@@ -244,33 +254,39 @@ impl Deployment {
         self.release.state == ReleaseState::Rejected
     }
 
-    /// Returns true if a release leads to this version, or takes it back because it has failed.
+    /// Returns true if a release leads to this version, or rolls it back because it has failed.
     pub(crate) fn is_part_of(&self, rollout: &Rollout<'_>) -> bool {
-        let is_taken_back = rollout.release.state == ReleaseState::Rejected
+        let is_rolled_back = rollout.release.state == ReleaseState::Rejected
             && rollout.release.other == *self.version();
-        rollout.target() == self.version()
-            || (is_taken_back
-                && (self.is_resumed || (rollout.record.has_failed() && !self.is_undo())))
+        let follows_rollback = self.is_resumed || (rollout.record.has_failed() && !self.is_undo());
+        rollout.target() == self.version() || (is_rolled_back && follows_rollback)
     }
 
     /// Returns true if users get the version: it is in use, a droplet serves it, and no clone is
     /// left to replace.
     pub(crate) fn is_fulfilled(&self, observation: &Observation, spec: &ClusterSpec) -> bool {
+        let is_in_use =
+            observation.version_in_use(spec).is_ok_and(|in_use| in_use == *self.version());
+        if !is_in_use {
+            return false;
+        }
+
+        if let Some(record) = observation.release_record()
+            && (record.kind == ReleaseKind::Cancel || record.has_failed())
+        {
+            // A stopped renewal leaves the version in use, but only a rollback has asked for that.
+            return self.is_undo() || observation.renewal().is_none();
+        }
+
         let is_served = observation
             .serving()
             .any(|member| observation.image_of(member) == Some(self.version().image));
-        let is_left = |m: &Member| {
-            is_replaceable(m, spec) && m.replaces.is_none() && observation.is_outdated(m, spec)
-        };
-        let is_complete = is_served && !observation.members.iter().any(is_left);
-        let is_withdrawn = observation
-            .release_record()
-            .is_some_and(|r| r.kind == ReleaseKind::Cancel || r.has_failed());
-        if is_withdrawn && !self.is_undo() && observation.renewal().is_some() {
-            return false;
-        }
-        observation.version_in_use(spec).is_ok_and(|in_use| in_use == *self.version())
-            && (is_complete || is_withdrawn)
+        let is_clone_left = observation.members.iter().any(|member| {
+            is_replaceable(member, spec)
+                && member.replaces.is_none()
+                && observation.is_outdated(member, spec)
+        });
+        is_served && !is_clone_left
     }
 
     /// Returns what starts the release, or why it could not be completed.
@@ -280,44 +296,75 @@ impl Deployment {
         spec: &ClusterSpec,
         policy: &Policy,
     ) -> Result<ReleaseStart, Refusal> {
+        // A snapshot that has yet to be taken is checked as if it existed.
         if self.lacks_snapshot() && observation.image(NOT_TAKEN).is_none() {
             let image = expected_snapshot(self.snapshot.clone(), observation, spec)?;
             let snapshots = observation.snapshots.iter().cloned().chain([image]).collect();
             return self.check(&Observation { snapshots, ..observation.clone() }, spec, policy);
         }
-        observation.require_base(spec).and(observation.require_intake(spec))?;
+
+        observation.require_base(spec)?;
+        observation.require_intake(spec)?;
         if spec.lacks_drain() {
             return Err(Refusal::NoDrainCommand);
         }
         observation.require_known_tags()?;
+
         let running = Rollout::running(observation, spec, policy);
-        let stops_renewal =
-            |running: &Rollout<'_>| self.is_undo() && running.is_renewal() && running.is_judged();
-        if let Some(running) = running.as_ref().filter(|running| !stops_renewal(running)) {
-            let can_be_replaced =
-                matches!(running.step(), NextStep::Blocked(_) | NextStep::Do(StepAction::Finish));
-            if running.target() == self.version()
-                || (self.is_part_of(running) && (self.is_resumed || !can_be_replaced))
-            {
-                return self.amend(running);
-            } else if !can_be_replaced && !self.is_undo() {
-                return Err(NotReleased::Running.into());
-            }
+        if let Some(running) = &running
+            && self.joins(running)?
+        {
+            return self.amend(running);
         }
         if self.is_resumed {
             return Ok(ReleaseStart::Running);
         }
-        let inherited =
-            running.filter(|_| self.is_undo()).map(|running| running.record.retires_base);
-        let retires_base = self.retires_base.or(inherited).unwrap_or(policy.release.retires_base);
+
+        let retires_by_default = match running {
+            Some(running) if self.is_undo() => running.record.retires_base,
+            _ => policy.release.retires_base,
+        };
+        let retires_base = self.retires_base.unwrap_or(retires_by_default);
+        self.check_new(retires_base, observation, spec, policy)
+    }
+
+    /// Returns true if it joins the running release, and false if it takes its place. Fails if it
+    /// may do neither.
+    fn joins(&self, running: &Rollout<'_>) -> Result<bool, NotReleased> {
+        let stops_renewal = self.is_undo() && running.is_renewal() && running.is_judged();
+        if stops_renewal {
+            return Ok(false);
+        }
+        if running.target() == self.version() {
+            return Ok(true);
+        }
+
+        let is_progressing =
+            !matches!(running.step(), NextStep::Blocked(_) | NextStep::Do(StepAction::Finish));
+        if self.is_part_of(running) && (self.is_resumed || is_progressing) {
+            return Ok(true);
+        }
+        if is_progressing && !self.is_undo() {
+            return Err(NotReleased::Running);
+        }
+        Ok(false)
+    }
+
+    /// Checks a new release against the cluster as it would be right after the start.
+    fn check_new(
+        &self,
+        retires_base: bool,
+        observation: &Observation,
+        spec: &ClusterSpec,
+        policy: &Policy,
+    ) -> Result<ReleaseStart, Refusal> {
         let (release, record) = self.describe(retires_base, observation, spec)?;
         let after = after_start(observation, release, record);
         let rollout = Rollout::running(&after, spec, policy).ok_or(NotReleased::NotRunning)?;
+
+        let keeps_version = rollout.record.kind == ReleaseKind::Repair || self.is_renewal();
         let has_work = !rollout.outdated().is_empty() || rollout.needs_lasting_clone();
-        if (rollout.record.kind == ReleaseKind::Repair || self.is_renewal())
-            && !has_work
-            && observation.lost.version.is_none()
-        {
+        if keeps_version && !has_work && observation.lost.version.is_none() {
             return Ok(ReleaseStart::Unneeded);
         }
         rollout.check_feasible().map_err(|refusal| rollout.reason(refusal))?;
@@ -334,9 +381,9 @@ impl Deployment {
             is_strict: running.record.is_strict || self.is_strict,
             ..running.record.clone()
         };
-        if (&release, &record) == (running.release, &running.record)
-            && running.observation.release_backoffs.is_empty()
-        {
+
+        let is_unchanged = release == *running.release && record == running.record;
+        if is_unchanged && running.observation.release_backoffs.is_empty() {
             return Ok(ReleaseStart::Running);
         }
         Rollout { record: record.clone(), ..*running }.check_base_can_leave()?;
@@ -351,33 +398,52 @@ impl Deployment {
         spec: &ClusterSpec,
     ) -> Result<(Release, ReleaseRecord), Refusal> {
         let (kind, release) = self.choose(observation, spec)?;
-        let (current, last) = (observation.release.as_ref(), observation.release_record());
-        let number = current.map_or(0, |release| release.number) + 1;
+        let number = observation.release.as_ref().map_or(0, |current| current.number) + 1;
         let release = Release { number, has_extra: self.release.has_extra, ..release };
+
+        let last = observation.release_record();
+        let origin = last.as_ref().map_or(observation.at, |last| last.origin);
+        let previous = if kind == ReleaseKind::Release {
+            observation.previous_version()
+        } else {
+            last.and_then(|last| last.previous)
+        };
+
         let base = observation.require_base(spec)?;
-        let age = |id: u64| observation.image(id).map(|image| (image.created_at, id));
-        let (image, known) = (self.version().image, observation.base_image());
-        let is_newest = self.is_fresh
-            || (self.is_from_base
-                && kind == ReleaseKind::Release
-                && age(image) >= known.and_then(age));
+        let is_base_retired = !base.attached && (retires_base || base.droplet.has_tag(RETIRED_TAG));
+        let base_image = if self.is_newest_of_base(kind, observation) {
+            Some(self.version().image)
+        } else {
+            observation.base_image()
+        };
+
         let record = ReleaseRecord {
-            origin: last.as_ref().map_or(observation.at, |last| last.origin),
+            origin,
             kind,
-            previous: if kind == ReleaseKind::Release {
-                observation.previous_version()
-            } else {
-                last.and_then(|last| last.previous)
-            },
-            base_image: if is_newest { Some(image) } else { known },
+            previous,
+            base_image,
             retires_base,
             is_strict: self.is_strict,
-            returns_base: self.is_fresh
-                && !base.attached
-                && (retires_base || base.droplet.has_tag(RETIRED_TAG)),
+            returns_base: self.is_fresh && is_base_retired,
             ..ReleaseRecord::implied(&release, observation.at)
         };
         Ok((release, record))
+    }
+
+    /// Returns true if its snapshot is the newest one that shows what the base droplet runs.
+    fn is_newest_of_base(&self, kind: ReleaseKind, observation: &Observation) -> bool {
+        if self.is_fresh {
+            return true;
+        }
+        if !self.is_from_base || kind != ReleaseKind::Release {
+            return false;
+        }
+
+        let Some(known) = observation.base_image().and_then(|id| observation.image(id)) else {
+            return true;
+        };
+        let Some(image) = observation.image(self.version().image) else { return false };
+        (image.created_at, image.id) >= (known.created_at, known.id)
     }
 
     /// Decides how the cluster gets to the version.
@@ -387,35 +453,61 @@ impl Deployment {
         spec: &ClusterSpec,
     ) -> Result<(ReleaseKind, Release), Refusal> {
         let in_use = observation.version_in_use(spec)?;
-        let trial = |in_use| (ReleaseKind::Release, Release { in_use, ..self.release.clone() });
-        let is_same = |undo: &Self| {
-            (undo.version(), &undo.release.other) == (self.version(), &self.release.other)
-        };
-        let is_confirmed = Self::undo(observation).as_ref().is_some_and(is_same);
+        let is_in_use = in_use == *self.version();
+        let requested = self.release.clone();
+
+        if self.is_renewal() {
+            if !is_in_use {
+                return Err(NotReleased::Changed.into());
+            }
+            return Ok((ReleaseKind::Release, Release { state: ReleaseState::Trial, ..requested }));
+        }
+        if is_in_use && let Some(current) = &observation.release {
+            return self.cancel_or_repair(current, observation);
+        }
+        if self.is_undo() {
+            self.require_same_rollback(observation)?;
+            return Ok((ReleaseKind::Undo, requested));
+        }
+        if !is_in_use {
+            return Ok((ReleaseKind::Release, Release { in_use, ..requested }));
+        }
+
+        // The configuration names the new snapshot already, so only the clones know the old one.
+        match version_of_clones(&in_use, observation, spec) {
+            Some(old) => Ok((ReleaseKind::Release, Release { in_use: old, ..requested })),
+            None => Ok((ReleaseKind::Repair, Release { in_use, ..requested.rejected() })),
+        }
+    }
+
+    /// Decides what it means to ask for the version that the current release has in use.
+    fn cancel_or_repair(
+        &self,
+        current: &Release,
+        observation: &Observation,
+    ) -> Result<(ReleaseKind, Release), Refusal> {
         let is_renewing = observation.releasing.is_some() && observation.renewal().is_some();
-        Ok(match (&observation.release, in_use == *self.version()) {
-            (_, true) if self.is_renewal() => (
-                ReleaseKind::Release,
-                Release { state: ReleaseState::Trial, ..self.release.clone() },
-            ),
-            (_, false) if self.is_renewal() => return Err(NotReleased::Changed.into()),
-            (Some(current), true) if is_renewing && self.is_undo() => {
-                (ReleaseKind::Cancel, current.rejected())
-            }
-            (Some(current), true) if current.state != ReleaseState::Trial => {
-                (ReleaseKind::Repair, current.clone())
-            }
-            _ if self.is_undo() && !is_confirmed => return Err(NotReleased::Changed.into()),
-            (Some(current), true) => (ReleaseKind::Cancel, current.rejected()),
-            _ if self.is_undo() => (ReleaseKind::Undo, self.release.clone()),
-            (_, false) => trial(in_use),
-            // The configuration names the new snapshot already, so only the clones know the old
-            // one.
-            (None, true) => version_of_clones(&in_use, observation, spec).map_or_else(
-                || (ReleaseKind::Repair, Release { in_use, ..self.release.rejected() }),
-                trial,
-            ),
-        })
+        if is_renewing && self.is_undo() {
+            return Ok((ReleaseKind::Cancel, current.rejected()));
+        }
+        if current.state != ReleaseState::Trial {
+            return Ok((ReleaseKind::Repair, current.clone()));
+        }
+        if self.is_undo() {
+            self.require_same_rollback(observation)?;
+        }
+        Ok((ReleaseKind::Cancel, current.rejected()))
+    }
+
+    /// Fails if a rollback would now concern other versions than those that the person confirmed.
+    fn require_same_rollback(&self, observation: &Observation) -> Result<(), NotReleased> {
+        if let Some(rollback) = Self::undo(observation)
+            && rollback.version() == self.version()
+            && rollback.release.other == self.release.other
+        {
+            return Ok(());
+        }
+        Err(NotReleased::Changed)
     }
 }
 
@@ -437,13 +529,14 @@ fn version_of_clones(
 /// Returns the cluster with this release, and without the droplets that leave before it adds any.
 fn after_start(observation: &Observation, release: Release, record: ReleaseRecord) -> Observation {
     let mut after = observation.clone();
-    after.members.retain(|member| !member.is_draining() && !observation.is_extra(member));
+    let stays = |member: &Member| !member.is_draining() && !observation.is_extra(member);
+    after.members.retain(stays);
     if let Some(balancer) = &mut after.load_balancer {
-        let stays = |member: &Member| !member.is_draining() && !observation.is_extra(member);
         balancer.members.retain(|id| observation.member(*id).is_none_or(stays));
     }
     after.release_records.push(record);
-    (after.releasing, after.release) = (Some(release.number), Some(release));
+    after.releasing = Some(release.number);
+    after.release = Some(release);
     after
 }
 
@@ -454,19 +547,32 @@ impl Rollout<'_> {
         if self.record.kind == ReleaseKind::Cancel {
             return Ok(());
         }
-        if let Some(why) = self.expected_unchecked().filter(|_| self.record.is_strict) {
+
+        if self.record.is_strict
+            && let Some(why) = self.expected_unchecked()
+        {
             return Err(NotReleased::Unchecked(why).into());
         }
         self.check_size(self.require_image()?)?;
-        if let Some((limit, (peak, _))) = self.policy.max_monthly_cost.zip(self.monthly_costs())
-            && peak > f64::from(limit).max(self.observation.cost().monthly) + 0.0001
-        {
-            return Err(NotReleased::TooExpensive { monthly: format!("{peak:.2}"), limit }.into());
-        }
+        self.check_cost()?;
         if self.needs_lasting_clone() {
-            self.room(true)?;
+            self.room(LASTING)?;
         }
-        self.next_replaced().map(drop)
+        self.next_replaced()?;
+        Ok(())
+    }
+
+    /// Refuses a release that would cost more than both the spending limit and the cluster now.
+    fn check_cost(&self) -> Result<(), NotReleased> {
+        const ROUNDING_ERROR: f64 = 0.0001;
+
+        let Some(limit) = self.policy.max_monthly_cost else { return Ok(()) };
+        let Some((peak, _)) = self.monthly_costs() else { return Ok(()) };
+        let allowed = f64::from(limit).max(self.observation.cost().monthly);
+        if peak > allowed + ROUNDING_ERROR {
+            return Err(NotReleased::TooExpensive { monthly: format!("{peak:.2}"), limit });
+        }
+        Ok(())
     }
 
     fn check_size(&self, image: &Image) -> Result<(), NotReleased> {
@@ -478,17 +584,7 @@ impl Rollout<'_> {
                 needs_gib: image.min_disk_gib,
             }),
             None if self.is_trial() && self.observation.is_resized() => {
-                let sizes = &self.observation.clone_sizes;
-                let suggestion =
-                    match did_you_mean(&size, sizes.iter().map(|size| size.slug.as_str())) {
-                        _ if sizes.is_empty() => " among the droplets. For others, the token \
-                                                  needs the scope sizes:read"
-                            .to_owned(),
-                        none if none.is_empty() => {
-                            ": `doctl compute size list` shows all".to_owned()
-                        }
-                        similar => similar,
-                    };
+                let suggestion = suggest_size(&size, &self.observation.clone_sizes);
                 Err(NotReleased::UnknownSize { size, suggestion })
             }
             _ => Ok(()),
@@ -498,18 +594,35 @@ impl Rollout<'_> {
     /// The cluster's cost per month at its peak and in the end, if clones are replaced one by one.
     /// `None` if a price is unknown.
     pub fn monthly_costs(&self) -> Option<(f64, f64)> {
-        let (price, outdated) = (self.price()?.monthly, self.outdated());
-        let mut total = Some(self.observation.cost()).filter(|cost| cost.unknown == 0)?.monthly;
+        let price = self.price()?.monthly;
+        let outdated = self.outdated();
+        let cost = self.observation.cost();
+        if cost.unknown > 0 {
+            return None;
+        }
+
+        let mut total = cost.monthly;
         let mut peak = total;
         for old in &outdated {
-            // Going back can remove a clone first.
+            // A rollback can remove a clone first.
             peak = peak.max(if self.is_going_back() { total } else { total + price });
             total += price - old.droplet.size.price?.monthly;
         }
+
         let has_room = self.observation.count() < self.policy.max;
-        if self.needs_lasting_clone() || (self.is_trial() && outdated.is_empty() && has_room) {
+        let keeps_canary = self.is_trial() && outdated.is_empty() && has_room;
+        if self.needs_lasting_clone() || keeps_canary {
             total += price;
         }
         Some((peak.max(total), total))
     }
+}
+
+/// Returns the end of the message about an unknown size.
+fn suggest_size(unknown: &str, sizes: &[Size]) -> String {
+    if sizes.is_empty() {
+        return " among the droplets. For others, the token needs the scope sizes:read".to_owned();
+    }
+    let similar = did_you_mean(unknown, sizes.iter().map(|size| size.slug.as_str()));
+    if similar.is_empty() { ": `doctl compute size list` shows all".to_owned() } else { similar }
 }

@@ -8,6 +8,13 @@ use crate::model::cluster::{
 use crate::model::policy::{NotChanged, NotReleased, Policy, Refusal};
 use crate::util::sort::Sort;
 
+/// How many droplets `--extra` allows beyond the maximum.
+const EXTRA_PLACES: usize = 1;
+
+/// For [`Rollout::room`]: whether the cluster stays larger after the release.
+pub(super) const LASTING: bool = true;
+pub(super) const TEMPORARY: bool = false;
+
 /// Returns true for clones that a release replaces. Those that a person has protected, powered off
 /// or detached stay.
 pub fn is_replaceable(member: &Member, spec: &ClusterSpec) -> bool {
@@ -112,14 +119,21 @@ impl<'a> Rollout<'a> {
     /// Returns true if the cluster needs one more clone for good: in place of the base droplet, or
     /// so that anything serves the version.
     pub fn needs_lasting_clone(&self) -> bool {
-        let counts = |member: &Member| match member.role {
+        if self.must_retire_base() {
+            return true;
+        }
+        if self.is_withdrawal() || self.record.returns_base {
+            return false;
+        }
+
+        let mut in_rotation =
+            self.observation.members.iter().filter(|member| member.is_in_rotation());
+        let will_be_served = in_rotation.any(|member| match member.role {
             Role::Base => self.other_base().is_none(),
             Role::Clone => self.has_target(member) || is_replaceable(member, self.spec),
             Role::Guest => false,
-        };
-        let will_serve =
-            self.observation.members.iter().any(|member| member.is_in_rotation() && counts(member));
-        self.must_retire_base() || !(will_serve || self.is_withdrawal() || self.record.returns_base)
+        });
+        !will_be_served
     }
 
     /// The price of a new droplet, if known.
@@ -131,28 +145,28 @@ impl<'a> Rollout<'a> {
     /// allows ends with the release.
     pub fn room(&self, is_lasting: bool) -> Result<usize, Refusal> {
         let price = self.observation.highest_price(self.price(), self.fallback_sizes());
-        let extra = usize::from(self.release.has_extra && !is_lasting);
+        let extra = if self.release.has_extra && !is_lasting { EXTRA_PLACES } else { 0 };
         let (free, limit) = self.policy.free_places(price, extra, self.observation);
         if free == 0 { Err(limit) } else { Ok(free) }
     }
 
     /// Returns the snapshot of new droplets, or why none can be created from it.
     pub fn require_image(&self) -> Result<&'a Image, Refusal> {
-        let (observation, id) = (self.observation, self.target().image);
+        let observation = self.observation;
+        let id = self.target().image;
         let Some(image) = observation.image(id) else {
             let unread = observation
                 .problems
                 .iter()
                 .find(|problem| matches!(problem, Problem::SnapshotsUnread { .. }));
-            let deleted = || NotReleased::SnapshotDeleted { id }.into();
-            return Err(unread.cloned().map_or_else(deleted, Refusal::from));
+            return Err(match unread {
+                Some(problem) => problem.clone().into(),
+                None => NotReleased::SnapshotDeleted { id }.into(),
+            });
         };
-        let region = self
-            .spec
-            .clone
-            .region
-            .as_ref()
-            .unwrap_or(&observation.require_base(self.spec)?.droplet.region);
+
+        let base = &observation.require_base(self.spec)?.droplet;
+        let region = self.spec.clone.region.as_ref().unwrap_or(&base.region);
         if !image.regions.is_empty() && !image.regions.contains(region) {
             return Err(Refusal::SnapshotElsewhere {
                 snapshot: image.name.clone(),
@@ -164,10 +178,13 @@ impl<'a> Rollout<'a> {
 
     /// Refuses if the base droplet could only leave the load balancer by losing the cluster's tag.
     pub fn check_base_can_leave(&self) -> Result<(), Refusal> {
-        if self.record.retires_base && !self.spec.has_load_balancer() {
+        if !self.record.retires_base {
+            return Ok(());
+        }
+        if !self.spec.has_load_balancer() {
             return Err(Problem::WithoutLoadBalancer.into());
         }
-        if !self.record.retires_base || !self.observation.leaves_by_tag(self.spec) {
+        if !self.observation.leaves_by_tag(self.spec) {
             return Ok(());
         }
         let name = self.observation.require_base(self.spec)?.droplet.name.clone();
@@ -178,35 +195,53 @@ impl<'a> Rollout<'a> {
     /// droplet.
     pub fn next_replaced(&self) -> Result<Vec<DropletId>, Refusal> {
         let outdated = self.outdated();
-        if outdated.is_empty() && !self.is_trial() && !self.needs_lasting_clone() {
+        if outdated.is_empty() {
+            return self.base_to_replace();
+        }
+
+        self.require_image()?;
+        let room = match self.room(TEMPORARY) {
+            Ok(room) => room,
+            Err(limit) => {
+                let Some(clone) = self.clone_to_make_room() else { return Err(limit) };
+                return Ok(vec![clone]);
+            }
+        };
+
+        let mut replaced: Vec<DropletId> = outdated.iter().map(|clone| clone.droplet.id).collect();
+        if self.is_going_back() {
+            // A rollback is urgent, so it has no batches.
+            let retires_base = self.must_retire_base()
+                && self.check_base_can_leave().is_ok()
+                && self.room(LASTING).is_ok();
+            if retires_base && let Some(base) = self.observation.base {
+                replaced.push(base);
+            }
+        } else {
+            replaced.truncate(self.batch_size(outdated.len()));
+        }
+        replaced.truncate(room);
+        Ok(replaced)
+    }
+
+    /// Returns the base droplet if a canary or a lasting clone has to start beside it.
+    fn base_to_replace(&self) -> Result<Vec<DropletId>, Refusal> {
+        let is_lasting = self.needs_lasting_clone();
+        if !self.is_trial() && !is_lasting {
             return Ok(Vec::new());
         }
         self.require_image()?;
-        if outdated.is_empty() {
-            self.check_base_can_leave()?;
-            self.room(self.needs_lasting_clone())?;
-            return Ok(self.observation.base.into_iter().collect());
+        self.check_base_can_leave()?;
+        self.room(is_lasting)?;
+        Ok(self.observation.base.into_iter().collect())
+    }
+
+    fn batch_size(&self, outdated: usize) -> usize {
+        if self.is_trial() {
+            return 1;
         }
-        let room = match self.room(false) {
-            Ok(room) => room,
-            Err(limit) => return self.clone_to_make_room().map(|id| vec![id]).ok_or(limit),
-        };
-        let all = self
-            .observation
-            .members
-            .iter()
-            .filter(|member| is_replaceable(member, self.spec))
-            .count();
-        let ids = outdated.iter().map(|clone| clone.droplet.id);
-        if self.is_going_back() {
-            let can_retire =
-                self.must_retire_base() && self.check_base_can_leave().and(self.room(true)).is_ok();
-            return Ok(ids
-                .chain(self.observation.base.filter(|_| can_retire))
-                .take(room)
-                .collect());
-        }
-        let batch = if self.is_trial() { 1 } else { next_batch(all, all - outdated.len()) };
-        Ok(ids.take(batch.min(room)).collect())
+        let members = &self.observation.members;
+        let clones = members.iter().filter(|member| is_replaceable(member, self.spec)).count();
+        next_batch(clones, clones - outdated)
     }
 }
