@@ -2,7 +2,6 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::fmt::Write;
 use std::path::Path;
 
 use super::facts::{Facts, Folder, Process, Section};
@@ -40,13 +39,13 @@ const DISPOSABLE_FOLDERS: &str = "log logs backup backups test tests fixtures te
                                   letsencrypt certbot caddy caddy_data caddy_config acme snap";
 
 /// Folders in `/var/lib` and `/opt` in which a machine keeps its own state.
-const SYSTEM_FOLDERS: &str = "alloy apache2 apport apt aptitude chrony clamav cloud collectd colord command-not-found \
-     containerd crowdsec datadog-agent dbus dhcp dhcpcd digitalocean dnf exim4 fail2ban filebeat \
-     fluent-bit fwupd geoip grub haproxy landscape logrotate man-db misc mlocate monit munin \
-     netdata networkmanager nginx ntp ntpsec packagekit pam plocate plymouth postfix prometheus \
-     promtail rkhunter rpm rsyslog selinux snapd sss sudo systemd tailscale ubuntu-advantage \
-     ubuntu-release-upgrader ucf unattended-upgrades update-manager update-notifier varnish \
-     vector vnstat wtmpdb lastlog yum zerotier-one";
+const SYSTEM_FOLDERS: &str = "alloy apache2 apport apt aptitude chrony clamav cloud collectd \
+     colord command-not-found containerd crowdsec datadog-agent dbus dhcp dhcpcd digitalocean dnf \
+     exim4 fail2ban filebeat fluent-bit fwupd geoip grub haproxy landscape logrotate man-db misc \
+     mlocate monit munin netdata networkmanager nginx ntp ntpsec packagekit pam plocate plymouth \
+     postfix prometheus promtail rkhunter rpm rsyslog selinux snapd sss sudo systemd tailscale \
+     ubuntu-advantage ubuntu-release-upgrader ucf unattended-upgrades update-manager \
+     update-notifier varnish vector vnstat wtmpdb lastlog yum zerotier-one";
 
 /// Hidden folders of tools that keep SQLite files.
 const TOOL_FOLDERS: &str =
@@ -127,28 +126,11 @@ fn find_database_servers(facts: &Facts, report: &mut Report) {
     // A server has many processes, and the script has measured one of them.
     let mut sizes: BTreeMap<String, Option<u64>> = BTreeMap::new();
     for process in facts.processes.values() {
-        let Some(product) = database_product(process) else { continue };
-        let mut server = match facts.container_of(process) {
-            Some(container) => format!("{product} runs in the container {}", container.name),
-            None => format!("{product} runs here"),
-        };
-
-        let may_be_cache = matches!(process.name.as_str(), "redis-server" | "valkey-server");
-        match process.saved_keys {
-            Some(0) => continue,
-            Some(keys) => {
-                let _ = write!(
-                    server,
-                    ", and saves {}",
-                    plural(keys.try_into().unwrap_or(usize::MAX), "key")
-                );
-            }
-            None if may_be_cache && process.data_bytes.is_none() => continue,
-            None => {}
+        let Some(server) = describe_database_server(facts, process) else { continue };
+        let largest = sizes.entry(server).or_default();
+        if let Some(bytes) = process.data_bytes {
+            *largest = Some(bytes.max(largest.unwrap_or(0)));
         }
-
-        let size = sizes.entry(server).or_default();
-        *size = process.data_bytes.max(*size);
     }
 
     for (server, size) in sizes {
@@ -156,6 +138,26 @@ fn find_database_servers(facts: &Facts, report: &mut Report) {
             Some(bytes) => report.add(&DATABASE, format!("{server}, with {}", format_size(bytes))),
             None => report.add(&DATABASE, server),
         }
+    }
+}
+
+/// Describes a process if it is a database server that keeps data.
+fn describe_database_server(facts: &Facts, process: &Process) -> Option<String> {
+    let product = database_product(process)?;
+    let server = match facts.container_of(process) {
+        Some(container) => format!("{product} runs in the container {}", container.name),
+        None => format!("{product} runs here"),
+    };
+
+    let may_be_cache = matches!(process.name.as_str(), "redis-server" | "valkey-server");
+    match process.saved_keys {
+        Some(0) => None,
+        Some(keys) => {
+            let keys = plural(keys.try_into().unwrap_or(usize::MAX), "key");
+            Some(format!("{server}, and saves {keys}"))
+        }
+        None if may_be_cache && process.data_bytes.is_none() => None,
+        None => Some(server),
     }
 }
 
@@ -295,6 +297,7 @@ fn describe_folders(
     period: &str,
     count: impl Fn(&Folder) -> u32,
 ) -> Vec<String> {
+    // In this order, each folder is followed by its subfolders.
     let mut folders: Vec<&Folder> = facts.folders.iter().collect();
     folders.stable_sort_by_key(|folder| Path::new(&folder.path));
 
@@ -306,7 +309,7 @@ fn describe_folders(
         }
         match totals.last_mut() {
             Some((parent, total)) if Path::new(&folder.path).starts_with(*parent) => {
-                *total += files
+                *total += files;
             }
             _ => totals.push((&folder.path, files)),
         }

@@ -170,7 +170,7 @@ impl Facts {
     pub fn parse<'a>(lines: impl IntoIterator<Item = &'a str>) -> Self {
         let mut facts = Self::default();
         for line in lines {
-            facts.read_line(&mut Fields(line));
+            facts.read_line(&mut Fields { unread: line });
         }
         facts
     }
@@ -193,7 +193,9 @@ impl Facts {
         match fields.word()? {
             "user" => self.user = Some(fields.value()?),
             "old-dispatcher" => self.has_old_dispatcher = true,
-            "done" => self.finished.extend(fields.section()),
+            "done" => {
+                self.finished.insert(fields.section()?);
+            }
 
             "process" => {
                 self.processes.insert(fields.value()?, fields.process()?);
@@ -225,7 +227,7 @@ impl Facts {
             "ufw" => self.firewall_rules.push(fields.firewall_rule()?),
 
             "cron" => {
-                self.cron_tables.push(CronTable { jobs: fields.value()?, path: fields.rest() })
+                self.cron_tables.push(CronTable { jobs: fields.value()?, path: fields.rest() });
             }
             "timer" => {
                 self.timers.insert(fields.rest());
@@ -234,7 +236,7 @@ impl Facts {
                 self.units_for_one_host.insert(fields.rest());
             }
             "vpn-key" => {
-                self.vpn_keys.push(VpnKey { service: fields.value()?, path: fields.rest() })
+                self.vpn_keys.push(VpnKey { service: fields.value()?, path: fields.rest() });
             }
             "first-boot" => self.first_boot_scripts.push(fields.rest()),
 
@@ -267,12 +269,14 @@ impl Facts {
 }
 
 /// The unread part of a line. Struct literals below list their fields in the order of the line.
-struct Fields<'a>(&'a str);
+struct Fields<'a> {
+    unread: &'a str,
+}
 
 impl<'a> Fields<'a> {
     fn word(&mut self) -> Option<&'a str> {
-        let (word, rest) = self.0.split_once(' ').unwrap_or((self.0, ""));
-        self.0 = rest;
+        let (word, rest) = self.unread.split_once(' ').unwrap_or((self.unread, ""));
+        self.unread = rest;
         if word.is_empty() { None } else { Some(word) }
     }
 
@@ -281,7 +285,7 @@ impl<'a> Fields<'a> {
     }
 
     fn rest(&self) -> String {
-        self.0.to_owned()
+        self.unread.to_owned()
     }
 
     fn section(&mut self) -> Option<Section> {
@@ -331,7 +335,7 @@ impl<'a> Fields<'a> {
         Some(Unit {
             is_enabled: self.word()? == "enabled",
             is_own: self.word()? == "own",
-            starters: self.0.split_whitespace().map(str::to_owned).collect(),
+            starters: self.unread.split_whitespace().map(str::to_owned).collect(),
         })
     }
 
@@ -340,7 +344,7 @@ impl<'a> Fields<'a> {
             // `limit` blocks, too, because all visitors come from the load balancer's address.
             allows: self.word()? == "allow",
             ports: self.value()?,
-            covers_vpc: self.0.split(' ').all(|side| matches!(side, "any" | "private")),
+            covers_vpc: self.unread.split(' ').all(|side| matches!(side, "any" | "private")),
         })
     }
 
@@ -362,7 +366,7 @@ impl<'a> Fields<'a> {
             files_apart: self.value()?,
             has_sessions: self.word()? == "session",
             owner: self.value()?,
-            path: self.0.trim_end_matches('/').to_owned(),
+            path: self.unread.trim_end_matches('/').to_owned(),
         })
     }
 }

@@ -154,7 +154,7 @@ fn judge_health_check(facts: &Facts, check: &HealthCheck, report: &mut Report) {
             );
         }
         _ if response.is_default_page => {
-            report.add(&BLIND_CHECK, format!("{request} gets a default page"))
+            report.add(&BLIND_CHECK, format!("{request} gets a default page"));
         }
         _ => {
             if let Some(visit) = facts.visits.first()

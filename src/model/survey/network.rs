@@ -7,6 +7,8 @@ use super::facts::{Facts, FirewallRule, Listener, Section};
 use super::report::{Report, Risk, Topic};
 use crate::model::cluster::Droplet;
 
+const DNS_PORT: u16 = 53;
+
 const NO_LISTENER: Risk = Risk {
     topic: Topic::Network,
     consequence: "The load balancer could not connect.",
@@ -39,9 +41,9 @@ pub fn judge(facts: &Facts, base: &Droplet, forwarding: Option<&Forwarding>, rep
 
     for listener in &facts.listeners {
         let is_own_address =
-            base.addresses.iter().any(|own| own.ip.parse() == Ok(listener.address));
+            base.addresses.iter().any(|address| address.ip.parse() == Ok(listener.address));
         // Name servers look for the addresses when they start.
-        if is_own_address && listener.port != 53 {
+        if is_own_address && listener.port != DNS_PORT {
             report.add(&FIXED_ADDRESS, describe(facts, listener));
         }
     }

@@ -70,8 +70,10 @@ pub(super) fn is_application(facts: &Facts, process: &Process) -> bool {
         return true;
     }
     // The workers of a server share its socket, for which the script names only one process.
-    let is_server =
-        facts.lineage(process).take(2).any(|it| it.is_server && it.name == process.name);
+    let is_server = facts
+        .lineage(process)
+        .take(2)
+        .any(|relative| relative.is_server && relative.name == process.name);
     is_server || is_under_pm2(facts, process)
 }
 
