@@ -22,11 +22,12 @@ impl AddressChoice {
     pub(super) fn choose(self, droplet: &Droplet, local: &[Ipv4Addr]) -> Option<IpAddr> {
         let private = droplet.addresses.iter().find(|address| !address.public);
         let is_near = private.is_some_and(|private| is_in_subnet(local, private));
-        let private = private.map(|address| address.ip.as_str());
+        let private_ip = private.map(|address| address.ip.as_str());
+
         let ip = match self {
             Self::Public => droplet.public_ip(),
-            Self::Auto if !is_near => droplet.public_ip().or(private),
-            Self::Auto | Self::Private => private,
+            Self::Auto if !is_near => droplet.public_ip().or(private_ip),
+            Self::Auto | Self::Private => private_ip,
         };
         ip?.parse().ok()
     }
@@ -42,8 +43,9 @@ pub fn check_running(droplet: &Droplet) -> Result<(), SshError> {
 }
 
 fn is_in_subnet(local: &[Ipv4Addr], address: &Address) -> bool {
-    let subnet = address.ip.parse::<Ipv4Addr>().ok().zip(address.netmask);
-    subnet.is_some_and(|(ip, mask)| local.iter().any(|local| local & mask == ip & mask))
+    let Ok(ip) = address.ip.parse::<Ipv4Addr>() else { return false };
+    let Some(mask) = address.netmask else { return false };
+    local.iter().any(|local| local & mask == ip & mask)
 }
 
 pub(super) fn local_addresses() -> Vec<Ipv4Addr> {
@@ -58,7 +60,8 @@ mod tests {
 
     #[test]
     fn the_private_address_is_used_in_its_subnet_or_without_a_public_one() {
-        let (private, public) = ("10.114.0.5", "203.0.113.5");
+        let private = "10.114.0.5";
+        let public = "203.0.113.5";
         for (choice, addresses, local, expected) in [
             (Auto, &[private, public][..], "10.114.15.2", Some(private)),
             (Auto, &[private, public], "10.114.16.2", Some(public)),

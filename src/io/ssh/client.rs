@@ -30,6 +30,7 @@ impl Ssh {
         check_running(droplet)?;
         let address = self.address_of(droplet)?;
         let folder = sockets::private_folder(self.runtime_folder.as_deref());
+
         let mut command = program();
         command.arg(format!("{}@{address}", self.user));
         for option in options(droplet, &self.read_configuration(address)?, folder.as_deref()) {
@@ -60,6 +61,7 @@ impl Ssh {
         {
             command.args(["-o", option]);
         }
+
         // The connection to a jump host does not inherit `BatchMode`, and would ask on the
         // terminal.
         command.env("SSH_ASKPASS", "false").env("SSH_ASKPASS_REQUIRE", "force");
@@ -79,14 +81,19 @@ fn program() -> Command {
 /// Returns the output of `ssh -G`. If the configuration is invalid, that is empty, and a connection
 /// fails with the reason.
 pub(super) fn print_configuration(arguments: &[&str]) -> Result<String, SshError> {
-    let output = program().args(arguments).arg("-G").stdin(Stdio::null()).output();
-    Ok(String::from_utf8_lossy(&output.map_err(|error| SshError::Start(error.to_string()))?.stdout)
-        .into_owned())
+    let output = program()
+        .args(arguments)
+        .arg("-G")
+        .stdin(Stdio::null())
+        .output()
+        .map_err(|error| SshError::Start(error.to_string()))?;
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 /// Returns the options for a droplet. `configured` is the output of `ssh -G`.
 fn options(droplet: &Droplet, configured: &str, socket_folder: Option<&str>) -> Vec<String> {
     let has = |setting| configured.lines().any(|line| line == setting);
+
     let mut options = host_key_options(droplet, configured);
     if has("connecttimeout none") {
         options.push("ConnectTimeout=10".to_owned());
@@ -106,12 +113,10 @@ pub(super) fn host_key_options(droplet: &Droplet, configured: &str) -> Vec<Strin
     if !configured.lines().any(|line| line == "stricthostkeychecking ask") {
         return Vec::new();
     }
+
     // Addresses are reused, and a rebuilt droplet has a new key.
-    let alias = format!(
-        "HostKeyAlias={}-{}",
-        droplet.id,
-        droplet.image.as_ref().map_or(0, |image| image.id)
-    );
+    let image_id = droplet.image.as_ref().map_or(0, |image| image.id);
+    let alias = format!("HostKeyAlias={}-{image_id}", droplet.id);
     [&alias, "StrictHostKeyChecking=accept-new", "CheckHostIP=no"].map(str::to_owned).into()
 }
 

@@ -20,22 +20,28 @@ const QUESTION_LIMIT: Duration = Duration::from_secs(30);
 
 /// The programs of all clusters.
 #[derive(Debug, Default)]
-pub(crate) struct ConfiguredHooks(Mutex<(Ssh, BTreeMap<String, CloneHooks>)>);
+pub(crate) struct ConfiguredHooks(Mutex<HookSettings>);
+
+#[derive(Debug, Default)]
+struct HookSettings {
+    ssh: Ssh,
+    clusters: BTreeMap<String, CloneHooks>,
+}
 
 impl ConfiguredHooks {
     /// Applies a configuration to the programs that start from now on. A cluster that it lacks may
     /// still be scaled for a while.
     pub fn configure(&self, ssh: &Ssh, clusters: &BTreeMap<String, CloneHooks>) {
         let mut settings = self.settings();
-        settings.0.clone_from(ssh);
-        settings.1.extend(clusters.clone());
+        settings.ssh.clone_from(ssh);
+        settings.clusters.extend(clusters.clone());
     }
 
     pub fn ssh(&self) -> Ssh {
-        self.settings().0.clone()
+        self.settings().ssh.clone()
     }
 
-    fn settings(&self) -> MutexGuard<'_, (Ssh, BTreeMap<String, CloneHooks>)> {
+    fn settings(&self) -> MutexGuard<'_, HookSettings> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -46,7 +52,7 @@ impl Hooks for ConfiguredHooks {
     }
 
     fn of_cluster(&self, name: &str) -> CloneHooks {
-        self.settings().1.get(name).cloned().unwrap_or_default()
+        self.settings().clusters.get(name).cloned().unwrap_or_default()
     }
 
     fn is_running(
@@ -54,7 +60,9 @@ impl Hooks for ConfiguredHooks {
         droplet: &Droplet,
         mark: &Nonce,
     ) -> BoxFuture<'static, Result<bool, HookError>> {
-        let (ssh, droplet, mark) = (self.ssh(), droplet.clone(), mark.clone());
+        let ssh = self.ssh();
+        let droplet = droplet.clone();
+        let mark = mark.clone();
         async move { ssh.is_running(&droplet, &mark).await }.boxed()
     }
 
@@ -62,8 +70,11 @@ impl Hooks for ConfiguredHooks {
         match &call.command {
             HookCommand::Local(words) => run_here(call.here(words)).boxed(),
             HookCommand::Remote(line) => {
-                let (ssh, request) = (self.ssh(), RemoteRequest::run(line, call.mark.as_ref()));
-                async move { ssh.run_hook(&call.droplet, request, call.limit, call.has_output).await }.boxed()
+                let ssh = self.ssh();
+                let request = RemoteRequest::run(line, call.mark.as_ref());
+                Box::pin(async move {
+                    ssh.run_hook(&call.droplet, request, call.limit, call.has_output).await
+                })
             }
         }
     }
@@ -76,8 +87,11 @@ impl Ssh {
         droplet: &Droplet,
         mark: &Nonce,
     ) -> Result<bool, HookError> {
-        match self.run_hook(droplet, RemoteRequest::find(mark), QUESTION_LIMIT, false).await.result
-        {
+        let request = RemoteRequest::find(mark);
+        let has_output = false;
+        let end = self.run_hook(droplet, request, QUESTION_LIMIT, has_output).await;
+
+        match end.result {
             Ok(()) => Ok(false),
             Err(HookError::Failed { code: Some(FOUND), .. }) => Ok(true),
             // The question takes no time, so the connection is to blame.
@@ -101,8 +115,11 @@ impl Ssh {
             Err(error) => return Err(error.into()).into(),
         };
         let end = process.complete(Arc::default(), limit, pending()).await;
+
         let keep = |output: &Captured| if has_output { output.end() } else { String::new() };
-        let (stdout, stderr) = (keep(&end.stdout), keep(&end.stderr));
+        let stdout = keep(&end.stdout);
+        let stderr = keep(&end.stderr);
+
         let result = match end.exit {
             Ok(0) => Ok(()),
             Ok(code) => Err(HookError::Failed {

@@ -55,9 +55,8 @@ impl Captured {
     pub(super) fn remove_messages_of_ssh(&mut self) {
         self.edit(|known| {
             while let Some(rest) = known.strip_suffix(b"\r\n") {
-                known.truncate(
-                    rest.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1),
-                );
+                let previous_newline = rest.iter().rposition(|byte| *byte == b'\n');
+                known.truncate(previous_newline.map_or(0, |newline| newline + 1));
             }
         });
     }
@@ -78,10 +77,13 @@ impl Captured {
         parse: impl Fn(&[u8]) -> Option<(usize, T)>,
     ) -> Option<T> {
         self.edit(|known| {
-            let (start, (length, value)) =
-                (0..known.len()).rev().find_map(|at| Some((at, parse(&known[at..])?)))?;
-            known.drain(start..start + length);
-            Some(value)
+            for start in (0..known.len()).rev() {
+                if let Some((length, value)) = parse(&known[start..]) {
+                    known.drain(start..start + length);
+                    return Some(value);
+                }
+            }
+            None
         })
     }
 }
@@ -111,16 +113,26 @@ impl LineReader {
             if bytes.is_empty() && self.line.bytes.is_empty() {
                 return None;
             }
-            let (length, end) = (bytes.len(), bytes.iter().position(|byte| *byte == b'\n'));
-            self.line.push(&bytes[..end.unwrap_or(length)]);
-            self.input.consume(end.map_or(length, |end| end + 1));
-            if end.is_some() || length == 0 || self.line.bytes.len() > enough_bytes {
-                let line = mem::take(&mut self.line).bytes;
-                return Some(
-                    String::from_utf8_lossy(line.strip_suffix(b"\r").unwrap_or(&line)).into_owned(),
-                );
+
+            let available = bytes.len();
+            let newline = bytes.iter().position(|byte| *byte == b'\n');
+            if let Some(newline) = newline {
+                self.line.push(&bytes[..newline]);
+                self.input.consume(newline + 1);
+                break;
+            }
+
+            self.line.push(bytes);
+            self.input.consume(available);
+            let has_ended = available == 0;
+            if has_ended || self.line.bytes.len() > enough_bytes {
+                break;
             }
         }
+
+        let line = mem::take(&mut self.line).bytes;
+        let text = line.strip_suffix(b"\r").unwrap_or(&line);
+        Some(String::from_utf8_lossy(text).into_owned())
     }
 
     /// Reads the rest of the output.

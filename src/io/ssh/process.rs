@@ -1,7 +1,7 @@
 //! Runs a command on a droplet.
 
 use std::pin::pin;
-use std::process::Stdio;
+use std::process::{ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,6 +29,9 @@ const READY: &str = "dropscale-ready";
 
 /// How every version of `assets/dispatch.sh` refuses a request.
 const NOT_ALLOWED: &str = "the key does not allow this command";
+
+const NO_PROOF: &str =
+    "no proof that the command ran. The key may be restricted to another command";
 
 /// Why a request did not start.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -98,15 +101,19 @@ impl Ssh {
         droplet: &Droplet,
         request: RemoteRequest,
     ) -> Result<RemoteProcess, StartError> {
-        match (self.send(droplet, request.script).await, request.fallback) {
-            (Err(StartError::NotAllowed(_)), Some(fallback)) => self.send(droplet, fallback).await,
-            (started, _) => started,
+        let started = self.send(droplet, request.script).await;
+        if matches!(started, Err(StartError::NotAllowed(_)))
+            && let Some(fallback) = request.fallback
+        {
+            return self.send(droplet, fallback).await;
         }
+        started
     }
 
     async fn send(&self, droplet: &Droplet, script: String) -> Result<RemoteProcess, StartError> {
         let _permit = STARTING.acquire().await;
-        let (ssh, droplet) = (self.clone(), droplet.clone());
+        let ssh = self.clone();
+        let droplet = droplet.clone();
         let login = async {
             let command = spawn_blocking(move || ssh.batch(&droplet, &script)).await;
             let command = command.map_err(|error| SshError::Start(error.to_string()))??;
@@ -142,11 +149,13 @@ impl Ssh {
         stop: impl Future<Output = ()>,
     ) -> RemoteResult {
         let mut stop = pin!(stop);
+        let request = RemoteRequest::run(&command.line, None);
         let started = tokio::select! {
             biased;
             () = &mut stop => Err(SshError::Interrupted),
-            started = self.log_in(droplet, RemoteRequest::run(&command.line, None)) => started.map_err(SshError::from),
+            started = self.log_in(droplet, request) => started.map_err(SshError::from),
         };
+
         match started {
             Ok(process) => process.complete(Arc::clone(&command.input), command.limit, stop).await,
             Err(error) => error.into(),
@@ -162,9 +171,10 @@ impl RemoteProcess {
             .stderr(Stdio::piped())
             .kill_on_drop(true);
         let mut child = command.spawn().map_err(|error| SshError::Start(error.to_string()))?;
-        let pipes = child.stdout.take().zip(child.stderr.take());
-        let (output, errors) =
-            pipes.ok_or_else(|| SshError::Start("it has no output".to_owned()))?;
+
+        let (Some(output), Some(errors)) = (child.stdout.take(), child.stderr.take()) else {
+            return Err(SshError::Start("it has no output".to_owned()));
+        };
         Ok(Self { child, output: LineReader::new(output), errors: LineReader::new(errors) })
     }
 
@@ -177,6 +187,7 @@ impl RemoteProcess {
             }
             greeting.push(format!("{line}\n").as_bytes());
         }
+
         self.errors.capture(&mut greeting).await;
         let mut lines = greeting.lines();
         lines.retain(|line| line != READY && !line.starts_with(proof::EXIT));
@@ -205,16 +216,20 @@ impl RemoteProcess {
             // A command may end without reading all of it.
             writing.spawn(async move { pipe.write_all(&input).await });
         }
+
         let mut result = self.finish_until(limit, stop).await;
-        let proved = proof::take_exit_code(&mut result.stdout);
+        let proved_code = proof::take_exit_code(&mut result.stdout);
         result.stderr.remove_through(&format!("{READY}\n"));
         if matches!(result.exit, Err(SshError::Connection(_))) {
             result.stderr.remove_messages_of_ssh();
         }
-        result.exit = result.exit.and_then(|code| {
-            let why = "no proof that the command ran. The key may be restricted to another command";
-            proved.filter(|_| code == 0).ok_or_else(|| SshError::Refused(why.to_owned()))
-        });
+
+        result.exit = match (result.exit, proved_code) {
+            // The wrapper that prints the proof exits with 0, whatever the command's code is.
+            (Ok(0), Some(code)) => Ok(code),
+            (Ok(_), _) => Err(SshError::Refused(NO_PROOF.to_owned())),
+            (Err(error), _) => Err(error),
+        };
         result
     }
 
@@ -228,25 +243,33 @@ impl RemoteProcess {
         limit: Duration,
         stop: impl Future<Output = ()>,
     ) -> RemoteResult {
-        let (mut stdout, mut stderr) = Default::default();
+        let mut stdout = Captured::default();
+        let mut stderr = Captured::default();
         // `wait` closes the input, which would stop a log script before it exits.
         let _input = self.child.stdin.take();
-        let end = future::join3(
+
+        let finishing = future::join3(
             self.child.wait(),
             self.output.capture(&mut stdout),
             self.errors.capture(&mut stderr),
         );
-        let end = tokio::select! {
+        let exit = tokio::select! {
             biased;
             () = stop => Err(SshError::Interrupted),
-            end = timeout(limit, end) => end.map_err(|_| SshError::Unfinished(limit)),
+            finished = timeout(limit, finishing) => match finished {
+                Ok((status, ..)) => remote_exit_code(status.ok()),
+                Err(_) => Err(SshError::Unfinished(limit)),
+            },
         };
-        let exit = end.and_then(|(status, ..)| {
-            let code =
-                status.ok().and_then(|status| status.code()).filter(|code| *code != SSH_FAILED);
-            code.ok_or_else(|| SshError::Connection("connection lost".to_owned()))
-        });
         RemoteResult { exit, stdout, stderr }
+    }
+}
+
+/// Returns the exit code of the remote command, which `ssh` passes on unless it has failed itself.
+fn remote_exit_code(ssh_status: Option<ExitStatus>) -> Result<i32, SshError> {
+    match ssh_status.and_then(|status| status.code()) {
+        Some(SSH_FAILED) | None => Err(SshError::Connection("connection lost".to_owned())),
+        Some(code) => Ok(code),
     }
 }
 
@@ -257,28 +280,21 @@ pub(super) fn after_ready(command: &str) -> String {
 
 /// `ssh` has one exit code for all failures, so only its message tells them apart.
 fn explain_failed_login(lines: &[String]) -> SshError {
-    let has = |text| lines.iter().any(|line| line.contains(text));
-    let last = lines.iter().map(|line| line.trim()).rfind(|line| !line.is_empty());
-    if has("Permission denied") || has("Too many authentication failures") {
-        SshError::Refused(
-            "permission denied. Check the setting ssh_user, and add your key with ssh-add"
-                .to_owned(),
-        )
-    } else if has("Password change required") || has("password has expired") {
-        SshError::Refused(
-            "the password has expired, as on droplets that are created without a key. Set \
-             clone.ssh_keys"
-                .to_owned(),
-        )
-    } else if has("No user exists for uid") {
-        let remedy =
-            "Install libnss-systemd, or stop the service and run `useradd --system dropscale`";
-        SshError::Refused(format!("ssh does not know the user that runs dropscale. {remedy}"))
-    } else if has("Host key verification failed") {
-        SshError::Refused(
-            "the host key is unknown or has changed. Open a shell on it to see why".to_owned(),
-        )
+    let mentions = |text| lines.iter().any(|line| line.contains(text));
+
+    let refusal = if mentions("Permission denied") || mentions("Too many authentication failures") {
+        "permission denied. Check the setting ssh_user, and add your key with ssh-add"
+    } else if mentions("Password change required") || mentions("password has expired") {
+        "the password has expired, as on droplets that are created without a key. Set \
+         clone.ssh_keys"
+    } else if mentions("No user exists for uid") {
+        "ssh does not know the user that runs dropscale. Install libnss-systemd, or stop the \
+         service and run `useradd --system dropscale`"
+    } else if mentions("Host key verification failed") {
+        "the host key is unknown or has changed. Open a shell on it to see why"
     } else {
-        SshError::Connection(last.unwrap_or("connection closed").to_owned())
-    }
+        let last_line = lines.iter().map(|line| line.trim()).rfind(|line| !line.is_empty());
+        return SshError::Connection(last_line.unwrap_or("connection closed").to_owned());
+    };
+    SshError::Refused(refusal.to_owned())
 }

@@ -14,16 +14,25 @@ pub(super) const EXIT: &str = "dropscale-exit ";
 /// a variable, so that `pgrep -f` does not find it here. That shell's startup files can print, so
 /// it is the one that reports the login. Nothing else is started, since its failure could go
 /// unnoticed: the end of the line comes from `IFS`.
-const RUN: &str = r#"echo dropscale-ready >&2; "${SHELL:-sh}" -c "echo dropscale-ready$IFS$DROPSCALE_COMMAND"; echo dropscale-exit $?"#;
+const RUN: &str = concat!(
+    "echo dropscale-ready >&2; ",
+    r#""${SHELL:-sh}" -c "echo dropscale-ready$IFS$DROPSCALE_COMMAND"; "#,
+    "echo dropscale-exit $?",
+);
 
 /// The form of 0.3.0. If `printenv` fails, it runs nothing and reports success.
-const RELEASED_RUN: &str = r#""${SHELL:-sh}" -c "$(echo echo dropscale-ready; printenv DROPSCALE_COMMAND)"; echo dropscale-exit $?"#;
+const RELEASED_RUN: &str = concat!(
+    r#""${SHELL:-sh}" -c "$(echo echo dropscale-ready; printenv DROPSCALE_COMMAND)"; "#,
+    "echo dropscale-exit $?",
+);
 
 /// Looks for a mark among the arguments of all processes. Its exit code is [`FOUND`], or 0 if it
 /// could have seen one.
 const FIND: &str = concat!(
-    r#"echo dropscale-ready; code=1; [ -r /proc/$$/cmdline ] && code=0; for file in /proc/[0-9]*/cmdline; do words=; "#,
-    r#"read -r words 2>/dev/null <"$file"; case $words in *dropscale-mark-"$1"*) code=75;; esac; done; echo dropscale-exit $code"#,
+    r#"echo dropscale-ready; code=1; [ -r /proc/$$/cmdline ] && code=0; "#,
+    r#"for file in /proc/[0-9]*/cmdline; do words=; "#,
+    r#"read -r words 2>/dev/null <"$file"; "#,
+    r#"case $words in *dropscale-mark-"$1"*) code=75;; esac; done; echo dropscale-exit $code"#,
 );
 
 pub(super) const FOUND: i32 = 75;
@@ -65,10 +74,9 @@ impl From<String> for RemoteRequest {
 
 fn wrap(line: &str, script_and_arguments: &[&str]) -> String {
     let variable = format!("DROPSCALE_COMMAND={line}");
-    format!(
-        "exec {}",
-        join_for_any_shell(&[&["env", &variable, "sh", "-c"], script_and_arguments].concat())
-    )
+    let mut words = vec!["env", &variable, "sh", "-c"];
+    words.extend(script_and_arguments);
+    format!("exec {}", join_for_any_shell(&words))
 }
 
 /// Removes the proof from an output, and returns its exit code. What the command has left in the
@@ -77,10 +85,9 @@ pub(super) fn take_exit_code(stdout: &mut Captured) -> Option<i32> {
     stdout.take_last(|bytes| {
         let rest = bytes.strip_prefix(EXIT.as_bytes())?;
         let digits = rest.iter().take(4).position(|byte| *byte == b'\n')?;
-        Some((
-            EXIT.len() + digits + 1,
-            str::from_utf8(&rest[..digits]).ok()?.parse::<u8>().ok()?.into(),
-        ))
+        let code: u8 = str::from_utf8(&rest[..digits]).ok()?.parse().ok()?;
+        let line_length = EXIT.len() + digits + 1;
+        Some((line_length, code.into()))
     })
 }
 

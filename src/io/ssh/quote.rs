@@ -5,13 +5,8 @@ pub fn join_for_any_shell(words: &[impl AsRef<str>]) -> String {
     if words.iter().any(|word| word.as_ref().contains('\n')) {
         // The shells have no common way to quote the end of a line.
         let escaped = shell_words::join(words).replace('\\', r"\\").replace('\n', r"\n");
-        return join_for_any_shell(&[
-            "sh",
-            "-c",
-            r#"eval "exec $(printf %b "$1")""#,
-            "sh",
-            &escaped,
-        ]);
+        let unescape_and_run = r#"eval "exec $(printf %b "$1")""#;
+        return join_for_any_shell(&["sh", "-c", unescape_and_run, "sh", &escaped]);
     }
     words.iter().map(|word| quote(word.as_ref())).collect::<Vec<_>>().join(" ")
 }

@@ -54,11 +54,23 @@ type Accounts = BTreeMap<(DropletId, String), Arc<tokio::sync::Mutex<Failures>>>
 #[derive(Debug, Default)]
 struct Failures {
     /// The last login, if it has failed.
-    last: Option<(StartError, Instant)>,
-    /// When hooks have last failed to connect, and how often in a row.
-    of_hooks: Option<(Instant, u32)>,
+    last: Option<FailedLogin>,
+    hook_streak: Option<FailureStreak>,
     /// The refusals that fail2ban still counts.
     refusals: Vec<Instant>,
+}
+
+#[derive(Debug)]
+struct FailedLogin {
+    error: StartError,
+    at: Instant,
+}
+
+/// The consecutive failures of hooks to connect.
+#[derive(Debug, Clone, Copy)]
+struct FailureStreak {
+    count: u32,
+    last_at: Instant,
 }
 
 impl LoginPauses {
@@ -77,13 +89,14 @@ impl LoginPauses {
         purpose: Purpose,
         login: impl Future<Output = Result<T, StartError>>,
     ) -> Result<T, StartError> {
-        let failures = Arc::clone(self.accounts().entry((droplet, user.to_owned())).or_default());
-        let mut failures = failures.lock().await;
-        if let Some((error, _)) =
-            failures.last.as_ref().filter(|_| failures.pause_end(purpose) > Some(Instant::now()))
-        {
-            return Err(StartError::Paused(error.clone().into()));
+        let account = Arc::clone(self.accounts().entry((droplet, user.to_owned())).or_default());
+        let mut failures = account.lock().await;
+
+        let is_paused = failures.pause_end(purpose).is_some_and(|end| Instant::now() < end);
+        if is_paused && let Some(last) = &failures.last {
+            return Err(StartError::Paused(last.error.clone().into()));
         }
+
         let result = login.await;
         failures.record(result.as_ref().err(), purpose);
         result
@@ -92,39 +105,61 @@ impl LoginPauses {
 
 impl Failures {
     fn pause_end(&self, purpose: Purpose) -> Option<Instant> {
-        let (error, at) = self.last.as_ref()?;
-        let is_refused = matches!(error, StartError::Failed(SshError::Refused(_)));
-        let end = match purpose {
-            Purpose::Stream if is_refused => *at + STREAM_PAUSE_AFTER_REFUSAL,
-            Purpose::Stream => *at + PAUSE_AFTER_FAILURE,
-            Purpose::Hook if is_refused => {
-                let pause_s =
-                    HOOK_PAUSES_AFTER_REFUSAL_S.get(self.refusals.len().saturating_sub(1));
-                *at + pause_s.map_or(PAUSE_AFTER_FAILURE, |seconds| Duration::from_secs(*seconds))
+        let last = self.last.as_ref()?;
+        if matches!(last.error, StartError::Failed(SshError::Refused(_))) {
+            return Some(self.pause_end_after_refusal(last.at, purpose));
+        }
+
+        match (purpose, self.hook_streak) {
+            (Purpose::Stream, _) => Some(last.at + PAUSE_AFTER_FAILURE),
+            (Purpose::Hook, Some(streak)) if streak.count > 1 => {
+                Some(streak.last_at + PAUSE_AFTER_FAILURE)
             }
             // One dropped connection is no reason to wait, and neither is a failure that only
             // streams have had.
-            Purpose::Hook => self.of_hooks.filter(|(_, count)| *count > 1)?.0 + PAUSE_AFTER_FAILURE,
+            (Purpose::Hook, _) => None,
+        }
+    }
+
+    fn pause_end_after_refusal(&self, refused_at: Instant, purpose: Purpose) -> Instant {
+        let earlier_refusals = self.refusals.len().saturating_sub(1);
+        let pause = match purpose {
+            Purpose::Stream => STREAM_PAUSE_AFTER_REFUSAL,
+            Purpose::Hook => match HOOK_PAUSES_AFTER_REFUSAL_S.get(earlier_refusals) {
+                Some(seconds) => Duration::from_secs(*seconds),
+                None => PAUSE_AFTER_FAILURE,
+            },
         };
-        let oldest = self.refusals.iter().rev().nth(MAX_REFUSALS - 1).filter(|_| is_refused);
-        Some(oldest.map_or(end, |oldest| end.max(*oldest + REFUSALS_COUNT_FOR)))
+        let end = refused_at + pause;
+        if self.refusals.len() < MAX_REFUSALS {
+            return end;
+        }
+
+        // One more refusal would get this machine banned, until fail2ban forgets the oldest one.
+        let oldest = self.refusals[self.refusals.len() - MAX_REFUSALS];
+        end.max(oldest + REFUSALS_COUNT_FOR)
     }
 
     fn record(&mut self, error: Option<&StartError>, purpose: Purpose) {
         let now = Instant::now();
         self.refusals.retain(|at| now < *at + REFUSALS_COUNT_FOR);
-        self.last = error.map(|error| (error.clone(), now));
-        match (error, purpose) {
-            (Some(StartError::Failed(SshError::Refused(_))), _) => self.refusals.push(now),
-            (None, _) => self.of_hooks = None,
-            // The login has worked. Hooks ask what an older dispatcher does not know.
-            (Some(StartError::NotAllowed(_)), Purpose::Hook) => {
-                (self.last, self.of_hooks) = (None, None)
+
+        let error = match (error, purpose) {
+            // Hooks send requests that an older dispatcher rejects. The login itself has worked.
+            (None, _) | (Some(StartError::NotAllowed(_)), Purpose::Hook) => {
+                self.last = None;
+                self.hook_streak = None;
+                return;
             }
-            (Some(_), Purpose::Hook) => {
-                self.of_hooks = Some((now, self.of_hooks.map_or(1, |(_, count)| count + 1)))
-            }
-            (Some(_), Purpose::Stream) => {}
+            (Some(error), _) => error,
+        };
+
+        self.last = Some(FailedLogin { error: error.clone(), at: now });
+        if matches!(error, StartError::Failed(SshError::Refused(_))) {
+            self.refusals.push(now);
+        } else if purpose == Purpose::Hook {
+            let earlier_failures = self.hook_streak.map_or(0, |streak| streak.count);
+            self.hook_streak = Some(FailureStreak { count: earlier_failures + 1, last_at: now });
         }
     }
 }
@@ -175,7 +210,8 @@ mod tests {
     /// Asks for a login every second for an hour, and returns the seconds in which one was
     /// attempted.
     async fn attempts(purposes: &[Purpose], error: SshError) -> Vec<u64> {
-        let (pauses, mut made) = (LoginPauses::default(), Vec::new());
+        let pauses = LoginPauses::default();
+        let mut made = Vec::new();
         for second in 0..3600 {
             for purpose in purposes {
                 let login = async { Err::<(), _>(error.clone().into()) };

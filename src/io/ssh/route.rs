@@ -46,6 +46,7 @@ impl Routes {
         let address = ssh.address_of(droplet)?.to_string();
         let destination = format!("{}@{address}", ssh.user);
         let configured = print_configuration(&[&destination])?;
+
         let name = values(&configured, "hostname").next().unwrap_or(&address);
         let mut text = format!("Host {alias}\n    HostName {name}\n    User {}\n", ssh.user);
         for option in host_key_options(droplet, &configured) {
@@ -68,32 +69,46 @@ impl Routes {
         configured: &str,
         written: &[&str],
     ) -> Result<String, SshError> {
-        self.is_incomplete |= configured.is_empty();
-        let (defaults, mut text) =
-            (print_configuration(&["-F", "/dev/null", destination])?, String::new());
+        if configured.is_empty() {
+            self.is_incomplete = true;
+        }
+        let defaults = print_configuration(&["-F", "/dev/null", destination])?;
+
+        let mut text = String::new();
         for (key, value) in configured.lines().filter_map(|line| line.split_once(' ')) {
-            if NOT_OF_ROUTE.contains(&key)
-                || written.contains(&key)
-                || values(configured, key).eq(values(&defaults, key))
-            {
+            let is_default = values(configured, key).eq(values(&defaults, key));
+            if is_default || NOT_OF_ROUTE.contains(&key) || written.contains(&key) {
                 continue;
             }
-            let value = match key {
-                "proxyjump" => value
-                    .split(',')
-                    .map(|hop| self.jump_host(hop))
-                    .collect::<Result<Vec<_>, _>>()?
-                    .join(","),
-                // It stands for the host as it was typed.
-                "proxycommand" => {
-                    value.replace("%n", values(&defaults, "hostname").next().unwrap_or("%n"))
-                }
-                _ if PATHS.contains(&key) && value.contains(' ') => format!("\"{value}\""),
-                _ => value.to_owned(),
-            };
+            let value = self.standalone_value(key, value, &defaults)?;
             let _ = writeln!(text, "    {key} {value}");
         }
         Ok(text)
+    }
+
+    /// Rewrites the value of a setting so that it works without the user's configuration.
+    fn standalone_value(
+        &mut self,
+        key: &str,
+        value: &str,
+        defaults: &str,
+    ) -> Result<String, SshError> {
+        match key {
+            "proxyjump" => {
+                let mut names = Vec::new();
+                for hop in value.split(',') {
+                    names.push(self.jump_host(hop)?);
+                }
+                Ok(names.join(","))
+            }
+            "proxycommand" => {
+                // `%n` stands for the host as it was typed, which would now be the alias.
+                let host = values(defaults, "hostname").next().unwrap_or("%n");
+                Ok(value.replace("%n", host))
+            }
+            _ if PATHS.contains(&key) && value.contains(' ') => Ok(format!("\"{value}\"")),
+            _ => Ok(value.to_owned()),
+        }
     }
 
     /// Adds a jump host, and returns its name. That is a new one, so that no droplet and none of
@@ -101,26 +116,29 @@ impl Routes {
     fn jump_host(&mut self, hop: &str) -> Result<String, SshError> {
         if let Some(name) = self.jump_names.get(hop) {
             return Ok(name.clone());
-        } else if self.jump_names.len() == MAX_JUMP_HOSTS {
+        }
+        if self.jump_names.len() == MAX_JUMP_HOSTS {
             return Err(SshError::Connection(
                 "the configuration of ssh has too many jump hosts".to_owned(),
             ));
         }
+
         let hop_as_word: String =
             hop.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).collect();
         let name = format!("dropscale-jump-{}-{hop_as_word}", self.jump_names.len() + 1);
         self.jump_names.insert(hop.to_owned(), name.clone());
+
         let destination = format!("ssh://{}", hop.trim_start_matches("ssh://"));
         let configured = print_configuration(&[&destination])?;
-        // Scripts take each `Host` line for a droplet.
+        // A jump host gets no `Host` line, because scripts take each of those for a droplet.
         let mut text = format!("Match originalhost {name}\n");
-        let given = ["hostname", "user", "port"];
-        for (key, value) in
-            given.into_iter().filter_map(|key| Some((key, values(&configured, key).next()?)))
-        {
-            let _ = writeln!(text, "    {key} {value}");
+        let address_keys = ["hostname", "user", "port"];
+        for key in address_keys {
+            if let Some(value) = values(&configured, key).next() {
+                let _ = writeln!(text, "    {key} {value}");
+            }
         }
-        text += &self.copy_settings(&destination, &configured, &given)?;
+        text += &self.copy_settings(&destination, &configured, &address_keys)?;
         self.jump_hosts += &text;
         Ok(name)
     }

@@ -13,7 +13,13 @@ const MAX_PARENT_BYTES: usize = 24;
 /// Creates the folder in the user's runtime folder, or in `/tmp`. Returns `None` if others could
 /// use it.
 pub fn private_folder(runtime_folder: Option<&str>) -> Option<String> {
-    runtime_folder.filter(|path| is_usable(path)).and_then(create_in).or_else(|| create_in("/tmp"))
+    if let Some(parent) = runtime_folder
+        && is_usable(parent)
+        && let Some(folder) = create_in(parent)
+    {
+        return Some(folder);
+    }
+    create_in("/tmp")
 }
 
 /// Returns true for a short path without characters that mean something in an option of `ssh`.
@@ -28,7 +34,8 @@ fn create_in(parent: &str) -> Option<String> {
     // It usually exists, and is checked either way.
     let _ = DirBuilder::new().mode(0o700).create(&path);
     let found = fs::symlink_metadata(&path).ok()?;
-    (found.is_dir() && found.uid() == user && found.mode() & 0o777 == 0o700).then_some(path)
+    let is_private = found.is_dir() && found.uid() == user && found.mode() & 0o777 == 0o700;
+    is_private.then_some(path)
 }
 
 #[cfg(test)]

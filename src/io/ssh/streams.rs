@@ -29,15 +29,21 @@ impl Streams {
     ) -> usize {
         let running: Vec<&Droplet> =
             droplets.into_iter().filter(|droplet| check_running(droplet).is_ok()).collect();
-        let (read, left_out) = running.split_at(running.len().min(MAX_STREAMS));
+        let (selected, left_out) = running.split_at(running.len().min(MAX_STREAMS));
+
         let mut previous = std::mem::take(&mut self.started);
-        for droplet in read {
-            let task = previous
-                .remove(&droplet.id)
-                .unwrap_or_else(|| self.tasks.spawn(start(droplet, read.len())));
+        for droplet in selected {
+            let task = match previous.remove(&droplet.id) {
+                Some(task) => task,
+                None => self.tasks.spawn(start(droplet, selected.len())),
+            };
             self.started.insert(droplet.id, task);
         }
-        previous.values().for_each(AbortHandle::abort);
+
+        for unwanted in previous.values() {
+            unwanted.abort();
+        }
+        // Finished tasks stay in the set until they are joined.
         while self.tasks.try_join_next().is_some() {}
         left_out.len()
     }
