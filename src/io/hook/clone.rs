@@ -47,16 +47,17 @@ impl HookCommand {
 
     /// Names it without its arguments, which may contain a secret.
     pub fn name(&self) -> String {
-        match self {
-            Self::Local(words) => super::program_name(words),
-            Self::Remote(line) => {
-                let is_program =
-                    |word: &&str| word.chars().all(|c| c.is_alphanumeric() || "/._-~".contains(c));
-                format!(
-                    "{} over SSH",
-                    line.split_whitespace().next().filter(is_program).unwrap_or("a command")
-                )
+        let line = match self {
+            Self::Local(words) => return super::program_name(words),
+            Self::Remote(line) => line,
+        };
+
+        let is_path_character = |c: char| c.is_alphanumeric() || "/._-~".contains(c);
+        match line.split_whitespace().next() {
+            Some(program) if program.chars().all(is_path_character) => {
+                format!("{program} over SSH")
             }
+            _ => "a command over SSH".to_owned(),
         }
     }
 }
@@ -117,11 +118,10 @@ impl CloneCall {
     }
 
     pub(crate) fn prepare(preparation: &Preparation, droplet: &Droplet, mark: &Nonce) -> Self {
-        let (command, limit) = (preparation.command.clone(), preparation.timeout);
         Self {
-            command,
+            command: preparation.command.clone(),
             droplet: droplet.clone(),
-            limit,
+            limit: preparation.timeout,
             has_output: true,
             mark: Some(mark.clone()),
         }
@@ -135,19 +135,21 @@ impl CloneCall {
     /// Returns the call of a program on this machine. Variables tell it about the droplet.
     pub(crate) fn here(&self, words: &[String]) -> HookCall {
         let droplet = &self.droplet;
-        let address = |is_public| {
-            let found = droplet.addresses.iter().find(|address| address.public == is_public);
-            found.map_or_else(String::new, |address| address.ip.clone())
-        };
-        let image = droplet.image.as_ref().map_or_else(String::new, |image| image.name.clone());
+        let public = droplet.addresses.iter().find(|address| address.public);
+        let private = droplet.addresses.iter().find(|address| !address.public);
+        let image = droplet.image.as_ref().map(|image| image.name.clone()).unwrap_or_default();
+
         let mut variables = vec![
             ("DROPSCALE_DROPLET", droplet.name.clone()),
             ("DROPSCALE_DROPLET_ID", droplet.id.to_string()),
-            ("DROPSCALE_PUBLIC_IP", address(true)),
-            ("DROPSCALE_PRIVATE_IP", address(false)),
+            ("DROPSCALE_PUBLIC_IP", public.map(|address| address.ip.clone()).unwrap_or_default()),
+            ("DROPSCALE_PRIVATE_IP", private.map(|address| address.ip.clone()).unwrap_or_default()),
             ("DROPSCALE_SNAPSHOT", image),
         ];
-        variables.extend(std::env::var(AGENT_VARIABLE).ok().map(|socket| (AGENT_VARIABLE, socket)));
+        if let Ok(socket) = std::env::var(AGENT_VARIABLE) {
+            variables.push((AGENT_VARIABLE, socket));
+        }
+
         HookCall {
             words: words.to_vec(),
             variables,
@@ -158,5 +160,8 @@ impl CloneCall {
 }
 
 fn choose(remote: Option<String>, local: &[String]) -> HookCommand {
-    remote.map_or_else(|| HookCommand::Local(local.to_vec()), HookCommand::Remote)
+    match remote {
+        Some(line) => HookCommand::Remote(line),
+        None => HookCommand::Local(local.to_vec()),
+    }
 }

@@ -39,20 +39,25 @@ impl Contact {
         let started_at = Instant::now();
         let result = attempt.await;
         match &result {
-            Err(error) if error.is_of_connection() => {
-                let lost_for = started_at
-                    .saturating_duration_since(*self.lost_at.get_or_insert_with(Instant::now));
-                let was_made = !matches!(error, HookError::LoginPaused(_));
-                self.failed_attempts += u32::from(was_made);
-                self.has_lasted |= if was_made {
-                    lost_for >= PASSING_FAULT && self.failed_attempts >= MIN_ATTEMPTS
-                } else {
-                    lost_for >= LONGEST_DOUBT
-                };
-            }
+            Err(error) if error.is_of_connection() => self.record_failure(error, started_at),
             _ => *self = Self::default(),
         }
         result
+    }
+
+    fn record_failure(&mut self, error: &HookError, started_at: Instant) {
+        let lost_at = *self.lost_at.get_or_insert_with(Instant::now);
+        let lost_for = started_at.saturating_duration_since(lost_at);
+
+        let was_attempted = !matches!(error, HookError::LoginPaused(_));
+        if was_attempted {
+            self.failed_attempts += 1;
+            if lost_for >= PASSING_FAULT && self.failed_attempts >= MIN_ATTEMPTS {
+                self.has_lasted = true;
+            }
+        } else if lost_for >= LONGEST_DOUBT {
+            self.has_lasted = true;
+        }
     }
 
     /// Returns how many attempts in a row were really made, and have failed.
@@ -63,7 +68,10 @@ impl Contact {
     /// Returns for how long the droplet could not be reached, once that is known to be no passing
     /// fault.
     pub fn lasting_fault(&self) -> Option<Duration> {
-        self.lost_at.filter(|_| self.has_lasted).map(|at| at.elapsed())
+        if !self.has_lasted {
+            return None;
+        }
+        self.lost_at.map(|at| at.elapsed())
     }
 }
 

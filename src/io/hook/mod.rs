@@ -133,6 +133,8 @@ pub trait Hooks: fmt::Debug + Send + Sync {
 
 /// Describes a failure with the last line of a program's errors.
 pub(crate) fn describe_failure(status: &str, stderr: &str) -> String {
-    let last_line = stderr.lines().rfind(|line| !line.trim().is_empty());
-    last_line.map_or_else(|| status.to_owned(), |line| format!("{status}: {}", clean(line.trim())))
+    match stderr.lines().rfind(|line| !line.trim().is_empty()) {
+        Some(last_line) => format!("{status}: {}", clean(last_line.trim())),
+        None => status.to_owned(),
+    }
 }

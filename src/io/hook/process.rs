@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join};
 use process_wrap::tokio::{CommandWrap, CommandWrapper, ProcessSession};
 use rustix::fs::{Access, access};
 use rustix::process::{Pid, Signal, kill_process_group};
@@ -28,7 +28,14 @@ const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_millis(200);
 /// A program that has not started by then is on a drive that hangs.
 const START_LIMIT: Duration = Duration::from_secs(30);
 
-const NO_SHELL: &str = r#"there is no such program. No shell reads the text, so write a list: ["PROGRAM", "ARGUMENT"], or ["sh", "-c", "LINE"]"#;
+const NO_SHELL: &str = concat!(
+    "there is no such program. No shell reads the text, so write a list: ",
+    r#"["PROGRAM", "ARGUMENT"], or ["sh", "-c", "LINE"]"#,
+);
+
+/// The exit codes of a shell that cannot run a command.
+const NOT_EXECUTABLE: i32 = 126;
+const NOT_FOUND: i32 = 127;
 
 /// Runs programs on this machine.
 #[derive(Debug)]
@@ -44,24 +51,30 @@ impl Hooks for Processes {
 }
 
 pub async fn run_here(call: HookCall) -> HookEnd {
-    let (mut out, mut errors) = (Vec::new(), Vec::new());
     let has_tilde = call.words.iter().skip(1).any(|word| word.starts_with("~/"));
-    let status = wait_for_exit(call, &mut out, &mut errors).await;
-    let [stdout, stderr] = [out, errors].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-    let result = status.and_then(|status| {
-        let text = explain_exit(describe_failure(&status.to_string(), &stderr), status, &stderr);
-        let text = if has_tilde && stderr.contains("~/") {
-            format!("{text}. `~` is not expanded in arguments")
-        } else {
-            text
-        };
-        match status.code() {
-            Some(0) => Ok(()),
-            Some(126 | 127) => Err(HookError::CannotRun(text)),
-            code => Err(HookError::Failed { code, text }),
-        }
-    });
+
+    let mut stdout = Vec::new();
+    let mut stderr = Vec::new();
+    let status = wait_for_exit(call, &mut stdout, &mut stderr).await;
+
+    let stdout = String::from_utf8_lossy(&stdout).into_owned();
+    let stderr = String::from_utf8_lossy(&stderr).into_owned();
+    let result = status.and_then(|status| check_exit(status, &stderr, has_tilde));
     HookEnd { result, stdout, stderr }
+}
+
+fn check_exit(status: ExitStatus, stderr: &str, has_tilde: bool) -> Result<(), HookError> {
+    let failure = describe_failure(&status.to_string(), stderr);
+    let mut text = explain_exit(failure, status, stderr);
+    if has_tilde && stderr.contains("~/") {
+        text.push_str(". `~` is not expanded in arguments");
+    }
+
+    match status.code() {
+        Some(0) => Ok(()),
+        Some(NOT_EXECUTABLE | NOT_FOUND) => Err(HookError::CannotRun(text)),
+        code => Err(HookError::Failed { code, text }),
+    }
 }
 
 async fn wait_for_exit(
@@ -70,50 +83,68 @@ async fn wait_for_exit(
     errors: &mut Vec<u8>,
 ) -> Result<ExitStatus, HookError> {
     let cannot_run = |error: io::Error| HookError::CannotRun(explain_io(&error));
-    let (limit, name) =
-        (call.limit, format!("the start of {}", call.words.first().map_or("", String::as_str)));
-    let (mut child, mut group) =
-        unless_hanging(name, START_LIMIT, move || start(call)).await.map_err(cannot_run)??;
-    let (mut stdout, mut stderr) = (child.stdout.take(), child.stderr.take());
-    let status = {
-        let mut reading = Box::pin(futures::future::join(
-            read_end(&mut stdout, out),
-            read_end(&mut stderr, errors),
-        ));
-        let ending = async {
-            tokio::select! {
-                _ = &mut reading => child.wait().await,
-                status = child.wait() => {
-                    let _ = timeout(LAST_OUTPUT_TIMEOUT, reading).await;
-                    status
-                }
-            }
-        };
-        timeout(limit, ending).await.map_err(|_| HookError::TimedOut)?.map_err(cannot_run)?
+    let limit = call.limit;
+
+    let activity = format!("the start of {}", call.words.first().map_or("", String::as_str));
+    let started =
+        unless_hanging(activity, START_LIMIT, move || start(call)).await.map_err(cannot_run)?;
+    let (mut child, mut group) = started?;
+
+    let mut stdout = child.stdout.take();
+    let mut stderr = child.stderr.take();
+    let reading = Box::pin(join(read_end(&mut stdout, out), read_end(&mut stderr, errors)));
+    let status = match timeout(limit, wait_while_reading(&mut child, reading)).await {
+        Ok(status) => status.map_err(cannot_run)?,
+        Err(_) => return Err(HookError::TimedOut),
     };
-    // What it has started in the background may continue.
-    group.0 = None;
-    let open_pipes = [stdout.map(TryInto::try_into), stderr.map(TryInto::try_into)];
-    open_pipes.into_iter().flatten().flatten().for_each(discard);
+
+    // Processes that the program has started in the background may continue.
+    group.keep_running();
+    if let Some(open_pipe) = stdout {
+        discard(open_pipe);
+    }
+    if let Some(open_pipe) = stderr {
+        discard(open_pipe);
+    }
     Ok(status)
+}
+
+async fn wait_while_reading(
+    child: &mut Child,
+    mut reading: impl Future + Unpin,
+) -> io::Result<ExitStatus> {
+    tokio::select! {
+        _ = &mut reading => child.wait().await,
+        status = child.wait() => {
+            let _ = timeout(LAST_OUTPUT_TIMEOUT, reading).await;
+            status
+        }
+    }
 }
 
 /// Blocks until the program has been loaded from its file.
 fn start(
     HookCall { words, variables, has_output, .. }: HookCall,
 ) -> Result<(Child, RunningGroup), HookError> {
-    let (program, arguments) =
-        words.split_first().ok_or_else(|| HookError::CannotRun("no command".to_owned()))?;
-    let cannot_run = |error: io::Error| {
-        let is_line = error.kind() == ErrorKind::NotFound && is_command_line(program);
-        HookError::CannotRun(if is_line { NO_SHELL.to_owned() } else { explain_io(&error) })
+    let Some((program, arguments)) = words.split_first() else {
+        return Err(HookError::CannotRun("no command".to_owned()));
     };
+    let cannot_run = |error| HookError::CannotRun(explain_failed_start(program, &error));
+
     let output = || if has_output { Stdio::piped() } else { Stdio::null() };
     let mut command = isolated(program).map_err(cannot_run)?;
     command.args(arguments).envs(variables).stdin(Stdio::null()).stdout(output()).stderr(output());
+
     let child = command.spawn().map_err(cannot_run)?;
     let group = RunningGroup(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
     Ok((child, group))
+}
+
+fn explain_failed_start(program: &str, error: &io::Error) -> String {
+    if error.kind() == ErrorKind::NotFound && is_command_line(program) {
+        return NO_SHELL.to_owned();
+    }
+    explain_io(error)
 }
 
 fn isolated(program: &str) -> io::Result<Command> {
@@ -130,9 +161,12 @@ fn isolated(program: &str) -> io::Result<Command> {
 
 /// A program in the background dies when it writes to a closed pipe. `cat` keeps the pipe open,
 /// even after dropscale has exited.
-fn discard(pipe: Stdio) {
-    let _ = isolated("cat")
-        .and_then(|mut cat| cat.stdin(pipe).stdout(Stdio::null()).stderr(Stdio::null()).spawn());
+fn discard(pipe: impl TryInto<Stdio>) {
+    if let Ok(pipe) = pipe.try_into()
+        && let Ok(mut cat) = isolated("cat")
+    {
+        let _ = cat.stdin(pipe).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+    }
 }
 
 fn is_command_line(program: &str) -> bool {
@@ -142,17 +176,14 @@ fn is_command_line(program: &str) -> bool {
 /// Returns the program without its arguments, which may contain a secret. They may have been
 /// written into the same text.
 pub fn program_name(words: &[String]) -> String {
-    match words.first().map_or("", String::as_str) {
-        line if is_command_line(line) => {
-            format!(
-                "{} …",
-                line.split_whitespace()
-                    .next()
-                    .filter(|word| !word.contains('='))
-                    .unwrap_or("a line")
-            )
-        }
-        program => program.to_owned(),
+    let program = words.first().map_or("", String::as_str);
+    if !is_command_line(program) {
+        return program.to_owned();
+    }
+
+    match program.split_whitespace().next() {
+        Some(first_word) if !first_word.contains('=') => format!("{first_word} …"),
+        _ => "a line …".to_owned(),
     }
 }
 
@@ -179,6 +210,12 @@ async fn read_end(open: &mut Option<impl AsyncRead + Unpin>, kept: &mut Vec<u8>)
 
 /// The process group of a running program. Dropping this kills the program and its children.
 struct RunningGroup(Option<Pid>);
+
+impl RunningGroup {
+    fn keep_running(&mut self) {
+        self.0 = None;
+    }
+}
 
 impl Drop for RunningGroup {
     fn drop(&mut self) {

@@ -21,17 +21,20 @@ impl SampleSource for CommandSource {
             limit: TIMEOUT,
             has_output: true,
         };
+
         Box::pin(async move {
             let output = self.hooks.run(call).await.map_err(|error| self.explain(&error))?;
-            match find_value(&output, &self.words).map(parse_value) {
-                Some(Ok(value)) => Ok(SourceValue { value, warning: None }),
-                _ if output.trim().is_empty() => Err(SourceError::Empty),
-                _ => Err(SourceError::Failed(format!(
-                    "{}. {}",
-                    SourceError::NotANumber(quote(&output)),
-                    advise(&output)
-                ))),
+            if let Some(text) = find_value(&output, &self.words)
+                && let Ok(value) = parse_value(text)
+            {
+                return Ok(SourceValue { value, warning: None });
             }
+
+            if output.trim().is_empty() {
+                return Err(SourceError::Empty);
+            }
+            let problem = SourceError::NotANumber(quote(&output));
+            Err(SourceError::Failed(format!("{problem}. {}", advise(&output))))
         })
     }
 }

@@ -12,25 +12,40 @@ pub fn find_value<'a>(output: &'a str, command: &[String]) -> Option<&'a str> {
     // A row of NULL is blank, so only the ends are trimmed.
     let lines: Vec<&str> =
         output.trim_start_matches('\u{feff}').trim().lines().map(str::trim).collect();
-    let is_rule = |line: &str| line.len() >= 3 && line.bytes().all(|c| c == b'-');
-    let is_frame = |line: &str| {
-        line.strip_prefix('+').and_then(|line| line.strip_suffix('+')).is_some_and(is_rule)
-    };
+
     let value = match lines[..] {
         [line] => in_line(line, command),
         // psql, also with `-A` and `-x`.
         [_, rule, value] | [_, rule, value, "(1 row)"] if is_rule(rule) => value,
         [title, value, "(1 row)"] if is_title(title) => value,
-        [record, row] if record.starts_with("-[ RECORD 1 ]") => row.split_once(" | ")?.1,
+        [record, row] if record.starts_with("-[ RECORD 1 ]") => {
+            let (_title, value) = row.split_once(" | ")?;
+            value
+        }
         // mysql in a pipe, and with `--table`.
         [title, value] if is_title(title) => value,
         [top, _, middle, row, bottom] if [top, middle, bottom].into_iter().all(is_frame) => {
-            row.strip_prefix('|')?.strip_suffix('|')?.trim()
+            strip_enclosing(row, '|')?.trim()
         }
         _ => return None,
     };
-    let value = value.strip_prefix('"').and_then(|value| value.strip_suffix('"')).unwrap_or(value);
-    Some(value.strip_suffix('%').map_or(value, str::trim_end))
+
+    let unquoted = strip_enclosing(value, '"').unwrap_or(value);
+    Some(unquoted.strip_suffix('%').map_or(unquoted, str::trim_end))
+}
+
+/// Returns true for a line such as `-----`.
+fn is_rule(line: &str) -> bool {
+    line.len() >= 3 && line.bytes().all(|c| c == b'-')
+}
+
+/// Returns true for a line such as `+-----+`.
+fn is_frame(line: &str) -> bool {
+    strip_enclosing(line, '+').is_some_and(is_rule)
+}
+
+fn strip_enclosing(text: &str, delimiter: char) -> Option<&str> {
+    text.strip_prefix(delimiter)?.strip_suffix(delimiter)
 }
 
 /// Takes the value out of a line of `redis-cli` or `wc -l FILE`.
@@ -48,29 +63,44 @@ fn in_line<'a>(line: &'a str, command: &[String]) -> &'a str {
 
 /// `404 Not Found`, `12 kB` and `1 234` have the same shape.
 fn is_file_name(name: &str, command: &[String]) -> bool {
-    let words =
-        || command.iter().flat_map(|word| word.split([' ', ';', '\'', '"']).chain([word.as_str()]));
-    let is_argument = words().any(|word| word == "wc" || word.ends_with("/wc"))
-        && words().any(|word| word == name);
+    if is_argument_of_wc(name, command) {
+        return true;
+    }
+
     let has_extension = Path::new(name)
         .extension()
         .is_some_and(|end| end.as_encoded_bytes().iter().all(u8::is_ascii_lowercase));
     let is_path =
-        name.starts_with('/') || name.starts_with("./") || has_extension && !name.ends_with('.');
-    is_argument || is_path && !name.contains([' ', ':'])
+        name.starts_with('/') || name.starts_with("./") || (has_extension && !name.ends_with('.'));
+    is_path && !name.contains([' ', ':'])
+}
+
+fn is_argument_of_wc(name: &str, command: &[String]) -> bool {
+    let mut words = Vec::new();
+    for argument in command {
+        words.push(argument.as_str());
+        // The argument may be a line for a shell.
+        words.extend(argument.split([' ', ';', '\'', '"']));
+    }
+
+    let runs_wc = words.iter().any(|word| *word == "wc" || word.ends_with("/wc"));
+    runs_wc && words.contains(&name)
 }
 
 /// Returns true for `jobs` or `COUNT(DISTINCT id)`, and false for a sentence or several columns.
 fn is_title(line: &str) -> bool {
     let is_arithmetic = |c: char| c.is_ascii_digit() || " +-*/.".contains(c);
-    let name = line
-        .split_once('(')
-        .filter(|_| line.trim_end_matches(is_arithmetic).ends_with(')'))
-        .map_or(line, |(function, _)| function);
-    name.starts_with(|c: char| c.is_alphabetic() || "_?@".contains(c))
-        && name.chars().all(|c| c.is_alphanumeric() || "_?@%".contains(c))
-        && !line.contains(['\t', '|'])
-        && !COMPLAINTS.iter().any(|word| word.eq_ignore_ascii_case(name))
+    let is_call = line.trim_end_matches(is_arithmetic).ends_with(')');
+    let name = match line.split_once('(') {
+        Some((function, _)) if is_call => function,
+        _ => line,
+    };
+
+    let is_identifier = name.starts_with(|c: char| c.is_alphabetic() || "_?@".contains(c))
+        && name.chars().all(|c| c.is_alphanumeric() || "_?@%".contains(c));
+    let has_several_columns = line.contains(['\t', '|']);
+    let is_complaint = COMPLAINTS.iter().any(|word| word.eq_ignore_ascii_case(name));
+    is_identifier && !has_several_columns && !is_complaint
 }
 
 #[cfg(test)]
@@ -138,7 +168,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_value_is_never_a_part_of_a_sentence(number in 0..1000, before in "[a-z]{1,5} [a-z]{1,5}[ \n]", after in "[ \n][a-z ]{0,5}[a-z]") {
+        fn a_value_is_never_a_part_of_a_sentence(
+            number in 0..1000,
+            before in "[a-z]{1,5} [a-z]{1,5}[ \n]",
+            after in "[ \n][a-z ]{0,5}[a-z]",
+        ) {
             prop_assert_eq!(value(&format!("{before}{number}"), "count"), None);
             prop_assert_eq!(value(&format!("{number}{after}"), "count"), None);
         }

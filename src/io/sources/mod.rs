@@ -68,6 +68,7 @@ pub fn open(metric: Metric, origin: &MetricOrigin, hooks: Arc<dyn Hooks>) -> Arc
 fn parse_value(text: &str) -> Result<f64, SourceError> {
     let text = text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
     match text.parse::<f64>() {
+        // Adding zero turns -0 into 0.
         Ok(value) if (0.0..=MAX_VALUE).contains(&value) => Ok(value + 0.0),
         _ if text.is_empty() => Err(SourceError::Empty),
         _ => Err(SourceError::NotANumber(quote(text))),
@@ -103,9 +104,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_is_a_value_in_range_or_a_clean_error(text in "[-+0-9.eEnNaAiIf \n\x1b]{0,12}|\\PC*") {
+        fn any_text_is_a_value_in_range_or_a_clean_error(
+            text in "[-+0-9.eEnNaAiIf \n\x1b]{0,12}|\\PC*",
+        ) {
             match parse_value(&text) {
-                Ok(value) => prop_assert!((0.0..=MAX_VALUE).contains(&value) && value.is_sign_positive()),
+                Ok(value) => {
+                    prop_assert!((0.0..=MAX_VALUE).contains(&value) && value.is_sign_positive());
+                }
                 Err(error) => prop_assert!(!error.to_string().contains(char::is_control)),
             }
         }

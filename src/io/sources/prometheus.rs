@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use super::{SampleSource, SourceError, SourceValue, TIMEOUT, parse_value, quote};
 use crate::io::cloud::Window;
+use crate::io::cloud::digitalocean::cause as innermost_cause;
 use crate::model::cluster::{Sample, ServerAccess};
 use crate::util::hang::{FILE_LIMIT, unless_hanging};
 use crate::util::input::read_small_file;
@@ -47,14 +48,16 @@ impl Prometheus {
         if let Some(client) = self.client.get() {
             return Ok(client);
         }
+
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let builder = Client::builder().redirect(Policy::none()).timeout(TIMEOUT);
-        let builder = match &self.access.ca_file {
-            // Without TLS, it is on this machine or in a private network.
-            _ if self.url.starts_with("http:") => builder.no_proxy().tls_certs_only([]),
-            Some(path) => builder.tls_certs_only(read_authorities(path).await?),
-            None => builder,
-        };
+        let mut builder = Client::builder().redirect(Policy::none()).timeout(TIMEOUT);
+        if self.url.starts_with("http:") {
+            // A server without TLS is on this machine or in a private network.
+            builder = builder.no_proxy().tls_certs_only([]);
+        } else if let Some(path) = &self.access.ca_file {
+            builder = builder.tls_certs_only(read_authorities(path).await?);
+        }
+
         let client = builder
             .build()
             .map_err(|_| SourceError::Failed("cannot create an HTTP client".to_owned()))?;
@@ -64,14 +67,13 @@ impl Prometheus {
     /// Returns the document of a successful response.
     async fn get(&self, path: &str, parameters: &[(&str, String)]) -> Result<Value, SourceError> {
         let url = format!("{}/api/v1/{path}", self.url.trim_end_matches('/'));
-        let request =
-            self.client().await?.get(url).query(&[("query", &self.query)]).query(parameters);
-        let request = self
-            .access
-            .tenant
-            .iter()
-            .fold(request, |request, tenant| request.header(TENANT_HEADER, tenant));
+        let client = self.client().await?;
+        let mut request = client.get(url).query(&[("query", &self.query)]).query(parameters);
+        if let Some(tenant) = &self.access.tenant {
+            request = request.header(TENANT_HEADER, tenant);
+        }
         let request = self.authorize(request).await?;
+
         let mut response = request.send().await.map_err(|error| self.unreachable(&error))?;
         let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(|error| self.unreachable(&error))? {
@@ -97,13 +99,9 @@ impl Prometheus {
     }
 
     fn unreachable(&self, error: &reqwest::Error) -> SourceError {
-        let causes =
-            std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
-        let cause = if error.is_timeout() {
-            "timed out".to_owned()
-        } else {
-            causes.last().map(ToString::to_string).unwrap_or_default()
-        };
+        let cause =
+            if error.is_timeout() { "timed out".to_owned() } else { innermost_cause(error) };
+
         // The TLS library has no type that survives the wrapping of its error.
         let advice = if cause.contains("UnknownIssuer") {
             ". Name the certificate of its authority as ca_file"
@@ -126,9 +124,10 @@ async fn read(path: &Path) -> Result<String, SourceError> {
 
 async fn read_authorities(path: &Path) -> Result<Vec<Certificate>, SourceError> {
     let text = read(path).await?;
-    let found =
-        Certificate::from_pem_bundle(text.as_bytes()).ok().filter(|found| !found.is_empty());
-    found.ok_or_else(|| unusable(path, "it has no certificate in PEM format"))
+    match Certificate::from_pem_bundle(text.as_bytes()) {
+        Ok(certificates) if !certificates.is_empty() => Ok(certificates),
+        _ => Err(unusable(path, "it has no certificate in PEM format")),
+    }
 }
 
 fn unusable(path: &Path, why: &str) -> SourceError {
@@ -146,10 +145,10 @@ impl SampleSource for Prometheus {
         let parameters =
             [("start", seconds(window.start)), ("end", seconds(window.end)), ("step", step)];
         Box::pin(async move {
-            self.get("query_range", &parameters)
-                .await
-                .map(|it| parse_range(&it))
-                .unwrap_or_default()
+            match self.get("query_range", &parameters).await {
+                Ok(document) => parse_range(&document),
+                Err(_) => Vec::new(),
+            }
         })
     }
 }
@@ -160,15 +159,17 @@ fn parse_document(status: StatusCode, body: &[u8]) -> Result<Value, SourceError>
         return Ok(document);
     }
     // Proxies, and Prometheus itself for status 401, answer with plain text.
-    let message =
-        document["error"].as_str().map_or_else(|| quote(&String::from_utf8_lossy(body)), quote);
+    let message = match document["error"].as_str() {
+        Some(error) => quote(error),
+        None => quote(&String::from_utf8_lossy(body)),
+    };
     Err(SourceError::Failed(format!("status {}: {message}", status.as_u16())))
 }
 
 fn parse_instant(document: &Value) -> Result<SourceValue, SourceError> {
     let result = &document["data"]["result"];
-    let pair = match (document["data"]["resultType"].as_str(), result.as_array().map(Vec::as_slice))
-    {
+    let kind = document["data"]["resultType"].as_str();
+    let time_and_value = match (kind, result.as_array().map(Vec::as_slice)) {
         (Some("scalar"), _) => result,
         (Some("vector"), Some([])) => return Err(SourceError::Empty),
         (Some("vector"), Some([series])) => &series["value"],
@@ -178,12 +179,11 @@ fn parse_instant(document: &Value) -> Result<SourceValue, SourceError> {
                 labels: quote(&first["metric"].to_string()),
             });
         }
-        (kind, _) => return Err(SourceError::NotANumber(quote(kind.unwrap_or("no result")))),
+        _ => return Err(SourceError::NotANumber(quote(kind.unwrap_or("no result")))),
     };
-    Ok(SourceValue {
-        value: parse_value(pair[1].as_str().unwrap_or_default())?,
-        warning: find_warning(document),
-    })
+
+    let value = parse_value(time_and_value[1].as_str().unwrap_or_default())?;
+    Ok(SourceValue { value, warning: find_warning(document) })
 }
 
 /// Returns why a result may be too low.
@@ -202,16 +202,21 @@ fn find_warning(document: &Value) -> Option<String> {
 
 /// Returns the valid samples of exactly one series that is known to be complete.
 fn parse_range(document: &Value) -> Vec<Sample> {
-    let all = document["data"]["result"].as_array().filter(|_| find_warning(document).is_none());
-    let Some([series]) = all.map(Vec::as_slice) else { return Vec::new() };
-    let sample = |pair: &Value| {
-        let since_epoch = Duration::try_from_secs_f64(pair[0].as_f64()?).ok()?;
-        Some(Sample {
-            at: Timestamp::UNIX_EPOCH.checked_add(since_epoch).ok()?,
-            value: parse_value(pair[1].as_str()?).ok()?,
-        })
+    if find_warning(document).is_some() {
+        return Vec::new();
+    }
+    let Some([series]) = document["data"]["result"].as_array().map(Vec::as_slice) else {
+        return Vec::new();
     };
-    series["values"].as_array().into_iter().flatten().filter_map(sample).collect()
+    let Some(values) = series["values"].as_array() else { return Vec::new() };
+    values.iter().filter_map(parse_sample).collect()
+}
+
+fn parse_sample(time_and_value: &Value) -> Option<Sample> {
+    let since_epoch = Duration::try_from_secs_f64(time_and_value[0].as_f64()?).ok()?;
+    let at = Timestamp::UNIX_EPOCH.checked_add(since_epoch).ok()?;
+    let value = parse_value(time_and_value[1].as_str()?).ok()?;
+    Some(Sample { at, value })
 }
 
 #[cfg(test)]
@@ -262,7 +267,8 @@ mod tests {
 
     #[test]
     fn a_past_with_warnings_is_not_used_and_invalid_samples_are_gaps() {
-        let mut document = json!({ "data": { "result": [{ "values": [[10, "1"], [20, "NaN"], [-1, "3"], [1e30, "4"]] }] } });
+        let values = json!([[10, "1"], [20, "NaN"], [-1, "3"], [1e30, "4"]]);
+        let mut document = json!({ "data": { "result": [{ "values": values }] } });
         assert_eq!(
             parse_range(&document),
             [Sample { at: Timestamp::from_second(10).unwrap(), value: 1.0 }]
