@@ -37,7 +37,9 @@ impl ConsistentCloud {
         request: impl Future<Output = Result<Option<ActionId>>>,
     ) -> Result<Option<ActionId>> {
         let action = self.write(vec![Fact::Status(id, status)], request).await?;
-        self.record(action.map(|action| Fact::Action(id, action)));
+        if let Some(action) = action {
+            self.record([Fact::Action(id, action)]);
+        }
         Ok(action)
     }
 }
@@ -49,70 +51,68 @@ impl Cloud for ConsistentCloud {
 
     async fn droplets(&self, tag: &str) -> Result<Vec<Droplet>> {
         let query = Query::Droplets(Some(tag.to_owned()));
-        self.read(query, || self.cloud.droplets(tag), |it| Content::Droplets(all(it))).await
+        let request = || self.cloud.droplets(tag);
+        self.read(query, request, |response| Content::Droplets(all(response))).await
     }
 
     async fn all_droplets(&self) -> Result<Vec<Droplet>> {
-        self.read(
-            Query::Droplets(None),
-            || self.cloud.all_droplets(),
-            |it| Content::Droplets(all(it)),
-        )
-        .await
+        let request = || self.cloud.all_droplets();
+        self.read(Query::Droplets(None), request, |response| Content::Droplets(all(response))).await
     }
 
     async fn readable_droplets(&self) -> Result<DropletListing> {
         let request = || self.cloud.readable_droplets();
-        self.read(Query::Droplets(None), request, |it| {
-            Content::Droplets(all(it.map(|it| &it.droplets)))
+        self.read(Query::Droplets(None), request, |response| {
+            Content::Droplets(all(response.map(|listing| &listing.droplets)))
         })
         .await
     }
 
     async fn droplet(&self, id: DropletId) -> Result<Droplet> {
-        self.read(Query::Droplet(id), || self.cloud.droplet(id), |it| Content::Droplets(one(it)))
-            .await
+        let request = || self.cloud.droplet(id);
+        self.read(Query::Droplet(id), request, |response| Content::Droplets(one(response))).await
     }
 
     async fn action(&self, id: DropletId, action: ActionId) -> Result<DropletAction> {
         let query = Query::Actions(id, Some(action));
-        self.read(query, || self.cloud.action(id, action), |it| Content::Actions(one(it))).await
+        let request = || self.cloud.action(id, action);
+        self.read(query, request, |response| Content::Actions(one(response))).await
     }
 
     async fn actions(&self, id: DropletId) -> Result<Vec<DropletAction>> {
-        self.read(
-            Query::Actions(id, None),
-            || self.cloud.actions(id),
-            |it| Content::Actions(all(it)),
-        )
-        .await
+        let request = || self.cloud.actions(id);
+        self.read(Query::Actions(id, None), request, |response| Content::Actions(all(response)))
+            .await
     }
 
     async fn snapshots(&self) -> Result<Vec<Image>> {
-        self.read(Query::Images, || self.cloud.snapshots(), |it| Content::Images(all(it))).await
+        let request = || self.cloud.snapshots();
+        self.read(Query::Images, request, |response| Content::Images(all(response))).await
     }
 
     async fn billed_snapshots(&self) -> Result<SnapshotListing> {
         let request = || self.cloud.billed_snapshots();
-        self.read(Query::Images, request, |it| Content::Images(all(it.map(|it| &it.images)))).await
+        self.read(Query::Images, request, |response| {
+            Content::Images(all(response.map(|listing| &listing.images)))
+        })
+        .await
     }
 
     async fn load_balancers(&self) -> Result<Vec<LoadBalancer>> {
-        self.read(
-            Query::Balancers(None),
-            || self.cloud.load_balancers(),
-            |it| Content::Balancers(all(it)),
-        )
-        .await
+        let request = || self.cloud.load_balancers();
+        self.read(Query::Balancers(None), request, |response| Content::Balancers(all(response)))
+            .await
     }
 
     async fn load_balancer(&self, id: &LoadBalancerId) -> Result<LoadBalancer> {
         let query = Query::Balancers(Some(id.clone()));
-        self.read(query, || self.cloud.load_balancer(id), |it| Content::Balancers(one(it))).await
+        let request = || self.cloud.load_balancer(id);
+        self.read(query, request, |response| Content::Balancers(one(response))).await
     }
 
     async fn tags(&self) -> Result<Vec<TagSummary>> {
-        self.read(Query::Tags, || self.cloud.tags(), |it| Content::Tags(all(it))).await
+        let request = || self.cloud.tags();
+        self.read(Query::Tags, request, |response| Content::Tags(all(response))).await
     }
 
     async fn create_droplet(&self, new: &NewDroplet) -> Result<Droplet> {
@@ -126,10 +126,9 @@ impl Cloud for ConsistentCloud {
     async fn delete_droplet(&self, id: DropletId) -> Result<()> {
         // A droplet can refuse its deletion for minutes, and what is known about it must last until
         // the next attempt.
-        self.cloud
-            .delete_droplet(id)
-            .await
-            .inspect(|()| self.record([Fact::Droplet { id, exists: false }]))
+        self.cloud.delete_droplet(id).await?;
+        self.record([Fact::Droplet { id, exists: false }]);
+        Ok(())
     }
 
     async fn shut_down(&self, id: DropletId) -> Result<Option<ActionId>> {
@@ -145,10 +144,9 @@ impl Cloud for ConsistentCloud {
     }
 
     async fn reboot(&self, id: DropletId, method: RebootMethod) -> Result<ActionId> {
-        self.cloud
-            .reboot(id, method)
-            .await
-            .inspect(|action| self.record([Fact::Action(id, *action)]))
+        let action = self.cloud.reboot(id, method).await?;
+        self.record([Fact::Action(id, action)]);
+        Ok(action)
     }
 
     async fn take_snapshot(&self, id: DropletId, name: &str) -> Result<ActionId> {
@@ -180,35 +178,28 @@ impl Cloud for ConsistentCloud {
     }
 
     async fn attach(&self, id: &LoadBalancerId, droplets: &[DropletId]) -> Result<()> {
-        self.write(members(id, droplets, true), self.cloud.attach(id, droplets)).await
+        let is_listed = true;
+        self.write(members(id, droplets, is_listed), self.cloud.attach(id, droplets)).await
     }
 
     async fn detach(&self, id: &LoadBalancerId, droplets: &[DropletId]) -> Result<()> {
-        self.write(members(id, droplets, false), self.cloud.detach(id, droplets)).await
+        let is_listed = false;
+        self.write(members(id, droplets, is_listed), self.cloud.detach(id, droplets)).await
     }
 
     async fn create_tag(&self, tag: &str) -> Result<()> {
-        self.write(
-            vec![Fact::Tag { name: tag.to_owned(), exists: true }],
-            self.cloud.create_tag(tag),
-        )
-        .await
+        let fact = Fact::Tag { name: tag.to_owned(), exists: true };
+        self.write(vec![fact], self.cloud.create_tag(tag)).await
     }
 
     async fn delete_tag(&self, tag: &str) -> Result<()> {
-        self.write(
-            vec![Fact::Tag { name: tag.to_owned(), exists: false }],
-            self.cloud.delete_tag(tag),
-        )
-        .await
+        let fact = Fact::Tag { name: tag.to_owned(), exists: false };
+        self.write(vec![fact], self.cloud.delete_tag(tag)).await
     }
 
     async fn tag_droplet(&self, tag: &str, id: DropletId) -> Result<()> {
-        self.write(
-            vec![Fact::Tagged { id, tag: tag.to_owned(), is_set: true }],
-            self.cloud.tag_droplet(tag, id),
-        )
-        .await
+        let fact = Fact::Tagged { id, tag: tag.to_owned(), is_set: true };
+        self.write(vec![fact], self.cloud.tag_droplet(tag, id)).await
     }
 
     async fn untag_droplet(&self, tag: &str, id: DropletId) -> Result<()> {

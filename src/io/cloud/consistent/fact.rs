@@ -87,11 +87,12 @@ impl Fact {
         match (self, earlier) {
             (Self::Droplet { id, exists: false }, _) => earlier.droplet() == Some(*id),
             (Self::Status(id, _), Self::Status(other, _)) => id == other,
-            (
-                Self::Tag { name, .. } | Self::Tagged { tag: name, is_set: true, .. },
-                Self::Tag { name: other, exists },
-            ) => name.eq_ignore_ascii_case(other) && (!exists || matches!(self, Self::Tag { .. })),
-            (Self::Tag { name, exists: false }, Self::Tagged { tag, .. }) => {
+            (Self::Tag { name, .. }, Self::Tag { name: other, .. }) => {
+                name.eq_ignore_ascii_case(other)
+            }
+            // A tag cannot be both deleted and on a droplet.
+            (Self::Tagged { tag, is_set: true, .. }, Self::Tag { name, exists: false })
+            | (Self::Tag { name, exists: false }, Self::Tagged { tag, .. }) => {
                 name.eq_ignore_ascii_case(tag)
             }
             (Self::Tagged { id, tag, .. }, Self::Tagged { id: other, tag: other_tag, .. }) => {
@@ -114,10 +115,12 @@ impl Fact {
                 Some(tags.iter().any(|tag| tag.name.eq_ignore_ascii_case(name)) == *exists)
             }
             (Self::Action(id, action), Content::Actions(actions)) => {
-                let is_asked = [None, Some(*action)]
-                    .into_iter()
-                    .any(|asked| *query == Query::Actions(*id, asked));
-                is_asked.then(|| actions.iter().any(|other| other.id == *action))
+                let lists_all = *query == Query::Actions(*id, None);
+                let asks_for_action = *query == Query::Actions(*id, Some(*action));
+                if !lists_all && !asks_for_action {
+                    return None;
+                }
+                Some(actions.iter().any(|other| other.id == *action))
             }
             (Self::Snapshot(name), Content::Images(images)) => {
                 Some(images.iter().any(|image| image.name == *name))
@@ -133,24 +136,31 @@ impl Fact {
         if let Self::Tag { name, exists: false } = self {
             return Some(!droplets.iter().any(|droplet| droplet.has_tag(name)));
         }
+
         let id = self.droplet()?;
-        match (self, droplets.iter().find(|droplet| droplet.id == id), query) {
-            (Self::Droplet { exists, .. }, Some(_), _) => Some(*exists),
-            (Self::Booted(_), Some(droplet), _) => Some(droplet.status != DropletStatus::New),
-            (Self::Status(_, status), Some(droplet), _) => Some(droplet.status == *status),
-            (Self::Tagged { tag, is_set, .. }, Some(droplet), _) => {
-                Some(droplet.has_tag(tag) == *is_set)
-            }
-            (Self::Droplet { exists, .. }, None, Query::Droplet(asked)) if *asked == id => {
-                Some(!exists)
-            }
-            (Self::Droplet { exists, .. }, None, Query::Droplets(tag))
-                if tag.is_none() || !exists =>
+        let Some(droplet) = droplets.iter().find(|droplet| droplet.id == id) else {
+            return self.is_shown_by_absence(query);
+        };
+        match self {
+            Self::Droplet { exists, .. } => Some(*exists),
+            Self::Booted(_) => Some(droplet.status != DropletStatus::New),
+            Self::Status(_, status) => Some(droplet.status == *status),
+            Self::Tagged { tag, is_set, .. } => Some(droplet.has_tag(tag) == *is_set),
+            _ => None,
+        }
+    }
+
+    /// Like [`Self::is_shown`], for a response that lacks the fact's droplet.
+    fn is_shown_by_absence(&self, query: &Query) -> Option<bool> {
+        match (self, query) {
+            (Self::Droplet { id, exists }, Query::Droplet(asked)) if asked == id => Some(!exists),
+            (Self::Droplet { exists: false, .. }, Query::Droplets(_)) => Some(true),
+            // Only the list of all droplets must have a new one, whatever its tags are.
+            (Self::Droplet { exists: true, .. }, Query::Droplets(None)) => Some(false),
+            (Self::Tagged { tag, is_set, .. }, Query::Droplets(Some(listed)))
+                if tag.eq_ignore_ascii_case(listed) =>
             {
-                Some(!exists)
-            }
-            (Self::Tagged { tag, is_set, .. }, None, Query::Droplets(Some(listed))) => {
-                tag.eq_ignore_ascii_case(listed).then_some(!is_set)
+                Some(!is_set)
             }
             _ => None,
         }
@@ -159,18 +169,18 @@ impl Fact {
     fn is_shown_by_balancers(&self, query: &Query, balancers: &[LoadBalancer]) -> Option<bool> {
         let find = |id: &LoadBalancerId| balancers.iter().find(|balancer| balancer.id == *id);
         match (self, query) {
-            (Self::Balancer(id), Query::Balancers(asked))
-                if asked.as_ref().is_none_or(|asked| asked == id) =>
-            {
+            (Self::Balancer(id), Query::Balancers(None)) => Some(find(id).is_some()),
+            (Self::Balancer(id), Query::Balancers(Some(asked))) if asked == id => {
                 Some(find(id).is_some())
             }
             (Self::Member { balancer, id, is_listed }, _) => {
                 Some(find(balancer)?.has(*id) == *is_listed)
             }
-            // The opposite says nothing, because a droplet that is off is not listed in spite of
-            // its tag.
+            // Only a removed tag has to show here, because a droplet that is off is not listed in
+            // spite of its tag.
             (Self::Tagged { id, tag, is_set: false }, _) => {
-                Some(!balancers.iter().find(|balancer| balancer.selects(tag))?.has(*id))
+                let balancer = balancers.iter().find(|balancer| balancer.selects(tag))?;
+                Some(!balancer.has(*id))
             }
             _ => None,
         }

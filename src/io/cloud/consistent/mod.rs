@@ -20,7 +20,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 use writes::{Attempt, CONFIRMATIONS, Stamp, Writes};
 
-use super::{CloudError, DynCloud, Result};
+use super::{DynCloud, Result};
 use crate::model::cluster::{ClusterSpec, Droplet, DropletId, DropletStatus, Timing};
 
 /// A shorter wait is not reported.
@@ -72,12 +72,19 @@ impl ConsistentCloud {
     /// Treats a droplet from a current response like a write, so that older responses are
     /// recognised.
     pub fn remember(&self, droplet: &Droplet) {
-        let (id, now) = (droplet.id, self.now());
-        let booted = (droplet.status != DropletStatus::New).then_some(Fact::Booted(id));
-        let tags =
-            droplet.tags.iter().map(|tag| Fact::Tagged { id, tag: tag.clone(), is_set: true });
-        for fact in [Fact::Droplet { id, exists: true }].into_iter().chain(booted).chain(tags) {
-            self.writes().add(fact, true, now);
+        let id = droplet.id;
+        let mut facts = vec![Fact::Droplet { id, exists: true }];
+        if droplet.status != DropletStatus::New {
+            facts.push(Fact::Booted(id));
+        }
+        for tag in &droplet.tags {
+            facts.push(Fact::Tagged { id, tag: tag.clone(), is_set: true });
+        }
+
+        let now = self.now();
+        let was_shown = true;
+        for fact in facts {
+            self.writes().add(fact, was_shown, now);
         }
     }
 
@@ -112,28 +119,32 @@ impl ConsistentCloud {
     pub async fn settle(&self, spec: &ClusterSpec) -> Result<Vec<String>> {
         let queries = self.queries_to_settle(spec);
         future::try_join_all(queries.iter().map(|query| self.sample(query))).await?;
-        let deciding = queries
+
+        // Repeated reads reveal whether only some responses are late. Of the lists of droplets,
+        // only the cluster's own is repeated.
+        let repeated = queries
             .iter()
             .filter(|query| !matches!(query, Query::Droplets(Some(tag)) if *tag != spec.tag));
-        future::try_join_all(
-            deciding.flat_map(|query| (0..SAMPLES).map(move |_| self.sample(query))),
-        )
-        .await?;
+        let samples = repeated.flat_map(|query| (0..SAMPLES).map(move |_| self.sample(query)));
+        future::try_join_all(samples).await?;
+
         self.outwait_old_responses(|_| true).await;
         Ok(self.writes().missing().map(Fact::to_string).collect())
     }
 
     /// Returns the lists that show the recent writes.
     fn queries_to_settle(&self, spec: &ClusterSpec) -> BTreeSet<Query> {
-        let (now, ownership) = (self.now(), spec.ownership_tag());
-        let list = |tag: &str| Query::Droplets(Some(tag.to_owned()));
-        let query = |(fact, _): (&Fact, Duration)| match fact {
-            Fact::Balancer(_) | Fact::Member { .. } => Query::Balancers(None),
-            Fact::Snapshot(_) | Fact::SnapshotDeleted(_) => Query::Images,
-            Fact::Droplet { exists: false, .. } => list(&ownership),
-            _ => list(&spec.tag),
-        };
-        self.writes().unsettled(now).map(query).collect()
+        let now = self.now();
+        let mut queries = BTreeSet::new();
+        for (fact, _) in self.writes().unsettled(now) {
+            queries.insert(match fact {
+                Fact::Balancer(_) | Fact::Member { .. } => Query::Balancers(None),
+                Fact::Snapshot(_) | Fact::SnapshotDeleted(_) => Query::Images,
+                Fact::Droplet { exists: false, .. } => Query::Droplets(Some(spec.ownership_tag())),
+                _ => Query::Droplets(Some(spec.tag.clone())),
+            });
+        }
+        queries
     }
 
     async fn sample(&self, query: &Query) -> Result<()> {
@@ -173,8 +184,9 @@ impl ConsistentCloud {
 
     fn record(&self, facts: impl IntoIterator<Item = Fact>) {
         let now = self.now();
+        let was_shown = false;
         for fact in facts {
-            self.writes().add(fact, false, now);
+            self.writes().add(fact, was_shown, now);
         }
     }
 
@@ -188,7 +200,9 @@ impl ConsistentCloud {
         for fact in &facts {
             self.writes().forget_replaced(fact);
         }
-        request.await.inspect(|_| self.record(facts))
+        let response = request.await?;
+        self.record(facts);
+        Ok(response)
     }
 
     /// Repeats a request until its response is not known to be outdated. `content` gets `None`
@@ -199,7 +213,10 @@ impl ConsistentCloud {
         request: impl Fn() -> A,
         content: fn(Option<&T>) -> Content<'_>,
     ) -> Result<T> {
-        let (called_at, started, mut not_found) = (self.now(), Instant::now(), 0);
+        let called_at = self.now();
+        let started = Instant::now();
+        let mut times_not_found = 0;
+
         loop {
             let attempt = Attempt {
                 query: &query,
@@ -208,19 +225,25 @@ impl ConsistentCloud {
                 strict_since: self.strict_since,
             };
             let response = request().await;
-            let is_not_found = response.as_ref().is_err_and(CloudError::is_not_found);
-            if response.is_err() && !(is_not_found && query.can_be_missing()) {
-                return response;
+            match &response {
+                Ok(_) => {}
+                Err(error) if error.is_not_found() && query.can_be_missing() => {
+                    times_not_found += 1;
+                }
+                Err(_) => return response,
             }
-            not_found += u32::from(is_not_found);
+
             let now = self.now();
-            let pause = self.writes().check(&attempt, content(response.as_ref().ok()), now);
-            let is_doubtful =
-                is_not_found && not_found < CONFIRMATIONS && !self.was_deleted(&query);
-            let Some(pause) = pause.or_else(|| is_doubtful.then(|| self.writes().shortest_pause()))
-            else {
-                return response;
+            let pause_if_outdated =
+                self.writes().check(&attempt, content(response.as_ref().ok()), now);
+            let is_unconfirmed_404 =
+                response.is_err() && times_not_found < CONFIRMATIONS && !self.was_deleted(&query);
+            let pause = match pause_if_outdated {
+                Some(pause) => pause,
+                None if is_unconfirmed_404 => self.writes().shortest_pause(),
+                None => return response,
             };
+
             if started.elapsed() + pause > NOTICEABLE {
                 self.shared.delayed.notify_waiters();
             }
@@ -229,6 +252,7 @@ impl ConsistentCloud {
     }
 
     fn was_deleted(&self, query: &Query) -> bool {
-        matches!(query, Query::Droplet(id) if self.writes().contains(&Fact::Droplet { id: *id, exists: false }))
+        let Query::Droplet(id) = query else { return false };
+        self.writes().contains(&Fact::Droplet { id: *id, exists: false })
     }
 }

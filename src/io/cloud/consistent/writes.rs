@@ -63,6 +63,16 @@ struct Visibility {
     has_regressed: bool,
 }
 
+impl Visibility {
+    fn add_miss(&mut self, sent_at: Stamp, lag: Duration) {
+        if self.first_shown.is_some_and(|shown| shown.sequence < sent_at.sequence) {
+            self.has_regressed = true;
+        }
+        self.misses += 1;
+        self.lag = lag;
+    }
+}
+
 #[derive(Debug)]
 struct Write {
     fact: Fact,
@@ -80,7 +90,16 @@ impl Write {
     }
 
     fn is_missing(&self) -> bool {
-        !self.may_be_undone() && self.queries.values().any(|it| it.misses > 0)
+        !self.may_be_undone() && self.queries.values().any(|visibility| visibility.misses > 0)
+    }
+
+    /// Returns false once no response has to be compared with this write any more.
+    fn is_needed(&self, now: Stamp, longest_lag: Duration) -> bool {
+        match self.at {
+            // An attempt that was sent before the write expired may still be running.
+            Some(at) if !self.is_missing() => now.since(at) < longest_lag * 2,
+            _ => now.since(self.requested_at) < LONGEST_WAIT,
+        }
     }
 }
 
@@ -99,10 +118,9 @@ pub struct Writes {
 
 impl Writes {
     pub fn new(timing: &Timing) -> Self {
-        let (longest_lag, step_poll) = (timing.longest_lag(), timing.step_poll);
         Self {
-            longest_lag,
-            step_poll,
+            longest_lag: timing.longest_lag(),
+            step_poll: timing.step_poll,
             sequence: 0,
             recent: Vec::new(),
             lag: None,
@@ -126,13 +144,11 @@ impl Writes {
 
     /// Records a write that has succeeded, or something that a response has shown.
     pub fn add(&mut self, fact: Fact, was_shown: bool, now: Stamp) {
-        let is_needed = |write: &Write| match write.at.filter(|_| !write.is_missing()) {
-            // An attempt that was sent before it expired may still be running.
-            Some(at) => now.since(at) < self.longest_lag * 2,
-            None => now.since(write.requested_at) < LONGEST_WAIT,
-        };
-        self.recent.retain(|write| !fact.replaces(&write.fact) && is_needed(write));
-        let at = (was_shown || !fact.takes_time()).then_some(now);
+        self.forget_replaced(&fact);
+        self.recent.retain(|write| write.is_needed(now, self.longest_lag));
+
+        let is_true_already = was_shown || !fact.takes_time();
+        let at = is_true_already.then_some(now);
         self.recent.push(Write {
             fact,
             at,
@@ -170,28 +186,39 @@ impl Writes {
         content: Content<'_>,
         now: Stamp,
     ) -> Option<Duration> {
-        let (mut shown, mut pause, shared_pause) = (Vec::new(), None, self.shared_pause(now));
+        let shared_pause = self.shared_pause(now);
+        let mut shown = Vec::new();
+        let mut pauses = Vec::new();
+
         for index in 0..self.recent.len() {
             let write = &self.recent[index];
-            let is_later =
-                write.at.unwrap_or(write.requested_at).sequence > attempt.called_at.sequence;
-            let is_old = write.at.is_some_and(|at| attempt.sent_at.since(at) >= self.longest_lag);
-            if is_later || (is_old && !write.is_missing()) {
+            let written_at = write.at.unwrap_or(write.requested_at);
+            let is_newer_than_read = written_at.sequence > attempt.called_at.sequence;
+            let is_expired =
+                write.at.is_some_and(|at| attempt.sent_at.since(at) >= self.longest_lag);
+            let is_settled = is_expired && !write.is_missing();
+            if is_newer_than_read || is_settled {
                 continue;
             }
-            match (write.fact.is_shown(attempt.query, content), write.at) {
-                (Some(true), _) => shown.push(index),
-                (Some(false), Some(at)) if !is_old => {
-                    pause = pause.max(self.record_miss(index, at, attempt, shared_pause));
-                }
-                _ => {}
+
+            let Some(is_shown) = write.fact.is_shown(attempt.query, content) else { continue };
+            if is_shown {
+                shown.push(index);
+            } else if !is_expired && let Some(at) = write.at {
+                pauses.extend(self.record_miss(index, at, attempt, shared_pause));
             }
         }
-        // An outdated response can show a deletion only because it is older than the creation, too.
-        for index in shown.into_iter().filter(|_| pause.is_none()) {
+
+        // An outdated response confirms nothing. It may lack a deleted droplet only because it is
+        // older than that droplet's creation, too.
+        let is_outdated = !pauses.is_empty();
+        if is_outdated {
+            return pauses.into_iter().max();
+        }
+        for index in shown {
             self.record_shown(index, attempt, now);
         }
-        pause
+        None
     }
 
     /// Returns the pause with which all waiting reads together send about two requests a second.
@@ -204,8 +231,10 @@ impl Writes {
             .flat_map(|write| &write.queries)
             .filter(|(_, visibility)| visibility.misses > 0);
         let waiting = outdated.map(|(query, _)| query).collect::<BTreeSet<_>>().len();
-        let crowd = u32::try_from(waiting.saturating_sub(FEW_WAITING_READS)).unwrap_or(u32::MAX);
-        (self.shortest_pause() * 2).saturating_mul(crowd)
+
+        let excess_reads =
+            u32::try_from(waiting.saturating_sub(FEW_WAITING_READS)).unwrap_or(u32::MAX);
+        (self.shortest_pause() * 2).saturating_mul(excess_reads)
     }
 
     /// Returns the pause before the next attempt, or `None` if someone has undone the write.
@@ -216,40 +245,54 @@ impl Writes {
         attempt: &Attempt<'_>,
         shared_pause: Duration,
     ) -> Option<Duration> {
-        let (shortest, age) =
-            (self.shortest_pause(), attempt.sent_at.instant.saturating_duration_since(at.instant));
+        let age = attempt.sent_at.instant.saturating_duration_since(at.instant);
         let write = &mut self.recent[index];
+        let visibility = write.queries.entry(attempt.query.clone()).or_default();
+        visibility.add_miss(attempt.sent_at, age);
+        let misses = visibility.misses;
+
         let is_strict =
             attempt.strict_since.is_some_and(|since| since.sequence < write.requested_at.sequence);
-        let is_probably_undone = write.may_be_undone() && !is_strict && self.lag.is_none();
-        let visibility = write.queries.entry(attempt.query.clone()).or_default();
-        visibility.has_regressed |=
-            visibility.first_shown.is_some_and(|shown| shown.sequence < attempt.sent_at.sequence);
-        (visibility.misses, visibility.lag) = (visibility.misses + 1, age);
+        let is_api_on_time = self.lag.is_none();
+        let is_probably_undone = write.may_be_undone() && is_api_on_time && !is_strict;
         if is_probably_undone {
-            return (visibility.misses < CONFIRMATIONS).then_some(shortest);
+            return if misses < CONFIRMATIONS { Some(self.shortest_pause()) } else { None };
         }
-        let growing =
-            shortest.saturating_mul(2_u32.saturating_pow(visibility.misses - 1)).max(age / 8);
-        // Asking again before the usual lag has passed would only use up requests.
-        let usual = self.lag.filter(|_| !self.is_uneven).unwrap_or_default().saturating_sub(age);
-        let left = self.longest_lag.saturating_sub(attempt.sent_at.since(at));
-        Some(growing.min(self.step_poll * 2).max(usual).max(shared_pause).min(left))
+
+        let pause = self.backoff(misses, age).max(shared_pause);
+        let until_expiry = self.longest_lag.saturating_sub(attempt.sent_at.since(at));
+        Some(pause.min(until_expiry))
+    }
+
+    /// Returns a pause that grows with the number of misses and with the age of the write.
+    fn backoff(&self, misses: u32, age: Duration) -> Duration {
+        let exponential = self.shortest_pause().saturating_mul(2_u32.saturating_pow(misses - 1));
+        let pause = exponential.max(age / 8).min(self.step_poll * 2);
+
+        match self.lag {
+            // Asking again before the usual lag has passed would only use up requests.
+            Some(usual_lag) if !self.is_uneven => pause.max(usual_lag.saturating_sub(age)),
+            _ => pause,
+        }
     }
 
     fn record_shown(&mut self, index: usize, attempt: &Attempt<'_>, now: Stamp) {
         let write = &mut self.recent[index];
-        let age =
-            attempt.sent_at.instant.saturating_duration_since(write.at.get_or_insert(now).instant);
+        let written_at = *write.at.get_or_insert(now);
+        let age = attempt.sent_at.instant.saturating_duration_since(written_at.instant);
+
         // A new droplet can take minutes to appear, and late responses lack it from then on.
         if matches!(write.fact, Fact::Droplet { exists: true, .. }) && write.is_missing() {
             write.at = Some(now);
         }
+
         let visibility = write.queries.entry(attempt.query.clone()).or_default();
-        if std::mem::take(&mut visibility.misses) > 0 {
+        if visibility.misses > 0 {
+            // The write has shown up late, which tells how far responses lag behind.
             self.lag = Some(visibility.lag.max(age / 2));
             self.is_uneven |= visibility.has_regressed;
         }
+        visibility.misses = 0;
         visibility.first_shown.get_or_insert(now);
         write.was_shown = true;
     }
@@ -275,7 +318,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_late_droplet_is_not_gone_right_after_any_query_has_shown_it() {
-        let (timing, id) = (Timing::default(), DropletId(1));
+        let timing = Timing::default();
+        let id = DropletId(1);
         let by_id = Query::Droplet(id);
         for first in [&by_id, &Query::Droplets(None)] {
             let mut writes = Writes::new(&timing);
