@@ -147,29 +147,25 @@ impl Connection {
     }
 
     async fn send(&self, request: &ApiRequest) -> Result<Response> {
+        let reject = |reason| failure::error(request, CloudErrorKind::Rejected, None, reason);
         if self.options.only_reads && request.method != reqwest::Method::GET {
-            return Err(failure::error(
-                request,
-                CloudErrorKind::Rejected,
-                None,
-                "not sent, because the account is only watched",
-            ));
+            return Err(reject("not sent, because the account is only watched"));
         }
-        let segments: Vec<&str> =
-            std::iter::once("v2").chain(request.segments.iter().map(String::as_str)).collect();
-        let url = self.options.api_url.join(&segments).ok_or_else(|| {
-            failure::error(
-                request,
-                CloudErrorKind::Rejected,
-                None,
-                "this name or ID cannot be part of a URL",
-            )
-        })?;
+
+        let mut segments = vec!["v2"];
+        segments.extend(request.segments.iter().map(String::as_str));
+        let Some(url) = self.options.api_url.join(&segments) else {
+            return Err(reject("this name or ID cannot be part of a URL"));
+        };
+        self.send_with_retries(request, &url).await
+    }
+
+    async fn send_with_retries(&self, request: &ApiRequest, url: &Url) -> Result<Response> {
         let started_at = Instant::now();
         let mut attempt = 1;
         loop {
             let token = self.token().clone();
-            let failure = match self.attempt(request, &url, &token, attempt).await? {
+            let failure = match self.attempt(request, url, &token, attempt).await? {
                 Ok(response) => return Ok(response),
                 Err(failure) => failure,
             };
@@ -211,33 +207,18 @@ impl Connection {
             self.http.exchange(request, url.clone(), token, timeout, self.clock.now()).await;
         self.update_limits(request, &headers, result.as_ref().err());
         drop(in_flight);
+
         if let Err(failure) = &mut result {
             self.remove_token(&mut failure.error);
         }
-        if request.method != reqwest::Method::GET {
-            let is_denied = result.as_ref().is_err_and(|failure| failure.error.is_unauthorized());
-            self.was_last_write_denied.store(is_denied, Ordering::Relaxed);
-        }
         let request_id = headers.request_id.map(|id| remove_token(&text::clean(&id), token));
-        if request.method != reqwest::Method::GET || result.is_err() {
-            let id = request_id.clone();
-            self.recent.add(SentRequest {
-                request: request.to_string(),
-                status: headers.status,
-                id,
-            });
-        }
-        if let Ok(response) = &result
-            && request.method != reqwest::Method::GET
-            && self.writes.receiver_count() > 0
-        {
-            let response = serde_json::from_slice(&response.body).unwrap_or_default();
-            let _ = self.writes.send(AcceptedWrite {
-                request: request.clone(),
-                response,
-                at: Instant::now(),
-            });
-        }
+        let sent = SentRequest {
+            request: request.to_string(),
+            status: headers.status,
+            id: request_id.clone(),
+        };
+        self.record_outcome(request, sent, &result);
+
         tracing::trace!(
             %request,
             attempt,
@@ -250,23 +231,58 @@ impl Connection {
         Ok(result)
     }
 
+    /// Keeps writes and failures for the journal, and reports accepted writes to subscribers.
+    fn record_outcome(
+        &self,
+        request: &ApiRequest,
+        sent: SentRequest,
+        result: &std::result::Result<Response, FailedRequest>,
+    ) {
+        if request.method == reqwest::Method::GET {
+            if result.is_err() {
+                self.recent.add(sent);
+            }
+            return;
+        }
+
+        let is_denied = result.as_ref().is_err_and(|failure| failure.error.is_unauthorized());
+        self.was_last_write_denied.store(is_denied, Ordering::Relaxed);
+        self.recent.add(sent);
+
+        if let Ok(response) = result
+            && self.writes.receiver_count() > 0
+        {
+            let _ = self.writes.send(AcceptedWrite {
+                request: request.clone(),
+                response: serde_json::from_slice(&response.body).unwrap_or_default(),
+                at: Instant::now(),
+            });
+        }
+    }
+
     async fn wait_for_turn(&self, request: &ApiRequest) -> Result<InFlight<'_>> {
         let priority = if request.is_for_metrics() { Priority::Low } else { Priority::Normal };
-        let (mut minute_wait, mut pause) = (Duration::ZERO, Duration::ZERO);
+        let mut total_minute_wait = Duration::ZERO;
+        let mut total_pause = Duration::ZERO;
+
         loop {
             let admission = self.rate_limiter().admit(self.elapsed(), priority);
-            let (wait, total, longest) = match admission {
+            let (wait, is_too_long) = match admission {
                 Admission::Send => return Ok(InFlight(self)),
-                Admission::MinuteFull(wait) => (wait, &mut minute_wait, MAX_MINUTE_WAIT),
+                Admission::MinuteFull(wait) => {
+                    total_minute_wait += wait;
+                    (wait, total_minute_wait > MAX_MINUTE_WAIT)
+                }
                 Admission::Paused(wait) => {
-                    (wait, &mut pause, self.retry_for_limits(request).max_requested_wait)
+                    total_pause += wait;
+                    (wait, total_pause > self.retry_for_limits(request).max_requested_wait)
                 }
             };
-            if *total + wait > longest {
+            if is_too_long {
                 let kind = CloudErrorKind::RateLimited { retry_after: Some(wait) };
                 return Err(failure::error(request, kind, None, "not sent"));
             }
-            *total += wait;
+
             self.note_wait(wait);
             tokio::time::sleep(wait).await;
         }
@@ -301,10 +317,13 @@ impl Connection {
         if request.has_own_rate_limit() {
             return;
         }
+
         let reset = headers
             .reset
             .and_then(|at| Duration::try_from(at.duration_since(self.clock.now())).ok());
-        let (now, mut rate_limiter) = (self.elapsed(), self.rate_limiter());
+        let now = self.elapsed();
+        let mut rate_limiter = self.rate_limiter();
+
         match failure {
             // The other headers of this response are wrong: they say 0 although the hour's limit
             // may not be reached.
@@ -342,16 +361,21 @@ impl Connection {
 
     /// Reads the token again after the server has rejected it. Returns true if it was replaced.
     async fn has_new_token(&self, rejected: &SecretString) -> bool {
-        let is_same = |token: &SecretString| token.expose_secret() == rejected.expose_secret();
-        if is_same(&self.token())
-            && let Some(source) = self.options.token_source.clone()
-            && let Ok(Some(new)) =
-                unless_hanging("the token".to_owned(), FILE_LIMIT, move || source()).await
-            && !is_same(&new)
+        let is_rejected = |token: &SecretString| token.expose_secret() == rejected.expose_secret();
+
+        // Another request may have replaced the token already.
+        if is_rejected(&self.token())
+            && let Some(reread) = self.reread_token().await
+            && !is_rejected(&reread)
         {
-            *self.token() = new;
+            *self.token() = reread;
         }
-        !is_same(&self.token())
+        !is_rejected(&self.token())
+    }
+
+    async fn reread_token(&self) -> Option<SecretString> {
+        let source = self.options.token_source.clone()?;
+        unless_hanging("the token".to_owned(), FILE_LIMIT, move || source()).await.ok()?
     }
 
     fn elapsed(&self) -> Duration {
@@ -381,11 +405,16 @@ fn remove_token(text: &str, token: &SecretString) -> String {
         return text.to_owned();
     }
     let text = text.replace(token, "[token]");
-    let end = text.trim_end_matches('…');
-    let cut = (MIN_TOKEN_PART..token.len())
-        .rev()
-        .find_map(|length| end.strip_suffix(token.get(..length)?));
-    cut.map_or_else(|| text.clone(), |start| format!("{start}[token]"))
+
+    let without_ellipsis = text.trim_end_matches('…');
+    for length in (MIN_TOKEN_PART..token.len()).rev() {
+        if let Some(token_start) = token.get(..length)
+            && let Some(before) = without_ellipsis.strip_suffix(token_start)
+        {
+            return format!("{before}[token]");
+        }
+    }
+    text
 }
 
 #[cfg(test)]

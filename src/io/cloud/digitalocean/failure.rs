@@ -41,6 +41,7 @@ impl FailedRequest {
     ) -> Self {
         let body = Body::parse(body);
         let kind = kind(request, status, &body, retry_after);
+
         let reason = StatusCode::from_u16(status).ok().and_then(|status| status.canonical_reason());
         let message = match (&body.format, reason) {
             (Format::Html, Some(reason)) if status >= 500 => reason,
@@ -48,6 +49,7 @@ impl FailedRequest {
             _ if body.is_verbatim && may_return_passwords(request) => "no explanation",
             _ => &body.message,
         };
+
         // A rate limit rejects a request before anything happens.
         let can_repeat = request.is_idempotent || status == 429;
         Self { error: error(request, kind, Some(status), message), can_repeat, retry_after }
@@ -62,46 +64,45 @@ fn kind(
 ) -> CloudErrorKind {
     let message = body.message.to_lowercase();
     let says = |words: &str| message.contains(words);
-    let reason =
-        if body.format == Format::Html { Reason::Other } else { Reason::of(&body.message) };
+    let is_html = body.format == Format::Html;
+    let reason = if is_html { Reason::Other } else { Reason::of(&body.message) };
     // Only a change can exceed a quota.
     let is_quota = reason == Reason::Quota && request.method != reqwest::Method::GET;
+
+    let is_balancer_busy = says("previous actions") || says("can't be updated while");
+    let is_droplet_busy =
+        says("pending event") || says("blocking events") || says("please try again");
+    let is_droplet_limit = says("droplet limit") || says("will exceed your");
+    // A size can be sold out, retired or limited to some accounts.
+    let is_size_refused =
+        says("size") && (says("available") || says("invalid size") || says("restricted"));
+
     match status {
-        401 if body.format == Format::Html => CloudErrorKind::LoginPage,
+        401 if is_html => CloudErrorKind::LoginPage,
         401 => CloudErrorKind::InvalidToken,
-        403 if says("previous actions") || says("can't be updated while") => {
-            CloudErrorKind::Temporary
-        }
+        402 => CloudErrorKind::AccountLimit,
+
+        403 if is_balancer_busy => CloudErrorKind::Temporary,
         // A web page comes from a proxy, which knows nothing about the token or the resource.
-        403 if body.format == Format::Html => CloudErrorKind::InvalidResponse,
+        403 if is_html => CloudErrorKind::InvalidResponse,
         403 | 409 | 422 | 429 if reason.blocks_account() => CloudErrorKind::Rejected,
         403 if is_quota => CloudErrorKind::AccountLimit,
         403 if matches!(reason, Reason::Standard | Reason::Permission) => {
             CloudErrorKind::MissingScope { scope: request.scope }
         }
-        404 | 410 if matches!(body.format, Format::Html | Format::Other) => {
-            CloudErrorKind::InvalidResponse
-        }
+
+        404 | 410 if is_html || body.format == Format::Other => CloudErrorKind::InvalidResponse,
         404 | 410 => CloudErrorKind::NotFound,
-        // A time to wait shows that waiting helps.
+
+        // Waiting does not help against a quota, so a response with a time to wait is not one.
         429 if is_quota && retry_after.is_none() => CloudErrorKind::AccountLimit,
-        422 if is_quota && (says("reached") || says("quota")) => CloudErrorKind::AccountLimit,
         429 => CloudErrorKind::RateLimited { retry_after },
-        402 => CloudErrorKind::AccountLimit,
-        409 | 422
-            if ["pending event", "blocking events", "please try again"].into_iter().any(says) =>
-        {
-            CloudErrorKind::Temporary
-        }
-        405..=499 if says("droplet limit") || says("will exceed your") => {
-            CloudErrorKind::AccountLimit
-        }
-        // Sizes that are sold out, retired or limited to some accounts.
-        422 if says("size")
-            && ["available", "invalid size", "restricted"].into_iter().any(says) =>
-        {
-            CloudErrorKind::SizeUnavailable
-        }
+
+        422 if is_quota && (says("reached") || says("quota")) => CloudErrorKind::AccountLimit,
+        409 | 422 if is_droplet_busy => CloudErrorKind::Temporary,
+        405..=499 if is_droplet_limit => CloudErrorKind::AccountLimit,
+        422 if is_size_refused => CloudErrorKind::SizeUnavailable,
+
         408 | 425 | 500..=599 => CloudErrorKind::Temporary,
         400..=499 => CloudErrorKind::Rejected,
         _ => CloudErrorKind::InvalidResponse,
@@ -135,23 +136,24 @@ impl Body {
                 is_verbatim: false,
             };
         }
-        let (format, message) = match serde_json::from_str::<Value>(text) {
-            Ok(json) => {
-                let field = |name: &str| {
-                    json.get(name)?.as_str().filter(|text| !text.is_empty()).map(str::to_owned)
-                };
-                let message = field("message").or_else(|| field("error")).or_else(|| field("id"));
-                let format = if json.is_object() { Format::Json } else { Format::Other };
-                (format, message.unwrap_or_else(|| text.to_owned()))
-            }
-            Err(_) => (Format::Other, text.to_owned()),
-        };
+
+        let json: Value = serde_json::from_str(text).unwrap_or_default();
+        let format = if json.is_object() { Format::Json } else { Format::Other };
+        let message = find_explanation(&json).unwrap_or(text).to_owned();
+
         let is_verbatim = message == text;
         if is_html(&message) {
             return Self { format: Format::Html, message, is_verbatim };
         }
         Self { format, message: remove_tags(&message), is_verbatim }
     }
+}
+
+fn find_explanation(json: &Value) -> Option<&str> {
+    ["message", "error", "id"]
+        .into_iter()
+        .filter_map(|field| json[field].as_str())
+        .find(|text| !text.is_empty())
 }
 
 /// Returns true for a web page, which a proxy or a network login sends instead of the API.
@@ -163,16 +165,17 @@ pub fn is_html(text: &str) -> bool {
 
 /// Removes HTML tags; a lone `<` stays.
 fn remove_tags(text: &str) -> String {
-    let (mut words, mut rest) = (String::new(), text);
-    while let Some((before, from)) = rest.split_once('<') {
+    let mut words = String::new();
+    let mut rest = text;
+    while let Some((before, from_bracket)) = rest.split_once('<') {
         words.push_str(before);
-        let is_tag = from.starts_with(|c: char| c.is_ascii_alphabetic() || c == '/');
-        if let Some((_, after)) = from.split_once('>').filter(|_| is_tag) {
+        let is_tag = from_bracket.starts_with(|c: char| c.is_ascii_alphabetic() || c == '/');
+        if is_tag && let Some((_, after)) = from_bracket.split_once('>') {
             words.push(' ');
             rest = after;
         } else {
             words.push('<');
-            rest = from;
+            rest = from_bracket;
         }
     }
     words + rest
@@ -203,13 +206,14 @@ mod tests {
 
     #[test]
     fn known_error_responses_are_recognised() {
-        let scope = CloudErrorKind::MissingScope { scope: "droplet:read" };
+        use CloudErrorKind::{
+            AccountLimit, InvalidResponse, InvalidToken, LoginPage, MissingScope, NotFound,
+            Rejected, SizeUnavailable, Temporary,
+        };
+
+        let scope = MissingScope { scope: "droplet:read" };
         for (status, body, kind) in [
-            (
-                401,
-                r#"{"id":"unauthorized","message":"Unable to authenticate you."}"#,
-                CloudErrorKind::InvalidToken,
-            ),
+            (401, r#"{"id":"unauthorized","message":"Unable to authenticate you."}"#, InvalidToken),
             (
                 403,
                 r#"{"id":"Forbidden","message":"You are not authorized to perform this operation"}"#,
@@ -224,90 +228,66 @@ mod tests {
             (
                 403,
                 r#"{"id":"forbidden","message":"Load Balancer can't be updated while it processes previous actions"}"#,
-                CloudErrorKind::Temporary,
+                Temporary,
             ),
             (
                 404,
                 r#"{"id":"not_found","message":"The resource you requested could not be found."}"#,
-                CloudErrorKind::NotFound,
+                NotFound,
             ),
-            (404, "", CloudErrorKind::NotFound),
-            (401, "<html><h1>401 Authorization Required</h1></html>", CloudErrorKind::LoginPage),
+            (404, "", NotFound),
+            (401, "<html><h1>401 Authorization Required</h1></html>", LoginPage),
             (
                 422,
                 r#"{"message":"This will exceed your <a href='/limits'>droplet limit</a>."}"#,
-                CloudErrorKind::AccountLimit,
+                AccountLimit,
             ),
-            (404, "<html><h1>404 Not Found</h1></html>", CloudErrorKind::InvalidResponse),
+            (404, "<html><h1>404 Not Found</h1></html>", InvalidResponse),
             (
                 403,
                 "<!DOCTYPE html><title>Attention Required! | Cloudflare</title>",
-                CloudErrorKind::InvalidResponse,
+                InvalidResponse,
             ),
             (
                 400,
                 r#"{"error":"Error validating resource tag: contains invalid characters","messages":null,"root_causes":["x"]}"#,
-                CloudErrorKind::Rejected,
+                Rejected,
             ),
-            (
-                400,
-                r#"{"id":"bad_request","message":"the resource is not a snapshot"}"#,
-                CloudErrorKind::Rejected,
-            ),
+            (400, r#"{"id":"bad_request","message":"the resource is not a snapshot"}"#, Rejected),
             (
                 422,
                 r#"{"id":"unprocessable_entity","message":"creating this/these droplet(s) will exceed your droplet limit"}"#,
-                CloudErrorKind::AccountLimit,
+                AccountLimit,
             ),
             (
                 422,
                 r#"{"id":"unprocessable_entity","message":"Droplet already has a pending event."}"#,
-                CloudErrorKind::Temporary,
+                Temporary,
             ),
             (
                 422,
                 r#"{"id":"unprocessable_entity","message":"there are currently blocking events processing for one or more of the droplets"}"#,
-                CloudErrorKind::Temporary,
+                Temporary,
             ),
             (
                 422,
                 r#"{"message":"You specified an invalid image for Droplet creation."}"#,
-                CloudErrorKind::Rejected,
+                Rejected,
             ),
             (
                 422,
                 r#"{"message":"You specified an invalid size for Droplet creation."}"#,
-                CloudErrorKind::SizeUnavailable,
+                SizeUnavailable,
             ),
-            (
-                422,
-                r#"{"message":"Size is not available in this region."}"#,
-                CloudErrorKind::SizeUnavailable,
-            ),
-            (
-                422,
-                r#"{"message":"This size is currently restricted."}"#,
-                CloudErrorKind::SizeUnavailable,
-            ),
-            (
-                422,
-                r#"{"message":"Something went wrong. Please try again."}"#,
-                CloudErrorKind::Temporary,
-            ),
-            (422, "Please try again", CloudErrorKind::Temporary),
-            (
-                422,
-                r#"{"message":"need to provide either a tag or a list of droplets"}"#,
-                CloudErrorKind::Rejected,
-            ),
-            (
-                500,
-                r#"{"id":"server_error","message":"Unexpected server-side error"}"#,
-                CloudErrorKind::Temporary,
-            ),
-            (503, "<html>busy</html>", CloudErrorKind::Temporary),
-            (302, "", CloudErrorKind::InvalidResponse),
-            (101, "", CloudErrorKind::InvalidResponse),
+            (422, r#"{"message":"Size is not available in this region."}"#, SizeUnavailable),
+            (422, r#"{"message":"This size is currently restricted."}"#, SizeUnavailable),
+            (422, r#"{"message":"Something went wrong. Please try again."}"#, Temporary),
+            (422, "Please try again", Temporary),
+            (422, r#"{"message":"need to provide either a tag or a list of droplets"}"#, Rejected),
+            (500, r#"{"id":"server_error","message":"Unexpected server-side error"}"#, Temporary),
+            (503, "<html>busy</html>", Temporary),
+            (302, "", InvalidResponse),
+            (101, "", InvalidResponse),
         ] {
             assert_eq!(failure(status, body, None).error.kind, kind, "{status} {body}");
         }

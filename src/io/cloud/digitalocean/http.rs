@@ -56,16 +56,9 @@ impl Headers {
     pub(crate) fn parse(status: StatusCode, headers: &HeaderMap, now: Timestamp) -> Self {
         let text = |name: &str| headers.get(name)?.to_str().ok().map(str::trim);
         let date = text("date").and_then(parse_date);
-        // The API sends seconds; a proxy may send a date.
-        let retry_after = text("retry-after").and_then(|text| match text.parse() {
-            Ok(seconds) => Some(Duration::from_secs(seconds)),
-            Err(_) => Some(
-                parse_date(text)?
-                    .duration_since(date.unwrap_or(now))
-                    .try_into()
-                    .unwrap_or_default(),
-            ),
-        });
+        let retry_after =
+            text("retry-after").and_then(|text| parse_retry_after(text, date.unwrap_or(now)));
+
         Self {
             status: Some(status.as_u16()),
             date,
@@ -77,6 +70,15 @@ impl Headers {
             request_id: text("x-request-id").map(str::to_owned),
         }
     }
+}
+
+/// The API sends seconds; a proxy may send a date.
+fn parse_retry_after(text: &str, now: Timestamp) -> Option<Duration> {
+    if let Ok(seconds) = text.parse() {
+        return Some(Duration::from_secs(seconds));
+    }
+    let wait = parse_date(text)?.duration_since(now);
+    Some(wait.try_into().unwrap_or_default())
 }
 
 fn parse_date(text: &str) -> Option<Timestamp> {
@@ -97,7 +99,9 @@ impl Http {
                 "The token is empty or has invalid characters".to_owned(),
             ));
         }
-        let (url, timeout) = (options.api_url.clone(), options.timeout);
+
+        let url = options.api_url.clone();
+        let timeout = options.timeout;
         Self::with_clients(move || client_builder(&url, timeout).build())
             .map_err(|e| error(CloudErrorKind::Unreachable, cause(&e)))
     }
@@ -120,15 +124,14 @@ impl Http {
         now: Timestamp,
     ) -> (Headers, Result<Response, FailedRequest>) {
         let client = Arc::clone(&self.client.lock().unwrap_or_else(PoisonError::into_inner));
-        let exchanged = exchange(&client, request, url, token, timeout, now).await;
-        if exchanged
-            .1
-            .as_ref()
-            .is_err_and(|failure| failure.error.kind == CloudErrorKind::Unreachable)
+        let (headers, result) = exchange(&client, request, url, token, timeout, now).await;
+
+        if let Err(failure) = &result
+            && failure.error.kind == CloudErrorKind::Unreachable
         {
             self.replace(&client);
         }
-        exchanged
+        (headers, result)
     }
 
     /// Makes later requests use new connections. Requests in flight can still finish on the old
@@ -178,10 +181,33 @@ async fn exchange(
     timeout: Duration,
     now: Timestamp,
 ) -> (Headers, Result<Response, FailedRequest>) {
-    let mut builder = client
-        .request(request.method.clone(), url)
-        .header("accept", "application/json")
-        .timeout(timeout);
+    let builder = build_request(client, request, url, token).timeout(timeout);
+    let started_at = Instant::now();
+    let mut response = match builder.send().await {
+        Ok(response) => response,
+        Err(e) => return (Headers::default(), Err(no_response(request, &e, started_at.elapsed()))),
+    };
+
+    let status = response.status();
+    let headers = Headers::parse(status, response.headers(), now);
+    let result = if status.is_success() {
+        let body = read_body(request, &mut response).await;
+        body.map(|body| Response { status: status.as_u16(), body, headers: headers.clone() })
+    } else {
+        let body = read_error_body(&mut response).await;
+        Err(FailedRequest::from_response(request, status.as_u16(), &body, headers.retry_after))
+    };
+    (headers, result)
+}
+
+fn build_request(
+    client: &reqwest::Client,
+    request: &ApiRequest,
+    url: Url,
+    token: &SecretString,
+) -> reqwest::RequestBuilder {
+    let mut builder =
+        client.request(request.method.clone(), url).header("accept", "application/json");
     if let Some(authorization) = authorization(token) {
         builder = builder.header(AUTHORIZATION, authorization);
     }
@@ -191,26 +217,7 @@ async fn exchange(
     if let Some(body) = &request.body {
         builder = builder.json(body);
     }
-    let started_at = Instant::now();
-    let mut response = match builder.send().await {
-        Ok(response) => response,
-        Err(e) => return (Headers::default(), Err(no_response(request, &e, started_at.elapsed()))),
-    };
-    let status = response.status();
-    let headers = Headers::parse(status, response.headers(), now);
-    let result = if status.is_success() {
-        let body = read_body(&mut response, MAX_BODY_BYTES).await;
-        body.map(|body| Response { status: status.as_u16(), body, headers: headers.clone() })
-            .map_err(|(kind, message)| FailedRequest {
-                error: failure::error(request, kind, Some(status.as_u16()), &message),
-                can_repeat: request.is_idempotent,
-                retry_after: None,
-            })
-    } else {
-        let body = read_error_body(&mut response).await;
-        Err(FailedRequest::from_response(request, status.as_u16(), &body, headers.retry_after))
-    };
-    (headers, result)
+    builder
 }
 
 fn authorization(token: &SecretString) -> Option<HeaderValue> {
@@ -224,32 +231,36 @@ fn authorization(token: &SecretString) -> Option<HeaderValue> {
 }
 
 async fn read_body(
+    request: &ApiRequest,
     response: &mut reqwest::Response,
-    max_bytes: usize,
-) -> Result<Vec<u8>, (CloudErrorKind, String)> {
+) -> Result<Vec<u8>, FailedRequest> {
+    let status = response.status().as_u16();
+    let failed = |kind, message: &str| FailedRequest {
+        error: failure::error(request, kind, Some(status), message),
+        can_repeat: request.is_idempotent,
+        retry_after: None,
+    };
+
     let mut body = Vec::new();
     loop {
-        match response.chunk().await {
-            Ok(Some(chunk)) if body.len() + chunk.len() > max_bytes => {
-                return Err((
-                    CloudErrorKind::InvalidResponse,
-                    format!("it is longer than {} MiB", max_bytes >> 20),
-                ));
-            }
-            Ok(Some(chunk)) => body.extend_from_slice(&chunk),
+        let chunk = match response.chunk().await {
+            Ok(Some(chunk)) => chunk,
             Ok(None) => return Ok(body),
-            Err(e) if e.is_timeout() => {
-                return Err((
-                    CloudErrorKind::Unreachable,
-                    "the response did not end in time".to_owned(),
-                ));
-            }
-            Err(e) => {
-                let message = format!("the connection broke during the response: {}", cause(&e));
-                return Err((CloudErrorKind::Unreachable, message));
-            }
+            Err(error) => return Err(failed(CloudErrorKind::Unreachable, &explain_cutoff(&error))),
+        };
+        if body.len() + chunk.len() > MAX_BODY_BYTES {
+            let message = format!("it is longer than {} MiB", MAX_BODY_BYTES >> 20);
+            return Err(failed(CloudErrorKind::InvalidResponse, &message));
         }
+        body.extend_from_slice(&chunk);
     }
+}
+
+fn explain_cutoff(error: &reqwest::Error) -> String {
+    if error.is_timeout() {
+        return "the response did not end in time".to_owned();
+    }
+    format!("the connection broke during the response: {}", cause(error))
 }
 
 async fn read_error_body(response: &mut reqwest::Response) -> Vec<u8> {
@@ -326,8 +337,8 @@ mod tests {
         async fn start(first: Behaviour) -> Self {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let address = format!("http://{}", listener.local_addr().unwrap());
-            let (url, api_url): (Url, ApiUrl) =
-                (address.parse().unwrap(), address.parse().unwrap());
+            let url: Url = address.parse().unwrap();
+            let api_url: ApiUrl = address.parse().unwrap();
             let connections = Arc::new(AtomicUsize::new(0));
             let count = Arc::clone(&connections);
             tokio::spawn(async move {
@@ -346,7 +357,8 @@ mod tests {
         async fn create_droplet(&self, timeout: Duration) -> Result<u16, FailedRequest> {
             let request =
                 ApiRequest::post(&["droplets"], "droplet:create", Value::Null).not_idempotent();
-            let (url, token) = (self.url.clone(), "dop_v1_secret".into());
+            let url = self.url.clone();
+            let token = "dop_v1_secret".into();
             let (_, result) =
                 self.http.exchange(&request, url, &token, timeout, Timestamp::UNIX_EPOCH).await;
             result.map(|response| response.status)

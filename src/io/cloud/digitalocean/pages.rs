@@ -1,6 +1,8 @@
 //! Reads lists to their last page. Only the page numbers of the links are used, so every request
 //! goes to the configured URL.
 
+use std::ops::RangeInclusive;
+
 use futures::future;
 use reqwest::Url;
 use serde_json::Value;
@@ -26,7 +28,8 @@ pub async fn fetch_all(
 ) -> Result<Vec<Value>> {
     let mut reads = 1;
     loop {
-        let (items, got_shorter) = fetch_once(connection, request, key, per_page).await?;
+        let Listing { items, got_shorter, .. } =
+            fetch_once(connection, request, key, per_page).await?;
         // When an item disappears, the first item of the next page moves to a page that was already
         // read.
         if !got_shorter || reads == MAX_READS {
@@ -36,58 +39,87 @@ pub async fn fetch_all(
     }
 }
 
-/// Returns the items of all pages, and whether the list got shorter between two requests.
+/// The pages of a list that have been read so far.
+#[derive(Default)]
+struct Listing {
+    items: Vec<Value>,
+    largest_total: u64,
+    /// Whether the total fell between two requests.
+    got_shorter: bool,
+    is_latest_page_empty: bool,
+}
+
+impl Listing {
+    fn add_page(&mut self, response: &mut Value, key: &str) -> std::result::Result<(), String> {
+        let Some(items) = take_items(response, key, self.items.len()) else {
+            return Err(format!("it has no list of {key}"));
+        };
+        self.is_latest_page_empty = items.is_empty();
+        self.items.extend(items);
+
+        if let Some(total) = total(response) {
+            self.got_shorter |= total < self.largest_total;
+            self.largest_total = self.largest_total.max(total);
+        }
+        Ok(())
+    }
+
+    /// Returns the pages to request together after this one, or `None` at the end of the list.
+    fn next_batch(
+        &self,
+        response: &Value,
+        page: u32,
+    ) -> std::result::Result<Option<RangeInclusive<u32>>, String> {
+        let next = match next_page(response, page, self.items.len(), self.is_latest_page_empty) {
+            Ok(Some(next)) => next,
+            Ok(None) => return Ok(None),
+            Err(()) => return Err("the link to its next page is unreadable".to_owned()),
+        };
+        if next <= page || self.is_latest_page_empty {
+            return Err("the link to its next page leads back".to_owned());
+        }
+
+        let last_link = response.pointer("/links/pages/last").and_then(Value::as_str);
+        let last_of_list = last_link.and_then(page_number).unwrap_or(next);
+        let last_of_batch = last_of_list.clamp(next, next.saturating_add(PARALLEL_PAGES - 1));
+        Ok(Some(next..=last_of_batch))
+    }
+}
+
+/// Reads the first page, and then the others in parallel batches.
 async fn fetch_once(
     connection: &Connection,
     request: &ApiRequest,
     key: &str,
     per_page: u32,
-) -> Result<(Vec<Value>, bool)> {
-    let mut items = Vec::new();
-    let (mut longest, mut got_shorter) = (0, false);
-    let mut pages = 1..=1;
-    while *pages.end() <= MAX_PAGES {
-        let requests: Vec<ApiRequest> = pages
+) -> Result<Listing> {
+    let mut listing = Listing::default();
+    let mut batch = 1..=1;
+
+    while *batch.end() <= MAX_PAGES {
+        let requests: Vec<ApiRequest> = batch
             .clone()
             .map(|page| request.clone().with("page", page).with("per_page", per_page))
             .collect();
         let responses =
             future::try_join_all(requests.iter().map(|request| connection.json(request))).await?;
-        for (((status, mut response), request), page) in
-            responses.into_iter().zip(&requests).zip(pages.clone())
-        {
-            let invalid = |message: &str| connection.invalid_response(request, status, message);
-            let Some(here) = take_items(&mut response, key, items.len()) else {
-                return Err(invalid(&format!("it has no list of {key}")));
-            };
-            if let Some(total) = total(&response) {
-                got_shorter |= total < longest;
-                longest = longest.max(total);
-            }
-            let is_empty = here.is_empty();
-            items.extend(here);
-            if page < *pages.end() {
-                continue;
-            }
-            pages = match next_page(&response, page, items.len(), is_empty) {
-                Ok(None) => return Ok((items, got_shorter)),
-                Ok(Some(next)) if next > page && !is_empty => {
-                    let last = response
-                        .pointer("/links/pages/last")
-                        .and_then(Value::as_str)
-                        .and_then(page_number);
-                    next..=last.unwrap_or(next).clamp(next, next.saturating_add(PARALLEL_PAGES - 1))
+
+        let last_of_batch = *batch.end();
+        for (page, (status, mut response)) in batch.clone().zip(responses) {
+            let invalid = |message: String| connection.invalid_response(request, status, &message);
+            listing.add_page(&mut response, key).map_err(invalid)?;
+
+            if page == last_of_batch {
+                match listing.next_batch(&response, page).map_err(invalid)? {
+                    Some(next) => batch = next,
+                    None => return Ok(listing),
                 }
-                Ok(Some(_)) => return Err(invalid("the link to its next page leads back")),
-                Err(()) => return Err(invalid("the link to its next page is unreadable")),
-            };
+            }
         }
     }
-    Err(connection.invalid_response(
-        request,
-        200,
-        &format!("the list did not end after {MAX_PAGES} pages"),
-    ))
+
+    let message = format!("the list did not end after {MAX_PAGES} pages");
+    Err(connection.invalid_response(request, 200, &message))
 }
 
 /// Returns the items of a page that follows `earlier` items. An empty list can lack its key, but
@@ -95,10 +127,8 @@ async fn fetch_once(
 pub fn take_items(response: &mut Value, key: &str, earlier: usize) -> Option<Vec<Value>> {
     match response.get_mut(key).map(Value::take) {
         Some(Value::Array(items)) => Some(items),
-        None | Some(Value::Null) => {
-            total(response).filter(|total| *total <= earlier as u64).map(|_| Vec::new())
-        }
-        Some(_) => None,
+        None | Some(Value::Null) if total(response)? <= earlier as u64 => Some(Vec::new()),
+        _ => None,
     }
 }
 

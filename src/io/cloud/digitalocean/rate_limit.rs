@@ -85,6 +85,7 @@ impl RateLimiter {
         if let Some(until) = self.paused_until {
             return Admission::Paused(until.saturating_sub(now));
         }
+
         let (hour_reserve, minute_reserve) = match priority {
             Priority::Low => (self.hour_limit / 50, Usage::minute_reserve(self.minute_limit())),
             Priority::Normal => (0, 0),
@@ -94,20 +95,25 @@ impl RateLimiter {
             if now < free_at {
                 return Admission::Paused(free_at.saturating_sub(now));
             }
+            // This request finds out whether other programs have left room again.
             self.others_expire_at = now.saturating_add(PROBE_INTERVAL);
         }
+
         let minute_limit = self.minute_limit() - minute_reserve;
         if self.sent_within(MINUTE, now) >= minute_limit {
-            let oldest = self.sent.len().saturating_sub(minute_limit as usize);
-            let free_at = self.sent.get(oldest).map_or(now, |at| *at + MINUTE + MARGIN);
-            return Admission::MinuteFull(
-                free_at.saturating_sub(now).max(Duration::from_millis(1)),
-            );
+            return Admission::MinuteFull(self.time_until_minute_has_room(minute_limit, now));
         }
+
         self.sent.push_back(now);
         self.total += 1;
         self.in_flight += 1;
         Admission::Send
+    }
+
+    fn time_until_minute_has_room(&self, minute_limit: u32, now: Duration) -> Duration {
+        let oldest_counted = self.sent.len().saturating_sub(minute_limit as usize);
+        let free_at = self.sent.get(oldest_counted).map_or(now, |at| *at + MINUTE + MARGIN);
+        free_at.saturating_sub(now).max(Duration::from_millis(1))
     }
 
     /// Records that a request is finished, with or without a response.
@@ -124,10 +130,13 @@ impl RateLimiter {
         reset: Option<Duration>,
     ) {
         self.forget_old(now);
-        if let Some(limit) = limit.filter(|limit| *limit > 0) {
+        if let Some(limit) = limit
+            && limit > 0
+        {
             self.hour_limit = limit;
         }
         let Some(left) = left else { return };
+
         // The server may not have counted the other requests in flight yet.
         let sent = u32::try_from(self.sent.len()).unwrap_or(u32::MAX);
         let counted = sent.saturating_sub(self.in_flight.saturating_sub(1));
@@ -143,14 +152,15 @@ impl RateLimiter {
             (None, Some(reset)) => reset.clamp(PROBE_INTERVAL, HOUR),
             (None, None) => DEFAULT_PAUSE,
         };
-        self.paused_until = self.paused_until.max(Some(now.saturating_add(pause)));
+        let until = now.saturating_add(pause);
+        if self.paused_until.is_none_or(|current| current < until) {
+            self.paused_until = Some(until);
+        }
     }
 
     /// Returns the current usage, and how long requests are paused from now on.
     pub fn usage(&self, now: Duration) -> (Usage, Option<Duration>) {
         let hour_left = self.hour_left(now);
-        let requested = self.paused_until.and_then(|until| until.checked_sub(now));
-        let used_up = (hour_left == 0).then(|| self.hour_free_at().saturating_sub(now));
         let usage = Usage {
             hour_limit: self.hour_limit,
             hour_left,
@@ -159,7 +169,13 @@ impl RateLimiter {
             sent: self.total,
             paused_until: None,
         };
-        (usage, requested.max(used_up).filter(|pause| !pause.is_zero()))
+
+        let mut resume_at = self.paused_until.unwrap_or(now);
+        if hour_left == 0 {
+            resume_at = resume_at.max(self.hour_free_at());
+        }
+        let pause = if resume_at > now { Some(resume_at.saturating_sub(now)) } else { None };
+        (usage, pause)
     }
 
     /// Estimates how many requests other programs have sent in the last minute. The API only tells
@@ -171,10 +187,11 @@ impl RateLimiter {
         let earlier_minutes =
             u32::try_from(age.saturating_sub(MARGIN).as_secs() / MINUTE.as_secs())
                 .unwrap_or(u32::MAX);
-        let earlier = earlier_minutes.saturating_mul(self.minute_limit() / 2);
-        self.used_by_others
-            .saturating_sub(earlier)
-            .max(self.used_by_others / earlier_minutes.saturating_add(1))
+
+        let if_spread_evenly = self.used_by_others / earlier_minutes.saturating_add(1);
+        let earlier_at_half_limit = earlier_minutes.saturating_mul(self.minute_limit() / 2);
+        let if_at_half_limit = self.used_by_others.saturating_sub(earlier_at_half_limit);
+        if_spread_evenly.max(if_at_half_limit)
     }
 
     /// The default rises with the hour's limit. Any other value was chosen on purpose.
@@ -192,9 +209,14 @@ impl RateLimiter {
     /// Returns when our oldest request expires, or when the usage of other programs has to be
     /// checked again.
     fn hour_free_at(&self) -> Duration {
-        let own = self.sent.front().map(|at| *at + HOUR + MARGIN);
-        let others = (self.used_by_others > 0).then_some(self.others_expire_at);
-        own.into_iter().chain(others).min().unwrap_or_default()
+        let oldest_expires_at = self.sent.front().map(|at| *at + HOUR + MARGIN);
+        if self.used_by_others == 0 {
+            return oldest_expires_at.unwrap_or_default();
+        }
+        match oldest_expires_at {
+            Some(at) => at.min(self.others_expire_at),
+            None => self.others_expire_at,
+        }
     }
 
     fn sent_within(&self, window: Duration, now: Duration) -> u32 {
@@ -209,7 +231,9 @@ impl RateLimiter {
             let expired = self.sent.partition_point(|at| *at <= start);
             self.sent.drain(..expired);
         }
-        self.paused_until = self.paused_until.filter(|until| *until > now);
+        if self.paused_until.is_some_and(|until| until <= now) {
+            self.paused_until = None;
+        }
     }
 }
 
@@ -329,34 +353,35 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(40))]
+            #![proptest_config(ProptestConfig::with_cases(40))]
 
-        /// Requests may arrive up to a second late.
-        #[test]
-        fn the_server_never_has_to_reject_a_request(
-            gaps in prop::collection::vec((0_u64..400, 0_u64..1000), 1..200),
-            bursts in 1_usize..120,
-        ) {
-            let mut limiter = rate_limiter();
-            let (mut now, mut arrivals) = (Duration::ZERO, Vec::new());
-            for (gap, late) in gaps {
-                now += Duration::from_millis(gap * 50);
-                for _ in 0..bursts {
-                    match limiter.admit(now, Priority::Normal) {
-                        Admission::Send => arrivals.push(now + Duration::from_millis(late)),
-                        Admission::MinuteFull(wait) | Admission::Paused(wait) => {
-                            prop_assert!(!wait.is_zero());
-                            now += wait;
+            /// Requests may arrive up to a second late.
+            #[test]
+            fn the_server_never_has_to_reject_a_request(
+                gaps in prop::collection::vec((0_u64..400, 0_u64..1000), 1..200),
+                bursts in 1_usize..120,
+            ) {
+                let mut limiter = rate_limiter();
+                let mut now = Duration::ZERO;
+    let mut arrivals = Vec::new();
+                for (gap, late) in gaps {
+                    now += Duration::from_millis(gap * 50);
+                    for _ in 0..bursts {
+                        match limiter.admit(now, Priority::Normal) {
+                            Admission::Send => arrivals.push(now + Duration::from_millis(late)),
+                            Admission::MinuteFull(wait) | Admission::Paused(wait) => {
+                                prop_assert!(!wait.is_zero());
+                                now += wait;
+                            }
                         }
                     }
                 }
-            }
-            arrivals.sort();
-            for (limit, window) in [(250, MINUTE), (5000, HOUR)] {
-                for pair in arrivals.windows(limit + 1) {
-                    prop_assert!(pair[limit] >= pair[0] + window);
+                arrivals.sort();
+                for (limit, window) in [(250, MINUTE), (5000, HOUR)] {
+                    for pair in arrivals.windows(limit + 1) {
+                        prop_assert!(pair[limit] >= pair[0] + window);
+                    }
                 }
             }
         }
-    }
 }

@@ -55,10 +55,14 @@ impl RetryPolicy {
         {
             return None;
         }
-        let longest =
-            self.base_delay.saturating_mul(2_u32.saturating_pow(attempt - 1)).min(self.max_delay);
-        let delay = longest.mul_f64(random.clamp(0.0, 1.0)).saturating_add(requested);
-        (elapsed.saturating_add(delay) <= self.max_total).then_some(delay)
+
+        let exponential = self.base_delay.saturating_mul(2_u32.saturating_pow(attempt - 1));
+        let backoff = exponential.min(self.max_delay).mul_f64(random.clamp(0.0, 1.0));
+        let delay = backoff.saturating_add(requested);
+        if elapsed.saturating_add(delay) > self.max_total {
+            return None;
+        }
+        Some(delay)
     }
 }
 
