@@ -63,7 +63,8 @@ impl ApiRequest {
         body["redirect_http_to_https"] = json!(true);
         if let Some(rules) = body["forwarding_rules"].as_array_mut() {
             rules.push(json!({
-                "entry_protocol": "https", "entry_port": 443, "target_protocol": "http", "target_port": new.port,
+                "entry_protocol": "https", "entry_port": 443,
+                "target_protocol": "http", "target_port": new.port,
                 "certificate_id": certificate_id,
             }));
         }

@@ -50,6 +50,22 @@ const UNKNOWN: i64 = i64::MIN;
 /// A larger jump of the server's time needs a second response.
 const PLAUSIBLE_JUMP: SignedDuration = SignedDuration::from_hours(1);
 
+/// Differences up to this come from the whole seconds of the `Date` header.
+const JITTER: SignedDuration = SignedDuration::from_millis(1500);
+
+struct ResponseDate {
+    date: Timestamp,
+    arrived_at: Instant,
+}
+
+impl ResponseDate {
+    /// Returns true if a date that arrives now fits the time that has passed since this one.
+    fn agrees_with(&self, date: Timestamp) -> bool {
+        let Ok(expected) = self.date.checked_add(self.arrived_at.elapsed()) else { return false };
+        date.duration_since(expected).abs() < PLAUSIBLE_JUMP
+    }
+}
+
 /// DigitalOcean's clock: the local one, corrected by the latest response.
 #[derive(Clone)]
 pub struct ServerClock {
@@ -57,7 +73,7 @@ pub struct ServerClock {
     /// How far the server is ahead of the local clock.
     offset_ms: Arc<AtomicI64>,
     /// The date of the last response, and when that arrived.
-    last_date: Arc<Mutex<Option<(Timestamp, Instant)>>>,
+    last_date: Arc<Mutex<Option<ResponseDate>>>,
 }
 
 impl Clock for ServerClock {
@@ -92,24 +108,21 @@ impl ServerClock {
     pub fn sync(&self, date: Timestamp) {
         let measured = date.duration_since(self.local.now());
         let known = self.offset().unwrap_or_default();
-        let last = self
-            .last_date
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .replace((date, Instant::now()));
-        let is_confirmed = last.is_none_or(|(last, at)| {
-            last.checked_add(at.elapsed())
-                .is_ok_and(|expected| date.duration_since(expected).abs() < PLAUSIBLE_JUMP)
-        });
-        if !is_confirmed && (measured - known).abs() >= PLAUSIBLE_JUMP {
+        let jump = (measured - known).abs();
+
+        let previous = self.replace_last_date(date);
+        let is_confirmed = previous.is_none_or(|previous| previous.agrees_with(date));
+        if jump >= PLAUSIBLE_JUMP && !is_confirmed {
             return;
         }
-        let offset = if (measured - known).abs() > SignedDuration::from_millis(1500) {
-            measured
-        } else {
-            known
-        };
+
+        let offset = if jump > JITTER { measured } else { known };
         self.offset_ms.store(i64::try_from(offset.as_millis()).unwrap_or(0), Ordering::Relaxed);
+    }
+
+    fn replace_last_date(&self, date: Timestamp) -> Option<ResponseDate> {
+        let mut last_date = self.last_date.lock().unwrap_or_else(PoisonError::into_inner);
+        last_date.replace(ResponseDate { date, arrived_at: Instant::now() })
     }
 }
 

@@ -99,5 +99,6 @@ requests! {
     account() -> Account;
     team_name() -> Option<String>;
     droplet_series(id: DropletId, series: DropletSeries, window: Window) -> Vec<LabelledSeries>;
-    load_balancer_series(id: &'a LoadBalancerId, series: LoadBalancerSeries, window: Window) -> Vec<LabelledSeries>;
+    load_balancer_series(id: &'a LoadBalancerId, series: LoadBalancerSeries, window: Window)
+        -> Vec<LabelledSeries>;
 }

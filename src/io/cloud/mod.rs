@@ -52,12 +52,11 @@ const NEW_TAG_INTERVAL: Duration = Duration::from_secs(2);
 pub type Result<T> = std::result::Result<T, CloudError>;
 
 fn unsupported<T>(request: &ApiRequest) -> std::future::Ready<Result<T>> {
-    let (request, message) = (request.to_string(), "it is not supported".to_owned());
     std::future::ready(Err(CloudError {
         kind: CloudErrorKind::Rejected,
-        request,
+        request: request.to_string(),
         status: None,
-        message,
+        message: "it is not supported".to_owned(),
     }))
 }
 
@@ -262,7 +261,7 @@ pub trait Cloud: Send + Sync + 'static {
             loop {
                 match self.tag_droplet(tag, id).await {
                     Err(error) if error.is_not_found() && Instant::now() < deadline => {
-                        sleep(NEW_TAG_INTERVAL).await
+                        sleep(NEW_TAG_INTERVAL).await;
                     }
                     result => return result,
                 }

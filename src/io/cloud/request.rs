@@ -151,8 +151,8 @@ impl Display for ApiRequest {
 /// Serializes it as a dry run shows it.
 impl Serialize for ApiRequest {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut fields =
-            serializer.serialize_struct("ApiRequest", 2 + usize::from(self.body.is_some()))?;
+        let field_count = if self.body.is_some() { 3 } else { 2 };
+        let mut fields = serializer.serialize_struct("ApiRequest", field_count)?;
         fields.serialize_field("method", self.method.as_str())?;
         fields.serialize_field("path", &format!("/v2/{}", self.segments.join("/")))?;
         if let Some(body) = &self.body {

@@ -62,7 +62,10 @@ impl NewDroplet {
         put("region", json!(self.region));
         put("size", json!(self.size));
         put("image", json!(self.image));
-        if let Some(vpc) = self.vpc.as_deref().filter(|vpc| !vpc.is_empty()) {
+
+        if let Some(vpc) = &self.vpc
+            && !vpc.is_empty()
+        {
             put("vpc_uuid", json!(vpc));
         }
         if self.is_private {
@@ -70,17 +73,26 @@ impl NewDroplet {
         } else if self.has_ipv6 {
             put("ipv6", json!(true));
         }
+
         if !self.ssh_keys.is_empty() {
-            // The API expects ids as numbers and fingerprints as strings.
-            let key = |key: &String| key.parse::<u64>().map_or_else(|_| json!(key), |id| json!(id));
-            put("ssh_keys", self.ssh_keys.iter().map(key).collect());
+            put("ssh_keys", self.ssh_keys.iter().map(|key| ssh_key_to_json(key)).collect());
         }
-        if let Some(text) = self.user_data.as_deref().filter(|text| !text.is_empty()) {
+        if let Some(text) = &self.user_data
+            && !text.is_empty()
+        {
             put("user_data", json!(text));
         }
         put("monitoring", json!(self.monitoring));
         put("tags", json!(self.tags));
         Value::Object(body)
+    }
+}
+
+/// The API expects ids as numbers and fingerprints as strings.
+fn ssh_key_to_json(key: &str) -> Value {
+    match key.parse::<u64>() {
+        Ok(id) => json!(id),
+        Err(_) => json!(key),
     }
 }
 
@@ -107,7 +119,8 @@ impl NewLoadBalancer {
         let mut body = json!({
             "name": name, "region": region, "tag": tag,
             "forwarding_rules": [{
-                "entry_protocol": "http", "entry_port": 80, "target_protocol": "http", "target_port": port,
+                "entry_protocol": "http", "entry_port": 80,
+                "target_protocol": "http", "target_port": port,
             }],
             "health_check": { "protocol": "http", "port": port, "path": health_path },
             // Otherwise a certificate from Let's Encrypt moves the domain, even one added later.

@@ -36,10 +36,8 @@ impl Client {
     pub(crate) async fn reserved_addresses(&self, droplet: DropletId) -> Result<Vec<String>> {
         let mut addresses = Vec::new();
         for (path, key) in [("reserved_ips", "reserved_ips"), ("reserved_ipv6", "reserved_ipv6s")] {
-            let documents = match self
-                .documents(&ApiRequest::get(&[path], "reserved_ip:read"), key, PER_PAGE)
-                .await
-            {
+            let request = ApiRequest::get(&[path], "reserved_ip:read");
+            let documents = match self.documents(&request, key, PER_PAGE).await {
                 Err(error) if error.is_not_found() => continue,
                 documents => documents?,
             };
@@ -60,7 +58,10 @@ fn parse_rules(firewall: &Value) -> Option<Vec<FirewallRule>> {
         if firewall[rules_key].is_null() {
             continue;
         }
-        for rule in firewall[rules_key].as_array()?.iter().filter(|rule| rule["action"] != "deny") {
+        for rule in firewall[rules_key].as_array()? {
+            if rule["action"] == "deny" {
+                continue;
+            }
             rules.push(FirewallRule {
                 direction,
                 protocol: rule["protocol"].as_str()?.to_owned(),

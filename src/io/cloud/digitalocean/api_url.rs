@@ -84,11 +84,13 @@ impl FromStr for ApiUrl {
         if url.fragment().is_some() {
             return Err(ApiUrlError::Trailing('#'));
         }
+
         let host = url.host_str().unwrap_or_default();
         let loopback = is_loopback(host);
         if url.scheme() == "http" && !loopback {
             return Err(ApiUrlError::NotEncrypted(host.to_owned()));
         }
+
         let text = url.as_str().trim_end_matches('/');
         if url.path().trim_end_matches('/').ends_with("/v2") {
             return Err(ApiUrlError::Version);

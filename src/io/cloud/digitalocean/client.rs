@@ -57,6 +57,7 @@ impl Client {
                 "it has no list of actions",
             ));
         };
+
         actions.retain(|action| action["resource_type"] == "droplet");
         self.parse_all::<wire::Action, _>(&request, actions)
     }
@@ -115,8 +116,7 @@ impl Client {
         per_page: u32,
     ) -> Result<Vec<Value>> {
         let mut items = pages::fetch_all(&self.connection, request, key, per_page).await?;
-        let mut ids = HashSet::new();
-        items.retain(|item| item.get("id").is_none_or(|id| ids.insert(id.to_string())));
+        remove_duplicates(&mut items);
         Ok(items)
     }
 
@@ -175,6 +175,25 @@ impl Client {
             .map_err(|message| self.connection.invalid_response(&request, status, &message))
     }
 
+    async fn with_members(&self, pool: Pool) -> Result<Pool> {
+        let request =
+            ApiRequest::get(&["droplets", "autoscale", &pool.id, "members"], "droplet:read");
+        let mut documents = match self.documents(&request, "droplets", PER_PAGE).await {
+            // The pool was deleted a moment ago.
+            Err(error) if error.is_not_found() => Vec::new(),
+            documents => documents?,
+        };
+        documents.retain(|member| {
+            let has_no_droplet_yet =
+                member["status"] == "provisioning" && member["droplet_id"].is_null();
+            !has_no_droplet_yet
+        });
+
+        let members =
+            self.parse_all::<wire::PoolMember, (DropletId, Health)>(&request, documents)?;
+        Ok(Pool { members: members.into_iter().collect(), ..pool })
+    }
+
     async fn start_action(&self, request: ApiRequest) -> Result<ActionId> {
         self.one::<wire::Action, DropletAction>(request, "action").await.map(|action| action.id)
     }
@@ -195,21 +214,22 @@ impl Client {
         request: ApiRequest,
         id: &LoadBalancerId,
         droplets: &[DropletId],
-        is_member: bool,
+        should_be_member: bool,
     ) -> Result<()> {
         if droplets.is_empty() {
             return Ok(());
         }
         let Err(error) = self.connection.execute(&request).await else { return Ok(()) };
-        if !matches!(error.status, Some(404 | 409 | 422)) || error.is_transient() {
-            return Err(error);
+
+        let may_be_done_already =
+            matches!(error.status, Some(404 | 409 | 422)) && !error.is_transient();
+        if may_be_done_already
+            && let Ok(balancer) = self.load_balancer(id).await
+            && droplets.iter().all(|droplet| balancer.has(*droplet) == should_be_member)
+        {
+            return Ok(());
         }
-        match self.load_balancer(id).await {
-            Ok(balancer) if droplets.iter().all(|droplet| balancer.has(*droplet) == is_member) => {
-                Ok(())
-            }
-            _ => Err(error),
-        }
+        Err(error)
     }
 }
 
@@ -348,11 +368,13 @@ impl Cloud for Client {
     }
 
     async fn attach(&self, id: &LoadBalancerId, droplets: &[DropletId]) -> Result<()> {
-        self.change_members(ApiRequest::attach(id, droplets), id, droplets, true).await
+        let should_be_member = true;
+        self.change_members(ApiRequest::attach(id, droplets), id, droplets, should_be_member).await
     }
 
     async fn detach(&self, id: &LoadBalancerId, droplets: &[DropletId]) -> Result<()> {
-        self.change_members(ApiRequest::detach(id, droplets), id, droplets, false).await
+        let should_be_member = false;
+        self.change_members(ApiRequest::detach(id, droplets), id, droplets, should_be_member).await
     }
 
     async fn tags(&self) -> Result<Vec<TagSummary>> {
@@ -360,10 +382,8 @@ impl Cloud for Client {
     }
 
     async fn count_tagged(&self, tag: &str) -> Result<u64> {
-        match self
-            .one::<wire::Tag, TagSummary>(ApiRequest::get(&["tags", tag], "tag:read"), "tag")
-            .await
-        {
+        let request = ApiRequest::get(&["tags", tag], "tag:read");
+        match self.one::<wire::Tag, TagSummary>(request, "tag").await {
             Err(error) if error.is_not_found() => Ok(0),
             tag => tag.map(|tag| tag.droplets),
         }
@@ -401,22 +421,7 @@ impl Cloud for Client {
         let request = ApiRequest::get(&["droplets", "autoscale"], "droplet:read");
         let pools: Vec<Pool> =
             self.list::<wire::Pool, _>(request, "autoscale_pools", PER_PAGE).await?;
-        let with_members = pools.into_iter().map(|pool| async move {
-            let request =
-                ApiRequest::get(&["droplets", "autoscale", &pool.id, "members"], "droplet:read");
-            let mut members = match self.documents(&request, "droplets", PER_PAGE).await {
-                // It was deleted a moment ago.
-                Err(error) if error.is_not_found() => Vec::new(),
-                members => members?,
-            };
-            members.retain(|member| {
-                member["status"] != "provisioning" || !member["droplet_id"].is_null()
-            });
-            let members =
-                self.parse_all::<wire::PoolMember, (DropletId, Health)>(&request, members)?;
-            Ok(Pool { members: members.into_iter().collect(), ..pool })
-        });
-        future::try_join_all(with_members).await
+        future::try_join_all(pools.into_iter().map(|pool| self.with_members(pool))).await
     }
 
     async fn pool_images(&self) -> Result<Vec<String>> {
@@ -489,6 +494,15 @@ impl Cloud for Client {
     fn usage(&self) -> Usage {
         self.connection.usage()
     }
+}
+
+/// Keeps the first item with each ID, and all items without one.
+pub(super) fn remove_duplicates(items: &mut Vec<Value>) {
+    let mut seen_ids = HashSet::new();
+    items.retain(|item| match item.get("id") {
+        Some(id) => seen_ids.insert(id.to_string()),
+        None => true,
+    });
 }
 
 fn ignore_not_found(result: Result<()>) -> Result<()> {

@@ -41,7 +41,9 @@ impl Client {
             Err(error) if error.is_not_found() => return Ok(Vec::new()),
             response => response?,
         };
-        match response.as_object_mut().map(|object| object.remove(key).unwrap_or_default()) {
+
+        let list = response.as_object_mut().map(|object| object.remove(key).unwrap_or_default());
+        match list {
             Some(Value::Array(items)) => Ok(items),
             Some(Value::Null) => Ok(Vec::new()),
             _ => Err(self.connection.invalid_response(
@@ -58,7 +60,10 @@ pub(super) fn may_return_passwords(request: &ApiRequest) -> bool {
 }
 
 fn source(rule: &Value) -> TrustedSource {
-    let value = rule["value"].as_str().map_or_else(|| rule["value"].to_string(), str::to_owned);
+    let value = match &rule["value"] {
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    };
     match rule["type"].as_str() {
         Some("droplet") => TrustedSource::Droplet(value),
         Some("tag") => TrustedSource::Tag(value),

@@ -1,12 +1,10 @@
 //! Lists of droplets. Whatever changes something needs all of them with their tags, while watching
 //! shows what can be read.
 
-use std::collections::HashSet;
-
 use futures::future;
 use serde_json::Value;
 
-use super::client::{Client, PER_PAGE};
+use super::client::{Client, PER_PAGE, remove_duplicates};
 use super::wire;
 use crate::io::cloud::{ApiRequest, CloudError, CloudErrorKind, DropletListing, Result};
 use crate::model::cluster::Droplet;
@@ -23,11 +21,15 @@ impl Client {
         let (items, gpus) =
             future::join(list(droplets_request()), list(droplets_request().with("type", "gpus")))
                 .await;
+
         let mut items = items?;
-        let error = gpus.map(|gpus| items.extend(gpus)).err();
-        let mut ids = HashSet::new();
-        items.retain(|item| item.get("id").is_none_or(|id| ids.insert(id.to_string())));
-        Ok((items, error))
+        let mut gpu_error = None;
+        match gpus {
+            Ok(gpus) => items.extend(gpus),
+            Err(error) => gpu_error = Some(error),
+        }
+        remove_duplicates(&mut items);
+        Ok((items, gpu_error))
     }
 
     /// Fails unless each droplet can be read with its tags.
@@ -41,8 +43,11 @@ impl Client {
     pub(super) async fn list_readable_droplets(&self) -> Result<DropletListing> {
         let (items, gpu_error) = self.account_documents().await?;
         let hidden_tags = self.hidden_tags(&items);
-        let (mut droplets, mut invalid) = (Vec::new(), None);
+
+        let mut droplets = Vec::new();
+        let mut invalid = None;
         for mut item in items {
+            // A droplet with hidden tags is shown as having none.
             if let Some(fields) = item.as_object_mut() {
                 fields.entry("tags").or_insert(Value::Null);
             }
@@ -51,6 +56,7 @@ impl Client {
                 Err(error) => invalid = Some(error),
             }
         }
+
         match invalid {
             Some(error) if droplets.is_empty() => Err(error),
             invalid => Ok(DropletListing { droplets, gpu_error, hidden_tags, invalid }),
@@ -64,14 +70,19 @@ impl Client {
             .iter()
             .filter(|item| item.get("id").is_some() && item.get("tags").is_none())
             .count();
+        if hidden == 0 {
+            return None;
+        }
+
         let message = format!(
             "{hidden} of {} droplets lack their tags, which need the scope tag:read",
             items.len()
         );
         let mut error = self.connection.invalid_response(&droplets_request(), 200, &message);
         if hidden == items.len() {
-            (error.kind, error.status) = (CloudErrorKind::MissingScope { scope: "tag:read" }, None);
+            error.kind = CloudErrorKind::MissingScope { scope: "tag:read" };
+            error.status = None;
         }
-        (hidden > 0).then_some(error)
+        Some(error)
     }
 }

@@ -1,6 +1,7 @@
 //! The invoices of months that have ended.
 
 use jiff::civil::Date;
+use serde_json::Value;
 
 use super::client::{Client, PER_PAGE};
 use super::wire;
@@ -18,30 +19,45 @@ pub(crate) struct Invoice {
 impl Client {
     /// Returns the invoice of the month with this day, if there is one. Several are added up.
     pub(crate) async fn invoice_of(&self, month: Date) -> Result<Option<Invoice>> {
-        let (list, period) = (
-            ApiRequest::get(&["customers", "my", "invoices"], SCOPE),
-            month.strftime("%Y-%m").to_string(),
-        );
-        let mut invoice = None;
-        for listed in self
-            .documents(&list, "invoices", PER_PAGE)
-            .await?
-            .iter()
-            .filter(|it| it["invoice_period"] == period)
-        {
-            let Some(uuid) = listed["invoice_uuid"].as_str().filter(|uuid| !uuid.is_empty()) else {
-                return Err(self.connection.invalid_response(&list, 200, "an invoice has no ID"));
-            };
-            let request = ApiRequest::get(&["customers", "my", "invoices", uuid], SCOPE);
-            let items = self.documents(&request, "invoice_items", PER_PAGE).await?;
-            let sum = invoice.get_or_insert(Invoice { total: Some(0.0), items: Vec::new() });
-            sum.items.extend(self.parse_all::<wire::InvoiceItem, InvoiceItem>(&request, items)?);
-            let amount = listed["amount"]
-                .as_str()
-                .and_then(|it| it.parse().ok())
-                .filter(|it: &f64| it.is_finite());
-            sum.total = sum.total.zip(amount).map(|(total, amount)| total + amount);
+        let request = ApiRequest::get(&["customers", "my", "invoices"], SCOPE);
+        let period = month.strftime("%Y-%m").to_string();
+        let mut summaries = self.documents(&request, "invoices", PER_PAGE).await?;
+        summaries.retain(|summary| summary["invoice_period"] == period);
+        if summaries.is_empty() {
+            return Ok(None);
         }
-        Ok(invoice)
+
+        let mut items = Vec::new();
+        for summary in &summaries {
+            let uuid = summary["invoice_uuid"].as_str().unwrap_or_default();
+            if uuid.is_empty() {
+                return Err(self.connection.invalid_response(
+                    &request,
+                    200,
+                    "an invoice has no ID",
+                ));
+            }
+            items.extend(self.invoice_items(uuid).await?);
+        }
+        Ok(Some(Invoice { total: total_amount(&summaries), items }))
     }
+
+    async fn invoice_items(&self, uuid: &str) -> Result<Vec<InvoiceItem>> {
+        let request = ApiRequest::get(&["customers", "my", "invoices", uuid], SCOPE);
+        let documents = self.documents(&request, "invoice_items", PER_PAGE).await?;
+        self.parse_all::<wire::InvoiceItem, _>(&request, documents)
+    }
+}
+
+/// Returns `None` unless each invoice has a readable amount.
+fn total_amount(summaries: &[Value]) -> Option<f64> {
+    let mut total = 0.0;
+    for summary in summaries {
+        let amount: f64 = summary["amount"].as_str()?.parse().ok()?;
+        if !amount.is_finite() {
+            return None;
+        }
+        total += amount;
+    }
+    Some(total)
 }

@@ -38,6 +38,7 @@ impl Client {
         let load =
             ApiRequest::get(&["monitoring", "metrics", "droplet", "load_1"], "monitoring:read");
         let load = load.with("host_id", NO_DROPLET).with("start", 0).with("end", 0);
+
         let requests = lists.map(|(list, scope)| ApiRequest::get(&[list], scope));
         self.check_scopes(requests.into_iter().chain([load])).await.missing
     }
@@ -51,8 +52,9 @@ impl Client {
         let new_droplet =
             json!({"name": "scope-check", "region": "nyc3", "size": "none", "image": 1});
         let no_balancer = LoadBalancerId(NO_LOAD_BALANCER.to_owned());
-        // The API also rejects it for lack of forwarding rules.
+        // The API also rejects this load balancer for lack of forwarding rules.
         let new_balancer = json!({"name": "scope-check", "region": "none"});
+
         let requests = [
             ApiRequest::get(&["images"], "image:read").with("private", "true").with("per_page", 1),
             ApiRequest::get(&["vpcs"], "vpc:read").with("per_page", 1),
@@ -62,16 +64,19 @@ impl Client {
             ApiRequest::tag_droplet(NO_TAG, NO_DROPLET),
             ApiRequest::delete_tag(NO_TAG),
             ApiRequest::attach(&no_balancer, &[NO_DROPLET]),
-            // It also needs `droplet:update`. Without that, `init` needs a new token anyway, which
-            // must have both.
+            // A snapshot also needs `droplet:update`. Without that, `init` needs a new token
+            // anyway, which must have both.
             ApiRequest::take_snapshot(NO_DROPLET, "scope-check"),
             ApiRequest::post(&["load_balancers"], "load_balancer:create", new_balancer),
         ];
         let mut check = self.check_scopes(requests).await;
+
         // Two of the requests also need another scope. If that is missing, nothing is known about
         // theirs.
-        for (scope, other) in [("droplet:create", "image:read"), ("tag:create", "droplet:update")] {
-            if check.missing.contains(&other) {
+        for (scope, prerequisite) in
+            [("droplet:create", "image:read"), ("tag:create", "droplet:update")]
+        {
+            if check.missing.contains(&prerequisite) {
                 check.missing.retain(|found| *found != scope);
             }
         }
@@ -105,12 +110,12 @@ impl Client {
         for (request, result) in requests.iter().zip(results) {
             let Err(error) = result else { continue };
             let is_for_scaling = !["image:create", "load_balancer:create"].contains(&request.scope);
+            let forbids_scaling = is_for_scaling && error.status == Some(403);
+
             match error.kind {
                 CloudErrorKind::MissingScope { scope } => check.missing.push(scope),
                 _ if error.is_transient() => check.failure = Some(error),
-                _ if error.is_account_blocked()
-                    || (error.status == Some(403) && is_for_scaling) =>
-                {
+                _ if error.is_account_blocked() || forbids_scaling => {
                     check.refusal = Some(error);
                 }
                 // The requests are invalid on purpose.

@@ -14,34 +14,38 @@ impl Client {
         let mut items = self.documents(&request, "snapshots", PER_PAGE).await?;
         // Volume snapshots have other ids, and no droplet can be created from them.
         items.retain(|item| item.get("resource_type").is_none_or(|kind| kind == "droplet"));
-        let sizes: Vec<Option<f64>> =
-            items.iter().map(|item| item["size_gigabytes"].as_f64()).collect();
-        let protections: Vec<bool> = items.iter().map(may_be_protected).collect();
-        let images: Vec<Image> = self.parse_all::<wire::Image, _>(&request, items)?;
-        let sizes_gb =
-            images.iter().zip(sizes).filter_map(|(image, size)| Some((image.id, size?))).collect();
-        let protected = images
-            .iter()
-            .zip(protections)
-            .filter(|(_, is_protected)| *is_protected)
-            .map(|(image, _)| image.id)
-            .collect();
-        Ok(SnapshotListing { images, sizes_gb, protected })
+        let images: Vec<Image> = self.parse_all::<wire::Image, _>(&request, items.clone())?;
+
+        let mut listing = SnapshotListing::default();
+        for (image, item) in images.into_iter().zip(&items) {
+            if let Some(size_gb) = item["size_gigabytes"].as_f64() {
+                listing.sizes_gb.insert(image.id, size_gb);
+            }
+            if may_be_protected(item) {
+                listing.protected.insert(image.id);
+            }
+            listing.images.push(image);
+        }
+        Ok(listing)
     }
 
     /// Fails if a template has no image, since that could be any.
     pub(super) async fn list_pool_images(&self) -> Result<Vec<String>> {
         let request = ApiRequest::get(&["droplets", "autoscale"], "droplet:read");
-        let image = |pool: &Value| match &pool["droplet_template"]["image"] {
-            Value::String(name) if !name.is_empty() => Ok(name.clone()),
-            Value::Number(id) => Ok(id.to_string()),
-            _ => Err(self.connection.invalid_response(
-                &request,
-                200,
-                "the template of a pool has no image",
-            )),
-        };
-        self.documents(&request, "autoscale_pools", PER_PAGE).await?.iter().map(image).collect()
+        let pools = self.documents(&request, "autoscale_pools", PER_PAGE).await?;
+
+        let mut images = Vec::new();
+        for pool in pools {
+            match &pool["droplet_template"]["image"] {
+                Value::String(name) if !name.is_empty() => images.push(name.clone()),
+                Value::Number(id) => images.push(id.to_string()),
+                _ => {
+                    let message = "the template of a pool has no image";
+                    return Err(self.connection.invalid_response(&request, 200, message));
+                }
+            }
+        }
+        Ok(images)
     }
 }
 

@@ -145,6 +145,7 @@ impl CloudError {
             let advice = if self.reason() == Reason::Billing { SETTLE_BILL } else { ASK_SUPPORT };
             return advice.to_owned();
         }
+
         let advice = match &self.kind {
             CloudErrorKind::RateLimited { retry_after: Some(wait) } => {
                 return format!("Try again in {}s", seconds_left(*wait));
@@ -181,7 +182,9 @@ impl CloudError {
 impl fmt::Display for CloudError {
     /// Writes the cause as the start of a sentence, without a full stop.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (request, message) = (&self.request, self.message.trim_end_matches('.'));
+        let request = &self.request;
+        let message = self.message.trim_end_matches('.');
+
         match &self.kind {
             CloudErrorKind::Temporary if self.status.is_some_and(|status| status < 500) => {
                 write!(f, "DigitalOcean is busy: {message}")
@@ -208,6 +211,7 @@ impl fmt::Display for CloudError {
                 write!(f, "Invalid response to {request}: {message}")
             }
         }?;
+
         if let Some(status) = self.status {
             write!(f, " (HTTP {status})")?;
         }

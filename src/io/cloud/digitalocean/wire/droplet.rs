@@ -7,8 +7,8 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::lenient::{integer, null_is_empty, optional, optional_integer, price};
-use super::resources::Image;
-use crate::model::cluster::{self, Address, DropletId, DropletStatus, Price};
+use super::resources::{Image, complete_price};
+use crate::model::cluster::{self, Address, DropletId, DropletStatus};
 
 #[derive(Deserialize)]
 pub struct Droplet {
@@ -70,7 +70,8 @@ struct Network {
 impl From<Network> for Address {
     fn from(network: Network) -> Self {
         let public = network.kind == "public";
-        Self { ip: network.ip_address, public, netmask: network.netmask.filter(|_| !public) }
+        let netmask = if public { None } else { network.netmask };
+        Self { ip: network.ip_address, public, netmask }
     }
 }
 
@@ -89,7 +90,7 @@ struct Size {
 fn is_from_marketplace(image: &Value) -> bool {
     let is_application = image["type"] == "snapshot"
         || image["name"].as_str().is_some_and(|name| name.contains(" on "));
-    image["type"] == "application" || image["public"] == true && is_application
+    image["type"] == "application" || (image["public"] == true && is_application)
 }
 
 impl TryFrom<Droplet> for cluster::Droplet {
@@ -103,19 +104,17 @@ impl TryFrom<Droplet> for cluster::Droplet {
             "archive" => DropletStatus::Archive,
             _ => DropletStatus::Unknown,
         };
-        let positive = |value: Option<u64>, name: &str| {
-            value.filter(|value| *value > 0).ok_or_else(|| format!("{name} is missing or 0"))
-        };
+
         let slug = wire.size_slug.or(wire.size.slug).filter(|slug| !slug.is_empty());
         let size = cluster::Size {
             slug: slug.ok_or("size_slug is missing")?,
-            vcpus: u32::try_from(positive(wire.vcpus, "vcpus")?)
+            vcpus: u32::try_from(require_positive(wire.vcpus, "vcpus")?)
                 .map_err(|_| "vcpus is too large")?,
-            memory_mib: positive(wire.memory, "memory")?,
-            disk_gib: positive(wire.disk, "disk")?,
-            price: (wire.size.price_hourly.zip(wire.size.price_monthly))
-                .map(|(hourly, monthly)| Price { hourly, monthly }),
+            memory_mib: require_positive(wire.memory, "memory")?,
+            disk_gib: require_positive(wire.disk, "disk")?,
+            price: complete_price(wire.size.price_hourly, wire.size.price_monthly),
         };
+
         let networks = wire.networks.v4.into_iter().chain(wire.networks.v6);
         Ok(Self {
             id: DropletId(wire.id),
@@ -135,5 +134,12 @@ impl TryFrom<Droplet> for cluster::Droplet {
             addresses: networks.map(Address::from).collect(),
             features: wire.features,
         })
+    }
+}
+
+fn require_positive(value: Option<u64>, field: &str) -> Result<u64, String> {
+    match value {
+        None | Some(0) => Err(format!("{field} is missing or 0")),
+        Some(value) => Ok(value),
     }
 }

@@ -51,13 +51,10 @@ pub fn price<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<f64>, 
 }
 
 fn require_integer<E: Error>(value: &Value) -> Result<u64, E> {
-    let error = || {
-        E::custom(format!(
-            "{} is not an integer",
-            value.to_string().chars().take(40).collect::<String>()
-        ))
-    };
-    to_integer(value).ok_or_else(error)
+    to_integer(value).ok_or_else(|| {
+        let excerpt: String = value.to_string().chars().take(40).collect();
+        E::custom(format!("{excerpt} is not an integer"))
+    })
 }
 
 pub fn to_integer(value: &Value) -> Option<u64> {
@@ -67,10 +64,12 @@ pub fn to_integer(value: &Value) -> Option<u64> {
         reason = "checked to be an integer in range"
     )]
     match value {
-        Value::Number(n) => n.as_u64().or_else(|| {
-            let number = n.as_f64().filter(|f| f.fract() == 0.0 && (0.0..9e15).contains(f))?;
-            Some(number as u64)
-        }),
+        Value::Number(number) if number.is_u64() => number.as_u64(),
+        Value::Number(number) => {
+            let float = number.as_f64()?;
+            let is_exact_integer = float.fract() == 0.0 && (0.0..9e15).contains(&float);
+            is_exact_integer.then_some(float as u64)
+        }
         Value::String(text) => text.trim().parse().ok(),
         _ => None,
     }

@@ -71,10 +71,12 @@ mod tests {
         #[test]
         fn any_value_in_any_field_is_read_or_rejected(field in 0_usize..25, value in any_json()) {
             let mut document = document();
-            let key = document.as_object().and_then(|o| o.keys().nth(field).cloned()).unwrap_or_default();
+            let fields = document.as_object().unwrap();
+            let key = fields.keys().nth(field).cloned().unwrap_or_default();
             document[&key] = value.clone();
             if let Ok(droplet) = parse::<Droplet, cluster::Droplet>(document.clone()) {
-                prop_assert!(droplet.size.vcpus > 0 && droplet.size.memory_mib > 0 && droplet.size.disk_gib > 0);
+                let size = &droplet.size;
+                prop_assert!(size.vcpus > 0 && size.memory_mib > 0 && size.disk_gib > 0);
             }
             let _ = parse::<Image, cluster::Image>(document.clone());
             let _ = parse::<Action, cloud::DropletAction>(document.clone());
@@ -82,8 +84,10 @@ mod tests {
             let _ = parse::<Account, cloud::Account>(document.clone());
             let _ = parse::<InvoiceItem, cluster::InvoiceItem>(document.clone());
             let _ = parse::<LoadBalancer, cluster::LoadBalancer>(document);
-            let all = parse_series(&json!({"status": "success", "data": {"result": [{"values": [[1, value]]}]}}));
-            prop_assert!(all.is_err() || all.iter().flatten().flat_map(|s| &s.samples).all(|s| s.value.is_finite()));
+            let data = json!({"result": [{"values": [[1, value]]}]});
+            let all = parse_series(&json!({"status": "success", "data": data}));
+            let mut samples = all.iter().flatten().flat_map(|series| &series.samples);
+            prop_assert!(all.is_err() || samples.all(|sample| sample.value.is_finite()));
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Autoscale Pools, their members and their history.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
@@ -20,30 +22,50 @@ impl TryFrom<Pool> for cluster::Pool {
     type Error = String;
 
     fn try_from(Pool { id, name, config }: Pool) -> Result<Self, String> {
-        // What does not apply to its kind of pool may be 0.
-        let count = |key: &str| {
-            to_integer(&config[key])
-                .and_then(|count| usize::try_from(count).ok())
-                .filter(|count| *count > 0)
-        };
-        let fixed = count("target_number_instances").map(|count| (count, count));
-        let target = |(metric, key): (Metric, &str)| {
-            to_number(&config[key])
-                .filter(|share| *share > 0.0 && *share <= 1.0)
-                .map(|share| (metric, share * 100.0))
-        };
-        let targets = [
-            (Metric::Cpu, "target_cpu_utilization"),
-            (Metric::Memory, "target_memory_utilization"),
-        ];
         Ok(Self {
-            limits: count("min_instances").zip(count("max_instances")).or(fixed),
-            targets: targets.into_iter().filter_map(target).collect(),
+            limits: parse_limits(&config),
+            targets: parse_targets(&config),
             name: if name.is_empty() { id.clone() } else { name },
             id,
             members: [].into(),
         })
     }
+}
+
+/// Returns the smallest and the largest number of droplets.
+fn parse_limits(config: &Value) -> Option<(usize, usize)> {
+    if let Some(min) = parse_count(&config["min_instances"])
+        && let Some(max) = parse_count(&config["max_instances"])
+    {
+        return Some((min, max));
+    }
+    let fixed = parse_count(&config["target_number_instances"])?;
+    Some((fixed, fixed))
+}
+
+/// A setting that does not apply to the kind of pool may be 0.
+fn parse_count(value: &Value) -> Option<usize> {
+    match to_integer(value)? {
+        0 => None,
+        count => usize::try_from(count).ok(),
+    }
+}
+
+/// Returns the target of each metric in percent.
+fn parse_targets(config: &Value) -> BTreeMap<Metric, f64> {
+    let keys =
+        [(Metric::Cpu, "target_cpu_utilization"), (Metric::Memory, "target_memory_utilization")];
+
+    let mut targets = BTreeMap::new();
+    for (metric, key) in keys {
+        if let Some(share) = to_number(&config[key])
+            && share > 0.0
+            && share <= 1.0
+        {
+            targets.insert(metric, share * 100.0);
+        }
+    }
+    targets
 }
 
 #[derive(Deserialize)]
@@ -80,7 +102,11 @@ impl TryFrom<PoolEvent> for cluster::PoolEvent {
     type Error = String;
 
     fn try_from(wire: PoolEvent) -> Result<Self, String> {
-        let (from, to) = (wire.current_instance_count, wire.desired_instance_count);
-        Ok(Self { at: wire.created_at, from, to, has_failed: wire.status == "error" })
+        Ok(Self {
+            at: wire.created_at,
+            from: wire.current_instance_count,
+            to: wire.desired_instance_count,
+            has_failed: wire.status == "error",
+        })
     }
 }

@@ -69,6 +69,19 @@ impl LoadBalancer {
         self.kind == "REGIONAL_NETWORK"
     }
 
+    fn nodes(&self) -> u32 {
+        if let Some(nodes) = self.size_unit
+            && nodes > 0
+        {
+            return nodes;
+        }
+        match self.size.as_str() {
+            "lb-large" => 6,
+            "lb-medium" => 3,
+            _ => 1,
+        }
+    }
+
     fn forwards_http(&self) -> bool {
         let is_http = |rule: &ForwardingRule| {
             rule.entry_protocol.starts_with("http") && !rule.tls_passthrough
@@ -93,18 +106,15 @@ impl TryFrom<LoadBalancer> for cluster::LoadBalancer {
         if wire.id.is_empty() {
             return Err("the id is empty".to_owned());
         }
-        let region = wire.region["slug"].as_str().filter(|_| wire.kind != "GLOBAL");
+
+        let region = if wire.kind == "GLOBAL" { None } else { wire.region["slug"].as_str() };
         Ok(Self {
             forwards_http: wire.forwards_http(),
             request_timeout: wire
                 .http_idle_timeout_seconds
                 .filter(|seconds| (1..=3600).contains(seconds))
                 .map(std::time::Duration::from_secs),
-            nodes: wire.size_unit.filter(|nodes| *nodes > 0).unwrap_or(match wire.size.as_str() {
-                "lb-large" => 6,
-                "lb-medium" => 3,
-                _ => 1,
-            }),
+            nodes: wire.nodes(),
             id: LoadBalancerId(wire.id),
             name: wire.name,
             status: wire.status,
@@ -112,10 +122,10 @@ impl TryFrom<LoadBalancer> for cluster::LoadBalancer {
             region: region.unwrap_or_default().to_owned(),
             vpc: wire.vpc_uuid.filter(|vpc| !vpc.is_empty()),
             project: wire.project_id.filter(|project| !project.is_empty()),
-            membership: wire
-                .tag
-                .filter(|tag| !tag.is_empty())
-                .map_or(Membership::ById, Membership::ByTag),
+            membership: match wire.tag {
+                Some(tag) if !tag.is_empty() => Membership::ByTag(tag),
+                _ => Membership::ById,
+            },
             members: wire.droplet_ids.into_iter().map(DropletId).collect(),
             health_check: wire.health_check.map(|check| {
                 let HealthCheck { protocol, port, path } = check;
@@ -226,10 +236,7 @@ impl TryFrom<Size> for cluster::Size {
     type Error = String;
 
     fn try_from(wire: Size) -> Result<Self, String> {
-        let price = wire
-            .price_hourly
-            .zip(wire.price_monthly)
-            .map(|(hourly, monthly)| Price { hourly, monthly });
+        let price = complete_price(wire.price_hourly, wire.price_monthly);
         Ok(Self {
             slug: wire.slug,
             vcpus: wire.vcpus,
@@ -238,6 +245,11 @@ impl TryFrom<Size> for cluster::Size {
             price,
         })
     }
+}
+
+/// Returns a price only if both of its rates are known.
+pub(super) fn complete_price(hourly: Option<f64>, monthly: Option<f64>) -> Option<Price> {
+    Some(Price { hourly: hourly?, monthly: monthly? })
 }
 
 /// An image or a snapshot, which has its id in a string.
@@ -322,9 +334,12 @@ impl TryFrom<Tag> for TagSummary {
     type Error = String;
 
     fn try_from(wire: Tag) -> Result<Self, String> {
-        let count = wire.resources.pointer("/droplets/count").and_then(Value::as_u64);
-        let count = count.or((wire.resources["count"] == 0).then_some(0));
-        Ok(Self { name: wire.name, droplets: count.ok_or("the number of droplets is missing")? })
+        let droplets = match wire.resources.pointer("/droplets/count").and_then(Value::as_u64) {
+            Some(count) => count,
+            None if wire.resources["count"] == 0 => 0,
+            None => return Err("the number of droplets is missing".to_owned()),
+        };
+        Ok(Self { name: wire.name, droplets })
     }
 }
 
@@ -346,16 +361,26 @@ pub struct InvoiceItem {
     end_time: Option<Timestamp>,
 }
 
+impl InvoiceItem {
+    fn uuid(&self) -> Option<&str> {
+        match self.resource_uuid.as_deref() {
+            Some(uuid) if !uuid.is_empty() => Some(uuid),
+            _ => self.resource_id.as_str().filter(|id| !id.is_empty()),
+        }
+    }
+}
+
 impl TryFrom<InvoiceItem> for cluster::InvoiceItem {
     type Error = String;
 
     fn try_from(wire: InvoiceItem) -> Result<Self, String> {
         // Other products, such as "Droplet Snapshots", have ids of their own kind.
         let is_droplet = wire.product.trim_end_matches('s').ends_with("Droplet");
-        let uuids = wire.resource_uuid.as_deref().into_iter().chain(wire.resource_id.as_str());
-        let uuid = uuids.filter(|_| !is_droplet).find(|uuid| !uuid.is_empty()).map(str::to_owned);
+        let droplet = if is_droplet { to_integer(&wire.resource_id).map(DropletId) } else { None };
+        let uuid = if is_droplet { None } else { wire.uuid().map(str::to_owned) };
+
         Ok(Self {
-            droplet: to_integer(&wire.resource_id).filter(|_| is_droplet).map(DropletId),
+            droplet,
             uuid,
             description: wire.description,
             amount: to_number(&wire.amount).filter(|amount| amount.is_finite()),

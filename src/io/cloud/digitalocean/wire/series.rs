@@ -18,6 +18,7 @@ pub fn parse(response: &Value) -> Result<Vec<LabelledSeries>, String> {
     if response.pointer("/data/resultType").is_some_and(|kind| kind != "matrix") {
         return Err("it is not a matrix".to_owned());
     }
+
     match response.pointer("/data/result") {
         Some(Value::Array(list)) => list.iter().map(parse_series).collect(),
         Some(Value::Null) => Ok(Vec::new()),
@@ -27,10 +28,9 @@ pub fn parse(response: &Value) -> Result<Vec<LabelledSeries>, String> {
 }
 
 fn parse_series(series: &Value) -> Result<LabelledSeries, String> {
-    let label = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let labels = match series.get("metric") {
         Some(Value::Object(labels)) => {
-            labels.iter().map(|(key, value)| (key.clone(), label(value))).collect()
+            labels.iter().map(|(key, value)| (key.clone(), label_text(value))).collect()
         }
         None | Some(Value::Null) => BTreeMap::new(),
         Some(_) => return Err("a series has invalid labels".to_owned()),
@@ -40,11 +40,21 @@ fn parse_series(series: &Value) -> Result<LabelledSeries, String> {
         None | Some(Value::Null) if series.is_object() => &[],
         _ => return Err("a series has no values".to_owned()),
     };
+
     let mut samples = Vec::with_capacity(values.len());
     for value in values {
-        samples.extend(parse_sample(value)?);
+        if let Some(sample) = parse_sample(value)? {
+            samples.push(sample);
+        }
     }
     Ok(LabelledSeries { labels, samples: Series::new(samples).samples().to_vec() })
+}
+
+fn label_text(value: &Value) -> String {
+    match value {
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    }
 }
 
 /// Returns a sample, or `None` for a gap.
