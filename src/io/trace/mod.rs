@@ -20,7 +20,8 @@ use std::fmt;
 use std::io::Read;
 use std::time::Duration;
 
-use jiff::Timestamp;
+use jiff::civil::Date;
+use jiff::tz::Offset;
 pub use options::{DateOrder, DecimalMark, RequestUnit, TraceChoices, TraceError, TraceOptions};
 use serde::{Serialize, Serializer};
 use table::Separators;
@@ -72,38 +73,38 @@ pub enum TraceZone {
 pub fn read(input: impl Read, options: &TraceOptions) -> Result<Trace, TraceError> {
     let text = decode(input)?;
     if access_log::is_access_log(&text.head) {
-        access_log::read(LimitedReader::new(text.reader, usize::MAX, MAX_LINE_MIB))
-    } else if report::is_json(&text.head) {
-        let csv = report::json_to_csv(text.reader)?;
-        // The lines are not those of the file.
-        rows::read(&*csv, Separators::CSV, "", options)
-            .map_err(|error| TraceError { line: None, ..error })
-    } else if report::is_goaccess(&text.head) {
-        rows::read(
-            &*report::goaccess_to_csv(LimitedReader::new(text.reader, MAX_MIB, MAX_LINE_MIB))?,
-            Separators::CSV,
-            "",
-            options,
-        )
-    } else {
-        let comment =
-            text.head.lines().map_while(|line| line.strip_prefix('#')).last().unwrap_or_default();
-        rows::read(
-            LimitedReader::new(text.reader, MAX_MIB, MAX_LINE_MIB),
-            Separators::find(&text.head),
-            comment,
-            options,
-        )
+        return access_log::read(LimitedReader::new(text.reader, usize::MAX, MAX_LINE_MIB));
     }
+
+    if report::is_json(&text.head) {
+        let csv = report::json_to_csv(text.reader)?;
+        let trace = rows::read(&*csv, Separators::CSV, "", options);
+        // The line numbers of the converted text would not match the user's file.
+        return trace.map_err(|error| TraceError { line: None, ..error });
+    }
+
+    let reader = LimitedReader::new(text.reader, MAX_MIB, MAX_LINE_MIB);
+    if report::is_goaccess(&text.head) {
+        let csv = report::goaccess_to_csv(reader)?;
+        return rows::read(&*csv, Separators::CSV, "", options);
+    }
+
+    let leading_comments = text.head.lines().map_while(|line| line.strip_prefix('#'));
+    let comment = leading_comments.last().unwrap_or_default();
+    rows::read(reader, Separators::find(&text.head), comment, options)
 }
 
 /// Returns the median of the times between samples. `None` if there are fewer than two.
 pub fn usual_step(samples: &[Sample]) -> Option<Duration> {
     let mut steps: Vec<Duration> =
         samples.windows(2).map(|pair| elapsed(pair[0].at, pair[1].at)).collect();
+    if steps.is_empty() {
+        return None;
+    }
+
     let middle = steps.len() / 2;
-    let step = (!steps.is_empty()).then(|| *steps.select_nth_unstable(middle).1);
-    step.filter(|step| !step.is_zero())
+    let (_, median, _) = steps.select_nth_unstable(middle);
+    if median.is_zero() { None } else { Some(*median) }
 }
 
 /// Returns the time from the timestamp of a row to the end of its period. Exports name hours and
@@ -120,6 +121,7 @@ impl fmt::Display for Trace {
             Some(name) => format!("a {name}"),
             None => format!("every {}", format_duration(self.step)),
         };
+
         write!(f, "{} rows, one {step}, requests {}", group_digits(self.samples.len()), self.unit)?;
         if self.columns > 1 {
             write!(f, " in {} columns", self.columns)?;
@@ -135,21 +137,33 @@ impl fmt::Display for Trace {
 impl Trace {
     /// Returns the first and the last day, such as `2 to 9 March 2026`.
     fn days(&self) -> String {
-        let format = |at: Timestamp, format: &str| at.strftime(format).to_string();
-        let at = |sample: Option<&Sample>| {
-            sample.and_then(|sample| sample.at.checked_sub(time_to_period_end(self.step)).ok())
-        };
-        let [first, last] = [self.samples.first(), self.samples.last()]
-            .map(|sample| at(sample).unwrap_or_default());
-        let differs = |part: &str| format(first, part) != format(last, part);
-        let start = match ["%Y", "%B", "%d"].into_iter().position(differs) {
-            Some(0) => format(first, "%-d %B %Y to "),
-            Some(1) => format(first, "%-d %B to "),
-            Some(_) => format(first, "%-d to "),
-            None => String::new(),
-        };
-        start + &format(last, "%-d %B %Y")
+        let first = self.samples.first().map(|sample| self.date_in_file(sample));
+        let last = self.samples.last().map(|sample| self.date_in_file(sample));
+        let epoch = Date::constant(1970, 1, 1);
+        format_days(first.unwrap_or(epoch), last.unwrap_or(epoch))
     }
+
+    fn date_in_file(&self, sample: &Sample) -> Date {
+        let at = sample.at.checked_sub(time_to_period_end(self.step)).unwrap_or_default();
+        Offset::UTC.to_datetime(at).date()
+    }
+}
+
+/// Formats a range of days without repeating the month or the year.
+fn format_days(first: Date, last: Date) -> String {
+    let end = last.strftime("%-d %B %Y");
+    if first == last {
+        return end.to_string();
+    }
+
+    let start_format = if first.year() != last.year() {
+        "%-d %B %Y"
+    } else if first.month() != last.month() {
+        "%-d %B"
+    } else {
+        "%-d"
+    };
+    format!("{} to {end}", first.strftime(start_format))
 }
 
 impl fmt::Display for TraceUnit {

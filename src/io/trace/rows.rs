@@ -34,24 +34,13 @@ pub fn read(
     options: &TraceOptions,
 ) -> Result<Trace, TraceError> {
     let mut reader = separators.reader(input);
-    let mut next = || {
-        let mut cells = StringRecord::new();
-        let is_row = reader.read_record(&mut cells)?;
-        Ok::<_, TraceError>(is_row.then(|| TraceRow { line: reader.position().line() - 1, cells }))
-    };
-    let mut rows = std::iter::from_fn(|| next().transpose());
-    let (mut head, mut cells) = (Vec::new(), 0);
-    while head.len() < HEAD_ROWS
-        && cells < HEAD_CELLS
-        && let Some(row) = rows.next().transpose()?
-    {
-        cells += row.cells.len();
-        head.push(row);
+    let mut head = read_head(&mut reader)?;
+    let comment_cells: StringRecord =
+        comment.split(char::from(separators.cell)).map(str::trim).collect();
+    if TraceTable::find(&head)?.is_described_by(&comment_cells) {
+        head.insert(0, TraceRow { line: 0, cells: comment_cells });
     }
-    let cells: StringRecord = comment.split(char::from(separators.cell)).map(str::trim).collect();
-    if TraceTable::find(&head)?.is_described_by(&cells) {
-        head.insert(0, TraceRow { line: 0, cells });
-    }
+
     let table = TraceTable::find(&head)?;
     let mut format = RowFormat::detect(&table, separators.cell, options)?;
     let mut points = Vec::new();
@@ -59,30 +48,62 @@ pub fn read(
         points.extend(format.read(row)?);
     }
     drop(head);
-    for row in rows {
-        points.extend(format.read(&row?)?);
+
+    while let Some(row) = next_row(&mut reader)? {
+        points.extend(format.read(&row)?);
         if points.len() > MAX_ROWS {
             return Err(TraceError::new("there are more than 5 million rows"));
         }
     }
-    let zone = match &format.clock {
-        clock if clock.has_no_dates() => TraceZone::NoDates,
-        clock if clock.is_local && options.time_zone.is_none() => TraceZone::Assumed,
-        _ => TraceZone::Known,
+    to_trace(points, &format, options)
+}
+
+fn next_row(reader: &mut csv::Reader<impl Read>) -> Result<Option<TraceRow>, TraceError> {
+    let mut cells = StringRecord::new();
+    if !reader.read_record(&mut cells)? {
+        return Ok(None);
+    }
+    Ok(Some(TraceRow { line: reader.position().line() - 1, cells }))
+}
+
+/// Reads the first rows, from which the format is detected.
+fn read_head(reader: &mut csv::Reader<impl Read>) -> Result<Vec<TraceRow>, TraceError> {
+    let mut head = Vec::new();
+    let mut cell_count = 0;
+    while head.len() < HEAD_ROWS && cell_count < HEAD_CELLS {
+        let Some(row) = next_row(reader)? else { break };
+        cell_count += row.cells.len();
+        head.push(row);
+    }
+    Ok(head)
+}
+
+fn to_trace(
+    points: Vec<Point>,
+    format: &RowFormat,
+    options: &TraceOptions,
+) -> Result<Trace, TraceError> {
+    let zone = if format.clock.has_no_dates() {
+        TraceZone::NoDates
+    } else if format.clock.is_local && options.time_zone.is_none() {
+        TraceZone::Assumed
+    } else {
+        TraceZone::Known
     };
+
     let samples = combine(points, zone)?;
-    let default_step = options.rows_are_minutes.then_some(Duration::from_secs(60));
-    let step = usual_step(&samples)
-        .or(default_step)
-        .ok_or_else(|| TraceError::new("there are fewer than two rows with requests"))?;
-    let samples = convert(samples, format.unit, step);
-    let is_unit_assumed =
-        options.unit.is_none() && !matches!(format.columns.meaning, Meaning::Rate(_));
+    let step = match usual_step(&samples) {
+        Some(step) => step,
+        None if options.rows_are_minutes => Duration::from_secs(60),
+        None => return Err(TraceError::new("there are fewer than two rows with requests")),
+    };
+
+    let file_names_unit = matches!(format.columns.meaning, Meaning::Rate(_));
     Ok(Trace {
-        samples,
+        samples: convert(samples, format.unit, step),
         step,
         unit: format.unit,
-        is_unit_assumed,
+        is_unit_assumed: options.unit.is_none() && !file_names_unit,
         columns: format.columns.values.len(),
         zone,
     })
@@ -97,6 +118,12 @@ struct Point {
     /// A hash of the name of the series.
     series: u32,
     line: u32,
+}
+
+impl Point {
+    fn to_sample(self) -> Option<Sample> {
+        Some(Sample { at: Timestamp::from_millisecond(self.at_ms).ok()?, value: self.value })
+    }
 }
 
 /// Which columns a table has, and how they are written.
@@ -117,34 +144,22 @@ impl RowFormat {
         options: &TraceOptions,
     ) -> Result<Self, TraceError> {
         let columns = table.columns()?;
-        let times: Vec<(u64, Cow<str>)> =
-            table.rows.iter().map(|row| (row.line, time_cell(row, &columns))).collect();
-        let times: Vec<(u64, &str)> = times
-            .iter()
-            .map(|(line, cell)| (*line, &**cell))
-            .filter(|(_, cell)| !is_missing(cell))
-            .collect();
-        let title = columns.time.first().map(|column| table.title(*column)).unwrap_or_default();
-        let clock = ClockFormat::detect(&times, &title, !columns.labels.is_empty(), options)?;
-        let cells = || columns.values.iter().flat_map(|column| table.column(*column));
-        let is_whole = match columns.meaning {
-            Meaning::Rate(time) => time > Duration::from_secs(1),
-            meaning => meaning != Meaning::Unknown,
+        let clock = detect_clock(table, &columns, options)?;
+
+        let value_cells = || columns.values.iter().flat_map(|column| table.column(*column));
+        let mark = match options.decimal {
+            Some(mark) => mark,
+            None => find_mark(value_cells(), |cell| guess_mark(cell, separator, columns.meaning))?,
         };
-        // If commas separate the cells, decimals have a point. Large numbers have no decimals.
-        let default_mark = |cell: &str| match cell.contains('.') {
-            true if separator == b',' => Some(DecimalMark::Point),
-            has_point => {
-                is_whole.then_some(if has_point { DecimalMark::Comma } else { DecimalMark::Point })
-            }
-        };
-        let mark = options.decimal.map_or_else(|| find_mark(cells(), default_mark), Ok)?;
-        let numbers: Vec<f64> = cells().filter_map(|(_, cell)| number::parse(cell, mark)).collect();
+
+        let numbers: Vec<f64> =
+            value_cells().filter_map(|(_, cell)| number::parse(cell, mark)).collect();
         let unit = match options.unit {
             Some(unit) => unit.into(),
-            None => find_unit(columns.meaning, &numbers).or_else(|error| {
-                if options.rows_are_minutes { Ok(TraceUnit::PerRow) } else { Err(error) }
-            })?,
+            None if options.rows_are_minutes => {
+                find_unit(columns.meaning, &numbers).unwrap_or(TraceUnit::PerRow)
+            }
+            None => find_unit(columns.meaning, &numbers)?,
         };
         Ok(Self { columns, clock, mark, unit, without_time: None })
     }
@@ -152,53 +167,105 @@ impl RowFormat {
     /// Reads a row. Returns `None` if it has no value.
     fn read(&mut self, row: &TraceRow) -> Result<Option<Point>, TraceError> {
         let time = time_cell(row, &self.columns);
-        match (self.clock.read(&time), self.value(row)) {
-            (Some(at_ms), Ok(Some((value, series)))) => match self.without_time.take() {
-                Some(error) => Err(error),
-                None => Ok(Some(Point {
-                    at_ms,
-                    value,
-                    series,
-                    line: u32::try_from(row.line).unwrap_or(u32::MAX),
-                })),
-            },
-            (None, Ok(Some(_))) => {
-                let problem =
-                    format!("{} is not a time like those in the other rows", quote(&time));
-                self.without_time.get_or_insert(TraceError::at(row.line, problem));
-                Ok(None)
+        let at_ms = self.clock.read(&time);
+        let value = match self.requests(row) {
+            Ok(Some(value)) => value,
+            Err(cell) if at_ms.is_some() => {
+                let problem = format!("{} is not a number of requests", quote(cell));
+                return Err(TraceError::at(row.line, problem));
             }
-            (Some(_), Err(cell)) => Err(TraceError::at(
-                row.line,
-                format!("{} is not a number of requests", quote(cell)),
-            )),
-            // A gap or a note.
-            (_, Ok(None)) | (None, Err(_)) => Ok(None),
+            // The row is a gap or a note.
+            Ok(None) | Err(_) => return Ok(None),
+        };
+
+        // A number without a time may be the sum below the table, so it is only an error once
+        // another row follows.
+        let Some(at_ms) = at_ms else {
+            let problem = format!("{} is not a time like those in the other rows", quote(&time));
+            self.without_time.get_or_insert(TraceError::at(row.line, problem));
+            return Ok(None);
+        };
+        if let Some(error) = self.without_time.take() {
+            return Err(error);
         }
+
+        let line = u32::try_from(row.line).unwrap_or(u32::MAX);
+        Ok(Some(Point { at_ms, value, series: self.series_hash(row), line }))
     }
 
-    /// Returns the requests of a row and a hash of its series, or the cell that is not a number.
-    fn value<'a>(&self, row: &'a TraceRow) -> Result<Option<(f64, u32)>, &'a str> {
-        let mut hasher = FnvHasher::default();
-        self.columns.labels.iter().for_each(|column| hasher.write(row.cell(*column).as_bytes()));
+    /// Returns the requests of a row, or the cell that is not a number.
+    fn requests<'a>(&self, row: &'a TraceRow) -> Result<Option<f64>, &'a str> {
         let mut sum: Option<f64> = None;
-        for column in self.columns.values.iter().filter(|column| !is_missing(row.cell(**column))) {
-            let cell = row.cell(*column);
-            if sum.is_none() {
-                hasher.write_usize(*column);
+        for column in self.filled_value_columns(row) {
+            let cell = row.cell(column);
+            match number::parse(cell, self.mark) {
+                Some(number) if number >= 0.0 => sum = Some(sum.unwrap_or(0.0) + number),
+                _ => return Err(cell),
             }
-            let number =
-                number::parse(cell, self.mark).filter(|number| *number >= 0.0).ok_or(cell)?;
-            sum = Some(sum.unwrap_or_default() + number);
         }
-        let droplets = self
-            .columns
-            .droplets
-            .map_or(Some(1.0), |column| number::parse(row.cell(column), self.mark));
-        #[expect(clippy::cast_possible_truncation, reason = "a hash")]
-        let series = hasher.finish() as u32;
-        Ok(sum.zip(droplets).map(|(sum, droplets)| (sum * droplets, series)))
+        let Some(sum) = sum else { return Ok(None) };
+
+        // Next to a number of droplets, the requests are those of a single droplet.
+        let Some(column) = self.columns.droplets else { return Ok(Some(sum)) };
+        let droplets = number::parse(row.cell(column), self.mark);
+        Ok(droplets.map(|droplets| sum * droplets))
     }
+
+    /// Identifies the series of a row by its labels and by the first column that has a value.
+    #[expect(clippy::cast_possible_truncation, reason = "a hash")]
+    fn series_hash(&self, row: &TraceRow) -> u32 {
+        let mut hasher = FnvHasher::default();
+        for column in &self.columns.labels {
+            hasher.write(row.cell(*column).as_bytes());
+        }
+        if let Some(column) = self.filled_value_columns(row).next() {
+            hasher.write_usize(column);
+        }
+        hasher.finish() as u32
+    }
+
+    fn filled_value_columns(&self, row: &TraceRow) -> impl Iterator<Item = usize> {
+        self.columns.values.iter().copied().filter(|column| !is_missing(row.cell(*column)))
+    }
+}
+
+fn detect_clock(
+    table: &TraceTable,
+    columns: &Columns,
+    options: &TraceOptions,
+) -> Result<ClockFormat, TraceError> {
+    let cells: Vec<(u64, Cow<str>)> =
+        table.rows.iter().map(|row| (row.line, time_cell(row, columns))).collect();
+    let times: Vec<(u64, &str)> = cells
+        .iter()
+        .filter(|(_, cell)| !is_missing(cell))
+        .map(|(line, cell)| (*line, cell.as_ref()))
+        .collect();
+
+    let title = columns.time.first().map(|column| table.title(*column)).unwrap_or_default();
+    let has_series = !columns.labels.is_empty();
+    ClockFormat::detect(&times, &title, has_series, options)
+}
+
+/// Guesses the decimal mark from a cell that can be read both ways, such as `7.200`.
+fn guess_mark(cell: &str, separator: u8, meaning: Meaning) -> Option<DecimalMark> {
+    let has_point = cell.contains('.');
+    // If commas separate the cells, decimals have a point.
+    if has_point && separator == b',' {
+        return Some(DecimalMark::Point);
+    }
+
+    let is_whole_number = match meaning {
+        Meaning::Rate(time) => time > Duration::from_secs(1),
+        Meaning::Unknown => false,
+        Meaning::Count | Meaning::Total | Meaning::Other => true,
+    };
+    if !is_whole_number {
+        return None;
+    }
+
+    // The character in a whole number separates thousands, so the decimal mark is the other one.
+    Some(if has_point { DecimalMark::Comma } else { DecimalMark::Point })
 }
 
 fn time_cell<'a>(row: &'a TraceRow, columns: &Columns) -> Cow<'a, str> {
@@ -216,18 +283,20 @@ fn quote(cell: &str) -> String {
 
 /// Finds out whether numbers are a rate or a count.
 fn find_unit(meaning: Meaning, numbers: &[f64]) -> Result<TraceUnit, TraceError> {
-    let falls = || numbers.windows(2).filter(|pair| pair[1] < pair[0]).count();
+    let decreases = numbers.windows(2).filter(|pair| pair[1] < pair[0]).count();
+    let rarely_decreases = decreases * 10 < numbers.len();
+    let are_whole = numbers.iter().all(|number| number.fract() == 0.0);
+
     match meaning {
         Meaning::Rate(time) => Ok(TraceUnit::Per(time)),
-        Meaning::Total if falls() * 10 < numbers.len() => {
+        Meaning::Total if rarely_decreases => {
             let problem =
                 "the numbers only grow, as if they counted all requests since a server started";
             Err(TraceError::new(format!("{problem}. Export their rate instead")))
         }
-        _ if meaning == Meaning::Count || numbers.iter().all(|number| number.fract() == 0.0) => {
-            Ok(TraceUnit::PerRow)
-        }
-        // The name of a server.
+        Meaning::Count => Ok(TraceUnit::PerRow),
+        _ if are_whole => Ok(TraceUnit::PerRow),
+        // The title is probably the name of a server.
         Meaning::Unknown => Ok(TraceUnit::Per(Duration::from_secs(1))),
         _ => Err(TraceError::new("the numbers can be a rate, a count or an average").or(UNIT)),
     }
@@ -236,27 +305,31 @@ fn find_unit(meaning: Meaning, numbers: &[f64]) -> Result<TraceUnit, TraceError>
 /// Adds up the series. The rows can have any order.
 fn combine(mut points: Vec<Point>, zone: TraceZone) -> Result<Vec<Sample>, TraceError> {
     points.sort_by_key(|point| (point.at_ms, point.series));
+    check_repeated_times(&points, zone)?;
+    check_series(&points)?;
+
+    // Points are added up in place, because there can be millions.
+    points.dedup_by(|next, sum| {
+        let is_same_time = next.at_ms == sum.at_ms;
+        if is_same_time {
+            sum.value += next.value;
+        }
+        is_same_time
+    });
+    Ok(points.into_iter().filter_map(Point::to_sample).collect())
+}
+
+/// Returns an error if a series has two of the sorted points at the same time.
+fn check_repeated_times(points: &[Point], zone: TraceZone) -> Result<(), TraceError> {
     let repeated = points
         .windows(2)
-        .find(|pair| (pair[0].at_ms, pair[0].series) == (pair[1].at_ms, pair[1].series));
-    if let Some([first, second]) = repeated {
-        let error = TraceError::at(
-            second.line.into(),
-            format!("this row has the same time as line {}", first.line),
-        );
-        // Without a time zone, an hour repeats when the clocks are set back.
-        return Err(if zone == TraceZone::Assumed { error.or(TIME_ZONE) } else { error });
-    }
-    check_series(&points)?;
-    points.dedup_by(|next, sum| {
-        let is_same = next.at_ms == sum.at_ms;
-        sum.value += if is_same { next.value } else { 0.0 };
-        is_same
-    });
-    let sample = |point: Point| {
-        Some(Sample { at: Timestamp::from_millisecond(point.at_ms).ok()?, value: point.value })
-    };
-    Ok(points.into_iter().filter_map(sample).collect())
+        .find(|pair| pair[0].at_ms == pair[1].at_ms && pair[0].series == pair[1].series);
+    let Some([first, second]) = repeated else { return Ok(()) };
+
+    let problem = format!("this row has the same time as line {}", first.line);
+    let error = TraceError::at(second.line.into(), problem);
+    // Without a time zone, an hour repeats when the clocks are set back.
+    Err(if zone == TraceZone::Assumed { error.or(TIME_ZONE) } else { error })
 }
 
 /// Converts numbers to requests per second until their time.
@@ -272,17 +345,21 @@ fn convert(mut samples: Vec<Sample>, unit: TraceUnit, step: Duration) -> Vec<Sam
 /// Returns an error if the series usually have values at different times. Their sum would be too
 /// small.
 fn check_series(points: &[Point]) -> Result<(), TraceError> {
-    let times: Vec<&[Point]> = points.chunk_by(|a, b| a.at_ms == b.at_ms).collect();
-    let continues = |pair: &&[&[Point]]| {
-        pair[1]
-            .iter()
-            .any(|point| pair[0].binary_search_by_key(&point.series, |other| other.series).is_ok())
-    };
-    if times.windows(2).filter(continues).count() * 2 + 1 >= times.len() {
+    let by_time: Vec<&[Point]> = points.chunk_by(|left, right| left.at_ms == right.at_ms).collect();
+    let steps = by_time.len().saturating_sub(1);
+    let continued_steps =
+        by_time.windows(2).filter(|pair| share_a_series(pair[0], pair[1])).count();
+    if continued_steps * 2 >= steps {
         return Ok(());
     }
     Err(TraceError::new(
         "the series have values at different times, so they cannot be added up. Export them with \
          equal times",
     ))
+}
+
+fn share_a_series(earlier: &[Point], later: &[Point]) -> bool {
+    later
+        .iter()
+        .any(|point| earlier.binary_search_by_key(&point.series, |other| other.series).is_ok())
 }

@@ -1,6 +1,6 @@
 //! Finds the table in a CSV file, and its columns: the times, the requests and the names of series.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Cursor, Read};
 
 use csv::{ReaderBuilder, StringRecord, Terminator, Trim};
@@ -44,15 +44,17 @@ impl Separators {
     /// Finds those that give most rows with data. Old Macs end lines with `\r`.
     pub fn find(head: &str) -> Self {
         let row = if head.contains('\n') { b'\n' } else { b'\r' };
-        let count = |separators: &Self| {
-            let rows = separators.reader(head.as_bytes()).into_records();
-            rows.take(SAMPLE_CELLS).flatten().filter(is_data).count()
-        };
-        [b'|', b'\t', b';', b',']
-            .map(|cell| Self { cell, row })
+        // Of equally good separators, the last one wins.
+        let candidates = [b'|', b'\t', b';', b','].map(|cell| Self { cell, row });
+        candidates
             .into_iter()
-            .max_by_key(count)
+            .max_by_key(|candidate| candidate.count_data_rows(head))
             .unwrap_or(Self::CSV)
+    }
+
+    fn count_data_rows(self, head: &str) -> usize {
+        let rows = self.reader(head.as_bytes()).into_records();
+        rows.take(SAMPLE_CELLS).flatten().filter(is_data).count()
     }
 
     /// Returns a reader of rows, which can have different lengths.
@@ -68,10 +70,39 @@ impl Separators {
 /// Returns true for rows with a time and a number, or with nothing but numbers.
 fn is_data(cells: &StringRecord) -> bool {
     let numbers = cells.iter().filter(|cell| is_number(cell)).count();
-    let others = cells.iter().filter(|cell| !is_missing(cell) && !is_number(cell));
-    match cells.iter().position(is_time) {
-        Some(time) => numbers > usize::from(is_number(&cells[time])),
-        None => numbers > 0 && others.count() == 0,
+    match cells.iter().find(|cell| is_time(cell)) {
+        Some(time) if is_number(time) => numbers > 1,
+        Some(_) => numbers > 0,
+        None => numbers > 0 && cells.iter().all(|cell| is_missing(cell) || is_number(cell)),
+    }
+}
+
+fn has_time(row: &TraceRow) -> bool {
+    row.cells.len() > 1 && (row.cells.iter().any(is_time) || is_number(row.cell(0)))
+}
+
+/// How strongly a title suggests that its column has the requests, the strongest first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum TitleRank {
+    AllRequests,
+    SomeRequests,
+    Value,
+    MaybeServer,
+    Untitled,
+}
+
+impl TitleRank {
+    /// Returns `None` if the title names something other than requests.
+    fn of(title: &str) -> Option<Self> {
+        let says_value = ["value", "_value", "values"].contains(&title.to_lowercase().as_str());
+        match Meaning::of(title) {
+            Meaning::Other => None,
+            _ if is_general(title) => Some(Self::AllRequests),
+            Meaning::Rate(_) | Meaning::Count | Meaning::Total => Some(Self::SomeRequests),
+            Meaning::Unknown if says_value => Some(Self::Value),
+            Meaning::Unknown if title.is_empty() => Some(Self::Untitled),
+            Meaning::Unknown => Some(Self::MaybeServer),
+        }
     }
 }
 
@@ -100,35 +131,33 @@ pub struct Columns {
 impl<'a> TraceTable<'a> {
     /// Finds the first row with data.
     pub fn find(rows: &'a [TraceRow]) -> Result<Self, TraceError> {
-        let problem = match rows {
-            [] => "the file is empty",
-            _ => {
+        if rows.is_empty() {
+            return Err(TraceError::new("the file is empty"));
+        }
+        let Some(mut first) = rows.iter().position(|row| is_data(&row.cells)) else {
+            return Err(TraceError::new(
                 "there are no rows with a date and a number of requests. Write dates like \
-                 2026-01-31 12:00"
-            }
+                 2026-01-31 12:00",
+            ));
         };
-        let first = rows
-            .iter()
-            .position(|row| is_data(&row.cells))
-            .ok_or_else(|| TraceError::new(problem))?;
+
         // A row with a time but no number is a gap or a mistake, not a title.
-        let is_row = |row: &&TraceRow| {
-            row.cells.len() > 1 && (row.cells.iter().any(is_time) || is_number(row.cell(0)))
-        };
-        let (titles, rows) =
-            rows.split_at(first - rows[..first].iter().rev().take_while(is_row).count());
+        while first > 0 && has_time(&rows[first - 1]) {
+            first -= 1;
+        }
+        let (titles, rows) = rows.split_at(first);
         Ok(Self { titles, rows })
     }
 
     /// Returns true if a comment names requests, and is a heading or has the titles that the table
     /// lacks.
     pub fn is_described_by(&self, comment: &StringRecord) -> bool {
-        let fits = comment.len() == 1
-            || self.titles.is_empty() && comment.len() == self.rows[0].cells.len();
-        fits && !is_data(comment)
-            && comment
-                .iter()
-                .any(|cell| matches!(Meaning::of(cell), Meaning::Rate(_) | Meaning::Count))
+        let is_heading = comment.len() == 1;
+        let has_titles = self.titles.is_empty() && comment.len() == self.rows[0].cells.len();
+        let names_requests = comment
+            .iter()
+            .any(|cell| matches!(Meaning::of(cell), Meaning::Rate(_) | Meaning::Count));
+        (is_heading || has_titles) && names_requests && !is_data(comment)
     }
 
     /// Returns everything that is written above a column.
@@ -148,10 +177,10 @@ impl<'a> TraceTable<'a> {
 
     /// Returns true if at least half of the first cells of a column are like this.
     fn is_column_of(&self, column: usize, is_kind: impl Fn(&str) -> bool) -> bool {
-        let sample: Vec<bool> =
-            self.column(column).take(SAMPLE_CELLS).map(|(_, cell)| is_kind(cell)).collect();
-        sample.contains(&true)
-            && sample.iter().filter(|is_kind| **is_kind).count() * 2 >= sample.len()
+        let sample: Vec<&str> =
+            self.column(column).take(SAMPLE_CELLS).map(|(_, cell)| cell).collect();
+        let matching = sample.iter().filter(|cell| is_kind(cell)).count();
+        matching > 0 && matching * 2 >= sample.len()
     }
 
     /// Returns how many different cells a column has.
@@ -164,12 +193,16 @@ impl<'a> TraceTable<'a> {
         let time = self.time_columns();
         let others: Vec<usize> =
             (0..self.rows[0].cells.len()).filter(|column| !time.contains(column)).collect();
+
         // The export of a chart has the requests of each droplet.
         let droplets = others.iter().copied().find(|column| self.title(*column) == "serving");
         let values = self.value_columns(&others)?;
-        let is_free = |column: &usize| !values.contains(column) && Some(*column) != droplets;
-        let is_label = |column: &usize| is_free(column) && self.has_names(*column, &time);
-        let labels: Vec<usize> = others.into_iter().filter(is_label).collect();
+        let labels: Vec<usize> = others
+            .into_iter()
+            .filter(|column| !values.contains(column) && Some(*column) != droplets)
+            .filter(|column| self.has_names(*column, &time))
+            .collect();
+
         let meaning =
             if droplets.is_some() { Meaning::PER_SECOND } else { self.meaning(&values, &labels)? };
         Ok(Columns { time, values, droplets, labels, meaning })
@@ -178,103 +211,137 @@ impl<'a> TraceTable<'a> {
     /// Returns the column with the time, and the one with the time of day if the first only has
     /// dates.
     fn time_columns(&self) -> Vec<usize> {
-        let columns = 0..self.rows[0].cells.len();
-        let columns_of = |is_kind: fn(&str) -> bool| -> Vec<usize> {
-            columns.clone().filter(|column| self.is_column_of(*column, is_kind)).collect()
-        };
-        let (times, numbers) = (columns_of(is_time), columns_of(is_number));
-        let varying = times.iter().copied().find(|column| self.variety(*column) > 1);
+        let Some(time) = self.main_time_column() else { return Vec::new() };
+
+        let mut others = (0..self.rows[0].cells.len()).filter(|column| *column != time);
+        if self.is_column_of(time, is_midnight)
+            && let Some(time_of_day) = others.find(|column| self.has_times_of_day(*column))
+        {
+            return vec![time, time_of_day];
+        }
+        vec![time]
+    }
+
+    fn main_time_column(&self) -> Option<usize> {
+        let times = self.columns_of(is_time);
+        if let Some(first) = times.first() {
+            let varying = times.iter().find(|column| self.variety(**column) > 1);
+            return Some(*varying.unwrap_or(first));
+        }
+
+        // Plain numbers can count the time, if another column is left for the requests.
+        let numbers = self.columns_of(is_number);
+        if numbers.len() < 2 {
+            return None;
+        }
         let titled = numbers.iter().copied().find(|column| !self.title(*column).is_empty());
-        let number = titled.or(numbers.first().copied()).filter(|_| numbers.len() > 1);
-        let Some(time) = varying.or(times.first().copied()).or(number) else { return Vec::new() };
-        let is_time_of_day = |column: &usize| {
-            let is_hour = self.title(*column).eq_ignore_ascii_case("hour");
-            let is_time = |cell: &str| {
-                (is_hour || cell.contains(':')) && is_date(&format!("2000-01-01 {cell}"))
-            };
-            *column != time && self.is_column_of(*column, is_time)
-        };
-        let time_of_day =
-            columns.clone().find(is_time_of_day).filter(|_| self.is_column_of(time, is_midnight));
-        std::iter::once(time).chain(time_of_day).collect()
+        Some(titled.unwrap_or(numbers[0]))
+    }
+
+    fn columns_of(&self, is_kind: fn(&str) -> bool) -> Vec<usize> {
+        (0..self.rows[0].cells.len()).filter(|column| self.is_column_of(*column, is_kind)).collect()
+    }
+
+    fn has_times_of_day(&self, column: usize) -> bool {
+        let is_hour = self.title(column).eq_ignore_ascii_case("hour");
+        self.is_column_of(column, |cell| {
+            (is_hour || cell.contains(':')) && is_date(&format!("2000-01-01 {cell}"))
+        })
     }
 
     /// Returns the columns with requests: those whose titles say so, or else those that may be
     /// servers.
     fn value_columns(&self, others: &[usize]) -> Result<Vec<usize>, TraceError> {
-        let rank = |column: usize| {
-            let title = self.title(column);
-            match Meaning::of(&title) {
-                Meaning::Other => None,
-                _ if is_general(&title) => Some(0),
-                Meaning::Rate(_) | Meaning::Count | Meaning::Total => Some(1),
-                Meaning::Unknown
-                    if ["value", "_value", "values"].contains(&title.to_lowercase().as_str()) =>
-                {
-                    Some(2)
-                }
-                Meaning::Unknown => Some(if title.is_empty() { 4 } else { 3 }),
-            }
-        };
         let is_value = |cell: &str| is_number(cell) && !is_time(cell);
-        let candidates = others
-            .iter()
-            .copied()
-            .filter(|column| others.len() == 1 || self.is_column_of(*column, is_value));
-        let ranked: Vec<(usize, usize)> =
-            candidates.filter_map(|column| Some((rank(column)?, column))).collect();
-        let best = ranked.iter().map(|(rank, _)| *rank).min().ok_or_else(no_requests)?;
-        let mut values =
-            ranked.into_iter().filter(|(rank, _)| *rank == best).map(|(_, column)| column);
-        // Without titles, the last column counts.
-        Ok(if best == 4 { values.next_back().into_iter().collect() } else { values.collect() })
+        let mut by_rank: BTreeMap<TitleRank, Vec<usize>> = BTreeMap::new();
+        for &column in others {
+            let is_candidate = others.len() == 1 || self.is_column_of(column, is_value);
+            if is_candidate && let Some(rank) = TitleRank::of(&self.title(column)) {
+                by_rank.entry(rank).or_default().push(column);
+            }
+        }
+
+        let (best_rank, columns) = by_rank.pop_first().ok_or_else(no_requests)?;
+        // Without titles, only the last column counts.
+        if best_rank == TitleRank::Untitled
+            && let Some(last) = columns.last()
+        {
+            return Ok(vec![*last]);
+        }
+        Ok(columns)
     }
 
     /// Returns true for text, and for codes that repeat while times do.
     fn has_names(&self, column: usize, time: &[usize]) -> bool {
         let is_text =
             |cell: &str| !cell.starts_with(|c: char| c.is_ascii_digit()) && !is_time(cell);
-        let has_codes = || {
-            self.variety(column) <= MAX_CODES
-                && time.iter().all(|time| self.variety(*time) < self.rows.len())
-        };
-        self.is_column_of(column, is_text) || has_codes()
+        if self.is_column_of(column, is_text) {
+            return true;
+        }
+        self.variety(column) <= MAX_CODES
+            && time.iter().all(|time| self.variety(*time) < self.rows.len())
     }
 
     /// Returns what the titles say about the numbers, or else the names of the series or the units
     /// of the numbers.
     fn meaning(&self, values: &[usize], labels: &[usize]) -> Result<Meaning, TraceError> {
-        let titles: Vec<String> = values.iter().map(|column| self.title(*column)).collect();
-        let meaning = Meaning::of(&titles[0]);
+        let title_meaning = self.common_title_meaning(values)?;
+        let cell_meanings: Vec<Meaning> = labels
+            .iter()
+            .chain(values)
+            .filter_map(|column| self.first_cell_meaning(*column))
+            .collect();
+        let meaning = match title_meaning {
+            Meaning::Unknown => first_known(&cell_meanings),
+            known => known,
+        };
+
+        match meaning {
+            Meaning::Other => return Err(no_requests()),
+            Meaning::Rate(_) | Meaning::Total => return Ok(meaning),
+            Meaning::Count | Meaning::Unknown => {}
+        }
+
+        // A cell or a heading may still name the unit of time.
+        let mut hints = cell_meanings.into_iter().chain(self.heading_meanings());
+        if let Some(rate) = hints.find(|hint| matches!(hint, Meaning::Rate(_))) {
+            return Ok(rate);
+        }
+
+        // Without any text, nothing says that the numbers are a rate.
+        let has_no_text = labels.is_empty() && self.title(values[0]).is_empty();
+        Ok(if has_no_text { Meaning::Count } else { meaning })
+    }
+
+    /// Fails unless the titles of these columns all mean the same.
+    fn common_title_meaning(&self, columns: &[usize]) -> Result<Meaning, TraceError> {
+        let titles: Vec<String> = columns.iter().map(|column| self.title(*column)).collect();
+        let first = &titles[0];
+        let meaning = Meaning::of(first);
         if let Some(other) = titles.iter().find(|title| Meaning::of(title) != meaning) {
-            let problem =
-                format!("the columns {:?} and {other:?} count in different units", titles[0]);
+            let problem = format!("the columns {first:?} and {other:?} count in different units");
             let fix = "Give only the one with all requests the title \"requests\"";
             return Err(TraceError::new(format!("{problem}. {fix}")));
         }
-        let first_cell =
-            |column: &usize| self.column(*column).next().map(|(_, cell)| Meaning::of(cell));
-        let around = labels.iter().chain(values).filter_map(first_cell);
-        let headings = self
-            .titles
-            .iter()
-            .filter(|row| row.cell(1).is_empty())
-            .map(|row| Meaning::of(row.cell(0)));
-        let rate =
-            around.clone().chain(headings).find(|meaning| matches!(meaning, Meaning::Rate(_)));
-        match std::iter::once(meaning)
-            .chain(around)
-            .find(|meaning| *meaning != Meaning::Unknown)
-            .or(rate)
-        {
-            Some(Meaning::Count) => Ok(rate.unwrap_or(Meaning::Count)),
-            Some(Meaning::Other) => Err(no_requests()),
-            Some(meaning) => Ok(meaning),
-            // Without any text, nothing says that it is a rate.
-            None if titles[0].is_empty() && labels.is_empty() => Ok(Meaning::Count),
-            None => Ok(Meaning::Unknown),
-        }
+        Ok(meaning)
     }
+
+    fn first_cell_meaning(&self, column: usize) -> Option<Meaning> {
+        self.column(column).next().map(|(_, cell)| Meaning::of(cell))
+    }
+
+    fn heading_meanings(&self) -> impl Iterator<Item = Meaning> {
+        let headings = self.titles.iter().filter(|row| row.cell(1).is_empty());
+        headings.map(|row| Meaning::of(row.cell(0)))
+    }
+}
+
+fn first_known(meanings: &[Meaning]) -> Meaning {
+    meanings
+        .iter()
+        .copied()
+        .find(|meaning| *meaning != Meaning::Unknown)
+        .unwrap_or(Meaning::Unknown)
 }
 
 fn no_requests() -> TraceError {
