@@ -17,12 +17,16 @@ const MAX_SILENT_MINUTES: i64 = 10;
 
 /// Returns true for a log with a line for each request, which can be a JSON object.
 pub fn is_access_log(head: &str) -> bool {
-    let has_request = |line: &str| {
-        ["\"request\"", "\"uri\"", "\"request_uri\""].iter().any(|key| line.contains(key))
-    };
-    let is_request =
-        |line: &str| !line.starts_with('{') || line.contains("\"status\"") && has_request(line);
-    head.lines().take(10).any(|line| is_request(line) && minute(line).is_some())
+    head.lines().take(10).any(|line| may_be_request(line) && minute(line).is_some())
+}
+
+fn may_be_request(line: &str) -> bool {
+    let is_json = line.starts_with('{');
+    if !is_json {
+        return true;
+    }
+    let request_keys = ["\"request\"", "\"uri\"", "\"request_uri\""];
+    line.contains("\"status\"") && request_keys.iter().any(|key| line.contains(key))
 }
 
 /// Returns the minute of a request. Its time is in brackets, such as
@@ -47,23 +51,34 @@ pub fn read(reader: impl Read) -> Result<Trace, TraceError> {
         }
         line.clear();
     }
-    let mut samples = Vec::new();
-    let mut next = None;
-    for (minute, count) in requests {
-        let silence =
-            next.filter(|next| minute - next <= MAX_SILENT_MINUTES).unwrap_or(minute)..minute;
-        for (minute, count) in silence.map(|minute| (minute, 0)).chain([(minute, count)]) {
-            let at = Timestamp::from_second((minute + 1) * 60).unwrap_or_default();
-            samples.push(Sample { at, value: f64::from(count) / MINUTE.as_secs_f64() });
-        }
-        next = Some(minute + 1);
-    }
+
     Ok(Trace {
-        samples,
+        samples: to_samples(requests),
         step: MINUTE,
         unit: TraceUnit::Per(MINUTE),
         is_unit_assumed: false,
         columns: 1,
         zone: TraceZone::Known,
     })
+}
+
+/// Converts the counts by minute to rates, and fills short silences with zeros.
+fn to_samples(requests: BTreeMap<i64, u32>) -> Vec<Sample> {
+    let mut samples = Vec::new();
+    let mut expected_minute = None;
+    for (minute, count) in requests {
+        if let Some(expected) = expected_minute
+            && minute - expected <= MAX_SILENT_MINUTES
+        {
+            samples.extend((expected..minute).map(|silent_minute| sample(silent_minute, 0)));
+        }
+        samples.push(sample(minute, count));
+        expected_minute = Some(minute + 1);
+    }
+    samples
+}
+
+fn sample(minute: i64, requests: u32) -> Sample {
+    let end = Timestamp::from_second((minute + 1) * 60).unwrap_or_default();
+    Sample { at: end, value: f64::from(requests) / MINUTE.as_secs_f64() }
 }

@@ -23,44 +23,46 @@ fn any_date(cell: &str) -> Option<DateTime> {
 /// Parses a date with its offset from UTC, if it has one. The time of day is midnight if it is
 /// missing.
 pub fn parse_date(text: &str, order: DateOrder) -> Option<(DateTime, Option<Offset>)> {
-    // These separate cells.
-    if text.contains([';', '|', '\t']) {
+    let has_several_cells = text.contains([';', '|', '\t']);
+    if has_several_cells {
         return None;
     }
-    let sign = text.find(':').and_then(|colon| Some(colon + text[colon..].find(['+', '-'])?));
-    let (local, offset) = text.split_at(sign.unwrap_or(text.len()));
-    let parts = DateParts::find(local)?;
-    let offset =
-        match offset {
-            "" => parts.is_utc.then_some(Offset::UTC),
-            _ => Some(["%z", "%:::z"].iter().find_map(|format| {
-                BrokenDownTime::parse_prefix(format, offset).ok()?.0.offset()
-            })?),
-        };
-    // A time of day.
-    if parts.separator == Some(':') {
+
+    let (local_text, offset_text) = text.split_at(find_offset(text).unwrap_or(text.len()));
+    let parts = DateParts::find(local_text)?;
+    let is_only_time_of_day = parts.separator == Some(':');
+    if is_only_time_of_day {
         return None;
     }
-    let is_day_first = order == DayFirst || parts.separator == Some('.');
-    let (year, month, day, time) = match (&parts.numbers[..], parts.month) {
-        ([year, day, time @ ..], Some(month)) if year.len() == 4 => (year, month, day, time),
-        ([day, year, time @ ..], Some(month)) => (year, month, day, time),
-        ([year, month, day, time @ ..], None) if year.len() == 4 => {
-            (year, month.parse().ok()?, day, time)
-        }
-        ([day, month, year, time @ ..], None) if is_day_first => {
-            (year, month.parse().ok()?, day, time)
-        }
-        ([month, day, year, time @ ..], None) => (year, month.parse().ok()?, day, time),
-        _ => return None,
+
+    let offset = match offset_text {
+        "" if parts.is_utc => Some(Offset::UTC),
+        "" => None,
+        _ => Some(parse_offset(offset_text)?),
     };
-    let year = match year.len() {
-        2 => 2000 + year.parse::<i16>().ok()?,
-        4 => year.parse().ok().filter(|year| (1970..3000).contains(year))?,
-        _ => return None,
-    };
-    let date = Date::new(year, month, day.parse().ok()?).ok()?;
-    Some((date.to_datetime(parse_time(time, parts.half_day)?), offset))
+    Some((parts.to_datetime(order)?, offset))
+}
+
+/// Returns the position of the first sign after the time of day. Earlier dashes belong to the date.
+fn find_offset(text: &str) -> Option<usize> {
+    let colon = text.find(':')?;
+    Some(colon + text[colon..].find(['+', '-'])?)
+}
+
+fn parse_offset(text: &str) -> Option<Offset> {
+    ["%z", "%:::z"].iter().find_map(|format| {
+        let (parsed, _length) = BrokenDownTime::parse_prefix(format, text).ok()?;
+        parsed.offset()
+    })
+}
+
+fn parse_year(text: &str) -> Option<i16> {
+    let year: i16 = text.parse().ok()?;
+    match text.len() {
+        2 => Some(2000 + year),
+        4 if (1970..3000).contains(&year) => Some(year),
+        _ => None,
+    }
 }
 
 /// The parts of a date in their order.
@@ -80,28 +82,60 @@ impl<'a> DateParts<'a> {
     /// Returns `None` if the text has anything else.
     fn find(text: &'a str) -> Option<Self> {
         let mut parts = Self::default();
-        for part in text.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit()) {
-            let part = std::str::from_utf8(part).ok()?;
-            if part.starts_with(|c: char| c.is_ascii_digit()) {
-                parts.numbers.push(part);
+        // Runs of digits alternate with runs of other characters.
+        for run in
+            text.as_bytes().chunk_by(|left, right| left.is_ascii_digit() == right.is_ascii_digit())
+        {
+            let run = std::str::from_utf8(run).ok()?;
+            if run.starts_with(|c: char| c.is_ascii_digit()) {
+                parts.numbers.push(run);
                 continue;
             }
+
             if parts.numbers.len() == 1 {
-                parts.separator = part.chars().next();
+                parts.separator = run.chars().next();
             }
-            part.split(|c: char| !c.is_alphabetic())
-                .filter(|word| !word.is_empty())
-                .try_for_each(|word| parts.add_word(word))?;
+            for word in run.split(|c: char| !c.is_alphabetic()).filter(|word| !word.is_empty()) {
+                parts.add_word(word)?;
+            }
         }
-        // Without separators: 20260302, 2026030213 or 20260302T130500.
-        if let [first, ..] = parts.numbers[..]
-            && matches!(first.len(), 8 | 10 | 12 | 14)
-        {
-            let pairs = parts.numbers.iter().flat_map(|number| number.as_bytes().chunks(2)).skip(2);
-            let pairs = pairs.filter_map(|pair| std::str::from_utf8(pair).ok());
-            parts.numbers = std::iter::once(&first[..4]).chain(pairs).collect();
-        }
+
+        parts.split_compact_date();
         Some(parts)
+    }
+
+    /// Splits a date without separators: 20260302, 2026030213 or 20260302T130500.
+    fn split_compact_date(&mut self) {
+        let [first, ..] = self.numbers[..] else { return };
+        if !matches!(first.len(), 8 | 10 | 12 | 14) {
+            return;
+        }
+
+        let (year, after_year) = first.split_at(4);
+        let mut numbers = vec![year];
+        for digits in [after_year].iter().chain(&self.numbers[1..]) {
+            let pairs = digits.as_bytes().chunks(2);
+            numbers.extend(pairs.filter_map(|pair| std::str::from_utf8(pair).ok()));
+        }
+        self.numbers = numbers;
+    }
+
+    fn to_datetime(&self, order: DateOrder) -> Option<DateTime> {
+        let date_length = if self.month.is_some() { 2 } else { 3 };
+        let (date, time) = self.numbers.split_at_checked(date_length)?;
+
+        let is_day_first = order == DayFirst || self.separator == Some('.');
+        let (year, month, day) = match (date, self.month) {
+            ([year, day], Some(named_month)) if year.len() == 4 => (year, named_month, day),
+            ([day, year], Some(named_month)) => (year, named_month, day),
+            ([year, month, day], None) if year.len() == 4 => (year, month.parse().ok()?, day),
+            ([day, month, year], None) if is_day_first => (year, month.parse().ok()?, day),
+            ([month, day, year], None) => (year, month.parse().ok()?, day),
+            _ => return None,
+        };
+
+        let date = Date::new(parse_year(year)?, month, day.parse().ok()?).ok()?;
+        Some(date.to_datetime(parse_time(time, self.half_day)?))
     }
 
     fn add_word(&mut self, word: &str) -> Option<()> {
@@ -119,11 +153,16 @@ impl<'a> DateParts<'a> {
 
 /// Parses hour, minute, second and decimals. All can be missing.
 fn parse_time(numbers: &[&str], half_day: Option<i8>) -> Option<Time> {
-    let number =
-        |index: usize| numbers.get(index).map_or(Some(0), |number| number.parse::<i8>().ok());
-    let hour = number(0)?;
-    let hour = half_day.map_or(hour, |half| hour % 12 + half);
-    Time::new(hour, number(1)?, number(2)?, 0).ok().filter(|_| numbers.len() < 5)
+    if numbers.len() > 4 {
+        return None;
+    }
+
+    let number = |index: usize| numbers.get(index).unwrap_or(&"0").parse::<i8>().ok();
+    let mut hour = number(0)?;
+    if let Some(half_day) = half_day {
+        hour = hour % 12 + half_day;
+    }
+    Time::new(hour, number(1)?, number(2)?, 0).ok()
 }
 
 /// Returns true for English and German names.
@@ -135,9 +174,13 @@ fn is_weekday(word: &str) -> bool {
 /// Parses an English or German name.
 fn parse_month(word: &str) -> Option<i8> {
     let start: String = word.chars().take(3).collect();
-    let german = [("mär", 3), ("mrz", 3), ("mai", 5), ("okt", 10), ("dez", 12)];
-    let german = german.into_iter().find(|(name, _)| *name == start).map(|(_, month)| month);
-    german.or_else(|| crate::util::month::number(&start))
+    match start.as_str() {
+        "mär" | "mrz" => Some(3),
+        "mai" => Some(5),
+        "okt" => Some(10),
+        "dez" => Some(12),
+        english => crate::util::month::number(english),
+    }
 }
 
 #[cfg(test)]

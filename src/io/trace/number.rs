@@ -10,23 +10,24 @@ pub fn find_mark<'a>(
     cells: impl Iterator<Item = (u64, &'a str)>,
     default: impl Fn(&str) -> Option<DecimalMark>,
 ) -> Result<DecimalMark, TraceError> {
-    let mut ambiguous = None;
+    let mut first_ambiguous = None;
     for (line, cell) in cells {
-        match [Point, Comma].map(|mark| parse(cell, mark)) {
-            [Some(_), None] => return Ok(Point),
-            [None, Some(_)] => return Ok(Comma),
-            [Some(point), Some(comma)]
-                if ambiguous.is_none() && point.total_cmp(&comma).is_ne() =>
-            {
-                ambiguous = Some((line, cell, point, comma));
-            }
-            _ => {}
+        let (with_point, with_comma) = match (parse(cell, Point), parse(cell, Comma)) {
+            (Some(_), None) => return Ok(Point),
+            (None, Some(_)) => return Ok(Comma),
+            (None, None) => continue,
+            (Some(with_point), Some(with_comma)) => (with_point, with_comma),
+        };
+        if first_ambiguous.is_none() && with_point.total_cmp(&with_comma).is_ne() {
+            let problem = format!("{cell} can be {with_point} or {with_comma}");
+            first_ambiguous = Some((cell, TraceError::at(line, problem).or(DECIMAL)));
         }
     }
-    let Some((line, cell, point, comma)) = ambiguous else { return Ok(Point) };
-    default(cell).ok_or_else(|| {
-        TraceError::at(line, format!("{cell} can be {point} or {comma}")).or(DECIMAL)
-    })
+
+    match first_ambiguous {
+        Some((cell, error)) => default(cell).ok_or(error),
+        None => Ok(Point),
+    }
 }
 
 /// Returns true for cells without a value, such as `null`.
@@ -48,20 +49,36 @@ pub fn parse_any(cell: &str) -> Option<f64> {
 
 /// Parses a number. It may have a multiplier and a unit of requests.
 pub fn parse(text: &str, mark: DecimalMark) -> Option<f64> {
-    const FACTORS: [(&str, f64); 7] =
-        [("k", 1e3), ("K", 1e3), ("M", 1e6), ("Mil", 1e6), ("Mio", 1e6), ("B", 1e9), ("Bil", 1e9)];
     if let Some(number) = parse_digits(text, mark) {
         return Some(number);
     }
-    let (number, unit) = text.split_at(text.find(char::is_alphabetic)?);
-    let word = unit.split(|c: char| !c.is_alphabetic()).next()?;
-    let factor = FACTORS.iter().find(|(name, _)| *name == word).map(|(_, factor)| *factor);
-    let unit = if factor.is_some() { unit[word.len()..].trim_start() } else { unit };
+
+    let (digits, suffix) = text.split_at(text.find(char::is_alphabetic)?);
+    let (factor, unit) = split_factor(suffix);
     let counts_requests =
         unit.is_empty() || matches!(Meaning::of(unit), Meaning::Rate(_) | Meaning::Count);
-    let number = parse_digits(number.trim_end(), mark).filter(|_| counts_requests)?;
-    // `1.813 K` is a whole number, but 1.813 * 1000.0 is not.
-    Some(factor.map_or(number, |factor| (number * factor * 1e3).round() / 1e3))
+    if !counts_requests {
+        return None;
+    }
+
+    let number = parse_digits(digits.trim_end(), mark)?;
+    match factor {
+        // `1.813 K` is a whole number, but 1.813 * 1000.0 is not until it is rounded.
+        Some(factor) => Some((number * factor * 1e3).round() / 1e3),
+        None => Some(number),
+    }
+}
+
+/// Splits a suffix such as `K req/s` into its multiplier and its unit.
+fn split_factor(suffix: &str) -> (Option<f64>, &str) {
+    let word = suffix.split(|c: char| !c.is_alphabetic()).next().unwrap_or_default();
+    let factor = match word {
+        "k" | "K" => 1e3,
+        "M" | "Mil" | "Mio" => 1e6,
+        "B" | "Bil" => 1e9,
+        _ => return (None, suffix),
+    };
+    (Some(factor), suffix[word.len()..].trim_start())
 }
 
 /// Parses a number without a unit. Its thousands can be separated.
@@ -72,21 +89,27 @@ fn parse_digits(text: &str, mark: DecimalMark) -> Option<f64> {
     if !text.starts_with(|c: char| c.is_ascii_digit() || c == '-' || c == decimal) {
         return None;
     }
+
     let (whole, decimals) = text.split_once(decimal).unwrap_or((text, "0"));
-    let mut groups = whole.trim_start_matches('-').split(is_separator);
-    let first = groups.next()?;
-    let mut rest = groups.peekable();
-    let number = if rest.peek().is_none() {
-        if mark == Point { text.parse() } else { text.replacen(',', ".", 1).parse() }
-    } else if (1..=3).contains(&first.len())
-        && !first.starts_with('0')
-        && rest.all(|group| group.len() == 3)
-    {
-        [&whole.replace(is_separator, ""), ".", decimals].concat().parse()
+    let number: f64 = if whole.contains(is_separator) {
+        if !are_thousands(whole.trim_start_matches('-').split(is_separator)) {
+            return None;
+        }
+        format!("{}.{decimals}", whole.replace(is_separator, "")).parse().ok()?
+    } else if mark == Comma {
+        text.replacen(',', ".", 1).parse().ok()?
     } else {
-        return None;
+        text.parse().ok()?
     };
-    number.ok().filter(|number: &f64| number.is_finite())
+    number.is_finite().then_some(number)
+}
+
+/// Returns true for groups of digits like those of `12,345,678`.
+fn are_thousands<'a>(mut groups: impl Iterator<Item = &'a str>) -> bool {
+    let first = groups.next().unwrap_or_default();
+    (1..=3).contains(&first.len())
+        && !first.starts_with('0')
+        && groups.all(|group| group.len() == 3)
 }
 
 #[cfg(test)]
@@ -152,9 +175,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_number_survives_any_notation(number in 0..10_000_000_u32, cents in 0..100_u8, separator in "[ '\u{a0}]") {
+        fn any_number_survives_any_notation(
+            number in 0..10_000_000_u32,
+            cents in 0..100_u8,
+            separator in "[ '\u{a0}]",
+        ) {
             let digits = number.to_string();
-            let groups: Vec<&str> = digits.as_bytes().rchunks(3).rev().map(|g| std::str::from_utf8(g).unwrap()).collect();
+            let chunks = digits.as_bytes().rchunks(3).rev();
+            let groups: Vec<&str> = chunks.map(|chunk| str::from_utf8(chunk).unwrap()).collect();
             let expected = format!("{number}.{cents:02}").parse().ok();
             for (mark, decimal, other) in [(Point, '.', ","), (Comma, ',', ".")] {
                 for separator in ["", other, &separator] {

@@ -20,16 +20,16 @@ pub fn is_goaccess(head: &str) -> bool {
 
 /// Returns the only table that has dates: the hits in each day or hour.
 pub fn goaccess_to_csv(reader: impl Read) -> Result<Vec<u8>, TraceError> {
+    const PANEL_COLUMN: usize = 2;
+    const HITS_COLUMN: usize = 3;
+    let report = csv::ReaderBuilder::new().has_headers(false).flexible(true).from_reader(reader);
+
     let mut csv = b"date,hits\n".to_vec();
-    for row in csv::ReaderBuilder::new()
-        .has_headers(false)
-        .flexible(true)
-        .from_reader(reader)
-        .into_records()
-    {
+    for row in report.into_records() {
         let row = row?;
-        if let (Some("visitors"), Some(hits), Some(date)) =
-            (row.get(2), row.get(3), row.iter().next_back())
+        if row.get(PANEL_COLUMN) == Some("visitors")
+            && let Some(hits) = row.get(HITS_COLUMN)
+            && let Some(date) = row.iter().next_back()
         {
             csv.extend(format!("{date},{hits}\n").bytes());
         }
@@ -49,6 +49,7 @@ pub fn json_to_csv(reader: impl Read) -> Result<Vec<u8>, TraceError> {
     if text.len() as u64 > MAX_JSON_BYTES {
         return Err(TraceError::new("JSON can have at most 16 MB. Export the requests as CSV"));
     }
+
     let mut table = JsonTable { titles: Vec::new(), csv: csv::Writer::from_writer(Vec::new()) };
     for document in Deserializer::from_str(&text).into_iter::<Value>() {
         let document = document?;
@@ -67,51 +68,61 @@ impl JsonTable {
     /// Finds the rows in a value: objects, pairs of time and number, or a list of times next to a
     /// list of numbers. `series` has the fields around them.
     fn add_rows(&mut self, value: &Value, series: &str) -> Result<(), TraceError> {
-        if let Value::Array(items) = value {
-            return match &items[..] {
-                [first, second] if is_plain(items) => {
-                    let titles =
-                        if is_time(&text(first)) { ["time", "value"] } else { ["value", "time"] };
-                    self.add_row(&[
-                        (titles[0], text(first)),
-                        (titles[1], text(second)),
-                        ("series", series.to_owned()),
-                    ])
-                }
-                items => items.iter().try_for_each(|item| self.add_rows(item, series)),
-            };
+        let Value::Array(items) = value else { return self.add_object(value, series) };
+        if let [first, second] = &items[..]
+            && is_plain(items)
+        {
+            return self.add_pair(text(first), text(second), series);
         }
-        let (mut fields, mut lists) = (Vec::new(), Vec::new());
-        collect(value, "", &mut fields, &mut lists);
-        let fields: Vec<(&str, String)> =
+
+        for item in items {
+            self.add_rows(item, series)?;
+        }
+        Ok(())
+    }
+
+    /// Adds a time and a number, which can have either order.
+    fn add_pair(&mut self, first: String, second: String, series: &str) -> Result<(), TraceError> {
+        let series = series.to_owned();
+        if is_time(&first) {
+            self.add_row(&[("time", first), ("value", second), ("series", series)])
+        } else {
+            self.add_row(&[("value", first), ("time", second), ("series", series)])
+        }
+    }
+
+    fn add_object(&mut self, object: &Value, outer_series: &str) -> Result<(), TraceError> {
+        let mut fields = Vec::new();
+        let mut lists = Vec::new();
+        collect(object, "", &mut fields, &mut lists);
+        let cells: Vec<(&str, String)> =
             fields.iter().map(|(name, value)| (name.as_str(), text(value))).collect();
-        match &lists[..] {
-            [] if fields.len() > 1 => self.add_row(&fields),
-            [(first, times), (second, numbers)] if is_plain(times) && is_plain(numbers) => {
-                times.iter().zip(*numbers).try_for_each(|(time, number)| {
-                    self.add_row(
-                        &[
-                            &fields[..],
-                            &[(first.as_str(), text(time)), (second.as_str(), text(number))],
-                        ]
-                        .concat(),
-                    )
-                })
-            }
-            lists => {
-                let labels: Vec<String> =
-                    fields.iter().map(|(name, value)| format!("{name}={value:?}")).collect();
-                let series = if labels.is_empty() {
-                    series.to_owned()
-                } else {
-                    format!("{{{}}}", labels.join(", "))
-                };
-                lists
-                    .iter()
-                    .flat_map(|(_, list)| *list)
-                    .try_for_each(|item| self.add_rows(item, &series))
-            }
+
+        // An object without lists is one row.
+        if lists.is_empty() && cells.len() > 1 {
+            return self.add_row(&cells);
         }
+
+        // Two plain lists are two columns.
+        if let [(time_title, times), (number_title, numbers)] = &lists[..]
+            && is_plain(times)
+            && is_plain(numbers)
+        {
+            for (time, number) in times.iter().zip(*numbers) {
+                let mut row = cells.clone();
+                row.push((time_title, text(time)));
+                row.push((number_title, text(number)));
+                self.add_row(&row)?;
+            }
+            return Ok(());
+        }
+
+        // Otherwise the lists contain the rows, and the fields name their series.
+        let series = if cells.is_empty() { outer_series.to_owned() } else { series_name(&cells) };
+        for item in lists.iter().flat_map(|(_, list)| *list) {
+            self.add_rows(item, &series)?;
+        }
+        Ok(())
     }
 
     fn add_row(&mut self, fields: &[(&str, String)]) -> Result<(), TraceError> {
@@ -124,6 +135,13 @@ impl JsonTable {
         };
         Ok(self.csv.write_record(self.titles.iter().map(cell))?)
     }
+}
+
+/// Writes fields like the labels of Prometheus: `{job="web"}`.
+fn series_name(fields: &[(&str, String)]) -> String {
+    let labels: Vec<String> =
+        fields.iter().map(|(name, value)| format!("{name}={value:?}")).collect();
+    format!("{{{}}}", labels.join(", "))
 }
 
 /// Collects the fields and the lists of an object and of the objects in it.

@@ -1,6 +1,9 @@
 //! Reads the times of a column: dates as people and programs write them, seconds since 1970, days
 //! as spreadsheets count them, or steps since the start of the file.
 
+use std::cmp::Ordering;
+use std::time::Duration;
+
 use jiff::Timestamp;
 use jiff::civil::{Date, DateTime};
 use jiff::tz::{Offset, TimeZone};
@@ -74,26 +77,22 @@ impl ClockFormat {
         has_series: bool,
         options: &TraceOptions,
     ) -> Result<Self, TraceError> {
-        let is_dated = cells.iter().filter(|(_, cell)| is_date(cell)).count() * 2 > cells.len();
-        let format = if is_dated {
-            TimeFormat::Date(options.date_order.map_or_else(|| date_order(cells), Ok)?)
-        } else {
-            match number_format(cells, title) {
-                TimeFormat::Steps(_) if options.rows_are_minutes => TimeFormat::Minutes,
-                format => format,
-            }
-        };
-        let zone = options.time_zone.clone().unwrap_or(TimeZone::UTC);
-        let clock = Self {
-            format,
-            zone,
+        let mut clock = Self {
+            format: detect_format(cells, title, options)?,
+            zone: options.time_zone.clone().unwrap_or(TimeZone::UTC),
             is_descending: false,
             has_series,
             previous_ms: None,
             is_local: false,
         };
-        let [first, last] = [cells.first(), cells.last()].map(|cell| clock.clone().read(cell?.1));
-        Ok(Self { is_descending: first > last, ..clock })
+
+        // Reading changes a clock, so copies read the first and the last time.
+        let first_ms = cells.first().and_then(|(_, cell)| clock.clone().read(cell));
+        let last_ms = cells.last().and_then(|(_, cell)| clock.clone().read(cell));
+        if let Some(first_ms) = first_ms {
+            clock.is_descending = last_ms.is_none_or(|last_ms| last_ms < first_ms);
+        }
+        Ok(clock)
     }
 
     /// Returns true if only the time since the start of the file is known.
@@ -117,6 +116,7 @@ impl ClockFormat {
             TimeFormat::Steps(step_ms) => round(parse_any(cell)? * step_ms),
             TimeFormat::Minutes => self.previous_ms.unwrap_or_default() + round(MINUTE_MS),
         };
+
         self.previous_ms = Some(ms);
         (0..END_MS).contains(&ms).then_some(ms)
     }
@@ -126,67 +126,104 @@ impl ClockFormat {
     fn local(&mut self, at: DateTime) -> Option<i64> {
         self.is_local = true;
         let time = self.zone.to_ambiguous_timestamp(at);
-        let [earlier, later] =
-            [time.earlier(), time.later()].map(|at| at.ok().map(Timestamp::as_millisecond));
-        let (first, second) =
-            if self.is_descending { (later?, earlier?) } else { (earlier?, later?) };
-        let follows =
-            |previous| if self.is_descending { first < previous } else { first > previous };
-        let is_first = |previous| follows(previous) || self.has_series && first == previous;
-        Some(if self.previous_ms.is_none_or(is_first) { first } else { second })
+        let earlier = time.earlier().ok()?.as_millisecond();
+        let later = time.later().ok()?.as_millisecond();
+
+        let (first, second) = if self.is_descending { (later, earlier) } else { (earlier, later) };
+        Some(if self.can_follow_previous_row(first) { first } else { second })
+    }
+
+    fn can_follow_previous_row(&self, ms: i64) -> bool {
+        let Some(previous_ms) = self.previous_ms else { return true };
+        match ms.cmp(&previous_ms) {
+            Ordering::Less => self.is_descending,
+            Ordering::Equal => self.has_series,
+            Ordering::Greater => !self.is_descending,
+        }
+    }
+}
+
+fn detect_format(
+    cells: &[(u64, &str)],
+    title: &str,
+    options: &TraceOptions,
+) -> Result<TimeFormat, TraceError> {
+    let are_mostly_dates = cells.iter().filter(|(_, cell)| is_date(cell)).count() * 2 > cells.len();
+    if are_mostly_dates {
+        let order = match options.date_order {
+            Some(order) => order,
+            None => date_order(cells)?,
+        };
+        return Ok(TimeFormat::Date(order));
+    }
+
+    match number_format(cells, title) {
+        TimeFormat::Steps(_) if options.rows_are_minutes => Ok(TimeFormat::Minutes),
+        format => Ok(format),
     }
 }
 
 /// Finds out whether dates such as 01/02/2026 start with the day or the month.
 fn date_order(cells: &[(u64, &str)]) -> Result<DateOrder, TraceError> {
-    let dates = |order| -> Vec<Date> {
-        cells.iter().filter_map(|(_, cell)| Some(parse_date(cell, order)?.0.date())).collect()
-    };
-    // If day and month are mixed up, some dates are invalid, and consecutive days become months.
-    let quality = |dates: &[Date]| {
-        let days = dates
-            .iter()
-            .max()
-            .zip(dates.iter().min())
-            .map_or(0, |(end, start)| (*end - *start).get_days());
-        (std::cmp::Reverse(dates.len()), days)
-    };
-    let (day_first, month_first) = (dates(DayFirst), dates(MonthFirst));
-    // Programs for the United States omit the zeros of both day and month.
-    let is_american =
-        || cells.iter().any(|(_, cell)| matches!(cell.as_bytes(), [_, b'/', _, b'/', ..]));
-    match quality(&day_first).cmp(&quality(&month_first)) {
-        std::cmp::Ordering::Less => Ok(DayFirst),
-        std::cmp::Ordering::Greater => Ok(MonthFirst),
-        std::cmp::Ordering::Equal if day_first == month_first => Ok(DayFirst),
-        std::cmp::Ordering::Equal if is_american() => Ok(MonthFirst),
-        std::cmp::Ordering::Equal => {
-            let (line, cell) =
-                cells.iter().find(|(_, cell)| is_date(cell)).copied().unwrap_or_default();
-            let [one, other] =
-                [day_first, month_first].map(|dates| dates[0].strftime("%-d %B").to_string());
-            Err(TraceError::at(line, format!("{cell} can be {one} or {other}")).or(DATE_ORDER))
-        }
+    let day_first = valid_dates(cells, DayFirst);
+    let month_first = valid_dates(cells, MonthFirst);
+    if day_first == month_first {
+        return Ok(DayFirst);
+    }
+
+    // In the wrong order, some dates are invalid, and consecutive days become months.
+    if day_first.len() != month_first.len() {
+        return Ok(if day_first.len() > month_first.len() { DayFirst } else { MonthFirst });
+    }
+    match days_spanned(&day_first).cmp(&days_spanned(&month_first)) {
+        Ordering::Less => return Ok(DayFirst),
+        Ordering::Greater => return Ok(MonthFirst),
+        Ordering::Equal => {}
+    }
+
+    // Programs for the United States omit the zeros of both day and month, as in 1/2/2026.
+    if cells.iter().any(|(_, cell)| matches!(cell.as_bytes(), [_, b'/', _, b'/', ..])) {
+        return Ok(MonthFirst);
+    }
+
+    let (line, cell) = cells.iter().find(|(_, cell)| is_date(cell)).copied().unwrap_or_default();
+    let if_day_first = day_first[0].strftime("%-d %B");
+    let if_month_first = month_first[0].strftime("%-d %B");
+    let problem = format!("{cell} can be {if_day_first} or {if_month_first}");
+    Err(TraceError::at(line, problem).or(DATE_ORDER))
+}
+
+fn valid_dates(cells: &[(u64, &str)], order: DateOrder) -> Vec<Date> {
+    cells.iter().filter_map(|(_, cell)| parse_date(cell, order)).map(|(at, _)| at.date()).collect()
+}
+
+fn days_spanned(dates: &[Date]) -> i32 {
+    match (dates.iter().min(), dates.iter().max()) {
+        (Some(start), Some(end)) => (*end - *start).get_days(),
+        _ => 0,
     }
 }
 
 /// Returns the format of numbers. Small ones count the unit in the title, or seconds.
 fn number_format(cells: &[(u64, &str)], title: &str) -> TimeFormat {
     let numbers: Vec<f64> = cells.iter().filter_map(|(_, cell)| parse_any(cell)).collect();
+    if numbers.is_empty() {
+        return TimeFormat::Minutes;
+    }
+    if numbers.iter().take(2).any(|number| unix_ms(*number).is_some()) {
+        return TimeFormat::Unix;
+    }
+
     let counts_days =
         numbers.len() > 1 && numbers.windows(2).all(|pair| (pair[1] - pair[0]).abs() <= 1.0);
     let has_fractions = numbers.iter().any(|number| number.fract() != 0.0);
-    if numbers.is_empty() {
-        TimeFormat::Minutes
-    } else if numbers.iter().take(2).any(|number| unix_ms(*number).is_some()) {
-        TimeFormat::Unix
-    } else if numbers.iter().all(|number| SERIAL_DAYS.contains(number))
-        && (has_fractions || counts_days)
-    {
-        TimeFormat::Serial
-    } else {
-        TimeFormat::Steps(time_in(title).map_or(1e3, |step| step.as_secs_f64() * 1e3))
+    let are_spreadsheet_days = numbers.iter().all(|number| SERIAL_DAYS.contains(number));
+    if are_spreadsheet_days && (has_fractions || counts_days) {
+        return TimeFormat::Serial;
     }
+
+    let step = time_in(title).unwrap_or(Duration::from_secs(1));
+    TimeFormat::Steps(step.as_secs_f64() * 1e3)
 }
 
 #[expect(
@@ -251,7 +288,8 @@ mod tests {
         #[test]
         fn any_text_is_a_date_or_not(text in "\\PC{0,20}", digits in "[0-9 :.,/T+-]{0,24}") {
             for text in [text, digits] {
-                let mut clock = ClockFormat::detect(&[(1, &text)], "", false, &TraceOptions::default()).ok();
+                let mut clock =
+                    ClockFormat::detect(&[(1, &text)], "", false, &TraceOptions::default()).ok();
                 let ms = clock.as_mut().and_then(|clock| clock.read(&text));
                 prop_assert!(ms.is_none_or(|ms| ms >= 0), "{}", text);
             }

@@ -36,44 +36,75 @@ impl Meaning {
 
     /// Finds out what a title says.
     pub fn of(title: &str) -> Self {
-        let title =
-            IGNORED.iter().fold(without_labels(title), |title, phrase| title.replace(phrase, " "));
-        let words = words(&title);
-        let has = |list: &str| list.split(' ').any(|other| words.iter().any(|word| word == other));
-        let names_requests = has(SHORT_REQUESTS)
-            || REQUESTS.split(' ').any(|part| words.iter().any(|word| word.contains(part)));
-        let is_rate = has("rate irate") && (names_requests || title.contains([':', '(']));
-        let is_calculated = has("* /");
-        if has(OTHER) || has("hit") && has("rate") {
-            Self::Other
-        } else if let Some(time) = (0..words.len()).find_map(|start| rate(&words[start..])) {
-            Self::Rate(time)
-        } else if is_rate && !is_calculated {
-            Self::PER_SECOND
-        } else if !names_requests {
-            Self::Unknown
-        } else if has("average avg maximum minimum per") {
-            Self::Other
-        } else if let Some((_, window)) = title.rsplit_once('[').filter(|_| !is_calculated) {
-            time(&self::words(window)).map_or(Self::Count, Self::Rate)
-        } else if title.contains("_total") && !is_calculated {
-            Self::Total
-        } else {
-            Self::Count
+        let mut title = without_labels(title);
+        for phrase in IGNORED {
+            title = title.replace(phrase, " ");
         }
+        let words = words(&title);
+
+        let is_cache_hit_rate = has_any(&words, "hit") && has_any(&words, "rate");
+        if is_cache_hit_rate || has_any(&words, OTHER) {
+            return Self::Other;
+        }
+        if let Some(time) = (0..words.len()).find_map(|start| rate(&words[start..])) {
+            return Self::Rate(time);
+        }
+
+        // A rate in Prometheus is per second, unless the query scales it.
+        let is_query = title.contains([':', '(']);
+        let is_rate = has_any(&words, "rate irate") && (is_query || names_requests(&words));
+        if is_rate && !is_calculated(&words) {
+            return Self::PER_SECOND;
+        }
+
+        if names_requests(&words) { Self::of_requests(&title, &words) } else { Self::Unknown }
     }
+
+    /// Finds out what a title says that names requests, but no rate.
+    fn of_requests(title: &str, title_words: &[String]) -> Self {
+        if has_any(title_words, "average avg maximum minimum per") {
+            return Self::Other;
+        }
+        if is_calculated(title_words) {
+            return Self::Count;
+        }
+
+        // A query names its window in brackets: `increase(requests_total[5m])`.
+        if let Some((_, window)) = title.rsplit_once('[') {
+            return time(&words(window)).map_or(Self::Count, Self::Rate);
+        }
+        if title.contains("_total") { Self::Total } else { Self::Count }
+    }
+}
+
+/// Returns true if one of the words is in a list that is separated by spaces.
+fn has_any(words: &[String], list: &str) -> bool {
+    words.iter().any(|word| is_in(word, list))
+}
+
+fn is_in(word: &str, list: &str) -> bool {
+    list.split(' ').any(|listed| listed == word)
+}
+
+fn names_requests(words: &[String]) -> bool {
+    has_any(words, SHORT_REQUESTS)
+        || REQUESTS.split(' ').any(|part| words.iter().any(|word| word.contains(part)))
+}
+
+fn is_calculated(words: &[String]) -> bool {
+    has_any(words, "* /")
 }
 
 /// Returns true for the title of all requests, next to titles of parts of them.
 pub fn is_general(title: &str) -> bool {
-    let is_general = |word: &String| {
+    if title.is_empty() {
+        return false;
+    }
+    words(title).iter().all(|word| {
         word.starts_with("request")
-            || "total all sum gesamt summe"
-                .split(' ')
-                .chain(SHORT_REQUESTS.split(' '))
-                .any(|other| word == other)
-    };
-    !title.is_empty() && words(title).iter().all(is_general)
+            || is_in(word, SHORT_REQUESTS)
+            || is_in(word, "total all sum gesamt summe")
+    })
 }
 
 /// Returns the first unit of time in a title, such as the hour in `Nth hour`.
@@ -90,20 +121,24 @@ fn words(text: &str) -> Vec<String> {
     let mut words: Vec<String> = Vec::new();
     let mut previous = ' ';
     for c in text.chars() {
-        let continues = c.is_alphabetic()
-            && previous.is_alphabetic()
-            && !(c.is_uppercase() && previous.is_lowercase())
-            || c.is_ascii_digit() && previous.is_ascii_digit();
-        match words.last_mut() {
-            Some(word) if continues => word.extend(c.to_lowercase()),
-            _ if c.is_alphanumeric() || matches!(c, '/' | '*' | '%') => {
-                words.push(c.to_lowercase().collect())
-            }
-            _ => {}
+        if continues_word(previous, c)
+            && let Some(word) = words.last_mut()
+        {
+            word.extend(c.to_lowercase());
+        } else if c.is_alphanumeric() || matches!(c, '/' | '*' | '%') {
+            words.push(c.to_lowercase().collect());
         }
         previous = c;
     }
     words
+}
+
+fn continues_word(previous: char, next: char) -> bool {
+    if previous.is_ascii_digit() {
+        return next.is_ascii_digit();
+    }
+    let is_camel_case_boundary = previous.is_lowercase() && next.is_uppercase();
+    previous.is_alphabetic() && next.is_alphabetic() && !is_camel_case_boundary
 }
 
 /// Removes the labels of Prometheus, but keeps the name of the metric:
@@ -132,8 +167,14 @@ fn rate(words: &[String]) -> Option<Duration> {
 
 /// Parses the start of words such as `5 minutes`.
 fn time(words: &[String]) -> Option<Duration> {
-    let number: Option<u32> = words.first()?.parse().ok();
-    let unit = match words.get(usize::from(number.is_some()))?.as_str() {
+    let first = words.first()?;
+    let (count, unit) = match first.parse::<u32>() {
+        Ok(0) => return None,
+        Ok(count) => (count, words.get(1)?),
+        Err(_) => (1, first),
+    };
+
+    let unit_s = match unit.as_str() {
         "s" | "sec" | "secs" | "second" | "seconds" | "sekunde" | "sekunden" | "seconde"
         | "segundo" => 1,
         "m" | "min" | "mins" | "minute" | "minutes" | "minuten" | "minuto" => 60,
@@ -141,7 +182,7 @@ fn time(words: &[String]) -> Option<Duration> {
         "d" | "day" | "days" | "tag" | "tage" | "jour" => 86_400,
         _ => return None,
     };
-    Duration::from_secs(unit).checked_mul(number.unwrap_or(1)).filter(|time| !time.is_zero())
+    Duration::from_secs(unit_s).checked_mul(count)
 }
 
 #[cfg(test)]
