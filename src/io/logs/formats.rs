@@ -88,11 +88,15 @@ pub static STATUSES: Formats = Formats::new(&[
 pub const LEVEL_NAMES: [&str; 3] = [
     "INFO|INFORMATION|INF|DEBUG|DBG|DBUG|TRC|NOTICE|NOTE|LOG|VERBOSE",
     "WARN|WARNING|WRN",
-    "ERROR|ERR|ERRO|EROR|FAIL|SEVERE|FATAL|FATA|FTL|CRIT|CRITICAL|ALERT|EMERG|EMERGENCY|PANIC|DPANIC",
+    "ERROR|ERR|ERRO|EROR|FAIL|SEVERE|FATAL|FATA|FTL|CRIT|CRITICAL|\
+     ALERT|EMERG|EMERGENCY|PANIC|DPANIC",
 ];
 
 const WEEKDAY: &str = "(?:(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun),? )?";
-const CLOCK: &str = r"(?<hour>\d\d?):(?<minute>\d\d)(?::(?<second>\d\d)(?:[.,](?<fraction>\d+))?)?(?:(?: |\xE2\x80\xAF)(?<half>[AP])M\b)?";
+const CLOCK: &str = concat!(
+    r"(?<hour>\d\d?):(?<minute>\d\d)(?::(?<second>\d\d)(?:[.,](?<fraction>\d+))?)?",
+    r"(?:(?: |\xE2\x80\xAF)(?<half>[AP])M\b)?",
+);
 
 /// A table of patterns, which are compiled at their first use.
 pub struct Formats {
@@ -136,16 +140,11 @@ impl Formats {
     reason = "the patterns are constants, and tests compile each of them"
 )]
 fn compile(pattern: &str) -> Regex {
+    let months = crate::util::month::short_names().collect::<Vec<_>>().join("|");
     let pattern = pattern
         .replace("{clock}", CLOCK)
         .replace("{weekday}", WEEKDAY)
-        .replace(
-            "{month}",
-            &format!(
-                "(?<month>{})",
-                crate::util::month::short_names().collect::<Vec<_>>().join("|")
-            ),
-        )
+        .replace("{month}", &format!("(?<month>{months})"))
         .replace("{LEVEL}", &LEVEL_NAMES.join("|"));
     RegexBuilder::new(&pattern).unicode(false).build().expect("a valid pattern")
 }

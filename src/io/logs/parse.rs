@@ -48,8 +48,14 @@ pub struct LineParser {
     zones: BTreeMap<String, Offset>,
     /// While the end of a file is sampled, its last line with a time.
     sample: Option<String>,
-    /// The last time stamp, and when it arrived.
-    previous: Option<(Timestamp, Instant)>,
+    previous: Option<StampedLine>,
+}
+
+/// A line with a time stamp, which the next lines may continue.
+#[derive(Clone, Copy)]
+struct StampedLine {
+    at: Timestamp,
+    arrival: Instant,
 }
 
 #[derive(Deserialize)]
@@ -72,6 +78,7 @@ impl LineParser {
         let (zone, nanosecond) = split_offset(rest)?;
         let connected_at =
             Timestamp::new(second.parse().ok()?, nanosecond.trim().parse().unwrap_or(0)).ok()?;
+
         Some(Self {
             source,
             origin,
@@ -90,51 +97,57 @@ impl LineParser {
         if let Some((word, value)) = text.strip_prefix(MARK).and_then(|rest| rest.split_once(' ')) {
             return self.parse_mark(word, value);
         }
+        // Sampled lines are not shown. The last one with a time reveals the file's time zone.
         if let Some(sample) = &mut self.sample {
             if split_time(text, self.connected_at, self.zone).is_some() {
                 text.clone_into(sample);
             }
             return Ok(Vec::new());
         }
-        let heading = text.strip_prefix(FILE_HEADING).and_then(|rest| rest.strip_suffix(" <=="));
-        match (&self.source, heading) {
-            _ if text.is_empty() => Ok(Vec::new()),
-            (LogSource::Journal(_), _) if text == JOURNAL_DENIED => Err(LogNotice::JournalDenied),
-            (LogSource::Journal(_), _) => {
-                self.parse_journal(text).ok_or_else(|| LogNotice::Message(printable(text)))
-            }
-            (LogSource::Files(_), _) if text.starts_with("tail: ") => {
-                Err(LogNotice::Message(printable(text)))
-            }
-            (LogSource::Files(_), Some(path)) => {
-                (self.file, self.previous) = (path.to_owned(), None);
-                Ok(Vec::new())
-            }
-            _ => Ok(vec![self.parse_text(None, text)]),
+        if text.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        match &self.source {
+            LogSource::Journal(_) if text == JOURNAL_DENIED => Err(LogNotice::JournalDenied),
+            LogSource::Journal(_) => self.parse_journal(text).ok_or_else(|| message(text)),
+            LogSource::Files(_) => self.parse_tail_output(text),
+            LogSource::Command(_) => Ok(vec![self.parse_text(None, text)]),
         }
     }
 
+    fn parse_tail_output(&mut self, text: &str) -> Result<Vec<LogLine>, LogNotice> {
+        if text.starts_with("tail: ") {
+            return Err(message(text));
+        }
+        if let Some(heading) = text.strip_prefix(FILE_HEADING)
+            && let Some(path) = heading.strip_suffix(" <==")
+        {
+            path.clone_into(&mut self.file);
+            self.previous = None;
+            return Ok(Vec::new());
+        }
+        Ok(vec![self.parse_text(None, text)])
+    }
+
+    /// Handles a line of the script itself.
     fn parse_mark(&mut self, word: &str, value: &str) -> Result<Vec<LogLine>, LogNotice> {
-        let message = |text: String| Err(LogNotice::Message(printable(&text)));
-        match (word, value.split_once(' '), value.split_once('\t')) {
-            ("exit", ..) => return Err(LogNotice::Exited(value.parse().unwrap_or(1))),
-            ("compressed", ..) => return message(format!("skipping {value}, which is compressed")),
-            ("line", _, Some((path, text))) if !text.is_empty() => {
-                return Ok(vec![self.parse_text(Some(path), text)]);
-            }
-            ("sample", ..)
-                if self.file.is_empty() && matches!(self.source, LogSource::Files(_)) =>
-            {
-                self.sample = Some(String::new());
-            }
-            ("changed", Some((second, path)), _) => {
-                if let Some(zone) =
-                    self.sample.take().and_then(|line| self.other_zone(&line, second.parse().ok()?))
+        let is_before_first_file =
+            self.file.is_empty() && matches!(self.source, LogSource::Files(_));
+        match word {
+            "exit" => return Err(LogNotice::Exited(value.parse().unwrap_or(1))),
+            "compressed" => return Err(message(&format!("skipping {value}, which is compressed"))),
+            "line" => {
+                if let Some((path, text)) = value.split_once('\t')
+                    && !text.is_empty()
                 {
-                    self.zones.insert(path.to_owned(), zone);
-                    return message(format!(
-                        "reading the times in {path} as UTC{zone}, which fits its last change"
-                    ));
+                    return Ok(vec![self.parse_text(Some(path), text)]);
+                }
+            }
+            "sample" if is_before_first_file => self.sample = Some(String::new()),
+            "changed" => {
+                if let Some(notice) = self.finish_sample(value) {
+                    return Err(notice);
                 }
             }
             _ => {}
@@ -142,31 +155,44 @@ impl LineParser {
         Ok(Vec::new())
     }
 
+    /// Ends the sample of a file. Returns a notice if the file has its own time zone.
+    fn finish_sample(&mut self, change_time_and_path: &str) -> Option<LogNotice> {
+        let (changed_s, path) = change_time_and_path.split_once(' ')?;
+        let last_line = self.sample.take()?;
+        let zone = self.other_zone(&last_line, changed_s.parse().ok()?)?;
+
+        self.zones.insert(path.to_owned(), zone);
+        let text = format!("reading the times in {path} as UTC{zone}, which fits its last change");
+        Some(message(&text))
+    }
+
     /// Returns the zone in which the last line of a file has the time of its last change, unless it
     /// is that of the droplet.
     fn other_zone(&self, line: &str, changed_s: i64) -> Option<Offset> {
-        let ahead_s =
-            |zone| split_time(line, self.connected_at, zone)?.0.as_second().checked_sub(changed_s);
-        let shift_s = ahead_s(self.zone)?
-            .checked_add(WRITE_DELAY_S)?
-            .div_euclid(ZONE_STEP_S)
-            .checked_mul(ZONE_STEP_S)?;
-        let zone = Offset::from_seconds(self.zone.seconds().checked_add(shift_s.try_into().ok()?)?)
-            .ok()?;
-        let (hours, minutes) = (zone.seconds() / 3600, zone.seconds() / 60 % 60);
-        let exists = if minutes == 0 {
-            (-11..=14).contains(&hours)
-        } else {
-            matches!(hours, -3 | -2 | 3..=6 | 9 | 10)
-        };
-        (shift_s != 0 && exists && ahead_s(zone)?.abs() <= WRITE_DELAY_S).then_some(zone)
+        let ahead_s = self.second_in(line, self.zone)?.checked_sub(changed_s)?;
+        let steps = ahead_s.checked_add(WRITE_DELAY_S)?.div_euclid(ZONE_STEP_S);
+        if steps == 0 {
+            return None;
+        }
+
+        let shift_s = i32::try_from(steps.checked_mul(ZONE_STEP_S)?).ok()?;
+        let zone = Offset::from_seconds(self.zone.seconds().checked_add(shift_s)?).ok()?;
+        let remaining_s = self.second_in(line, zone)?.checked_sub(changed_s)?;
+        let fits = is_real_zone(zone) && remaining_s.abs() <= WRITE_DELAY_S;
+        fits.then_some(zone)
+    }
+
+    /// Returns the time of a line in seconds since 1970, if it was written in this zone.
+    fn second_in(&self, line: &str, zone: Offset) -> Option<i64> {
+        split_time(line, self.connected_at, zone).map(|(at, _)| at.as_second())
     }
 
     fn parse_journal(&self, text: &str) -> Option<Vec<LogLine>> {
         let fields: JournalFields = serde_json::from_str(text).ok()?;
         let at = Timestamp::from_microsecond(fields.microseconds.parse().ok()?).ok()?;
-        let (message, program) =
-            (field_text(&fields.message), field_text(&fields.syslog_identifier));
+        let message = field_text(&fields.message);
+        let program = field_text(&fields.syslog_identifier);
+
         // All output of a service has the same priority, so the text counts as well.
         let severity =
             Severity::of_priority(&field_text(&fields.priority)).max(Severity::of_text(&message));
@@ -174,21 +200,27 @@ impl LineParser {
     }
 
     fn parse_text(&mut self, path: Option<&str>, text: &str) -> LogLine {
-        let (path, severity) = (path.unwrap_or(&self.file), Severity::of_text(text));
+        let path = path.unwrap_or(&self.file);
+        let severity = Severity::of_text(text);
         let zone = self.zones.get(path).copied().unwrap_or(self.zone);
         let arrival = Instant::now();
         let now =
             self.connected_at.checked_add(arrival - self.started).unwrap_or(self.connected_at);
-        let stamped = split_time(text, now, zone).filter(|(at, _)| elapsed(now, *at) <= MAX_AHEAD);
-        let continued = self.previous.filter(|(_, before)| arrival - *before < CONTINUATION);
-        self.previous = stamped.map(|(at, _)| (at, arrival)).or(continued);
-        let text = stamped.map_or(text, |(_, text)| text);
-        self.line(
-            self.previous.map_or(now, |(at, _)| at),
-            path.rsplit('/').next().unwrap_or(path),
-            severity,
-            text,
-        )
+
+        let mut content = text;
+        if let Some((at, without_stamp)) = split_time(text, now, zone)
+            && elapsed(now, at) <= MAX_AHEAD
+        {
+            self.previous = Some(StampedLine { at, arrival });
+            content = without_stamp;
+        } else if self.previous.is_some_and(|previous| arrival - previous.arrival >= CONTINUATION) {
+            // This line comes too late to continue the previous one.
+            self.previous = None;
+        }
+
+        let at = self.previous.map_or(now, |stamped| stamped.at);
+        let file_name = path.rsplit('/').next().unwrap_or(path);
+        self.line(at, file_name, severity, content)
     }
 
     fn line(&self, at: Timestamp, source: &str, severity: Severity, text: &str) -> LogLine {
@@ -199,6 +231,21 @@ impl LineParser {
             severity,
             text: printable(text),
         }
+    }
+}
+
+fn message(text: &str) -> LogNotice {
+    LogNotice::Message(printable(text))
+}
+
+/// Returns true if some country uses this offset.
+fn is_real_zone(zone: Offset) -> bool {
+    let hours = zone.seconds() / 3600;
+    let minutes = zone.seconds() / 60 % 60;
+    if minutes == 0 {
+        (-11..=14).contains(&hours)
+    } else {
+        matches!(hours, -3 | -2 | 3..=6 | 9 | 10)
     }
 }
 
@@ -257,7 +304,8 @@ mod tests {
     #[test]
     fn a_message_of_the_journal_can_have_bytes_and_several_lines() {
         let entry = json!({
-            "__REALTIME_TIMESTAMP": "7000000", "PRIORITY": "3", "SYSLOG_IDENTIFIER": ["shop", "x"], "MESSAGE": b"a\x1b\nb",
+            "__REALTIME_TIMESTAMP": "7000000", "PRIORITY": "3",
+            "SYSLOG_IDENTIFIER": ["shop", "x"], "MESSAGE": b"a\x1b\nb",
         });
         assert_eq!(
             parse(LogSource::default(), &entry.to_string()),
@@ -268,9 +316,12 @@ mod tests {
     proptest! {
         #[test]
         fn no_line_can_control_the_terminal(bytes: Vec<u8>) {
-            let entry = json!({ "__REALTIME_TIMESTAMP": "7", "MESSAGE": bytes, "SYSLOG_IDENTIFIER": bytes });
+            let entry = json!({
+                "__REALTIME_TIMESTAMP": "7", "MESSAGE": bytes, "SYSLOG_IDENTIFIER": bytes,
+            });
             let mut lines = parse(LogSource::default(), &entry.to_string());
-            lines.extend(parse(LogSource::Command(String::new()), &String::from_utf8_lossy(&bytes)));
+            let output = String::from_utf8_lossy(&bytes);
+            lines.extend(parse(LogSource::Command(String::new()), &output));
             prop_assert!(lines.concat().chars().all(|c| is_safe(c) || c == '\t'));
         }
     }

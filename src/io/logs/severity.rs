@@ -1,5 +1,7 @@
 //! Recognises the lines that report a problem.
 
+use std::borrow::Cow;
+
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
@@ -49,11 +51,27 @@ struct Wrapper {
     level: Option<IgnoredAny>,
 }
 
-fn unwrap(text: &str) -> Option<String> {
+/// Returns the innermost line of a record, or `None` if the text is no wrapper.
+fn wrapped_line(text: &str) -> Option<String> {
     let is_candidate =
         text.starts_with('{') && (text.contains(r#""log":"#) || text.contains(r#""MESSAGE""#));
-    let wrapper: Wrapper = is_candidate.then(|| serde_json::from_str(text).ok())??;
-    wrapper.level.is_none().then(|| unwrap(&wrapper.log).unwrap_or(wrapper.log))
+    if !is_candidate {
+        return None;
+    }
+
+    let wrapper: Wrapper = serde_json::from_str(text).ok()?;
+    if wrapper.level.is_some() {
+        return None;
+    }
+    Some(wrapped_line(&wrapper.log).unwrap_or(wrapper.log))
+}
+
+/// rsyslog writes control characters as octal numbers.
+fn decode_rsyslog(text: &str) -> Cow<'_, str> {
+    if !text.contains("#0") {
+        return text.into();
+    }
+    text.replace("#011", "\t").replace("#033", "\x1b").into()
 }
 
 impl Severity {
@@ -68,33 +86,40 @@ impl Severity {
 
     /// Judges a line by its stated level and its HTTP status, or else by its words.
     pub(crate) fn of_text(text: &str) -> Self {
-        let content = unwrap(text);
-        let text = content.as_deref().map_or(text, str::trim_end);
-        // rsyslog writes control characters as octal numbers.
-        let decoded =
-            text.contains("#0").then(|| text.replace("#011", "\t").replace("#033", "\x1b"));
-        let text = without_colors(decoded.as_deref().unwrap_or(text));
-        // A line that was cut is no JSON.
-        let text = text.strip_prefix(r#"{"log":""#).unwrap_or(&text);
-        match (LEVELS.first(text).map(|(_, level)| Self::of_level(level)), STATUSES.first(text)) {
-            (None | Some(Self::Info), Some((_, status))) if status.starts_with('5') => Self::Error,
-            (Some(stated), _) => stated,
-            // Visitors choose the words in a request.
-            (None, Some((start, _))) => {
-                Self::of_words(text[..start].split(['"', '/']).next().unwrap_or_default())
-            }
-            (None, None) => Self::of_words(text),
+        let wrapped = wrapped_line(text);
+        let decoded = decode_rsyslog(wrapped.as_deref().map_or(text, str::trim_end));
+        let plain = without_colors(&decoded);
+        // A wrapper that was cut off is no valid JSON, so it still has its start.
+        Self::of_plain_text(plain.strip_prefix(r#"{"log":""#).unwrap_or(&plain))
+    }
+
+    fn of_plain_text(text: &str) -> Self {
+        let stated = LEVELS.first(text).map(|(_, level)| Self::of_level(level));
+        let status = STATUSES.first(text);
+
+        let is_server_error = status.is_some_and(|(_, code)| code.starts_with('5'));
+        if is_server_error && matches!(stated, None | Some(Self::Info)) {
+            return Self::Error;
         }
+        if let Some(stated) = stated {
+            return stated;
+        }
+
+        let Some((status_start, _)) = status else { return Self::of_words(text) };
+        // Visitors choose the words in a request, so only the text before it counts.
+        let before_request = text[..status_start].split(['"', '/']).next().unwrap_or_default();
+        Self::of_words(before_request)
     }
 
     /// Converts a name, a letter, or a number of syslog, pino or Monolog.
     fn of_level(level: &str) -> Self {
+        let [_, warning_names, error_names] = LEVEL_NAMES;
         let is_in = |names: &str| names.split('|').any(|name| name.eq_ignore_ascii_case(level));
         match level {
             "E" | "F" | "50" | "60" | "400" | "500" | "550" | "600" => Self::Error,
             "W" | "40" | "300" => Self::Warning,
-            _ if is_in(LEVEL_NAMES[2]) => Self::Error,
-            _ if is_in(LEVEL_NAMES[1]) => Self::Warning,
+            _ if is_in(error_names) => Self::Error,
+            _ if is_in(warning_names) => Self::Warning,
             _ => Self::of_priority(level),
         }
     }
@@ -106,11 +131,13 @@ impl Severity {
     }
 
     fn of_word(word: &str) -> Option<Self> {
-        let level = WORDS
-            .iter()
-            .find(|(_, names)| names.iter().any(|name| word.eq_ignore_ascii_case(name)));
+        for (severity, names) in WORDS {
+            if names.iter().any(|name| word.eq_ignore_ascii_case(name)) {
+                return Some(severity);
+            }
+        }
         let is_exception = word.ends_with("Error") || word.ends_with("Exception");
-        level.map(|(severity, _)| *severity).or(is_exception.then_some(Self::Error))
+        is_exception.then_some(Self::Error)
     }
 }
 

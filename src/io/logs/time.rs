@@ -12,31 +12,54 @@ use crate::util::zone::split_zone;
 /// the line names none.
 pub fn split_time(line: &str, now: Timestamp, zone: Offset) -> Option<(Timestamp, &str)> {
     let plain = without_colors(line);
-    let Some((at, before, rest)) = find_time(&plain, now, zone) else {
+    let Some(found) = find_time(&plain, now, zone) else {
         return Some((find_named_time(&plain, now, zone)?, line));
     };
-    let rest = line.strip_prefix(&plain[..plain.len() - rest.len()]).filter(|_| before.is_empty());
-    Some((at, rest.map_or(line, |rest| rest.strip_prefix(' ').unwrap_or(rest))))
+
+    let stamp = &plain[..plain.len() - found.after.len()];
+    if found.is_at_start
+        && let Some(rest) = line.strip_prefix(stamp)
+    {
+        return Some((found.at, rest.strip_prefix(' ').unwrap_or(rest)));
+    }
+    Some((found.at, line))
 }
 
 /// Finds the time of a record in JSON or `key=value`. Objects inside a record or a message have
 /// other times.
 fn find_named_time(line: &str, now: Timestamp, zone: Offset) -> Option<Timestamp> {
-    let is_record =
-        line.split_once('{').is_some_and(|(before, _)| BEFORE_TIME.find(before).next().is_some());
-    let (mut rest, mut nesting) = (line, Nesting::default());
+    let is_record = line.split_once('{').is_some_and(|(before, _)| can_precede_time(before));
+    let mut nesting = Nesting::default();
+    let mut rest = line;
+
     loop {
-        let (key, value) = rest.split_at_checked(TIME_KEYS.find(rest).next()?.get(0)?.end())?;
-        let depth = nesting.depth_after(key);
-        let is_pair = depth == 0 && key.trim_end_matches('"').ends_with('=');
-        if is_pair || is_record && (depth == 1 || key.ends_with(r#"{"$date":""#)) {
-            let text = value.split('"').next()?;
-            if let Some(at) = parse_unix(text).or_else(|| Some(find_time(text, now, zone)?.0)) {
-                return Some(at);
-            }
+        let key = TIME_KEYS.find(rest).next()?.get(0)?;
+        let (through_key, value) = rest.split_at_checked(key.end())?;
+        let depth = nesting.depth_after(through_key);
+
+        let is_key_value_pair = depth == 0 && through_key.trim_end_matches('"').ends_with('=');
+        let is_mongodb_date = through_key.ends_with(r#"{"$date":""#);
+        let is_field_of_record = is_record && (depth == 1 || is_mongodb_date);
+        if (is_key_value_pair || is_field_of_record)
+            && let Some(at) = parse_time_value(value, now, zone)
+        {
+            return Some(at);
         }
-        rest = Some(value).filter(|_| is_record && depth > 0)?;
+
+        let is_inside_record = is_record && depth > 0;
+        if !is_inside_record {
+            return None;
+        }
+        rest = value;
     }
+}
+
+fn parse_time_value(value: &str, now: Timestamp, zone: Offset) -> Option<Timestamp> {
+    let text = value.split('"').next()?;
+    if let Some(at) = parse_unix(text) {
+        return Some(at);
+    }
+    find_time(text, now, zone).map(|found| found.at)
 }
 
 /// A position in JSON.
@@ -62,24 +85,47 @@ impl Nesting {
     }
 }
 
-/// Returns the time stamp of a text, and what stands before and after it.
-fn find_time(text: &str, now: Timestamp, zone: Offset) -> Option<(Timestamp, &str, &str)> {
-    let found = TIMES.find(text).min_by_key(|found| found.get(0).map(|all| all.start()))?;
-    let (before, after) = (text.get(..found.get(0)?.start())?, text.get(found.get(0)?.end()..)?);
-    BEFORE_TIME.find(before).next()?;
-    let (mut zones, rest) = split_zone(after);
+/// A time stamp in a text.
+struct FoundTime<'a> {
+    at: Timestamp,
+    is_at_start: bool,
+    after: &'a str,
+}
+
+fn can_precede_time(text: &str) -> bool {
+    BEFORE_TIME.find(text).next().is_some()
+}
+
+fn find_time(text: &str, now: Timestamp, zone: Offset) -> Option<FoundTime<'_>> {
+    let earliest = TIMES.find(text).min_by_key(|found| found.get(0).map(|stamp| stamp.start()))?;
+    let stamp = earliest.get(0)?;
+    if !can_precede_time(text.get(..stamp.start())?) {
+        return None;
+    }
+
+    // An abbreviation can stand for several zones. The default zone wins if it is among them.
+    let (mut zones, after) = split_zone(text.get(stamp.end()..)?);
     if zones.is_empty() || zones.contains(&zone.to_time_zone()) {
         zones = vec![zone.to_time_zone()];
     }
-    let (time, dates) = (read_clock(&found)?, read_dates(&found, zone.to_datetime(now).year())?);
-    let all = dates.iter().flat_map(|date| {
-        zones.iter().filter_map(|zone| zone.to_timestamp(date.to_datetime(time)).ok())
-    });
-    // Of several meanings, the nearest counts, so that a fresh line is not dropped as old. No zone
-    // is two days ahead.
-    let distance =
-        |at: &Timestamp| (at.duration_since(now).as_hours() >= 48, at.duration_since(now).abs());
-    Some((all.min_by_key(distance)?, before, rest))
+
+    let time = read_clock(&earliest)?;
+    let mut candidates = Vec::new();
+    for date in read_dates(&earliest, zone.to_datetime(now).year())? {
+        let local = date.to_datetime(time);
+        candidates.extend(zones.iter().filter_map(|zone| zone.to_timestamp(local).ok()));
+    }
+    Some(FoundTime { at: most_likely(candidates, now)?, is_at_start: stamp.start() == 0, after })
+}
+
+/// Of several meanings, the nearest counts, so that a fresh line is not dropped as old.
+fn most_likely(candidates: Vec<Timestamp>, now: Timestamp) -> Option<Timestamp> {
+    candidates.into_iter().min_by_key(|at| {
+        let ahead = at.duration_since(now);
+        // No zone is two days ahead.
+        let is_implausible = ahead.as_hours() >= 48;
+        (is_implausible, ahead.abs())
+    })
 }
 
 fn group<'a>(found: &Captures<'a>, name: &str) -> Option<&'a str> {
@@ -88,41 +134,50 @@ fn group<'a>(found: &Captures<'a>, name: &str) -> Option<&'a str> {
 
 /// Returns the dates that a time stamp can mean.
 fn read_dates(found: &Captures<'_>, this_year: i16) -> Option<Vec<Date>> {
-    let (name, day) = (group(found, "month")?, group(found, "day")?.parse().ok()?);
-    let month = name.parse().ok().or_else(|| crate::util::month::number(name))?;
-    let years = group(found, "year")
-        .and_then(|year| year.parse().ok())
-        .map_or(this_year - 1..=this_year, |year| year..=year);
-    let is_any_order = group(found, "any_order").is_some() && group(found, "half").is_none();
-    let dates = |year| {
-        [
-            Date::new(year, month, day).ok(),
-            Date::new(year, day, month).ok().filter(|_| is_any_order),
-        ]
+    let day = group(found, "day")?.parse().ok()?;
+    let month_text = group(found, "month")?;
+    let month = match month_text.parse() {
+        Ok(number) => number,
+        Err(_) => crate::util::month::number(month_text)?,
     };
-    Some(years.flat_map(dates).flatten().collect())
+    let years = match group(found, "year").and_then(|year| year.parse().ok()) {
+        Some(year) => year..=year,
+        None => this_year - 1..=this_year,
+    };
+    // With AM or PM, a date is American, so its month comes first.
+    let may_be_swapped = group(found, "any_order").is_some() && group(found, "half").is_none();
+
+    let mut dates = Vec::new();
+    for year in years {
+        if let Ok(date) = Date::new(year, month, day) {
+            dates.push(date);
+        }
+        if may_be_swapped && let Ok(swapped) = Date::new(year, day, month) {
+            dates.push(swapped);
+        }
+    }
+    Some(dates)
 }
 
 fn read_clock(found: &Captures<'_>) -> Option<Time> {
     let number = |name| group(found, name)?.parse::<i8>().ok();
     let hour = match group(found, "half") {
-        Some(half) => number("hour")? % 12 + 12 * i8::from(half == "P"),
+        Some("P") => number("hour")? % 12 + 12,
+        Some(_) => number("hour")? % 12,
         None => number("hour")?,
     };
-    Time::new(
-        hour,
-        number("minute")?,
-        number("second").unwrap_or(0),
-        nanoseconds(group(found, "fraction").unwrap_or_default()),
-    )
-    .ok()
+    let second = number("second").unwrap_or(0);
+    let nanosecond = nanoseconds(group(found, "fraction").unwrap_or_default());
+    Time::new(hour, number("minute")?, second, nanosecond).ok()
 }
 
 /// Parses seconds since 1970, or thousandths, millionths or billionths of them.
 fn parse_unix(text: &str) -> Option<Timestamp> {
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    let (second, fraction) =
-        text.split_at_checked(10).filter(|_| matches!(digits, 10 | 13 | 16 | 19))?;
+    if !matches!(digits, 10 | 13 | 16 | 19) {
+        return None;
+    }
+    let (second, fraction) = text.split_at_checked(10)?;
     Timestamp::new(second.parse().ok()?, nanoseconds(fraction.trim_start_matches('.'))).ok()
 }
 
@@ -205,7 +260,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_time_is_found_before_any_message(second in 0..4_000_000_000_i64, hours in -12..14_i8, text in ".*") {
+        fn any_time_is_found_before_any_message(
+            second in 0..4_000_000_000_i64,
+            hours in -12..14_i8,
+            text in ".*",
+        ) {
             let at = Timestamp::from_second(second).unwrap();
             let line = format!("{} {text}", at.display_with_offset(Offset::constant(hours)));
             prop_assert_eq!(split(&line), Some((at, text.as_str())));
