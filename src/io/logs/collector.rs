@@ -33,6 +33,12 @@ pub struct LogBatch {
     pub left_out: usize,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct BatchCounts {
+    pending: usize,
+    left_out: usize,
+}
+
 struct DropletLog {
     origin: Arc<LogOrigin>,
     is_pending: bool,
@@ -51,6 +57,20 @@ impl DropletLog {
             last_notice: None,
         }
     }
+
+    /// A repeated notice is no news, unless it counts further skipped lines.
+    fn is_news(&self, notice: &LogNotice) -> bool {
+        self.last_notice.as_ref() != Some(notice) || matches!(notice, LogNotice::Skipped(_))
+    }
+
+    fn apply(&mut self, notice: LogNotice) {
+        match notice {
+            LogNotice::Connected => self.is_connected = true,
+            LogNotice::Unreachable(_) => self.is_pending = false,
+            _ => {}
+        }
+        self.last_notice = Some(notice);
+    }
 }
 
 /// Reads the logs of many droplets, until it is dropped.
@@ -66,8 +86,7 @@ pub struct Collector {
     left_out: usize,
     /// When a droplet last sent its past. `None` once the first lines were returned.
     last_past: Option<Instant>,
-    /// `pending` and `left_out` of the last batch.
-    reported_counts: Option<(usize, usize)>,
+    reported_counts: Option<BatchCounts>,
     ticks: Interval,
     is_finished: bool,
 }
@@ -98,21 +117,40 @@ impl Collector {
     /// Reads these droplets from now on, or the first ones if there are too many. All others count
     /// as removed.
     pub fn set_droplets(&mut self, droplets: &[&Droplet]) {
+        self.remove_all_except(droplets);
+        self.report_powered_off(droplets);
+        self.start_readers(droplets);
+
+        // No past will come from a droplet that has no reader.
+        for (id, log) in &mut self.droplets {
+            if !self.readers.contains(*id) {
+                log.is_pending = false;
+            }
+        }
+    }
+
+    fn remove_all_except(&mut self, droplets: &[&Droplet]) {
         let ids: BTreeSet<DropletId> = droplets.iter().map(|droplet| droplet.id).collect();
-        self.droplets.retain(|id, log| {
+        for (id, log) in &self.droplets {
             if !ids.contains(id) {
                 self.notices.push((Arc::clone(&log.origin), LogNotice::Removed));
             }
-            ids.contains(id)
-        });
+        }
+        self.droplets.retain(|id, _| ids.contains(id));
+    }
+
+    fn report_powered_off(&mut self, droplets: &[&Droplet]) {
         for droplet in droplets {
-            if let Some(error) =
-                check_running(droplet).err().filter(|error| *error != SshError::New)
+            if let Err(error) = check_running(droplet)
+                && error != SshError::New
             {
                 self.droplets.entry(droplet.id).or_insert_with(|| DropletLog::new(droplet));
                 self.handle_report(droplet.id, LogReport::Notice(LogNotice::Unreachable(error)));
             }
         }
+    }
+
+    fn start_readers(&mut self, droplets: &[&Droplet]) {
         self.left_out = self.readers.set(droplets.iter().copied(), |droplet, count| {
             let log = self.droplets.entry(droplet.id).or_insert_with(|| DropletLog::new(droplet));
             let mut query = LogQuery {
@@ -122,13 +160,11 @@ impl Collector {
             if let Some(newest) = log.newest {
                 query.continue_after(newest);
             }
+
             log.is_pending = true;
             let sink = LogSink { origin: Arc::clone(&log.origin), reports: self.sender.clone() };
             self.reader.read(droplet.clone(), query, sink)
         });
-        for (id, log) in &mut self.droplets {
-            log.is_pending &= self.readers.contains(*id);
-        }
     }
 
     /// Returns the next batch, or `None` at the end of the query. A call that is cancelled loses
@@ -141,17 +177,17 @@ impl Collector {
             if self.is_finished {
                 return Some(self.take_batch());
             }
+
             tokio::select! {
                 biased;
                 _ = self.ticks.tick() => {
-                    let batch = self.take_batch();
-                    let counts = (batch.pending, batch.left_out);
-                    let has_new_counts = self.reported_counts.replace(counts) != Some(counts);
-                    if has_new_counts || !batch.lines.is_empty() || !batch.notices.is_empty() {
+                    if let Some(batch) = self.take_batch_with_news() {
                         return Some(batch);
                     }
                 }
-                Some((origin, report)) = self.reports.recv() => self.handle_report(origin.id, report),
+                Some((origin, report)) = self.reports.recv() => {
+                    self.handle_report(origin.id, report);
+                }
                 Some(()) = self.readers.next_end() => {}
             }
         }
@@ -163,41 +199,62 @@ impl Collector {
         let lines = match report {
             LogReport::Line(line) => vec![line],
             LogReport::Past(lines) => {
-                if mem::take(&mut log.is_pending) {
-                    self.last_past = self.last_past.map(|_| Instant::now());
+                if log.is_pending && self.last_past.is_some() {
+                    self.last_past = Some(Instant::now());
                 }
+                log.is_pending = false;
                 lines
             }
             LogReport::Notice(notice) => {
-                log.is_connected |= notice == LogNotice::Connected;
-                log.is_pending &= !matches!(notice, LogNotice::Unreachable(_));
-                let is_repeated = log.last_notice.replace(notice.clone()).as_ref() == Some(&notice);
-                if !is_repeated || matches!(notice, LogNotice::Skipped(_)) {
-                    self.notices.push((Arc::clone(&log.origin), notice));
+                if log.is_news(&notice) {
+                    self.notices.push((Arc::clone(&log.origin), notice.clone()));
                 }
+                log.apply(notice);
                 return;
             }
         };
+
         for line in lines {
-            log.newest = log.newest.max(Some(line.at));
+            if log.newest.is_none_or(|newest| newest < line.at) {
+                log.newest = Some(line.at);
+            }
             self.merger.add(line);
         }
     }
 
+    fn take_batch_with_news(&mut self) -> Option<LogBatch> {
+        let batch = self.take_batch();
+        let counts = BatchCounts { pending: batch.pending, left_out: batch.left_out };
+        let has_new_counts = self.reported_counts != Some(counts);
+        self.reported_counts = Some(counts);
+
+        let has_news = has_new_counts || !batch.lines.is_empty() || !batch.notices.is_empty();
+        has_news.then_some(batch)
+    }
+
     fn take_batch(&mut self) -> LogBatch {
-        let pending = || self.droplets.values().filter(|log| log.is_pending);
-        let is_sending = self.query.end != LogEnd::Never && pending().any(|log| log.is_connected);
-        let pending = pending().count();
-        let lines = match self.last_past {
-            // Droplets connect a few at a time. The first batch waits for them, so that it is
-            // sorted.
-            Some(at) if pending > 0 && (is_sending || at.elapsed() < MERGE_DELAY) => Vec::new(),
-            None if !self.is_finished => self.merger.take(MERGE_DELAY),
-            _ => self.merger.take(Duration::ZERO),
+        let pending = self.droplets.values().filter(|log| log.is_pending).count();
+        let is_first_batch = self.last_past.is_some();
+        let lines = if pending > 0 && self.should_wait_for_past() {
+            Vec::new()
+        } else if is_first_batch || self.is_finished {
+            self.merger.take(Duration::ZERO)
+        } else {
+            self.merger.take(MERGE_DELAY)
         };
-        if !lines.is_empty() || pending == 0 && !self.droplets.is_empty() {
+
+        let is_past_complete = pending == 0 && !self.droplets.is_empty();
+        if is_past_complete || !lines.is_empty() {
             self.last_past = None;
         }
         LogBatch { lines, notices: mem::take(&mut self.notices), pending, left_out: self.left_out }
+    }
+
+    /// Droplets connect a few at a time. The first batch waits for them, so that it is sorted.
+    fn should_wait_for_past(&self) -> bool {
+        let Some(last_past) = self.last_past else { return false };
+        let has_end = self.query.end != LogEnd::Never;
+        let is_any_sending = self.droplets.values().any(|log| log.is_pending && log.is_connected);
+        (has_end && is_any_sending) || last_past.elapsed() < MERGE_DELAY
     }
 }

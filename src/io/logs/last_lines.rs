@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::formats::without_colors;
-use super::script::{self, CLOUD_INIT_LINES, LAST_LINES, LOG_FOLLOWS};
+use super::script::{self, CLOUD_INIT_LINES, FINAL_LOG_LINES, LOG_FOLLOWS};
 use crate::io::ssh::{Ssh, SshError, check_running};
 use crate::model::cluster::{Droplet, LogSource, format_duration};
 use crate::util::text::{clean, fit};
@@ -29,41 +29,64 @@ pub async fn read_last_lines(
     source: &LogSource,
     limit: Duration,
 ) -> LastLines {
-    let (mut cloud_init, mut log) = (VecDeque::new(), None);
-    let read = async {
+    let mut output = FinalOutput::default();
+    let end = timeout(limit, output.read(ssh, droplet, source)).await;
+
+    let problem = if let Ok(Err(error)) = &end {
+        Some(error.to_string())
+    } else if !output.log.is_empty() {
+        None
+    } else if output.has_log_started {
+        Some("the log is empty, or the SSH user may not read it".to_owned())
+    } else if end.is_err() {
+        Some(format!("no answer within {}", format_duration(limit)))
+    } else {
+        Some("the key may be restricted to another command".to_owned())
+    };
+    LastLines { log: printable(&output.log), cloud_init: printable(&output.cloud_init), problem }
+}
+
+/// What the script for final logs has printed so far.
+#[derive(Default)]
+struct FinalOutput {
+    cloud_init: VecDeque<String>,
+    has_log_started: bool,
+    log: VecDeque<String>,
+}
+
+impl FinalOutput {
+    async fn read(
+        &mut self,
+        ssh: &Ssh,
+        droplet: &Droplet,
+        source: &LogSource,
+    ) -> Result<(), SshError> {
         check_running(droplet)?;
-        let mut process = ssh.start_stream(droplet, &script::last_lines(source)).await?;
+        let mut process = ssh.start_stream(droplet, &script::final_logs(source)).await?;
+
         while let Some(line) = process.output.next().await {
-            match &mut log {
-                None if line == LOG_FOLLOWS => log = Some(VecDeque::new()),
-                None => keep(&mut cloud_init, line, CLOUD_INIT_LINES),
-                Some(log) => keep(log, line, LAST_LINES),
+            if self.has_log_started {
+                keep(&mut self.log, line, FINAL_LOG_LINES);
+            } else if line == LOG_FOLLOWS {
+                self.has_log_started = true;
+            } else {
+                keep(&mut self.cloud_init, line, CLOUD_INIT_LINES);
             }
         }
-        Ok::<(), SshError>(())
-    };
-    let end = timeout(limit, read).await;
-    let problem = match (end, &log) {
-        (Ok(Err(error)), _) => Some(error.to_string()),
-        (Err(_), None) => Some(format!("no answer within {}", format_duration(limit))),
-        (Ok(Ok(())), None) => Some("the key may be restricted to another command".to_owned()),
-        (_, Some(log)) => {
-            log.is_empty().then(|| "the log is empty, or the SSH user may not read it".to_owned())
-        }
-    };
-    let printable = |lines: VecDeque<String>| {
-        lines.iter().map(|line| fit(&clean(&without_colors(line)), MAX_LINE_WIDTH)).collect()
-    };
-    LastLines {
-        log: printable(log.unwrap_or_default()),
-        cloud_init: printable(cloud_init),
-        problem,
+        Ok(())
     }
 }
 
+fn printable(lines: &VecDeque<String>) -> Vec<String> {
+    lines.iter().map(|line| fit(&clean(&without_colors(line)), MAX_LINE_WIDTH)).collect()
+}
+
 fn keep(lines: &mut VecDeque<String>, line: String, most: usize) {
-    if !line.trim().is_empty() {
-        lines.drain(..(lines.len() + 1).saturating_sub(most));
-        lines.push_back(line);
+    if line.trim().is_empty() {
+        return;
+    }
+    lines.push_back(line);
+    if lines.len() > most {
+        lines.pop_front();
     }
 }

@@ -18,20 +18,25 @@ impl LogReader for Ssh {
 }
 
 async fn read_with_retries(ssh: Ssh, droplet: Droplet, mut query: LogQuery, sink: LogSink) {
-    if droplet.tags.iter().any(|tag| owning_cluster(tag).is_some()) {
+    let is_clone = droplet.tags.iter().any(|tag| owning_cluster(tag).is_some());
+    if is_clone {
         // Earlier lines came with its snapshot.
         query.since = query.since.max(droplet.created_at);
     }
+
     let mut reconnect = Reconnect::default();
     loop {
-        let end = read(&ssh, &droplet, &mut query, &sink)
-            .await
-            .map_or_else(LogNotice::Unreachable, LogNotice::Exited);
-        let follows = query.end == LogEnd::Never;
-        if follows || end.is_failure() {
-            sink.notify(end.clone()).await;
+        let end = match read(&ssh, &droplet, &mut query, &sink).await {
+            Ok(code) => LogNotice::Exited(code),
+            Err(error) => LogNotice::Unreachable(error),
+        };
+
+        let is_following = query.end == LogEnd::Never;
+        let should_retry = is_following && end.is_failure();
+        if is_following || end.is_failure() {
+            sink.notify(end).await;
         }
-        if !follows || !end.is_failure() {
+        if !should_retry {
             return;
         }
         reconnect.wait().await;
@@ -50,14 +55,17 @@ async fn read(
     let first_line = timeout(PAST_TIMEOUT, process.output.next()).await.ok().flatten();
     let parser = first_line
         .and_then(|line| LineParser::new(query.source.clone(), Arc::clone(&sink.origin), &line));
-    let parser = parser
-        .ok_or_else(|| SshError::Connection("cannot run `sh` and `date` there".to_owned()))?;
+    let Some(parser) = parser else {
+        return Err(SshError::Connection("cannot run `sh` and `date` there".to_owned()));
+    };
     sink.notify(LogNotice::Connected).await;
+
     let mut stream = LogStream { output: &mut process.output, parser, query, sink, newest: None };
     let end = stream.read().await;
     if let Some(newest) = stream.newest {
         query.continue_after(newest);
     }
+
     match end {
         StreamEnd::Closed => process.finish(PAST_TIMEOUT).await.exit,
         StreamEnd::Open => Ok(0),

@@ -33,45 +33,45 @@ pub fn command(query: &LogQuery) -> String {
             format!("DROPSCALE_SINCE={} sh -c {}", query.since.as_second(), quote(command))
         }
     };
-    format!(
-        "exec {}",
-        join_for_any_shell(&["sh", "-c", &format!("{END_WITH_INPUT} date '+%s %z %N'; {body}")])
-    )
+    exec_until_input_closes(&format!("date '+%s %z %N'; {body}"))
 }
 
-/// How many last lines are read of a failed clone, and the line between the two parts.
+fn exec_until_input_closes(script: &str) -> String {
+    let script = format!("{END_WITH_INPUT} {script}");
+    format!("exec {}", join_for_any_shell(&["sh", "-c", &script]))
+}
+
+/// How many lines the final logs of a failed clone have, and the line between the two parts.
 /// `assets/dispatch.sh` has the same.
 pub const CLOUD_INIT_LINES: usize = 20;
-pub const LAST_LINES: usize = 100;
+pub const FINAL_LOG_LINES: usize = 100;
 pub const LOG_FOLLOWS: &str = "dropscale-log-follows";
 
 /// Returns the command for the end of cloud-init's output and of the log. The dispatcher recognises
 /// it by its comment.
-pub fn last_lines(source: &LogSource) -> String {
+pub fn final_logs(source: &LogSource) -> String {
     let log = match source {
         LogSource::Journal(units) => {
-            format!(
-                "journalctl -q --no-pager -o short-iso -n {LAST_LINES} {}",
-                join(units.iter().map(|unit| format!("--unit={unit}")))
-            )
+            let units = unit_options(units);
+            format!("journalctl -q --no-pager -o short-iso -n {FINAL_LOG_LINES} {units}")
         }
-        // The newest file comes last, so that its lines are the ones that are kept.
-        LogSource::Files(paths) => format!(
-            r#"ls -dtr -- {} | while IFS= read -r f; do case $f in {COMPRESSED}) ;; *) tail -n {LAST_LINES} -- "$f"; echo;; esac; done"#,
-            paths.iter().map(|path| quote_pattern(path)).collect::<Vec<_>>().join(" ")
-        ),
+        LogSource::Files(paths) => {
+            // The newest file comes last, so that its lines are the ones that are kept.
+            let oldest_first = format!("ls -dtr -- {}", quote_patterns(paths));
+            let print_end = format!(r#"tail -n {FINAL_LOG_LINES} -- "$f"; echo"#);
+            let print_unless_compressed =
+                format!("case $f in {COMPRESSED}) ;; *) {print_end};; esac");
+            format!("{oldest_first} | while IFS= read -r f; do {print_unless_compressed}; done")
+        }
         LogSource::Command(command) => {
             format!("DROPSCALE_SINCE=$(($(date +%s) - 600)) sh -c {}", quote(command))
         }
     };
-    let start = format!(
-        "tail -n {CLOUD_INIT_LINES} /var/log/cloud-init-output.log 2>/dev/null; echo; echo \
-         {LOG_FOLLOWS}"
-    );
-    format!(
-        "# dropscale-last-words\nexec {}",
-        join_for_any_shell(&["sh", "-c", &format!("{END_WITH_INPUT} {start}; {log}")])
-    )
+
+    let cloud_init =
+        format!("tail -n {CLOUD_INIT_LINES} /var/log/cloud-init-output.log 2>/dev/null");
+    let script = format!("{cloud_init}; echo; echo {LOG_FOLLOWS}; {log}");
+    format!("# dropscale-last-words\n{}", exec_until_input_closes(&script))
 }
 
 /// Returns how many of the last lines the droplet sends.
@@ -86,34 +86,48 @@ pub fn past_lines_to_read(query: &LogQuery) -> usize {
 /// First prints the end of each file and when it was changed, which together show the time zone of
 /// its program.
 fn files(paths: &[String], query: &LogQuery, lines: usize) -> String {
-    let patterns = paths.iter().map(|path| quote_pattern(path)).collect::<Vec<_>>().join(" ");
+    let patterns = quote_patterns(paths);
+    let print_change_time =
+        format!(r#"printf '\n{MARK}changed %s %s\n' "$(date -r "$f" +%s)" "$f""#);
+    // The loop collects the uncompressed files in `$@`, which `tail` then gets.
     let start = format!(
         r#"for f in {patterns}; do
              case $f in {COMPRESSED}) printf '{MARK}compressed %s\n' "$f"; continue;; esac;
              set -- "$@" "$f";
              [ -f "$f" ] && [ -r "$f" ] || continue;
-             echo {MARK}sample starts; tail -n 100 -- "$f"; printf '\n{MARK}changed %s %s\n' "$(date -r "$f" +%s)" "$f";
+             echo {MARK}sample starts; tail -n 100 -- "$f"; {print_change_time};
            done;
            [ $# -gt 0 ] || exit 1;
            tail -v -n {lines}"#
     );
+
+    if query.end == LogEnd::Never {
+        format!("{start} {}", follow_files(&patterns, lines))
+    } else {
+        format!(r#"{start} -- "$@""#)
+    }
+}
+
+/// Completes the call of `tail` so that it follows the files in `$@`, and starts another `tail` for
+/// each file that appears later.
+fn follow_files(patterns: &str, lines: usize) -> String {
+    let print_line = format!(r#"printf '{MARK}line %s\t%s\n' "$f" "$line""#);
     // A new file whose name starts with a known one is its rotated copy.
-    let follow = format!(
+    format!(
         r#"-F -- "$@" & main=$!;
            while sleep 1 && kill -0 $main 2>/dev/null; do for f in {patterns}; do
              for known do case $f in "$known"*|{COMPRESSED}) continue 2;; esac; done;
              set -- "$f" "$@";
-             tail -n {lines} -F -- "$f" | while IFS= read -r line; do printf '{MARK}line %s\t%s\n' "$f" "$line"; done &
+             tail -n {lines} -F -- "$f" | while IFS= read -r line; do {print_line}; done &
            done; done;
            wait $main"#
-    );
-    format!("{start} {}", if query.end == LogEnd::Never { &follow } else { r#"-- "$@""# })
+    )
 }
 
 /// The past is read backwards, because versions of `journalctl` disagree on what `--lines` means
 /// together with `--since`.
 fn journal(units: &[String], query: &LogQuery, lines: usize) -> String {
-    let units = join(units.iter().map(|unit| format!("--unit={unit}")));
+    let units = unit_options(units);
     let read = format!(
         "journalctl -q --all -o json --output-fields=MESSAGE,PRIORITY,SYSLOG_IDENTIFIER {units}"
     );
@@ -123,12 +137,21 @@ fn journal(units: &[String], query: &LogQuery, lines: usize) -> String {
         LogEnd::Never => ("$(date +%s)".to_owned(), format!("{read} -f --no-tail --since @$until")),
     };
     let since = query.since.as_second().max(0);
-    format!(
-        "journalctl --version >/dev/null || exit; [ -n \"$(journalctl -q --system -n 1 \
-         2>/dev/null)\" ] || echo {JOURNAL_DENIED}; until={until}; [ {since} -gt $until ] || {{ \
-         {read} -r --since @{since} --until @$until || echo {MARK}exit $?; }} | head -n {lines} | \
-         tac; {follow}"
-    )
+
+    let check_installed = "journalctl --version >/dev/null || exit";
+    let check_access =
+        format!(r#"[ -n "$(journalctl -q --system -n 1 2>/dev/null)" ] || echo {JOURNAL_DENIED}"#);
+    let newest_first = format!("{read} -r --since @{since} --until @$until || echo {MARK}exit $?");
+    let past = format!("[ {since} -gt $until ] || {{ {newest_first}; }} | head -n {lines} | tac");
+    format!("{check_installed}; {check_access}; until={until}; {past}; {follow}")
+}
+
+fn unit_options(units: &[String]) -> String {
+    join(units.iter().map(|unit| format!("--unit={unit}")))
+}
+
+fn quote_patterns(paths: &[String]) -> String {
+    paths.iter().map(|path| quote_pattern(path)).collect::<Vec<_>>().join(" ")
 }
 
 /// Quotes a path, except for `*` and a leading `~/`.

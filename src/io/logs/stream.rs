@@ -1,7 +1,6 @@
 //! Reads the output of one connection: first the past, limited to a number of lines, and then new
 //! lines, limited to a rate.
 
-use std::mem;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -62,24 +61,35 @@ impl LogStream<'_> {
     }
 
     async fn read_past(&mut self) -> StreamEnd {
-        let (limit, pause) = (Instant::now() + PAST_TIMEOUT, self.longest_pause());
-        let mut deadline = pause.map_or(limit, |_| Instant::now() + FIRST_LINE_TIMEOUT);
-        let (mut past, mut is_first) = (PastLines::default(), true);
+        let final_deadline = Instant::now() + PAST_TIMEOUT;
+        let longest_pause = self.longest_pause();
+        let mut deadline = match longest_pause {
+            Some(_) => Instant::now() + FIRST_LINE_TIMEOUT,
+            None => final_deadline,
+        };
+
+        let mut past = PastLines::default();
+        let mut is_first_line = true;
         let end = loop {
             let text = match self.next_before(deadline).await {
                 Ok(text) => text,
                 Err(end) => break end,
             };
             for line in self.parse(&text).await {
-                let is_old = mem::take(&mut is_first)
-                    || line.at.as_second() < self.parser.connected_at.as_second();
-                if let Some(pause) = pause.filter(|_| is_old) {
-                    deadline = limit.min(Instant::now() + pause);
+                // In an endless output, the past lasts for as long as old lines keep coming.
+                let is_old = line.at.as_second() < self.parser.connected_at.as_second();
+                if (is_first_line || is_old)
+                    && let Some(pause) = longest_pause
+                {
+                    deadline = final_deadline.min(Instant::now() + pause);
                 }
+                is_first_line = false;
                 past.add(line, self.query);
             }
         };
-        if end == StreamEnd::Open && deadline == limit && self.query.end != LogEnd::Never {
+
+        let has_timed_out = end == StreamEnd::Open && deadline == final_deadline;
+        if has_timed_out && self.query.end != LogEnd::Never {
             self.sink.notify(LogNotice::Unreachable(SshError::NoResponse(PAST_TIMEOUT))).await;
         }
         past.report(self.query, self.sink).await;
@@ -92,30 +102,43 @@ impl LogStream<'_> {
     }
 
     async fn follow_for_a_second(&mut self) -> StreamEnd {
-        let (deadline, grep, mut count) = (Instant::now() + SECOND, &self.query.grep, 0);
+        let deadline = Instant::now() + SECOND;
+        let grep = &self.query.grep;
+        let mut count = 0;
+
         let end = loop {
             let text = match self.next_before(deadline).await {
                 Ok(text) => text,
                 Err(end) => break end,
             };
+
             // Counting a flood costs much less than parsing it.
-            if count >= MAX_LINES_PER_SECOND && grep.is_empty() && !text.starts_with(FILE_HEADING) {
-                count += usize::from(!text.is_empty());
-                continue;
-            }
-            for line in self.parse(&text).await {
-                if contains_ignoring_case(&line.text, grep) {
-                    count += 1;
-                    if count <= MAX_LINES_PER_SECOND {
-                        self.sink.send(LogReport::Line(line)).await;
-                    }
-                }
+            let needs_parsing =
+                count < MAX_LINES_PER_SECOND || !grep.is_empty() || text.starts_with(FILE_HEADING);
+            if needs_parsing {
+                let room = MAX_LINES_PER_SECOND.saturating_sub(count);
+                count += self.send_matching(&text, room).await;
+            } else if !text.is_empty() {
+                count += 1;
             }
         };
+
         if count > MAX_LINES_PER_SECOND {
             self.sink.notify(LogNotice::Skipped(count - MAX_LINES_PER_SECOND)).await;
         }
         end
+    }
+
+    /// Sends at most `room` of the lines that match the query. Returns how many match.
+    async fn send_matching(&mut self, text: &str, room: usize) -> usize {
+        let mut lines = self.parse(text).await;
+        lines.retain(|line| contains_ignoring_case(&line.text, &self.query.grep));
+
+        let matching = lines.len();
+        for line in lines.into_iter().take(room) {
+            self.sink.send(LogReport::Line(line)).await;
+        }
+        matching
     }
 
     async fn next_before(&mut self, deadline: Instant) -> Result<String, StreamEnd> {
@@ -123,16 +146,21 @@ impl LogStream<'_> {
         if Instant::now() >= deadline {
             return Err(StreamEnd::Open);
         }
-        timeout_at(deadline, self.output.next())
-            .await
-            .map_err(|_| StreamEnd::Open)?
-            .ok_or(StreamEnd::Closed)
+        match timeout_at(deadline, self.output.next()).await {
+            Ok(Some(text)) => Ok(text),
+            Ok(None) => Err(StreamEnd::Closed),
+            Err(_) => Err(StreamEnd::Open),
+        }
     }
 
     async fn parse(&mut self, text: &str) -> Vec<LogLine> {
         match self.parser.parse(text) {
             Ok(lines) => {
-                self.newest = self.newest.max(lines.last().map(|line| line.at));
+                if let Some(last) = lines.last()
+                    && self.newest.is_none_or(|newest| newest < last.at)
+                {
+                    self.newest = Some(last.at);
+                }
                 lines
             }
             Err(notice) => {
@@ -157,12 +185,14 @@ impl PastLines {
             return;
         }
         self.searched += 1;
-        if !matches!(query.end, LogEnd::At(end) if line.at > end)
-            && contains_ignoring_case(&line.text, &query.grep)
-        {
+
+        let is_after_end = matches!(query.end, LogEnd::At(end) if line.at > end);
+        if !is_after_end && contains_ignoring_case(&line.text, &query.grep) {
             self.matching += 1;
             self.lines.push(line);
         }
+
+        // Trimming sorts the lines, so it waits until there are twice as many as needed.
         if self.lines.len() > query.max_past_lines * 2 {
             self.keep_newest(query.max_past_lines);
         }
