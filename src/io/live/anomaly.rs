@@ -2,31 +2,42 @@
 //! cluster has no anomaly.
 
 use std::fmt;
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::peers::{Measure, Peers};
 use super::{
-    Disk, Gauge, KEPT_S, LiveSample, ProgramUsage, SCAN_INTERVAL_S, Scan, Timeline, Track,
-    format_bytes,
+    Disk, Gauge, KEPT_S, LiveSample, ProgramUsage, SCAN_INTERVAL_S, Timeline, Track, format_bytes,
 };
 use crate::model::cluster::{DropletId, Role, format_duration};
 use crate::util::sort::Sort;
 
 /// A runaway program uses this many vCPUs more than on other droplets.
 const RUNAWAY_CORES: f64 = 0.3;
-/// It also uses this many times as many, for this many seconds. The second rule finds a stuck
-/// worker of the application itself.
-const RUNAWAY_RULES: [(f64, u64); 2] = [(2.0, 6), (1.4, 20)];
+/// It also meets one of these rules. The second finds a stuck process of the application itself.
+const RUNAWAY_RULES: [RunawayRule; 2] = [
+    RunawayRule { times_usual: 2.0, min_seconds: 6 },
+    RunawayRule { times_usual: 1.4, min_seconds: 20 },
+];
+/// Only this many of the busiest programs are checked.
+const RUNAWAY_CANDIDATES: usize = 3;
+const SATURATED_S: i64 = 3;
+const LOW_MEMORY_S: i64 = 5;
 const SATURATED_PERCENT: f64 = 90.0;
 const MEMORY_DISTANCE_PERCENT: f64 = 20.0;
 const STOLEN_PERCENT: f64 = 10.0;
 const STOLEN_S: i64 = 10;
+const STOLEN_SHARE_OF_SAMPLES: f64 = 0.7;
 const OOM_SHOWN_S: i64 = 300;
-/// A disk fills if each of three such periods would fill it soon. Copying one large file does not
+/// A disk fills if each of several such periods would fill it soon. Copying one large file does not
 /// count.
 const FILLING_PERIOD_S: i64 = 20;
+const FILLING_PERIODS: i64 = 3;
 const FULL_SOON_S: f64 = 1800.0;
+
+struct RunawayRule {
+    times_usual: f64,
+    min_seconds: u64,
+}
 
 /// Something odd about a droplet.
 #[derive(Debug, Clone, PartialEq)]
@@ -80,7 +91,10 @@ impl fmt::Display for Anomaly {
             }
             Self::Runaway { program, time, usual_percent } => {
                 write!(f, "{} CPU for {}", program.summary(), format_duration(*time))?;
-                usual_percent.map_or(Ok(()), |usual| write!(f, ", {usual:.0}% on the others"))
+                if let Some(usual) = usual_percent {
+                    write!(f, ", {usual:.0}% on the others")?;
+                }
+                Ok(())
             }
             Self::LowMemory { percent, largest } => {
                 let size = format_bytes(f64::from(largest.certain_memory_kib()) * 1024.0);
@@ -104,43 +118,42 @@ pub fn find_anomalies(
     boot_time: Duration,
     full_percent: Option<f64>,
 ) -> Vec<(DropletId, Anomaly)> {
-    // The programs of a droplet that has just started to serve were listed while it was idle.
-    let is_peer = |track: &Track, sample: &LiveSample| {
-        sample.has_booted(boot_time)
-            && track.before(sample.second, 2 * SCAN_INTERVAL_S).all(|it| it.is_serving)
-    };
-    let droplets: Vec<_> =
-        timeline.samples().map(|(track, sample)| (track, sample, is_peer(track, sample))).collect();
-    let peers = Peers::new(
-        droplets.iter().filter_map(|(_, sample, is_peer)| is_peer.then_some(*sample)).collect(),
-    );
+    let peer_samples = timeline
+        .samples()
+        .filter(|(track, sample)| is_peer(track, sample, boot_time))
+        .map(|(_, sample)| sample);
+    let peers = Peers::new(peer_samples.collect());
+
     let mut found = Vec::new();
-    for (track, sample, is_peer) in droplets {
+    for (track, sample) in timeline.samples() {
+        let is_peer = is_peer(track, sample, boot_time);
         let suspect = Suspect { track, sample, is_peer, peers: &peers };
-        let mut anomalies = Vec::from_iter(suspect.oom_kill());
-        anomalies.extend(sample.disks.iter().filter_map(|disk| check_disk(disk, full_percent)));
-        if sample.has_booted(boot_time) {
-            let filling = full_percent
-                .and_then(|_| sample.disks.iter().find_map(|disk| suspect.filling(disk)));
-            let runaway = sample.programs().take(3).find_map(|program| suspect.runaway(program));
-            anomalies.extend(
-                [filling, runaway, suspect.low_memory(), suspect.stolen_cpu()]
-                    .into_iter()
-                    .flatten(),
-            );
+        for anomaly in suspect.anomalies(boot_time, full_percent) {
+            found.push((track.member.droplet.id, anomaly));
         }
-        found.extend(anomalies.into_iter().map(|anomaly| (track.member.droplet.id, anomaly)));
     }
     found.stable_sort_by_key(|(_, anomaly)| !anomaly.is_severe());
     found
 }
 
+/// Returns true if other droplets can be compared with this one.
+fn is_peer(track: &Track, sample: &LiveSample, boot_time: Duration) -> bool {
+    // The programs of a droplet that has just started to serve were listed while it was idle.
+    let mut recent = track.before(sample.second, 2 * SCAN_INTERVAL_S);
+    sample.has_booted(boot_time) && recent.all(|sample| sample.is_serving)
+}
+
 fn check_disk(disk: &Disk, full_percent: Option<f64>) -> Option<Anomaly> {
-    if disk.is_read_only || disk.percent() >= full_percent? {
+    let is_full = |percent: f64| full_percent.is_some_and(|full| percent >= full);
+    if disk.is_read_only || is_full(disk.percent()) {
         return Some(Anomaly::DiskFull(disk.clone()));
     }
-    let percent = disk.inodes_percent.filter(|percent| Some(*percent) >= full_percent)?;
-    Some(Anomaly::InodesUsed { path: disk.path.clone(), percent })
+    if let Some(percent) = disk.inodes_percent
+        && is_full(percent)
+    {
+        return Some(Anomaly::InodesUsed { path: disk.path.clone(), percent });
+    }
+    None
 }
 
 /// A droplet, and those that it is compared with.
@@ -153,6 +166,30 @@ struct Suspect<'a, 'p> {
 }
 
 impl<'a> Suspect<'a, '_> {
+    fn anomalies(&self, boot_time: Duration, full_percent: Option<f64>) -> Vec<Anomaly> {
+        let disks = &self.sample.disks;
+        let mut anomalies = Vec::new();
+        anomalies.extend(self.oom_kill());
+        anomalies.extend(disks.iter().filter_map(|disk| check_disk(disk, full_percent)));
+        if !self.sample.has_booted(boot_time) {
+            return anomalies;
+        }
+
+        if full_percent.is_some() {
+            anomalies.extend(disks.iter().find_map(|disk| self.filling(disk)));
+        }
+        let mut busiest = self.sample.programs().take(RUNAWAY_CANDIDATES);
+        anomalies.extend(busiest.find_map(|program| self.runaway(program)));
+        anomalies.extend(self.low_memory());
+        anomalies.extend(self.stolen_cpu());
+        anomalies
+    }
+
+    /// Returns true if a gauge has reached a limit in each sample of the last seconds.
+    fn has_stayed_at(&self, gauge: Gauge, limit: f64, seconds: i64) -> bool {
+        self.recent(seconds).all(|sample| sample.get(gauge).is_some_and(|value| value >= limit))
+    }
+
     fn recent(&self, seconds: i64) -> impl Iterator<Item = &LiveSample> {
         self.track.before(self.sample.second, seconds)
     }
@@ -164,70 +201,97 @@ impl<'a> Suspect<'a, '_> {
 
     fn oom_kill(&self) -> Option<Anomaly> {
         let ago_s = self.sample.second - self.track.last_oom_kill(self.sample.second)?;
-        (ago_s < OOM_SHOWN_S)
-            .then(|| Anomaly::OomKill { ago: Duration::from_secs(ago_s.unsigned_abs().max(1)) })
+        if ago_s >= OOM_SHOWN_S {
+            return None;
+        }
+        Some(Anomaly::OomKill { ago: Duration::from_secs(ago_s.unsigned_abs().max(1)) })
     }
 
     fn filling(&self, disk: &Disk) -> Option<Anomaly> {
-        let available = |periods: i64| {
-            let sample = self.track.at(self.sample.second - periods * FILLING_PERIOD_S)?;
-            Some(sample.disks.iter().find(|earlier| earlier.path == disk.path)?.available_bytes)
-        };
-        let written = |period| Some(available(period + 1)? - available(period)?);
-        let least = written(0).filter(|bytes| *bytes > 0.0)?.min(written(1)?).min(written(2)?);
-        let seconds_left = disk.available_bytes / least * FILLING_PERIOD_S as f64;
-        (least > 0.0 && seconds_left < FULL_SOON_S).then(|| Anomaly::DiskFills {
-            path: disk.path.clone(),
-            minutes_left: (seconds_left / 60.0).round().max(1.0),
-        })
+        let mut least_written = f64::INFINITY;
+        for periods_ago in 0..FILLING_PERIODS {
+            let end = self.sample.second - periods_ago * FILLING_PERIOD_S;
+            let start = end - FILLING_PERIOD_S;
+            let written = self.available_bytes(disk, start)? - self.available_bytes(disk, end)?;
+            if written <= 0.0 {
+                return None;
+            }
+            least_written = least_written.min(written);
+        }
+
+        let seconds_left = disk.available_bytes / least_written * FILLING_PERIOD_S as f64;
+        if seconds_left >= FULL_SOON_S {
+            return None;
+        }
+        let minutes_left = (seconds_left / 60.0).round().max(1.0);
+        Some(Anomaly::DiskFills { path: disk.path.clone(), minutes_left })
+    }
+
+    fn available_bytes(&self, disk: &Disk, second: i64) -> Option<f64> {
+        let disks = &self.track.at(second)?.disks;
+        Some(disks.iter().find(|earlier| earlier.path == disk.path)?.available_bytes)
     }
 
     fn runaway(&self, program: &'a ProgramUsage) -> Option<Anomaly> {
         let name = &*program.name;
-        let scan =
-            self.sample.scan.as_ref().filter(|scan| scan.busy_cores(name) >= RUNAWAY_CORES)?;
-        let usual = self.usual(Measure::BusyCores(name));
-        // A base droplet may have jobs of its own. Like those of a single droplet, they only matter
-        // if nothing is left.
-        let is_own_job =
-            usual.is_none_or(|usual| usual <= 0.0 && self.track.member.role == Role::Base);
-        if is_own_job
-            && self.recent(3).any(|sample| sample.get(Gauge::Cpu) < Some(SATURATED_PERCENT))
-        {
+        let scan = self.sample.scan.as_ref()?;
+        if scan.busy_cores(name) < RUNAWAY_CORES {
             return None;
         }
-        let lasts = |(ratio, least_s): (f64, u64)| {
-            let limit =
-                usual.map_or(RUNAWAY_CORES, |usual| (usual + RUNAWAY_CORES).max(usual * ratio));
-            let is_above = |scan: &&Arc<Scan>| scan.busy_cores(name) >= limit;
-            let first = self
-                .recent(KEPT_S)
-                .map_while(|sample| sample.scan.as_ref().filter(is_above))
-                .last()?;
-            Some(scan.seconds.1.abs_diff(first.seconds.0)).filter(|seconds| *seconds >= least_s)
+
+        // A base droplet may have jobs of its own. Like those of a droplet without peers, they only
+        // matter if no CPU is left.
+        let usual_cores = self.usual(Measure::BusyCores(name));
+        let is_own_job = match usual_cores {
+            Some(cores) => cores <= 0.0 && self.track.member.role == Role::Base,
+            None => true,
         };
-        RUNAWAY_RULES.into_iter().filter_map(lasts).max().map(|seconds| Anomaly::Runaway {
+        if is_own_job && !self.has_stayed_at(Gauge::Cpu, SATURATED_PERCENT, SATURATED_S) {
+            return None;
+        }
+
+        let seconds = RUNAWAY_RULES
+            .iter()
+            .filter_map(|rule| self.runaway_seconds(name, rule, usual_cores.unwrap_or(0.0)))
+            .max()?;
+        Some(Anomaly::Runaway {
             program: program.clone(),
             time: Duration::from_secs(seconds),
-            usual_percent: usual.map(|cores| cores / scan.cores * 100.0),
+            usual_percent: usual_cores.map(|cores| cores / scan.cores * 100.0),
         })
     }
 
+    /// Returns for how long a program has been above the limit of a rule, if that is long enough.
+    fn runaway_seconds(&self, name: &str, rule: &RunawayRule, usual_cores: f64) -> Option<u64> {
+        let limit = (usual_cores + RUNAWAY_CORES).max(usual_cores * rule.times_usual);
+        let newest_first = self.recent(KEPT_S).map_while(|sample| sample.scan.as_ref());
+        let oldest_above = newest_first.take_while(|scan| scan.busy_cores(name) >= limit).last()?;
+
+        let seconds = self.sample.scan.as_ref()?.end_s.abs_diff(oldest_above.start_s);
+        (seconds >= rule.min_seconds).then_some(seconds)
+    }
+
     fn low_memory(&self) -> Option<Anomaly> {
-        let percent =
-            self.sample.get(Gauge::Memory).filter(|percent| *percent >= SATURATED_PERCENT)?;
+        let percent = self.sample.get(Gauge::Memory)?;
+        if percent < SATURATED_PERCENT {
+            return None;
+        }
         let limit = self.usual(Measure::Memory)? + MEMORY_DISTANCE_PERCENT;
-        let largest =
-            self.sample.programs().max_by_key(|program| program.certain_memory_kib())?.clone();
-        let is_lasting = self.recent(5).all(|sample| sample.get(Gauge::Memory) >= Some(limit));
-        is_lasting.then_some(Anomaly::LowMemory { percent, largest })
+        if !self.has_stayed_at(Gauge::Memory, limit, LOW_MEMORY_S) {
+            return None;
+        }
+
+        let largest = self.sample.programs().max_by_key(|program| program.certain_memory_kib())?;
+        Some(Anomaly::LowMemory { percent, largest: largest.clone() })
     }
 
     fn stolen_cpu(&self) -> Option<Anomaly> {
         let values = self.recent(STOLEN_S).filter_map(|sample| sample.get(Gauge::Steal));
         let high: Vec<f64> = values.filter(|percent| *percent >= STOLEN_PERCENT).collect();
         let count = high.len() as f64;
-        (count >= STOLEN_S as f64 * 0.7)
-            .then(|| Anomaly::StolenCpu { percent: high.iter().sum::<f64>() / count })
+        if count < STOLEN_S as f64 * STOLEN_SHARE_OF_SAMPLES {
+            return None;
+        }
+        Some(Anomaly::StolenCpu { percent: high.iter().sum::<f64>() / count })
     }
 }

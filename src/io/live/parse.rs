@@ -33,6 +33,13 @@ const PROCESS_TICKS: Range<usize> = 1..4;
 const IDLE_TICKS: Range<usize> = 4..6;
 const IOWAIT_TICKS: Range<usize> = 5..6;
 const STEAL_TICKS: Range<usize> = 8..9;
+/// The places in the line `net`.
+const RECEIVED_BYTES: Range<usize> = 0..1;
+const SENT_BYTES: Range<usize> = 1..2;
+/// The place in a line with one counter.
+const ONLY_VALUE: Range<usize> = 0..1;
+/// A smaller share of the CPU time is not listed as [`UNSEEN`].
+const MIN_UNSEEN_SHARE: f64 = 0.02;
 /// Stands for the CPU time of processes that have exited or are hidden.
 const UNSEEN: &str = "[other]";
 
@@ -45,9 +52,65 @@ impl Counters {
         self.0.get(line)?.get(place).copied()
     }
 
+    fn insert(&mut self, line: &'static str, numbers: &str) {
+        let numbers = numbers.split_whitespace().take(ALL_TICKS.end).map_while(parse_number);
+        self.0.insert(line, numbers.collect());
+    }
+
+    fn cores(&self) -> Option<f64> {
+        self.get("cpu", 0)
+    }
+
+    fn load_per_core(&self) -> Option<f64> {
+        Some(self.get("load", 0)? / self.cores()?)
+    }
+
+    fn available_kib(&self) -> Option<f64> {
+        self.get("memory", 1)
+    }
+
+    fn memory_percent(&self) -> Option<f64> {
+        let total_kib = self.get("memory", 0)?;
+        Some((1.0 - self.available_kib()? / total_kib) * 100.0)
+    }
+
     /// Returns how much a sum of counters has grown.
     fn since(&self, earlier: &Self, line: &str, places: Range<usize>) -> Option<f64> {
         places.map(|place| Some(self.get(line, place)? - earlier.get(line, place)?)).sum()
+    }
+}
+
+/// The moment of the last list of programs, from which the next one counts.
+struct ScanStart {
+    second: i64,
+    counters: Counters,
+}
+
+/// The counters of two consecutive responses.
+struct CounterGrowth<'a> {
+    earlier: &'a Counters,
+    now: &'a Counters,
+    seconds: f64,
+}
+
+impl CounterGrowth<'_> {
+    fn of(&self, line: &str, places: Range<usize>) -> Option<f64> {
+        self.now.since(self.earlier, line, places)
+    }
+
+    fn cpu_percent(&self, places: Range<usize>) -> Option<f64> {
+        let all_ticks = self.of("cpu", ALL_TICKS).filter(|ticks| *ticks > 0.0)?;
+        // The kernel may correct iowait downwards.
+        Some((self.of("cpu", places)? / all_ticks * 100.0).clamp(0.0, 100.0))
+    }
+
+    fn stalled_percent(&self, line: &str) -> Option<f64> {
+        let microseconds = self.of(line, ONLY_VALUE)?;
+        Some((microseconds / self.seconds / 1e4).min(100.0))
+    }
+
+    fn megabits_per_second(&self, places: Range<usize>) -> Option<f64> {
+        Some(self.of("net", places)? / self.seconds * 8.0 / 1e6)
     }
 }
 
@@ -58,8 +121,7 @@ pub struct ProbeParser {
     previous: Counters,
     /// Their `cpu_percent` is still in ticks.
     programs: Vec<ProgramUsage>,
-    /// The second and the counters of the last list of programs.
-    scanned: Option<(i64, Counters)>,
+    scan_start: Option<ScanStart>,
     scan: Option<Arc<Scan>>,
     /// `Some` while a request for the disks is pending.
     new_disks: Option<Vec<Disk>>,
@@ -70,21 +132,29 @@ pub struct ProbeParser {
 }
 
 impl ProbeParser {
+    /// Returns the next line for the probe, in which `p` asks for programs and `d` for disks.
     pub fn request(&mut self, second: i64) -> String {
+        let mut request = String::new();
+
         // All droplets list their programs in the same seconds.
-        let needs_scan = self
-            .scan
-            .as_ref()
-            .is_none_or(|scan| scan.seconds.1 / SCAN_INTERVAL_S < second / SCAN_INTERVAL_S);
-        let is_due = second - self.disks_requested_at >= DISK_INTERVAL_S;
-        let needs_disks = is_due && self.new_disks.is_none();
-        if needs_disks {
-            (self.new_disks, self.disks_requested_at) = (Some(Vec::new()), second);
-        } else if is_due {
-            // A disk hangs.
-            self.disks = Arc::default();
+        let interval = second / SCAN_INTERVAL_S;
+        if self.scan.as_ref().is_none_or(|scan| scan.end_s / SCAN_INTERVAL_S < interval) {
+            request.push('p');
         }
-        format!("{}{}\n", if needs_scan { "p" } else { "" }, if needs_disks { "d" } else { "" })
+
+        if second - self.disks_requested_at >= DISK_INTERVAL_S {
+            if self.new_disks.is_some() {
+                // The previous request is still pending, so a disk hangs.
+                self.disks = Arc::default();
+            } else {
+                request.push('d');
+                self.new_disks = Some(Vec::new());
+                self.disks_requested_at = second;
+            }
+        }
+
+        request.push('\n');
+        request
     }
 
     /// Reads a line of the response. Returns true for its last one.
@@ -93,27 +163,21 @@ impl ProbeParser {
         match word {
             "end" => return true,
             "program" if self.programs.len() < MAX_PROGRAMS => {
-                self.programs.extend(parse_program(rest))
+                self.programs.extend(parse_program(rest));
             }
-            "exact" => self
-                .programs
-                .last_mut()
-                .into_iter()
-                .for_each(|program| program.counts_shared_once = true),
+            "exact" => {
+                if let Some(program) = self.programs.last_mut() {
+                    program.counts_shared_once = true;
+                }
+            }
             "disk" | "memory-disk" | "read-only" => {
-                self.new_disks.iter_mut().for_each(|disks| read_disk(word, rest, disks));
+                if let Some(disks) = &mut self.new_disks {
+                    read_disk(word, rest, disks);
+                }
             }
             "disks" => self.disks = Arc::new(self.new_disks.take().unwrap_or_default()),
             _ => match COUNTERS.into_iter().find(|known| *known == word) {
-                Some(word) => {
-                    self.counters.0.insert(
-                        word,
-                        rest.split_whitespace()
-                            .take(ALL_TICKS.end)
-                            .map_while(parse_number)
-                            .collect(),
-                    );
-                }
+                Some(counter) => self.counters.insert(counter, rest),
                 None => self.message = Some(printable(line, 100)),
             },
         }
@@ -124,69 +188,77 @@ impl ProbeParser {
     /// reset.
     pub fn finish(&mut self, second: i64) -> Option<LiveSample> {
         self.finish_scan(second);
-        let earlier = mem::replace(&mut self.previous, mem::take(&mut self.counters));
+
+        let earlier = mem::take(&mut self.previous);
+        self.previous = mem::take(&mut self.counters);
         let now = &self.previous;
-        let grown = |line, places| now.since(&earlier, line, places);
-        let seconds = grown("uptime", 0..1).filter(|seconds| *seconds > 0.0)?;
-        let all_ticks = grown("cpu", ALL_TICKS).filter(|ticks| *ticks > 0.0);
-        // The kernel may correct iowait downwards.
-        let cpu = |places| Some((grown("cpu", places)? / all_ticks? * 100.0).clamp(0.0, 100.0));
-        let stalled = |line| Some((grown(line, 0..1)? / seconds / 1e4).min(100.0));
-        let megabits = |places| Some(grown("net", places)? / seconds * 8.0 / 1e6);
-        let memory = now.get("memory", 0).zip(now.get("memory", 1));
-        let sample = LiveSample::new(
-            second,
-            now.get("uptime", 0)?,
-            self.scan.clone(),
-            Arc::clone(&self.disks),
-        )
-        .with(Gauge::Cpu, cpu(IDLE_TICKS).map(|idle| 100.0 - idle))
-        .with(Gauge::Steal, cpu(STEAL_TICKS))
-        .with(Gauge::IoWait, cpu(IOWAIT_TICKS))
-        .with(
-            Gauge::Load,
-            now.get("load", 0).zip(now.get("cpu", 0)).map(|(load, cores)| load / cores),
-        )
-        .with(Gauge::CpuPressure, stalled("stalled-cpu"))
-        .with(Gauge::MemoryPressure, stalled("stalled-memory"))
-        .with(Gauge::IoPressure, stalled("stalled-io"))
-        .with(Gauge::Memory, memory.map(|(total, available)| (1.0 - available / total) * 100.0))
-        .with(Gauge::FreeMemory, memory.map(|(_, available)| available * 1024.0 / 1e6))
-        .with(Gauge::OomKills, grown("oom", 0..1))
-        .with(Gauge::Inbound, megabits(0..1))
-        .with(Gauge::Outbound, megabits(1..2))
-        .with(Gauge::Connections, now.get("tcp", 0));
+        let seconds = now.since(&earlier, "uptime", ONLY_VALUE)?;
+        if seconds <= 0.0 {
+            return None;
+        }
+
+        let growth = CounterGrowth { earlier: &earlier, now, seconds };
+        let uptime_s = now.get("uptime", 0)?;
+        let sample = LiveSample::new(second, uptime_s, self.scan.clone(), Arc::clone(&self.disks))
+            .with(Gauge::Cpu, growth.cpu_percent(IDLE_TICKS).map(|idle| 100.0 - idle))
+            .with(Gauge::Steal, growth.cpu_percent(STEAL_TICKS))
+            .with(Gauge::IoWait, growth.cpu_percent(IOWAIT_TICKS))
+            .with(Gauge::Load, now.load_per_core())
+            .with(Gauge::CpuPressure, growth.stalled_percent("stalled-cpu"))
+            .with(Gauge::MemoryPressure, growth.stalled_percent("stalled-memory"))
+            .with(Gauge::IoPressure, growth.stalled_percent("stalled-io"))
+            .with(Gauge::Memory, now.memory_percent())
+            .with(Gauge::FreeMemory, now.available_kib().map(|kib| kib * 1024.0 / 1e6))
+            .with(Gauge::OomKills, growth.of("oom", ONLY_VALUE))
+            .with(Gauge::Inbound, growth.megabits_per_second(RECEIVED_BYTES))
+            .with(Gauge::Outbound, growth.megabits_per_second(SENT_BYTES))
+            .with(Gauge::Connections, now.get("tcp", 0));
         Some(sample)
     }
 
-    fn finish_scan(&mut self, second: i64) -> Option<()> {
-        let (mut programs, now) = (mem::take(&mut self.programs), &self.counters);
-        // A droplet without free memory cannot list them. The old list must not look current.
-        self.scan.take_if(|scan| second - scan.seconds.1 > 3 * SCAN_INTERVAL_S);
+    fn finish_scan(&mut self, second: i64) {
+        // A droplet without free memory cannot list its programs. The old list must not look
+        // current.
+        if self.scan.as_ref().is_some_and(|scan| second - scan.end_s > 3 * SCAN_INTERVAL_S) {
+            self.scan = None;
+        }
+        if let Some(scan) = self.take_scan(second) {
+            self.scan = Some(Arc::new(scan));
+        }
+    }
+
+    /// Returns the programs of this response, if it lists any. The first list only starts the
+    /// count.
+    fn take_scan(&mut self, second: i64) -> Option<Scan> {
+        let mut programs = mem::take(&mut self.programs);
+        let now = &self.counters;
         let is_complete = now.get("programs", 0)? > 0.0;
-        let (start, earlier) = self.scanned.replace((second, now.clone()))?;
-        let all_ticks = now.since(&earlier, "cpu", ALL_TICKS).filter(|ticks| *ticks > 0.0)?;
-        let unseen = now.since(&earlier, "cpu", PROCESS_TICKS)?
-            - programs.iter().map(|it| it.cpu_percent).sum::<f64>();
-        if unseen > all_ticks * 0.02 {
-            programs.push(ProgramUsage {
-                name: UNSEEN.into(),
-                cpu_percent: unseen,
-                ..ProgramUsage::default()
-            });
-        }
-        for program in &mut programs {
-            program.cpu_percent = (program.cpu_percent / all_ticks * 100.0).min(100.0);
-        }
-        let scan = Scan::new(
-            (start, second),
-            now.get("cpu", 0)?,
-            is_complete,
-            programs,
-            self.scan.as_deref(),
-        );
-        self.scan = Some(Arc::new(scan));
-        Some(())
+        let start = self.scan_start.replace(ScanStart { second, counters: now.clone() })?;
+
+        let all_ticks =
+            now.since(&start.counters, "cpu", ALL_TICKS).filter(|ticks| *ticks > 0.0)?;
+        let process_ticks = now.since(&start.counters, "cpu", PROCESS_TICKS)?;
+        convert_ticks_to_percent(&mut programs, process_ticks, all_ticks);
+
+        let previous = self.scan.as_deref();
+        Some(Scan::new((start.second, second), now.cores()?, is_complete, programs, previous))
+    }
+}
+
+/// Converts `cpu_percent`, which holds ticks until here. Ticks of unlisted processes get an entry.
+fn convert_ticks_to_percent(programs: &mut Vec<ProgramUsage>, process_ticks: f64, all_ticks: f64) {
+    let listed_ticks: f64 = programs.iter().map(|program| program.cpu_percent).sum();
+    let unseen_ticks = process_ticks - listed_ticks;
+    if unseen_ticks > all_ticks * MIN_UNSEEN_SHARE {
+        programs.push(ProgramUsage {
+            name: UNSEEN.into(),
+            cpu_percent: unseen_ticks,
+            ..ProgramUsage::default()
+        });
+    }
+
+    for program in programs {
+        program.cpu_percent = (program.cpu_percent / all_ticks * 100.0).min(100.0);
     }
 }
 
@@ -201,9 +273,13 @@ fn printable(text: &str, width: usize) -> String {
 fn parse_program(line: &str) -> Option<ProgramUsage> {
     let mut words = line.splitn(6, ' ');
     let mut next = || words.next()?.parse::<u32>().ok();
-    let (processes, ticks, memory_kib, started_s, pid) =
-        (next()?, next()?, next()?, next()?, next()?);
+    let processes = next()?;
+    let ticks = next()?;
+    let memory_kib = next()?;
+    let started_s = next()?;
+    let pid = next()?;
     let name = printable(words.next()?, 20).into();
+
     Some(ProgramUsage {
         name,
         processes,
@@ -218,29 +294,40 @@ fn parse_program(line: &str) -> Option<ProgramUsage> {
 fn read_disk(word: &str, rest: &str, disks: &mut Vec<Disk>) {
     if word == "read-only" {
         let path = printable(rest, 60);
-        disks.iter_mut().filter(|disk| disk.path == path).for_each(|disk| disk.is_read_only = true);
-    } else if disks.len() < MAX_DISKS {
-        let is_filling = |disk: &Disk| {
-            disk.percent().max(disk.inodes_percent.unwrap_or(0.0)) >= SHOWN_MEMORY_DISK_PERCENT
-        };
-        disks.extend(parse_disk(rest).filter(|disk| word == "disk" || is_filling(disk)));
+        for disk in disks.iter_mut().filter(|disk| disk.path == path) {
+            disk.is_read_only = true;
+        }
+        return;
+    }
+
+    let Some(disk) = parse_disk(rest) else { return };
+    let used_percent = disk.percent().max(disk.inodes_percent.unwrap_or(0.0));
+    let is_shown = word == "disk" || used_percent >= SHOWN_MEMORY_DISK_PERCENT;
+    if is_shown && disks.len() < MAX_DISKS {
+        disks.push(disk);
     }
 }
 
 fn parse_disk(line: &str) -> Option<Disk> {
     let mut words = line.splitn(7, ' ');
     let mut next = || parse_number(words.next()?);
-    let (block, blocks, free, available, inodes, free_inodes) =
-        (next()?, next()?, next()?, next()?, next()?, next()?);
+    let block_bytes = next()?;
+    let blocks = next()?;
+    let free = next()?;
+    let available = next()?;
+    let inodes = next()?;
+    let free_inodes = next()?;
+
+    let inodes_percent = ((1.0 - free_inodes / inodes) * 100.0).round();
     let disk = Disk {
         path: printable(words.next()?, 60),
-        used_bytes: (blocks - free) * block,
-        available_bytes: available * block,
-        inodes_percent: Some(((1.0 - free_inodes / inodes) * 100.0).round())
-            .filter(|percent| *percent >= 0.0),
+        used_bytes: (blocks - free) * block_bytes,
+        available_bytes: available * block_bytes,
+        inodes_percent: if inodes_percent >= 0.0 { Some(inodes_percent) } else { None },
         is_read_only: false,
     };
-    (free <= blocks && disk.percent().is_finite()).then_some(disk)
+    let is_plausible = free <= blocks && disk.percent().is_finite();
+    is_plausible.then_some(disk)
 }
 
 #[cfg(test)]

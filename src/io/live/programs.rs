@@ -46,33 +46,63 @@ impl fmt::Display for Difference<'_> {
 pub fn sum_programs(timeline: &Timeline, boot_time: Duration) -> Vec<ProgramTotal<'_>> {
     let droplets: Vec<(&Member, &LiveSample)> =
         timeline.samples().map(|(track, sample)| (&*track.member, sample)).collect();
+
+    // Each program has one slot for each droplet, which stays empty if it does not run there.
     let mut by_name: BTreeMap<&str, Vec<Option<&ProgramUsage>>> = BTreeMap::new();
     for (index, (_, sample)) in droplets.iter().enumerate() {
         for program in sample.programs() {
-            by_name.entry(&program.name).or_insert_with(|| vec![None; droplets.len()])[index] =
-                Some(program);
+            let slots = by_name.entry(&program.name).or_insert_with(|| vec![None; droplets.len()]);
+            slots[index] = Some(program);
         }
     }
+
     let mut totals = Vec::new();
-    for (name, programs) in by_name {
-        let running = || programs.iter().flatten();
-        let hosts = droplets.iter().zip(&programs).filter(|(_, program)| program.is_some());
-        totals.push(ProgramTotal {
-            name,
-            droplets: hosts.map(|((member, _), _)| member.droplet.name.as_str()).collect(),
-            cpu_percent: running().map(|it| it.cpu_percent).sum::<f64>() / running().count() as f64,
-            memory_bytes: running().map(|it| f64::from(it.memory_kib) * 1024.0).sum(),
-            processes: running().map(|it| u64::from(it.processes)).sum(),
-            difference: compare(&droplets, &programs, boot_time),
-        });
+    for (name, slots) in by_name {
+        let hosts: Vec<ProgramHost> = droplets
+            .iter()
+            .zip(slots)
+            .map(|(&(member, sample), usage)| ProgramHost { member, sample, usage })
+            .collect();
+        totals.push(ProgramTotal::new(name, &hosts, boot_time));
     }
-    totals.stable_sort_by(|a, b| {
-        b.rank().partial_cmp(&a.rank()).unwrap_or(std::cmp::Ordering::Equal)
+    totals.stable_sort_by(|left, right| {
+        right.rank().partial_cmp(&left.rank()).unwrap_or(std::cmp::Ordering::Equal)
     });
     totals
 }
 
-impl ProgramTotal<'_> {
+/// A droplet, and what one program uses there.
+struct ProgramHost<'a> {
+    member: &'a Member,
+    sample: &'a LiveSample,
+    /// `None` if the droplet does not list the program.
+    usage: Option<&'a ProgramUsage>,
+}
+
+impl<'a> ProgramHost<'a> {
+    fn name(&self) -> &'a str {
+        &self.member.droplet.name
+    }
+}
+
+impl<'a> ProgramTotal<'a> {
+    fn new(name: &'a str, hosts: &[ProgramHost<'a>], boot_time: Duration) -> Self {
+        let usages: Vec<&ProgramUsage> = hosts.iter().filter_map(|host| host.usage).collect();
+        let total_cpu_percent: f64 = usages.iter().map(|usage| usage.cpu_percent).sum();
+        Self {
+            name,
+            droplets: hosts
+                .iter()
+                .filter(|host| host.usage.is_some())
+                .map(ProgramHost::name)
+                .collect(),
+            cpu_percent: total_cpu_percent / usages.len() as f64,
+            memory_bytes: usages.iter().map(|usage| f64::from(usage.memory_kib) * 1024.0).sum(),
+            processes: usages.iter().map(|usage| u64::from(usage.processes)).sum(),
+            difference: compare(hosts, boot_time),
+        }
+    }
+
     fn rank(&self) -> (bool, f64, f64) {
         let is_notable = self.cpu_percent >= NOTABLE_CPU_PERCENT
             || self.memory_bytes / self.droplets.len() as f64 >= NOTABLE_BYTES;
@@ -84,34 +114,56 @@ impl ProgramTotal<'_> {
     }
 }
 
-/// `programs` has the same program for each droplet.
-fn compare<'a>(
-    droplets: &[(&'a Member, &LiveSample)],
-    programs: &[Option<&ProgramUsage>],
-    boot_time: Duration,
-) -> Option<Difference<'a>> {
-    let (mut extra, mut missing, mut running, mut established) = (Vec::new(), Vec::new(), 0, 0);
-    for ((member, sample), program) in
-        droplets.iter().zip(programs).filter(|((_, it), _)| it.has_booted(boot_time))
-    {
-        let (name, Some(scan)) = (member.droplet.name.as_str(), &sample.scan) else { continue };
-        let Some(program) = program else {
-            missing.extend(scan.is_complete.then_some(name));
-            continue;
-        };
-        if program.processes == 0 {
-            return None;
+/// Returns the droplets that differ from most in whether they run a program.
+fn compare<'a>(hosts: &[ProgramHost<'a>], boot_time: Duration) -> Option<Difference<'a>> {
+    let mut running = Vec::new();
+    let mut missing = Vec::new();
+
+    for host in hosts.iter().filter(|host| host.sample.has_booted(boot_time)) {
+        let Some(scan) = &host.sample.scan else { continue };
+        match host.usage {
+            // The entry for the time of unlisted processes is no program.
+            Some(usage) if usage.processes == 0 => return None,
+            Some(usage) => {
+                let uptime_at_scan_s =
+                    host.sample.uptime_s - (host.sample.second - scan.end_s) as f64;
+                let age_s = uptime_at_scan_s - f64::from(usage.started_s);
+                running.push(ProgramRun { droplet: host.name(), role: host.member.role, age_s });
+            }
+            None if scan.is_complete => missing.push(host.name()),
+            None => {}
         }
-        let age_s = sample.uptime_s
-            - (sample.second - scan.seconds.1) as f64
-            - f64::from(program.started_s);
-        running += 1;
-        established += usize::from(age_s >= MIN_MISSED_AGE_S);
-        extra.extend((age_s >= MIN_EXTRA_AGE_S).then_some((name, member.role)));
     }
+    find_minority(running, missing)
+}
+
+/// A droplet that runs a program, and for how long it has.
+struct ProgramRun<'a> {
+    droplet: &'a str,
+    role: Role,
+    age_s: f64,
+}
+
+fn find_minority<'a>(
+    mut running: Vec<ProgramRun<'a>>,
+    missing: Vec<&'a str>,
+) -> Option<Difference<'a>> {
+    if missing.is_empty() {
+        return None;
+    }
+
+    let established = running.iter().filter(|run| run.age_s >= MIN_MISSED_AGE_S).count();
     if established > missing.len() {
-        return (!missing.is_empty()).then_some(Difference::NotOn(missing));
+        return Some(Difference::NotOn(missing));
     }
-    let is_extra = running <= missing.len() && extra.iter().any(|(_, role)| *role != Role::Base);
-    is_extra.then(|| Difference::OnlyOn(extra.into_iter().map(|(name, _)| name).collect()))
+    if running.len() > missing.len() {
+        return None;
+    }
+
+    // Short jobs are no difference, and neither are jobs that only the base droplet has.
+    running.retain(|run| run.age_s >= MIN_EXTRA_AGE_S);
+    if running.iter().all(|run| run.role == Role::Base) {
+        return None;
+    }
+    Some(Difference::OnlyOn(running.iter().map(|run| run.droplet).collect()))
 }

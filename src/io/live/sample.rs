@@ -145,8 +145,9 @@ impl LiveSample {
     }
 
     pub(crate) fn get(&self, gauge: Gauge) -> Option<f64> {
-        Some(f64::from(self.values[gauge as usize]))
-            .filter(|value| value.is_finite() && *value >= 0.0)
+        let value = f64::from(self.values[gauge as usize]);
+        let is_known = value.is_finite() && value >= 0.0;
+        is_known.then_some(value)
     }
 
     /// The programs, the busiest first.
@@ -164,7 +165,8 @@ impl LiveSample {
 #[derive(Debug)]
 pub struct Scan {
     /// Its start and its end, in seconds since 1970.
-    pub(crate) seconds: (i64, i64),
+    pub(crate) start_s: i64,
+    pub(crate) end_s: i64,
     pub(crate) cores: f64,
     /// False if some are hidden from the SSH user, or there are too many.
     pub(crate) is_complete: bool,
@@ -180,16 +182,22 @@ impl Scan {
         mut programs: Vec<ProgramUsage>,
         previous: Option<&Self>,
     ) -> Self {
-        programs.stable_sort_by(|a, b| {
-            b.cpu_percent.total_cmp(&a.cpu_percent).then(b.memory_kib.cmp(&a.memory_kib))
+        programs.stable_sort_by(|left, right| {
+            let busiest_first = right.cpu_percent.total_cmp(&left.cpu_percent);
+            busiest_first.then(right.memory_kib.cmp(&left.memory_kib))
         });
-        let share = |program: ProgramUsage| match previous.and_then(|scan| scan.find(&program.name))
-        {
+
+        let (start_s, end_s) = seconds;
+        let programs = programs.into_iter().map(|program| Self::share(program, previous)).collect();
+        Self { start_s, end_s, cores, is_complete, programs }
+    }
+
+    fn share(program: ProgramUsage, previous: Option<&Self>) -> Arc<ProgramUsage> {
+        match previous.and_then(|scan| scan.find(&program.name)) {
             Some(known) if **known == program => Arc::clone(known),
             Some(known) => Arc::new(ProgramUsage { name: Arc::clone(&known.name), ..program }),
             None => Arc::new(program),
-        };
-        Self { seconds, cores, is_complete, programs: programs.into_iter().map(share).collect() }
+        }
     }
 
     pub(super) fn find(&self, name: &str) -> Option<&Arc<ProgramUsage>> {

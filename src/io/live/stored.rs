@@ -48,25 +48,19 @@ impl StoredSample {
             .iter()
             .map(|(gauge, _)| sample.get(*gauge).map(|value| whole(value * 100.0)))
             .collect();
-        let store = |it: &Disk| {
-            let [used, available] =
-                [it.used_bytes, it.available_bytes].map(|bytes| whole(bytes / MIB));
-            (it.path.clone(), used, available, it.inodes_percent.map(whole), it.is_read_only.into())
+
+        let has_same_disks =
+            previous.is_some_and(|previous| Arc::ptr_eq(&previous.disks, &sample.disks));
+        let disks =
+            if has_same_disks { None } else { Some(sample.disks.iter().map(store_disk).collect()) };
+
+        let previous_scan = previous.and_then(|previous| previous.scan.as_ref());
+        let scan = match (&sample.scan, previous_scan) {
+            (Some(scan), Some(previous_scan)) if Arc::ptr_eq(scan, previous_scan) => None,
+            (Some(scan), _) => Some(store_scan(scan, sample)),
+            (None, _) => None,
         };
-        let has_new_disks =
-            previous.is_none_or(|previous| !Arc::ptr_eq(&previous.disks, &sample.disks));
-        let disks = has_new_disks.then(|| sample.disks.iter().map(store).collect());
-        let known = previous.and_then(|previous| previous.scan.as_ref());
-        let scan = sample
-            .scan
-            .as_ref()
-            .filter(|scan| known.is_none_or(|known| !Arc::ptr_eq(known, scan)))
-            .map(|scan| {
-                let [length, age] =
-                    [scan.seconds.1 - scan.seconds.0, sample.second - scan.seconds.1]
-                        .map(|it| u32::try_from(it).unwrap_or(0));
-                (length, age, whole(scan.cores), store_programs(sample))
-            });
+
         Self(sample.second, whole(sample.uptime_s), sample.is_serving.into(), gauges, disks, scan)
     }
 
@@ -82,38 +76,60 @@ impl StoredSample {
     /// `previous` is the last sample of the same droplet before it.
     pub(crate) fn restore(self, previous: Option<&LiveSample>) -> LiveSample {
         let Self(second, uptime_s, is_serving, gauges, disks, scan) = self;
+
+        // Disks and programs are left out if they are the same as in the second before.
         let previous = previous.filter(|previous| previous.second + 1 == second);
-        let disk = |(path, used, available, inodes, is_read_only): StoredDisk| Disk {
-            path: clean(&path).into_owned(),
-            used_bytes: f64::from(used) * MIB,
-            available_bytes: f64::from(available) * MIB,
-            inodes_percent: inodes.map(f64::from),
-            is_read_only: is_read_only > 0,
+        let disks = match disks {
+            Some(stored) => Arc::new(stored.into_iter().map(restore_disk).collect()),
+            None => previous.map(|previous| Arc::clone(&previous.disks)).unwrap_or_default(),
         };
-        let disks = disks.map(|disks| Arc::new(disks.into_iter().map(disk).collect()));
-        let disks = disks.or_else(|| Some(Arc::clone(&previous?.disks))).unwrap_or_default();
-        let scan = scan.map(|(length, age, cores, programs)| {
-            let end = second - i64::from(age);
-            Arc::new(Scan::new(
-                (end - i64::from(length), end),
-                cores.into(),
-                false,
-                programs.into_iter().map(restore_program).collect(),
-                None,
-            ))
-        });
-        let mut sample = LiveSample::new(
-            second,
-            uptime_s.into(),
-            scan.or_else(|| previous?.scan.clone()),
-            disks,
-        );
+        let scan = match scan {
+            Some(stored) => Some(Arc::new(restore_scan(stored, second))),
+            None => previous.and_then(|previous| previous.scan.clone()),
+        };
+
+        let mut sample = LiveSample::new(second, uptime_s.into(), scan, disks);
         sample.is_serving = is_serving > 0;
-        let gauges = Gauge::ALL.into_iter().zip(gauges);
-        gauges.fold(sample, |sample, ((gauge, _), value)| {
-            sample.with(gauge, value.map(|it| f64::from(it) / 100.0))
-        })
+        for ((gauge, _), hundredths) in Gauge::ALL.into_iter().zip(gauges) {
+            sample = sample.with(gauge, hundredths.map(|value| f64::from(value) / 100.0));
+        }
+        sample
     }
+}
+
+fn store_disk(disk: &Disk) -> StoredDisk {
+    (
+        disk.path.clone(),
+        whole(disk.used_bytes / MIB),
+        whole(disk.available_bytes / MIB),
+        disk.inodes_percent.map(whole),
+        disk.is_read_only.into(),
+    )
+}
+
+fn restore_disk((path, used_mib, available_mib, inodes, is_read_only): StoredDisk) -> Disk {
+    Disk {
+        path: clean(&path).into_owned(),
+        used_bytes: f64::from(used_mib) * MIB,
+        available_bytes: f64::from(available_mib) * MIB,
+        inodes_percent: inodes.map(f64::from),
+        is_read_only: is_read_only > 0,
+    }
+}
+
+fn store_scan(scan: &Scan, sample: &LiveSample) -> StoredScan {
+    let length_s = u32::try_from(scan.end_s - scan.start_s).unwrap_or(0);
+    let age_s = u32::try_from(sample.second - scan.end_s).unwrap_or(0);
+    (length_s, age_s, whole(scan.cores), store_programs(sample))
+}
+
+fn restore_scan((length_s, age_s, cores, programs): StoredScan, second: i64) -> Scan {
+    let end_s = second - i64::from(age_s);
+    let start_s = end_s - i64::from(length_s);
+    let programs = programs.into_iter().map(restore_program).collect();
+    // Only a few programs are stored.
+    let is_complete = false;
+    Scan::new((start_s, end_s), cores.into(), is_complete, programs, None)
 }
 
 fn store_programs(sample: &LiveSample) -> Vec<StoredProgram> {
@@ -121,31 +137,29 @@ fn store_programs(sample: &LiveSample) -> Vec<StoredProgram> {
     if let Some(others) = programs.get_mut(BUSIEST..) {
         others.stable_sort_by_key(|program| std::cmp::Reverse(program.certain_memory_kib()));
     }
-    let store = |it: &&ProgramUsage| {
-        let (cpu, mib) = (whole(it.cpu_percent * 10.0), it.memory_kib.div_ceil(1024));
-        (
-            it.name.to_string(),
-            it.processes,
-            cpu,
-            mib,
-            it.counts_shared_once.into(),
-            it.started_s,
-            it.pid,
-        )
-    };
-    programs.iter().take(BUSIEST + LARGEST).map(store).collect()
+    programs.into_iter().take(BUSIEST + LARGEST).map(store_program).collect()
+}
+
+fn store_program(program: &ProgramUsage) -> StoredProgram {
+    (
+        program.name.to_string(),
+        program.processes,
+        whole(program.cpu_percent * 10.0),
+        program.memory_kib.div_ceil(1024),
+        program.counts_shared_once.into(),
+        program.started_s,
+        program.pid,
+    )
 }
 
 fn restore_program(
     (name, processes, cpu, mib, is_exact, started_s, pid): StoredProgram,
 ) -> ProgramUsage {
-    let (name, cpu_percent, memory_kib) =
-        (clean(&name).into(), f64::from(cpu) / 10.0, mib.saturating_mul(1024));
     ProgramUsage {
-        name,
+        name: clean(&name).into(),
         processes,
-        cpu_percent,
-        memory_kib,
+        cpu_percent: f64::from(cpu) / 10.0,
+        memory_kib: mib.saturating_mul(1024),
         counts_shared_once: is_exact > 0,
         started_s,
         pid,
