@@ -38,17 +38,22 @@ impl<'a> Peers<'a> {
     /// Returns the median, without one of the samples.
     pub fn median(&self, measure: Measure<'a>, without: Option<&LiveSample>) -> Option<f64> {
         let mut sorted = self.sorted.borrow_mut();
-        let values = sorted.entry(measure).or_insert_with(|| {
-            let mut values: Vec<f64> =
-                self.samples.iter().filter_map(|sample| measure.of(sample)).collect();
-            values.stable_sort_by(f64::total_cmp);
-            values
-        });
-        let Some(own) = without.and_then(|sample| measure.of(sample)) else {
+        let values = sorted.entry(measure).or_insert_with(|| self.sorted_values(measure));
+        let Some(excluded) = without.and_then(|sample| measure.of(sample)) else {
             return values.get(values.len() / 2).copied();
         };
+
+        // Leaving out a value of the lower half moves the median up by one place.
         let middle = values.len().checked_sub(1)? / 2;
-        values.get(middle + usize::from(own <= values[middle])).copied()
+        let index = if excluded <= values[middle] { middle + 1 } else { middle };
+        values.get(index).copied()
+    }
+
+    fn sorted_values(&self, measure: Measure<'a>) -> Vec<f64> {
+        let mut values: Vec<f64> =
+            self.samples.iter().filter_map(|sample| measure.of(sample)).collect();
+        values.stable_sort_by(f64::total_cmp);
+        values
     }
 }
 
@@ -62,9 +67,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_median_leaves_out_one_sample(percents in prop::collection::vec(prop::option::of(0_u8..6), 1..9)) {
+        fn the_median_leaves_out_one_sample(
+            percents in prop::collection::vec(prop::option::of(0_u8..6), 1..9),
+        ) {
             let sample = |percent: &Option<u8>| {
-                LiveSample::new(0, 1.0, None, Arc::default()).with(Gauge::Memory, percent.map(f64::from))
+                LiveSample::new(0, 1.0, None, Arc::default())
+                    .with(Gauge::Memory, percent.map(f64::from))
             };
             let samples: Vec<LiveSample> = percents.iter().map(sample).collect();
             let peers = Peers::new(samples.iter().collect());

@@ -38,7 +38,12 @@ struct RecentCpu {
     answered_at: i64,
     /// The first second that counts.
     measured_since: Option<i64>,
-    samples: VecDeque<(i64, f64)>,
+    samples: VecDeque<CpuReading>,
+}
+
+struct CpuReading {
+    second: i64,
+    percent: f64,
 }
 
 impl LoadWatch {
@@ -52,29 +57,23 @@ impl LoadWatch {
 
     /// Follows the droplets that serve now.
     pub fn set_cluster(&mut self, observation: &Observation) {
-        let joined_at = self.droplets.is_some().then_some(self.second);
+        // The droplets of the first observation have joined at an unknown time.
+        let joined_at = if self.droplets.is_some() { Some(self.second) } else { None };
         let mut previous = self.droplets.take().unwrap_or_default();
-        let ids = observation.serving().map(|member| member.droplet.id);
-        let droplets: BTreeMap<DropletId, RecentCpu> = ids
-            .map(|id| {
-                (
-                    id,
-                    previous.remove(&id).unwrap_or(RecentCpu {
-                        joined_at,
-                        answered_at: self.second,
-                        ..RecentCpu::default()
-                    }),
-                )
-            })
-            .collect();
-        let new: Vec<DropletId> =
+
+        let mut droplets = BTreeMap::new();
+        for member in observation.serving() {
+            let id = member.droplet.id;
+            let unmeasured =
+                RecentCpu { joined_at, answered_at: self.second, ..RecentCpu::default() };
+            droplets.insert(id, previous.remove(&id).unwrap_or(unmeasured));
+        }
+
+        let new_ids: Vec<DropletId> =
             droplets.iter().filter(|(_, cpu)| cpu.is_new(self.second)).map(|(id, _)| *id).collect();
-        // The sick ones would not be typical of a large cluster.
-        self.sampler.set_members(
-            observation.serving(),
-            &new,
-            &Outliers::new(&[], observation.at, Duration::ZERO),
-        );
+        // Outliers get no priority, because they would not be typical of a large cluster.
+        let no_outliers = Outliers::new(&[], observation.at, Duration::ZERO);
+        self.sampler.set_members(observation.serving(), &new_ids, &no_outliers);
         self.droplets = Some(droplets);
     }
 
@@ -82,31 +81,15 @@ impl LoadWatch {
     pub async fn next(&mut self) -> LiveLoad {
         let batch = self.sampler.next().await;
         self.second = batch.second;
+
         let serving = self.droplets.as_ref().map_or(0, BTreeMap::len);
         let mut load = LiveLoad { serving, sampled: batch.updates.len(), ..LiveLoad::default() };
         for update in &batch.updates {
-            let Some(cpu) =
-                self.droplets.as_mut().and_then(|all| all.get_mut(&update.member.droplet.id))
-            else {
-                continue;
-            };
-            cpu.add(update, batch.second);
-            let is_new = cpu.is_new(batch.second);
-            match cpu.periods(batch.second) {
-                Some(percent) => load.measured.push(LiveCpu { percent, is_new }),
-                None => load.awaits_new |= is_new,
-            }
-            let is_silent = batch.second - cpu.answered_at > SILENT_AFTER_S;
-            if let Some(error) = update
-                .error
-                .as_ref()
-                .map(ToString::to_string)
-                .or(is_silent.then(|| "no response".to_owned()))
+            if let Some(droplets) = &mut self.droplets
+                && let Some(cpu) = droplets.get_mut(&update.member.droplet.id)
             {
-                load.failing += 1;
-                load.is_new_silent |= is_new && is_silent;
-                load.error
-                    .get_or_insert_with(|| format!("{}: {error}", update.member.droplet.name));
+                cpu.add(update, batch.second);
+                cpu.report_to(&mut load, update, batch.second);
             }
         }
         load
@@ -114,37 +97,72 @@ impl LoadWatch {
 }
 
 impl RecentCpu {
+    /// Adds this droplet's usage, and any failure to read it, to the load of the cluster.
+    fn report_to(&self, load: &mut LiveLoad, update: &LiveUpdate, now: i64) {
+        let is_new = self.is_new(now);
+        match self.periods(now) {
+            Some(percent) => load.measured.push(LiveCpu { percent, is_new }),
+            None => load.awaits_new |= is_new,
+        }
+
+        let is_silent = now - self.answered_at > SILENT_AFTER_S;
+        let error = match &update.error {
+            Some(error) => error.to_string(),
+            None if is_silent => "no response".to_owned(),
+            None => return,
+        };
+        load.failing += 1;
+        load.is_new_silent |= is_new && is_silent;
+        if load.error.is_none() {
+            load.error = Some(format!("{}: {error}", update.member.droplet.name));
+        }
+    }
+
     fn is_new(&self, now: i64) -> bool {
         self.joined_at.is_some_and(|joined_at| now - joined_at < NEW_FOR_S)
     }
 
     fn add(&mut self, update: &LiveUpdate, now: i64) {
+        let mut from = now - 2 * PERIOD_S;
         // A source may also deliver the time before the droplet served.
-        let from = (now - 2 * PERIOD_S).max(self.joined_at.unwrap_or(i64::MIN));
+        if let Some(joined_at) = self.joined_at {
+            from = from.max(joined_at);
+        }
+
         for sample in update.samples.iter().filter(|sample| sample.second > from) {
             if sample.uptime_s < BOOTED_AFTER_S {
-                *self = Self { joined_at: self.joined_at.or(Some(from)), ..Self::default() };
+                // The droplet is booting, so its measurement starts over.
+                let joined_at = self.joined_at.unwrap_or(from);
+                *self = Self { joined_at: Some(joined_at), ..Self::default() };
             } else if let Some(percent) = sample.get(Gauge::Cpu) {
                 self.measured_since.get_or_insert(sample.second);
-                self.samples.push_back((sample.second, percent));
+                self.samples.push_back(CpuReading { second: sample.second, percent });
             }
         }
+
         if !update.samples.is_empty() {
             self.answered_at = now;
         }
-        self.samples.retain(|(second, _)| now - second < 2 * PERIOD_S);
+        self.samples.retain(|reading| now - reading.second < 2 * PERIOD_S);
     }
 
     /// Returns the means of both periods, once it has been measured for that long.
     fn periods(&self, now: i64) -> Option<[f64; 2]> {
-        self.measured_since.filter(|since| now - since + 1 >= 2 * PERIOD_S)?;
-        let mean = |is_latest: bool| {
-            let samples =
-                self.samples.iter().filter(|(second, _)| (now - second < PERIOD_S) == is_latest);
-            let (sum, count) =
-                samples.fold((0.0, 0), |(sum, count), (_, percent)| (sum + percent, count + 1));
-            (count >= MIN_SAMPLES).then(|| sum / count as f64)
-        };
-        Some([mean(false)?, mean(true)?])
+        let measured_s = now - self.measured_since? + 1;
+        if measured_s < 2 * PERIOD_S {
+            return None;
+        }
+
+        let (latest, earlier): (Vec<_>, Vec<_>) =
+            self.samples.iter().partition(|reading| now - reading.second < PERIOD_S);
+        Some([mean_percent(&earlier)?, mean_percent(&latest)?])
     }
+}
+
+fn mean_percent(readings: &[&CpuReading]) -> Option<f64> {
+    if readings.len() < MIN_SAMPLES {
+        return None;
+    }
+    let sum: f64 = readings.iter().map(|reading| reading.percent).sum();
+    Some(sum / readings.len() as f64)
 }

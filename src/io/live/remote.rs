@@ -56,9 +56,9 @@ pub(crate) enum ProbeFailure {
 /// Asks the probe once.
 pub(crate) async fn try_probe(ssh: &Ssh, droplet: &Droplet) -> Result<(), ProbeFailure> {
     let mut probe = start(ssh, droplet).await.map_err(ProbeFailure::Login)?;
-    let response =
-        timeout(RESPONSE_TIMEOUT, request(&mut probe, &mut ProbeParser::default(), 0)).await;
-    response.unwrap_or(Err(SshError::NoResponse(RESPONSE_TIMEOUT))).map_err(ProbeFailure::Response)
+    request_in_time(&mut probe, &mut ProbeParser::default(), 0)
+        .await
+        .map_err(ProbeFailure::Response)
 }
 
 async fn start(ssh: &Ssh, droplet: &Droplet) -> Result<RemoteProcess, SshError> {
@@ -79,19 +79,30 @@ async fn connect(
     droplet: &Droplet,
     sink: &mut LiveSink,
 ) -> Result<Infallible, SshError> {
-    let (mut probe, mut parser) = (start(ssh, droplet).await?, ProbeParser::default());
-    let mut useless = 0;
-    while useless < MAX_RESPONSES_WITHOUT_SAMPLE {
+    let mut probe = start(ssh, droplet).await?;
+    let mut parser = ProbeParser::default();
+
+    let mut responses_without_sample = 0;
+    while responses_without_sample < MAX_RESPONSES_WITHOUT_SAMPLE {
         let second = sink.next_second().await;
-        let response = timeout(RESPONSE_TIMEOUT, request(&mut probe, &mut parser, second)).await;
-        response.map_err(|_| SshError::NoResponse(RESPONSE_TIMEOUT))??;
-        useless += 1;
+        request_in_time(&mut probe, &mut parser, second).await?;
         if let Some(sample) = parser.finish(sink.second()) {
-            useless = 0;
+            responses_without_sample = 0;
             sink.send(sample);
+        } else {
+            responses_without_sample += 1;
         }
     }
     Err(SshError::Connection("cannot read /proc there".to_owned()))
+}
+
+async fn request_in_time(
+    probe: &mut RemoteProcess,
+    parser: &mut ProbeParser,
+    second: i64,
+) -> Result<(), SshError> {
+    let response = timeout(RESPONSE_TIMEOUT, request(probe, parser, second)).await;
+    response.unwrap_or(Err(SshError::NoResponse(RESPONSE_TIMEOUT)))
 }
 
 async fn request(
@@ -101,12 +112,17 @@ async fn request(
 ) -> Result<(), SshError> {
     probe.send(&parser.request(second)).await;
     parser.message = None;
+
     let mut room = MAX_RESPONSE_BYTES;
     while let Some(line) = probe.output.next_part(room).await {
-        room = room
-            .checked_sub(line.len() + 1)
-            .ok_or_else(|| SshError::Connection("the response is too long".to_owned()))?;
-        if parser.read(&line) {
+        let length = line.len() + 1;
+        if length > room {
+            return Err(SshError::Connection("the response is too long".to_owned()));
+        }
+        room -= length;
+
+        let is_last_line = parser.read(&line);
+        if is_last_line {
             return Ok(());
         }
     }

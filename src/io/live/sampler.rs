@@ -119,6 +119,7 @@ impl Sampler {
             let urgency = urgent.iter().position(|other| *other == id).unwrap_or(usize::MAX);
             (urgency, outliers.rank(member), !self.streams.contains(id))
         });
+
         self.streams.set(members.iter().map(|member| &member.droplet), |droplet, _| {
             let sink = LiveSink {
                 id: droplet.id,
@@ -127,44 +128,59 @@ impl Sampler {
             };
             self.source.sample(droplet.clone(), sink)
         });
+
+        members.retain(|member| self.streams.contains(member.droplet.id));
+        self.reset_updates(&members);
+    }
+
+    /// Starts an empty update for each member. A droplet that was read before keeps its error.
+    fn reset_updates(&mut self, members: &[&Member]) {
         let mut previous = std::mem::take(&mut self.updates);
-        for member in members.into_iter().filter(|member| self.streams.contains(member.droplet.id))
-        {
-            let error = previous.remove(&member.droplet.id).and_then(|update| update.error);
-            self.updates.insert(
-                member.droplet.id,
-                LiveUpdate { member: Arc::new(member.clone()), samples: Vec::new(), error },
-            );
+        for &member in members {
+            let id = member.droplet.id;
+            let error = previous.remove(&id).and_then(|update| update.error);
+            let member = Arc::new(member.clone());
+            self.updates.insert(id, LiveUpdate { member, samples: Vec::new(), error });
         }
     }
 
     /// Returns the next second. A call that is cancelled loses nothing.
     pub async fn next(&mut self) -> LiveBatch {
+        // After a cancelled call, the deadline is still set and its second continues.
         if self.deadline.is_none() {
             self.ticks.tick().await;
-            // Counting avoids gaps from jitter. The clock takes over after the process was
-            // suspended.
-            self.seconds.send_modify(|second| {
-                *second = (*second + 1).max(self.clock.now().as_second() - 1)
-            });
+            self.start_next_second();
         }
-        sleep_until(*self.deadline.get_or_insert(Instant::now() + RESPONSE_TIME)).await;
+        let deadline = *self.deadline.get_or_insert(Instant::now() + RESPONSE_TIME);
+        sleep_until(deadline).await;
         self.deadline = None;
+
+        self.receive_reports();
+        let mut updates = Vec::new();
+        for update in self.updates.values_mut() {
+            let samples = std::mem::take(&mut update.samples);
+            updates.push(LiveUpdate { samples, ..update.clone() });
+        }
+        LiveBatch { second: *self.seconds.borrow(), updates }
+    }
+
+    fn start_next_second(&self) {
+        // Counting avoids gaps from jitter. The clock takes over after the process was suspended.
+        let by_clock = self.clock.now().as_second() - 1;
+        self.seconds.send_modify(|second| *second = (*second + 1).max(by_clock));
+    }
+
+    fn receive_reports(&mut self) {
         while let Ok((id, report)) = self.reports.try_recv() {
             let Some(update) = self.updates.get_mut(&id) else { continue };
-            update.error = report.as_ref().err().cloned();
-            if let Ok(mut sample) = report {
-                sample.is_serving = update.member.serves();
-                update.samples.push(sample);
+            match report {
+                Ok(mut sample) => {
+                    sample.is_serving = update.member.serves();
+                    update.samples.push(sample);
+                    update.error = None;
+                }
+                Err(error) => update.error = Some(error),
             }
-        }
-        let take = |update: &mut LiveUpdate| LiveUpdate {
-            samples: std::mem::take(&mut update.samples),
-            ..update.clone()
-        };
-        LiveBatch {
-            second: *self.seconds.borrow(),
-            updates: self.updates.values_mut().map(take).collect(),
         }
     }
 }

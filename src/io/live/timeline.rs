@@ -23,7 +23,8 @@ pub struct Track {
     oom_kills: Vec<i64>,
     error: Option<SshError>,
     /// The first and the last second since it was last chosen to be read.
-    read: (i64, i64),
+    read_since: i64,
+    read_until: i64,
 }
 
 impl Track {
@@ -51,11 +52,27 @@ impl Track {
     }
 
     fn push(&mut self, sample: LiveSample) {
-        if self.samples.back().is_none_or(|last| last.second < sample.second) {
-            self.oom_kills
-                .extend((sample.get(Gauge::OomKills) > Some(0.0)).then_some(sample.second));
-            self.samples.push_back(sample);
+        if self.samples.back().is_some_and(|last| last.second >= sample.second) {
+            return;
         }
+        if sample.get(Gauge::OomKills).is_some_and(|kills| kills > 0.0) {
+            self.oom_kills.push(sample.second);
+        }
+        self.samples.push_back(sample);
+    }
+
+    /// Returns why a droplet that is being read has no current sample.
+    fn explain_silence(&self) -> Silence {
+        if let Some(error) = &self.error {
+            return Silence::Failed(error.clone());
+        }
+        if let Some(last) = self.samples.back()
+            && last.second >= self.read_since
+        {
+            let silent_for = Duration::from_secs(self.read_until.abs_diff(last.second));
+            return Silence::Failed(SshError::NoResponse(silent_for));
+        }
+        Silence::Connecting
     }
 
     fn forget_before(&mut self, second: i64) {
@@ -102,25 +119,38 @@ impl Timeline {
     /// Adds a second, and shows it.
     pub fn add(&mut self, LiveBatch { second, updates }: LiveBatch) {
         self.is_full = updates.len() >= MAX_STREAMS;
-        for LiveUpdate { member, samples, error } in updates {
-            let track = self.tracks.entry(member.droplet.id).or_insert_with(|| Track {
-                member: Arc::clone(&member),
-                samples: VecDeque::new(),
-                oom_kills: Vec::new(),
-                error: None,
-                read: (second, second),
-            });
-            let since = if track.read.1 == self.newest { track.read.0 } else { second };
-            (track.member, track.error, track.read) = (member, error, (since, second));
-            for sample in samples {
-                track.push(sample);
-            }
+        for update in updates {
+            self.update_track(update, second);
         }
-        (self.second, self.newest) = (second, second);
-        self.tracks.retain(|_, track| {
+        self.second = second;
+        self.newest = second;
+
+        for track in self.tracks.values_mut() {
             track.forget_before(second - KEPT_S);
-            track.read.1 == second || !track.samples.is_empty()
+        }
+        self.tracks.retain(|_, track| track.read_until == second || !track.samples.is_empty());
+    }
+
+    fn update_track(&mut self, LiveUpdate { member, samples, error }: LiveUpdate, second: i64) {
+        let track = self.tracks.entry(member.droplet.id).or_insert_with(|| Track {
+            member: Arc::clone(&member),
+            samples: VecDeque::new(),
+            oom_kills: Vec::new(),
+            error: None,
+            read_since: second,
+            read_until: second,
         });
+
+        let was_in_previous_batch = track.read_until == self.newest;
+        if !was_in_previous_batch {
+            track.read_since = second;
+        }
+        track.read_until = second;
+        track.member = member;
+        track.error = error;
+        for sample in samples {
+            track.push(sample);
+        }
     }
 
     /// Shows this second, or the nearest one that has samples.
@@ -149,13 +179,12 @@ impl Timeline {
             return Err(Silence::Gap);
         }
         check_running(droplet)?;
-        let unread = if self.is_full { Silence::LeftOut } else { Silence::Connecting };
-        let track = track.filter(|track| track.read.1 == self.newest).ok_or(unread)?;
-        let last = track.samples.back().filter(|last| last.second >= track.read.0);
-        let late = last.map(|last| {
-            SshError::NoResponse(Duration::from_secs(self.newest.abs_diff(last.second)))
-        });
-        Err(track.error.clone().or(late).map_or(Silence::Connecting, Silence::Failed))
+
+        match track {
+            Some(track) if track.read_until == self.newest => Err(track.explain_silence()),
+            _ if self.is_full => Err(Silence::LeftOut),
+            _ => Err(Silence::Connecting),
+        }
     }
 
     /// Returns the values of the serving droplets in a second.
@@ -173,13 +202,16 @@ impl Timeline {
         column_s: i64,
         value: impl Fn(i64) -> Option<f64>,
     ) -> Vec<Option<f64>> {
-        let last = self.second.div_euclid(column_s);
-        let peak = |column: i64| {
-            let seconds = (column * column_s).max(self.newest - KEPT_S)
-                ..((column + 1) * column_s).min(self.second + 1);
-            seconds.filter_map(&value).reduce(f64::max)
-        };
-        (last + 1 - i64::from(count)..=last).map(peak).collect()
+        let last_column = self.second.div_euclid(column_s);
+        let first_column = last_column + 1 - i64::from(count);
+
+        let mut peaks = Vec::new();
+        for column in first_column..=last_column {
+            let start = (column * column_s).max(self.newest - KEPT_S);
+            let end = ((column + 1) * column_s).min(self.second + 1);
+            peaks.push((start..end).filter_map(&value).reduce(f64::max));
+        }
+        peaks
     }
 
     pub fn samples(&self) -> impl Iterator<Item = (&Track, &LiveSample)> {
@@ -196,11 +228,16 @@ mod tests {
 
     proptest! {
         #[test]
-        fn samples_are_found_across_gaps(seconds in prop::collection::btree_set(0_i64..40, 0..40), end in -2_i64..44) {
+        fn samples_are_found_across_gaps(
+            seconds in prop::collection::btree_set(0_i64..40, 0..40),
+            end in -2_i64..44,
+        ) {
             let member = Arc::new(Member::new(Droplet::example(1, "web001"), Role::Clone, true));
-            let samples = seconds.iter().map(|second| LiveSample::new(*second, 1.0, None, Arc::default())).collect();
+            let sample = |second: &i64| LiveSample::new(*second, 1.0, None, Arc::default());
+            let samples = seconds.iter().map(sample).collect();
             let mut timeline = Timeline::default();
-            timeline.add(LiveBatch { second: 40, updates: vec![LiveUpdate { member, samples, error: None }] });
+            let updates = vec![LiveUpdate { member, samples, error: None }];
+            timeline.add(LiveBatch { second: 40, updates });
             let found = timeline.tracks[&DropletId(1)].before(end, 10).map(|sample| sample.second);
             prop_assert!(found.eq(seconds.range(end - 9..=end).rev().copied()));
         }
