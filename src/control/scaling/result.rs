@@ -32,6 +32,14 @@ impl OperationError {
         Self::Failed { class, text: text.into() }
     }
 
+    pub(super) fn has_class(&self, wanted: FailureClass) -> bool {
+        matches!(self, Self::Failed { class, .. } if *class == wanted)
+    }
+
+    pub(super) fn is_refusal(&self) -> bool {
+        matches!(self, Self::Refused(_))
+    }
+
     /// Adds what remains, as another sentence.
     pub fn and(self, rest: &str) -> Self {
         match self {
@@ -83,9 +91,9 @@ impl ResultText {
 
     fn describe(self, names: &[&str], version: Option<&String>) -> String {
         let version = version.map(|version| format!(" with {version}")).unwrap_or_default();
-        format!("{}{version} {}", names.join(", "), self.texts[usize::from(names.len() > 1)])
-            .trim_end()
-            .to_owned()
+        let [singular, plural] = self.texts;
+        let predicate = if names.len() > 1 { plural } else { singular };
+        format!("{}{version} {predicate}", names.join(", ")).trim_end().to_owned()
     }
 }
 
@@ -128,13 +136,20 @@ impl Done {
     }
 
     pub fn and(self, remark: Option<String>) -> Self {
-        let remarks: Vec<String> = self.remark.into_iter().chain(remark).collect();
-        Self { remark: (!remarks.is_empty()).then(|| remarks.join("; ")), ..self }
+        let Some(remark) = remark else { return self };
+        let remarks = match &self.remark {
+            Some(earlier) => format!("{earlier}; {remark}"),
+            None => remark,
+        };
+        Self { remark: Some(remarks), ..self }
     }
 
     pub fn text(&self) -> String {
         let text = self.what.describe(&[&self.name], self.version.as_ref());
-        self.remark.as_ref().map_or_else(|| text.clone(), |remark| format!("{text} ({remark})"))
+        match &self.remark {
+            Some(remark) => format!("{text} ({remark})"),
+            None => text,
+        }
     }
 }
 
@@ -144,39 +159,69 @@ pub(super) type DropletResult = Result<Done, OperationError>;
 /// The result for a droplet or for an operation on several droplets: it is done only if everything
 /// is.
 pub(super) fn summarize<'a>(results: impl IntoIterator<Item = &'a DropletResult>) -> Outcome {
-    let (mut groups, mut texts): (Vec<(&Done, Vec<&str>)>, Vec<String>) = Default::default();
-    let (mut is_refused, mut is_failed) = (false, false);
+    let mut summary = Summary::default();
+    let mut is_refused = false;
+    let mut is_failed = false;
     for result in results {
-        let text = match result {
-            Ok(done @ Done { name, remark: None, .. }) => {
-                match groups
-                    .iter_mut()
-                    .find(|(same, _)| (same.what, &same.version) == (done.what, &done.version))
-                {
-                    Some((_, names)) => names.push(name),
-                    None => groups.push((done, vec![name])),
-                }
-                continue;
+        match result {
+            Ok(done) if done.has_remark() => summary.add_text(done.text()),
+            Ok(done) => summary.add_to_group(done),
+            Err(stop) if stop.is_refusal() => {
+                is_refused = true;
+                summary.add_text(stop.text());
             }
-            Ok(done) => done.text(),
             Err(stop) => {
-                is_refused |= matches!(stop, OperationError::Refused(_));
-                is_failed |= matches!(stop, OperationError::Failed { .. });
-                stop.text()
+                is_failed = true;
+                summary.add_text(stop.text());
             }
-        };
-        // Several clones can fail for the same reason.
-        if !texts.contains(&text) {
-            texts.push(text);
         }
     }
-    let groups =
-        groups.iter().map(|(first, names)| first.what.describe(names, first.version.as_ref()));
-    let text = groups.chain(texts).collect::<Vec<_>>().join("; ");
-    match (is_failed, is_refused) {
-        (true, _) => Outcome::Failed(text),
-        (false, true) => Outcome::Refused(text),
-        (false, false) => Outcome::Done(text),
+
+    let text = summary.into_text();
+    if is_failed {
+        Outcome::Failed(text)
+    } else if is_refused {
+        Outcome::Refused(text)
+    } else {
+        Outcome::Done(text)
+    }
+}
+
+#[derive(Default)]
+struct Summary<'a> {
+    groups: Vec<Group<'a>>,
+    /// Errors, and results with a remark.
+    texts: Vec<String>,
+}
+
+/// Droplets with the same result, which share a clause.
+struct Group<'a> {
+    what: ResultText,
+    version: Option<&'a String>,
+    names: Vec<&'a str>,
+}
+
+impl<'a> Summary<'a> {
+    fn add_to_group(&mut self, done: &'a Done) {
+        let what = done.what;
+        let version = done.version.as_ref();
+        match self.groups.iter_mut().find(|group| group.what == what && group.version == version) {
+            Some(group) => group.names.push(&done.name),
+            None => self.groups.push(Group { what, version, names: vec![&done.name] }),
+        }
+    }
+
+    fn add_text(&mut self, text: String) {
+        // Several clones can fail for the same reason.
+        if !self.texts.contains(&text) {
+            self.texts.push(text);
+        }
+    }
+
+    fn into_text(self) -> String {
+        let groups =
+            self.groups.iter().map(|group| group.what.describe(&group.names, group.version));
+        groups.chain(self.texts).collect::<Vec<_>>().join("; ")
     }
 }
 
@@ -188,8 +233,8 @@ mod tests {
     fn a_summary_says_what_was_done_and_what_was_not() {
         const SERVING: ResultText = ResultText::new(["is serving", "are serving"]);
         const REMOVED: ResultText = ResultText::new(["was removed", "were removed"]);
-        let (serving, removed) =
-            (|name| Ok(Done::new(name, SERVING)), |name| Ok(Done::new(name, REMOVED)));
+        let serving = |name| Ok(Done::new(name, SERVING));
+        let removed = |name| Ok(Done::new(name, REMOVED));
         assert_eq!(summarize(&[serving("web001")]), Outcome::Done("web001 is serving".to_owned()));
         let done = [serving("web001"), removed("web003"), serving("web002")];
         assert_eq!(

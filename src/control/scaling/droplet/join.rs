@@ -12,7 +12,7 @@ use crate::control::scaling::result::{
 use crate::control::scaling::run::{BackoffScope, DropletWork, Leftover};
 use crate::io::cloud::{DynCloud, NewDroplet};
 use crate::model::cluster::{
-    DropletId, FailureClass, Observation, OperationTag, Role, UNPREPARED_TAG,
+    Droplet, FailureClass, Member, Observation, OperationTag, Role, UNPREPARED_TAG,
 };
 use crate::model::policy::Refusal;
 
@@ -34,30 +34,29 @@ pub enum Readiness {
 /// Creates a clone and brings it into service.
 pub async fn add(
     work: &DropletWork<'_>,
-    mut new: NewDroplet,
+    mut request: NewDroplet,
     other_sizes: &[String],
     operation: &OperationTag,
     may_lack_cluster_tag: bool,
 ) -> DropletResult {
     work.enter(Phase::Create);
-    let size = new.size.clone();
-    let id = creation::create(work, &mut new, other_sizes, &operation.pending()).await?;
-    work.set_droplet(id);
-    let is_unprepared =
-        work.run.preparation().is_some() || new.tags.iter().any(|tag| tag == UNPREPARED_TAG);
+    let wanted_size = request.size.clone();
     let tag = operation.pending();
-    let clone = TaggedClone { id, name: new.name, tag, since: operation.at, may_lack_cluster_tag };
-    let done = bring_into_service(
-        work,
-        &clone,
-        if is_unprepared { Readiness::Unprepared } else { Readiness::Ready },
-    )
-    .await?;
-    let is_other_size = new.size != size;
-    Ok(done
-        .and(is_other_size.then(|| {
-            format!("as {}, because {size} is not available in {}", new.size, new.region)
-        })))
+    let id = creation::create(work, &mut request, other_sizes, &tag).await?;
+    work.set_droplet(id);
+
+    let NewDroplet { name, size, region, tags, .. } = request;
+    let is_unprepared =
+        work.run.preparation().is_some() || tags.iter().any(|tag| tag == UNPREPARED_TAG);
+    let readiness = if is_unprepared { Readiness::Unprepared } else { Readiness::Ready };
+    let clone = TaggedClone { id, name, tag, since: operation.at, may_lack_cluster_tag };
+    let done = bring_into_service(work, &clone, readiness).await?;
+
+    if size == wanted_size {
+        return Ok(done);
+    }
+    let remark = format!("as {size}, because {wanted_size} is not available in {region}");
+    Ok(done.and(Some(remark)))
 }
 
 /// Brings a new clone into service, or removes it.
@@ -66,34 +65,43 @@ pub async fn bring_into_service(
     clone: &TaggedClone,
     readiness: Readiness,
 ) -> DropletResult {
-    match boot_and_join(work, clone, readiness).await {
-        Ok(done) => Ok(done),
-        Err(OperationError::Failed { class: FailureClass::Health, text })
-            if is_mass_failure(work).await =>
-        {
-            finish_addition(work, clone).await;
-            let why = "most droplets are failing and the health check itself may be wrong";
-            let kept = Done::new(&clone.name, KEPT).and(Some(format!("{text}, but {why}")));
-            // Unless overload explains that, the backoff of this failure has to stop further
-            // additions.
-            let is_failure = !Form::of(&work.run.spec).fails_from_overload()
-                && work.run.options.backoff == BackoffScope::Scaling;
-            if is_failure {
-                Err(OperationError::failed(FailureClass::Health, kept.text()))
-            } else {
-                Ok(kept)
-            }
-        }
-        // While the API fails, the state of the droplet is unknown and it cannot be removed.
-        Err(stop @ OperationError::Failed { class: FailureClass::Api, .. }) => {
-            Err(stop.and(HOW_TO_FINISH))
-        }
-        Err(stop) => Err(match (stop, undo_addition(work, clone).await) {
-            (OperationError::Refused(refusal), Ok(_)) => OperationError::Refused(refusal),
-            (stop, Ok(undone)) => stop.and(&undone.text()),
-            (stop, Err(rest)) => stop.and(&rest.text()),
-        }),
+    let stop = match boot_and_join(work, clone, readiness).await {
+        Ok(done) => return Ok(done),
+        Err(stop) => stop,
+    };
+
+    if stop.has_class(FailureClass::Health) && is_mass_failure(work).await {
+        return keep_during_mass_failure(work, clone, &stop).await;
     }
+    // While the API fails, the state of the droplet is unknown and it cannot be removed.
+    if stop.has_class(FailureClass::Api) {
+        return Err(stop.and(HOW_TO_FINISH));
+    }
+
+    match undo_addition(work, clone).await {
+        Ok(_) if stop.is_refusal() => Err(stop),
+        Ok(undone) => Err(stop.and(&undone.text())),
+        Err(undo_error) => Err(stop.and(&undo_error.text())),
+    }
+}
+
+/// Keeps a new clone that fails its health check like most other droplets.
+async fn keep_during_mass_failure(
+    work: &DropletWork<'_>,
+    clone: &TaggedClone,
+    failure: &OperationError,
+) -> DropletResult {
+    finish_addition(work, clone).await;
+    let why = "most droplets are failing and the health check itself may be wrong";
+    let kept = Done::new(&clone.name, KEPT).and(Some(format!("{}, but {why}", failure.text())));
+
+    // More clones only help against overload. Otherwise a failure is reported, so that its backoff
+    // stops further additions.
+    let may_be_overloaded = Form::of(&work.run.spec).fails_from_overload();
+    if !may_be_overloaded && work.run.options.backoff == BackoffScope::Scaling {
+        return Err(OperationError::failed(FailureClass::Health, kept.text()));
+    }
+    Ok(kept)
 }
 
 async fn is_mass_failure(work: &DropletWork<'_>) -> bool {
@@ -106,47 +114,75 @@ async fn boot_and_join(
     clone: &TaggedClone,
     readiness: Readiness,
 ) -> DropletResult {
-    work.enter(Phase::Boot);
-    let droplet = creation::boot(work, clone).await;
-    // Unless the API failed, we have seen the droplet or know that it is gone.
-    if !matches!(droplet, Err(OperationError::Failed { class: FailureClass::Api, .. })) {
-        work.set_leftover(Some(Leftover::Visible));
-    }
-    let Some(droplet) = droplet? else {
+    let spec = &work.run.spec;
+
+    let Some(booted) = boot(work, clone).await? else {
         clone.require_ours(work).await?;
         creation::hand_over(work, clone).await;
         return Ok(Done::new(&clone.name, CREATING));
     };
-    let mut late_start = None;
-    if readiness == Readiness::Unprepared {
-        // A person may have taken it over during its boot.
-        clone.require_ours(work).await?;
-        late_start = Box::pin(prepare::prepare(work, clone, &droplet)).await?;
-    }
-    if late_start.is_none() {
-        late_start = Box::pin(check::wait_for_check(work, &droplet)).await?;
-    }
+    let cloud_init_remark = make_ready(work, clone, &booted, readiness).await?;
+
     let observation = work.read_cluster().await?;
     check_maximum(work, &observation, clone)?;
-    let droplet = clone.require_ours(work).await?.unwrap_or(droplet);
-    let intake = observation.require_intake(&work.run.spec).map_err(Refusal::from)?;
-    let mut remark = match (
-        Box::pin(Form::of(&work.run.spec).join(work, &droplet, &observation)).await,
-        &late_start,
-    ) {
-        (Err(stop @ OperationError::Failed { class: FailureClass::Health, .. }), Some(cause)) => {
-            return Err(stop.and(cause));
+    let droplet = clone.require_ours(work).await?.unwrap_or(booted);
+    let intake = observation.require_intake(spec).map_err(Refusal::from)?;
+
+    let joined = Box::pin(Form::of(spec).join(work, &droplet, &observation)).await;
+    let mut remark = joined.map_err(|stop| blame_cloud_init(stop, cloud_init_remark.as_deref()))?;
+
+    if let Some(project) = intake.project(spec) {
+        let is_moved = work.run.attempt(work.run.cloud.assign_to_project(project, clone.id)).await;
+        let is_configured = spec.clone.project.is_some();
+        if !is_moved && is_configured && remark.is_none() {
+            remark = Some("it could not be moved to its project".to_owned());
         }
-        (joined, _) => joined?,
-    };
-    if let Some(project) = intake.project(&work.run.spec)
-        && !work.run.attempt(work.run.cloud.assign_to_project(project, clone.id)).await
-        && work.run.spec.clone.project.is_some()
-    {
-        remark.get_or_insert_with(|| "it could not be moved to its project".to_owned());
     }
+
     finish_addition(work, clone).await;
-    Ok(Done::new(&clone.name, SERVING).and(late_start).and(remark))
+    Ok(Done::new(&clone.name, SERVING).and(cloud_init_remark).and(remark))
+}
+
+/// Returns `None` if DigitalOcean is still creating the clone.
+async fn boot(
+    work: &DropletWork<'_>,
+    clone: &TaggedClone,
+) -> Result<Option<Droplet>, OperationError> {
+    work.enter(Phase::Boot);
+    let result = creation::boot(work, clone).await;
+
+    // Unless the API failed, we have seen the droplet or know that it is gone.
+    let has_api_failed = result.as_ref().is_err_and(|stop| stop.has_class(FailureClass::Api));
+    if !has_api_failed {
+        work.set_leftover(Some(Leftover::Visible));
+    }
+    result
+}
+
+/// Prepares a clone if necessary, and waits until its check can run. Returns a remark if cloud-init
+/// is late.
+async fn make_ready(
+    work: &DropletWork<'_>,
+    clone: &TaggedClone,
+    droplet: &Droplet,
+    readiness: Readiness,
+) -> Result<Option<String>, OperationError> {
+    if readiness == Readiness::Unprepared {
+        // A person may have taken the clone over during its boot.
+        clone.require_ours(work).await?;
+        if let Some(remark) = Box::pin(prepare::prepare(work, clone, droplet)).await? {
+            return Ok(Some(remark));
+        }
+    }
+    Box::pin(check::wait_for_check(work, droplet)).await
+}
+
+/// Adds a late cloud-init to a failed health check, as its likely cause.
+fn blame_cloud_init(stop: OperationError, remark: Option<&str>) -> OperationError {
+    match remark {
+        Some(cause) if stop.has_class(FailureClass::Health) => stop.and(cause),
+        _ => stop,
+    }
 }
 
 /// Refuses if there are too many clones: two controllers may have created one at the same time. Of
@@ -156,11 +192,14 @@ fn check_maximum(
     observation: &Observation,
     clone: &TaggedClone,
 ) -> Result<(), OperationError> {
-    let has_precedence =
-        |id: DropletId, is_pending: bool| id != clone.id && !(is_pending && id > clone.id);
-    let members = observation.members.iter().filter(|member| member.role != Role::Guest);
-    let others =
-        members.filter(|member| has_precedence(member.droplet.id, member.is_pending())).count();
+    let is_newer_addition = |member: &Member| member.is_pending() && member.droplet.id > clone.id;
+    let others = observation
+        .members
+        .iter()
+        .filter(|member| member.role != Role::Guest && member.droplet.id != clone.id)
+        .filter(|member| !is_newer_addition(member))
+        .count();
+
     let max = work.run.policy.in_force(observation).max;
     if others >= max + observation.extra_places() {
         return Err(Refusal::AtMaximum { max, off: 0 }.into());
@@ -172,29 +211,27 @@ fn check_maximum(
 /// it.
 async fn finish_addition(work: &DropletWork<'_>, clone: &TaggedClone) {
     work.enter(Phase::Cleanup);
-    let was_listed = work
-        .run
-        .reader
-        .lock()
-        .await
-        .last
-        .as_ref()
-        .is_some_and(|(_, seen)| seen.member(clone.id).is_some());
-    let is_listed = async {
-        while !was_listed
-            && !work
-                .read_cluster()
-                .await
-                .is_ok_and(|observation| observation.member(clone.id).is_some())
-        {
-            sleep(work.run.spec.timing.step_poll).await;
-        }
-    };
-    if timeout(Phase::Lock.deadline(&work.run.spec.timing), is_listed).await.is_err() {
+
+    let was_listed =
+        work.run.last_observation().await.is_some_and(|seen| seen.member(clone.id).is_some());
+    let limit = Phase::Lock.deadline(&work.run.spec.timing);
+    if !was_listed && timeout(limit, wait_until_listed(work, clone)).await.is_err() {
         work.note("DigitalOcean does not list the clone yet");
     }
+
     if work.check_lock().await.is_ok() {
         clone.delete_pending_tag(work).await;
+    }
+}
+
+async fn wait_until_listed(work: &DropletWork<'_>, clone: &TaggedClone) {
+    loop {
+        if let Ok(observation) = work.read_cluster().await
+            && observation.member(clone.id).is_some()
+        {
+            return;
+        }
+        sleep(work.run.spec.timing.step_poll).await;
     }
 }
 
@@ -228,18 +265,17 @@ async fn remove_addition(
     if Form::of(&work.run.spec).postpone_undoing(work, &droplet).await? {
         return Ok(FINISHING);
     }
+
     work.enter(Phase::Detach);
     let observation = work.read_cluster().await?;
     if let Some(balancer) = &observation.load_balancer {
         balancer::detach(work, balancer, clone.id).await?;
     }
+
     final_logs::keep(work, &droplet).await;
-    deletion::with_fresh_reads(
-        work,
-        clone,
-        deletion::delete(work, clone, observation.load_balancer.as_ref()),
-    )
-    .await?;
+    let delete = deletion::delete(work, clone, observation.load_balancer.as_ref());
+    deletion::with_fresh_reads(work, clone, delete).await?;
+
     work.enter(Phase::Cleanup);
     clone.delete_pending_tag(work).await;
     Ok(REMOVED)

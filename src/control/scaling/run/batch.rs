@@ -12,7 +12,9 @@ use super::{DropletWork, Pace, Run, lock};
 use crate::control::observe::health::{self, Checked};
 use crate::control::scaling::Phase;
 use crate::io::cloud::{CloudError, DynCloud, Usage};
-use crate::model::cluster::{Droplet, DropletId, LoadBalancer, Observation, ReleaseState};
+use crate::model::cluster::{
+    Droplet, DropletId, LabelledSeries, LoadBalancer, Observation, ReleaseState,
+};
 
 /// An operation on more clones is a batch.
 const FEW_CLONES: usize = 3;
@@ -39,20 +41,24 @@ impl Run {
 
 /// Waits for the turn of this clone in a large step of a release.
 pub async fn wait_for_turn(work: &DropletWork<'_>, observation: &Observation) {
-    if work.run.options.pace == Pace::Spread && work.index > FEW_CLONES {
-        let is_busy = |usage: Usage| usage.minute_left < usage.minute_limit / 2;
-        let _turn = work.run.turn.lock().await;
-        let deadline = Instant::now() + work.run.spec.timing.poll;
-        while is_busy(work.run.cloud.usage()) && Instant::now() < deadline {
-            sleep(work.run.spec.timing.step_poll).await;
-        }
-        let is_urgent = observation
-            .release
-            .as_ref()
-            .is_some_and(|release| release.state == ReleaseState::Rejected);
-        let step = work.run.spec.timing.step_poll;
-        sleep(if is_urgent { step / 4 } else { step * STAGGER_STEPS }).await;
+    if work.run.options.pace != Pace::Spread || work.index <= FEW_CLONES {
+        return;
     }
+    let timing = &work.run.spec.timing;
+    let _turn = work.run.turn.lock().await;
+
+    let is_busy = |usage: Usage| usage.minute_left < usage.minute_limit / 2;
+    let deadline = Instant::now() + timing.poll;
+    while is_busy(work.run.cloud.usage()) && Instant::now() < deadline {
+        sleep(timing.step_poll).await;
+    }
+
+    // A rollback is urgent, so its clones follow each other closely.
+    let stagger = match &observation.release {
+        Some(release) if release.state == ReleaseState::Rejected => timing.step_poll / 4,
+        _ => timing.step_poll * STAGGER_STEPS,
+    };
+    sleep(stagger).await;
 }
 
 /// Adds a clone with one of the places in which DigitalOcean creates droplets. A release hands it
@@ -62,16 +68,26 @@ pub async fn holding<T>(
     mut place: Option<SemaphorePermit<'_>>,
     mut addition: impl Future<Output = T> + Unpin,
 ) -> T {
+    // The phase can only change while the addition is polled, so it is checked after each poll.
     future::poll_fn(|context| {
-        let result = addition.poll_unpin(context);
-        let phase = lock(&work.run.state)
-            .clones
-            .get(work.index)
-            .and_then(|clone| Some(clone.current()?.phase));
-        place.take_if(|_| work.run.options.pace == Pace::Spread && phase == Some(Phase::Health));
-        result
+        let progress = addition.poll_unpin(context);
+        if work.run.options.pace == Pace::Spread && current_phase(work) == Some(Phase::Health) {
+            drop(place.take());
+        }
+        progress
     })
     .await
+}
+
+fn current_phase(work: &DropletWork<'_>) -> Option<Phase> {
+    let state = lock(&work.run.state);
+    Some(state.clones.get(work.index)?.current()?.phase)
+}
+
+/// A response with health checks that the clones of a batch share.
+pub struct SharedHealth {
+    requested_at: Instant,
+    response: Vec<LabelledSeries>,
 }
 
 /// Returns the health of these droplets. The clones of a batch share a response that is younger
@@ -82,14 +98,23 @@ pub async fn read_health(
     droplets: &[&Droplet],
     max_age: Duration,
 ) -> Result<BTreeMap<DropletId, Checked>, CloudError> {
-    let (cloud, step) = (&*work.run.cloud, work.run.spec.timing.metrics_step);
+    let cloud = &*work.run.cloud;
+    let step = work.run.spec.timing.metrics_step;
     if !work.run.is_in_batch() {
         return health::fetch(cloud, &balancer.id, droplets, step).await;
     }
-    let mut shared = work.run.health_checks.lock().await;
-    let (at, response) = match shared.take().filter(|(at, _)| at.elapsed() < max_age) {
-        Some(recent) => shared.insert(recent),
-        None => shared.insert((Instant::now(), health::request(cloud, &balancer.id, step).await?)),
+
+    let mut cache = work.run.health_checks.lock().await;
+    let shared = match cache.take() {
+        Some(cached) if cached.requested_at.elapsed() < max_age => cached,
+        _ => SharedHealth {
+            requested_at: Instant::now(),
+            response: health::request(cloud, &balancer.id, step).await?,
+        },
     };
-    Ok(health::latest(response, droplets, cloud.clock().now() - at.elapsed(), step))
+
+    let server_time = cloud.clock().now() - shared.requested_at.elapsed();
+    let checks = health::latest(&shared.response, droplets, server_time, step);
+    *cache = Some(shared);
+    Ok(checks)
 }

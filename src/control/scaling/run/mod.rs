@@ -26,8 +26,8 @@ use crate::control::observe::ClusterObserver;
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::io::hook::Hooks;
 use crate::model::cluster::{
-    ClusterSpec, Droplet, DropletId, FailureClass, LabelledSeries, Marker, Member, Nonce,
-    Observation, OperationTag, RecordedReason, ScalingRecord,
+    ClusterSpec, DropletId, FailureClass, Marker, Member, Nonce, Observation, OperationTag,
+    RecordedReason, ScalingRecord,
 };
 use crate::model::policy::{Policy, Refusal};
 
@@ -49,10 +49,15 @@ pub enum Leftover {
     Visible,
 }
 
-/// The observer, and the last observation with the time when it was started.
+/// The observer, and its last observation.
 pub struct Reader {
     pub observer: ClusterObserver,
-    pub last: Option<(Instant, Arc<Observation>)>,
+    pub last: Option<LastRead>,
+}
+
+pub struct LastRead {
+    started_at: Instant,
+    observation: Arc<Observation>,
 }
 
 pub struct Run {
@@ -66,7 +71,7 @@ pub struct Run {
     pub nonce: Nonce,
     pub reader: AsyncMutex<Reader>,
     /// The last health checks that a clone of a batch has read, and when.
-    pub health_checks: AsyncMutex<Option<(Instant, Vec<LabelledSeries>)>>,
+    pub health_checks: AsyncMutex<Option<batch::SharedHealth>>,
     /// Held by the clone of a release that starts next.
     pub turn: AsyncMutex<()>,
     /// The lock on the cluster, once the operation has something to change.
@@ -96,6 +101,11 @@ impl Run {
     /// The base droplet, once it has the lock.
     pub fn base(&self) -> Option<DropletId> {
         self.lease.get().map(|lease| lease.base)
+    }
+
+    pub async fn last_observation(&self) -> Option<Arc<Observation>> {
+        let reader = self.reader.lock().await;
+        reader.last.as_ref().map(|last| Arc::clone(&last.observation))
     }
 
     pub fn plan_options(&self) -> PlanOptions<'_> {
@@ -129,16 +139,15 @@ impl Run {
     /// Returns the tag of the scaling record, after which the cluster has this many droplets.
     pub fn record_tag(&self, observation: &Observation, count_after: usize) -> &String {
         self.record_tag.get_or_init(|| {
-            let reason = self
-                .operation
-                .explanation()
-                .map_or_else(|| RecordedReason::word("manual"), |why| why.recorded);
-            let counts = (
-                observation.members.iter().filter(|member| !member.is_draining()).count(),
-                count_after,
-            );
-            ScalingRecord::new(self.cloud.clock().now(), counts, reason, &host_name())
-                .tag(&self.spec.clone_prefix)
+            let reason = match self.operation.explanation() {
+                Some(explanation) => explanation.recorded,
+                None => RecordedReason::word("manual"),
+            };
+            let count_before =
+                observation.members.iter().filter(|member| !member.is_draining()).count();
+            let now = self.cloud.clock().now();
+            let record = ScalingRecord::new(now, (count_before, count_after), reason, &host_name());
+            record.tag(&self.spec.clone_prefix)
         })
     }
 
@@ -153,16 +162,19 @@ impl Run {
         clones: impl IntoIterator<Item = (Option<DropletId>, String)>,
     ) -> Vec<DropletWork<'_>> {
         let now = self.cloud.clock().now();
-        let mut count = 0;
+        let mut work = Vec::new();
         self.update(|state| {
-            let mut start = state.clones.first().cloned().unwrap_or_default();
-            start.end_phase(now);
-            let progress =
-                |(droplet, name)| CloneProgress { droplet, name: Some(name), ..start.clone() };
-            state.clones = clones.into_iter().map(progress).collect();
-            count = state.clones.len();
+            // Each clone starts with a copy of the progress so far, which is the locking.
+            let mut locking = state.clones.first().cloned().unwrap_or_default();
+            locking.end_phase(now);
+
+            state.clones.clear();
+            for (index, (droplet, name)) in clones.into_iter().enumerate() {
+                state.clones.push(CloneProgress { droplet, name: Some(name), ..locking.clone() });
+                work.push(DropletWork { run: self, index });
+            }
         });
-        (0..count).map(|index| DropletWork { run: self, index }).collect()
+        work
     }
 
     /// Starts the work on the existing droplets of a plan.
@@ -185,13 +197,14 @@ impl Run {
     /// Locks the cluster, and works on the only droplet of the plan.
     pub async fn work_on_one(
         &self,
-        work: impl AsyncFnOnce(&DropletWork<'_>, &Observation, &Member) -> DropletResult,
+        steps: impl AsyncFnOnce(&DropletWork<'_>, &Observation, &Member) -> DropletResult,
     ) -> Result<Vec<DropletResult>, OperationError> {
         let (observation, planned) = self.lock_cluster().await?;
-        let Some((droplet, member)) = &self.work_on_planned(&planned, &observation).pop() else {
+        let Some((work, member)) = &self.work_on_planned(&planned, &observation).pop() else {
             return Ok(Vec::new());
         };
-        Ok(vec![droplet.end(work(droplet, &observation, member).await)])
+        let result = steps(work, &observation, member).await;
+        Ok(vec![work.end(result)])
     }
 
     /// Changes the progress and reports it.
@@ -228,23 +241,21 @@ impl Run {
 
     /// Returns true if other controllers can see all droplets that this operation has requested.
     pub async fn are_new_droplets_visible(&self) -> bool {
-        let leftovers: Vec<Leftover> = lock(&self.leftovers).values().copied().collect();
-        if leftovers.contains(&Leftover::Requested) {
-            return false;
+        let mut created = Vec::new();
+        for leftover in lock(&self.leftovers).values() {
+            match leftover {
+                Leftover::Requested => return false,
+                Leftover::Created(id) => created.push(*id),
+                Leftover::Visible => {}
+            }
         }
-        let created = |leftover: &Leftover| {
-            if let Leftover::Created(id) = leftover { Some(*id) } else { None }
-        };
-        let created: Vec<DropletId> = leftovers.iter().filter_map(created).collect();
         if created.is_empty() {
             return true;
         }
-        let listed =
-            timeout(self.spec.timing.attach, self.cloud.client().droplets(&self.spec.tag)).await;
-        let has_all = |droplets: Vec<_>| {
-            created.iter().all(|id| droplets.iter().any(|d: &Droplet| d.id == *id))
-        };
-        listed.is_ok_and(|response| response.is_ok_and(has_all))
+
+        let request = self.cloud.client().droplets(&self.spec.tag);
+        let Ok(Ok(listed)) = timeout(self.spec.timing.attach, request).await else { return false };
+        created.iter().all(|id| listed.iter().any(|droplet| droplet.id == *id))
     }
 
     /// Ends all phases and the operation.
@@ -252,8 +263,11 @@ impl Run {
         let now = self.cloud.clock().now();
         tracing::debug!(nonce = %self.nonce, ?outcome, "operation ends");
         self.update(|state| {
-            state.clones.iter_mut().for_each(|clone| clone.end_phase(now));
-            (state.outcome, state.ended_at) = (Some(outcome), Some(now));
+            for clone in &mut state.clones {
+                clone.end_phase(now);
+            }
+            state.outcome = Some(outcome);
+            state.ended_at = Some(now);
         });
         lock(&self.state).clone()
     }

@@ -20,8 +20,8 @@ pub enum Reads {
     Droplets,
     /// Also the health checks, which say whether a droplet can be spared.
     Health,
-    /// Like `Health`, but waits for new workers that cannot be reached: the result decides about
-    /// them.
+    /// Like `Health`, but waits for new queue workers that cannot be reached: the result decides
+    /// about them.
     Verdict,
     /// Also what the start of a release checks, until the plan is final.
     Release,

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::{Leftover, Reads, Run, lock};
+use super::{LastRead, Leftover, Reads, Run, lock};
+use crate::control::observe::ClusterObserver;
 use crate::control::scaling::result::{DropletResult, OperationError, summarize};
 use crate::control::scaling::{CloneProgress, Phase};
 use crate::io::cloud::{CloudError, DynCloud};
@@ -62,14 +63,15 @@ impl DropletWork<'_> {
     /// Passes the output of a program on to the journal. Returns false if there is no output or no
     /// journal.
     pub fn record_output(&self, output: &str) -> bool {
+        let Some(record) = &self.run.record_output else { return false };
+        if output.trim().is_empty() {
+            return false;
+        }
+
         let state = lock(&self.run.state);
-        let clone = state.clones.get(self.index).filter(|_| !output.trim().is_empty());
-        self.run
-            .record_output
-            .as_ref()
-            .zip(clone)
-            .map(|(record, clone)| record(&state, clone, output))
-            .is_some()
+        let Some(clone) = state.clones.get(self.index) else { return false };
+        record(&state, clone, output);
+        true
     }
 
     /// Awaits a read, and adds a note if that waits for a late API.
@@ -90,7 +92,8 @@ impl DropletWork<'_> {
 
     /// Reports the result of the work on the clone.
     pub fn end(&self, result: DropletResult) -> DropletResult {
-        let (now, outcome) = (self.run.cloud.clock().now(), summarize([&result]));
+        let now = self.run.cloud.clock().now();
+        let outcome = summarize([&result]);
         self.change_progress(|clone| {
             clone.end_phase(now);
             clone.outcome = Some(outcome);
@@ -141,22 +144,63 @@ impl DropletWork<'_> {
         loop {
             self.check_lock().await?;
             let is_last = Instant::now() >= deadline;
-            let last_error = match check(self.noting_delay(request()).await) {
+            match check(self.noting_delay(request()).await) {
                 Ok(Some(accepted)) => return Ok(Some(accepted)),
-                Ok(None) => None,
+                Ok(None) if is_last => return Ok(None),
+                Ok(None) => {}
                 Err(error) if error.is_transient() => {
                     self.note(error.to_string());
-                    Some(error)
+                    if is_last {
+                        return Err(error.into());
+                    }
                 }
                 Err(error) => return Err(error.into()),
-            };
-            if is_last {
-                return last_error.map_or(Ok(None), |error| Err(error.into()));
             }
+
             let left = deadline.saturating_duration_since(Instant::now());
             sleep(left.min(pause.max(self.min_interval()))).await;
             pause = (pause * 2).min(interval);
         }
+    }
+
+    /// Polls a resource until it is as wanted, and returns it. Returns `None` after the timeout.
+    pub async fn wait_until<T, A: Future<Output = Result<T, CloudError>>>(
+        &self,
+        timeout: Duration,
+        request: impl FnMut() -> A,
+        is_wanted: impl Fn(&T) -> bool,
+    ) -> Result<Option<T>, OperationError> {
+        let check = |response| match response {
+            Ok(resource) if is_wanted(&resource) => Ok(Some(resource)),
+            Ok(_) => Ok(None),
+            Err(error) => Err(error),
+        };
+        self.poll(timeout, request, check).await
+    }
+
+    /// Polls a resource until it is gone or as wanted. Returns false after the timeout.
+    pub async fn wait_until_gone_or<T, A: Future<Output = Result<T, CloudError>>>(
+        &self,
+        timeout: Duration,
+        request: impl FnMut() -> A,
+        is_wanted: impl Fn(&T) -> bool,
+    ) -> Result<bool, OperationError> {
+        let check = |response: Result<T, CloudError>| match response {
+            Ok(resource) if is_wanted(&resource) => Ok(Some(())),
+            Ok(_) => Ok(None),
+            Err(error) if error.is_not_found() => Ok(Some(())),
+            Err(error) => Err(error),
+        };
+        Ok(self.poll(timeout, request, check).await?.is_some())
+    }
+
+    /// Polls a resource until it is gone. Returns false after the timeout.
+    pub fn wait_until_gone<T, A: Future<Output = Result<T, CloudError>>>(
+        &self,
+        timeout: Duration,
+        request: impl FnMut() -> A,
+    ) -> impl Future<Output = Result<bool, OperationError>> {
+        self.wait_until_gone_or(timeout, request, |_| false)
     }
 
     /// Returns the shortest time between two requests of a wait.
@@ -211,31 +255,20 @@ impl DropletWork<'_> {
         let called_at = Instant::now();
         let deadline = called_at + self.run.spec.timing.attach;
         let mut reader = self.run.reader.lock().await;
-        if let Some((started_at, observation)) = &reader.last
-            && *started_at + self.run.shared_age() > called_at
+        if let Some(last) = &reader.last
+            && last.started_at + self.run.shared_age() > called_at
         {
-            return Ok(Arc::clone(observation));
+            return Ok(Arc::clone(&last.observation));
         }
+
         loop {
             self.check_lock().await?;
             let started_at = Instant::now();
-            let read = async {
-                match self.run.options.reads {
-                    Reads::Release if lock(&self.run.state).droplet().is_none() => {
-                        reader.observer.read_for_release().await
-                    }
-                    Reads::Droplets | Reads::Release => reader.observer.read().await,
-                    Reads::Health => reader.observer.read_with_health().await,
-                    Reads::Verdict => {
-                        reader.observer.wait_for_new_droplets();
-                        reader.observer.read_with_health().await
-                    }
-                }
-            };
-            match self.noting_delay(read).await {
+            match self.noting_delay(self.observe(&mut reader.observer)).await {
                 Ok(observation) => {
                     let observation = Arc::new(observation);
-                    reader.last = Some((started_at, Arc::clone(&observation)));
+                    reader.last =
+                        Some(LastRead { started_at, observation: Arc::clone(&observation) });
                     return Ok(observation);
                 }
                 Err(error) if error.is_transient() && Instant::now() < deadline => {
@@ -243,6 +276,20 @@ impl DropletWork<'_> {
                     sleep(self.run.spec.timing.step_poll).await;
                 }
                 Err(error) => return Err(error.into()),
+            }
+        }
+    }
+
+    /// Reads the cluster once, with as much detail as the operation needs.
+    async fn observe(&self, observer: &mut ClusterObserver) -> Result<Observation, CloudError> {
+        let is_planning = lock(&self.run.state).droplet().is_none();
+        match self.run.options.reads {
+            Reads::Release if is_planning => observer.read_for_release().await,
+            Reads::Droplets | Reads::Release => observer.read().await,
+            Reads::Health => observer.read_with_health().await,
+            Reads::Verdict => {
+                observer.wait_for_new_droplets();
+                observer.read_with_health().await
             }
         }
     }
@@ -258,7 +305,8 @@ impl DropletWork<'_> {
             let observation = self.read_cluster().await?;
             if is_current(&observation) {
                 return Ok(observation);
-            } else if is_last {
+            }
+            if is_last {
                 return Err(OperationError::failed(
                     FailureClass::Api,
                     "the list of droplets does not show their current tags",
