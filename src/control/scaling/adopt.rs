@@ -55,6 +55,7 @@ pub async fn adopt(
     for tag in operation_tags(droplet) {
         cloud.untag_droplet(tag, id).await?;
     }
+
     let droplet = cloud.droplet(id).await?;
     check_adoptable(&droplet, observation.base, spec).map_err(AdoptError::Refused)?;
     if operation_tags(&droplet).next().is_some() {
@@ -62,5 +63,6 @@ pub async fn adopt(
             "it still has the tag of an unfinished operation. Try again",
         ));
     }
+
     Ok(cloud.tag_droplet(&spec.ownership_tag(), id).await?)
 }

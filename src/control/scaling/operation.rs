@@ -1,5 +1,5 @@
 //! An operation: what is wanted, by whom, and why. This one value travels from the key, the command
-//! line or the policy through the confirmation and the worker to the journal.
+//! line or the policy through the confirmation and the control loop to the journal.
 
 use std::sync::Arc;
 
@@ -38,7 +38,10 @@ impl Operation {
     }
 
     pub(crate) fn explanation(&self) -> Option<Explanation> {
-        self.why.clone().or_else(|| Some(self.decision.as_ref()?.explain(None)))
+        if let Some(why) = &self.why {
+            return Some(why.clone());
+        }
+        self.decision.as_ref().map(|decision| decision.explain(None))
     }
 
     pub(crate) fn reason(&self) -> String {
@@ -47,9 +50,10 @@ impl Operation {
             Change::RemoveIdle => "no jobs are left".to_owned(),
             // The decision only says that scaling can wait.
             Change::Replace => "a new version is being released".to_owned(),
-            _ => self
-                .explanation()
-                .map_or_else(|| "requested by hand".to_owned(), |why| why.to_string()),
+            _ => match self.explanation() {
+                Some(why) => why.to_string(),
+                None => "requested by hand".to_owned(),
+            },
         }
     }
 }

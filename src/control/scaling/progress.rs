@@ -166,12 +166,19 @@ impl CloneProgress {
 
     /// Returns true if the operation has ended while DigitalOcean was still creating the clone.
     pub fn is_left_to_cloud(&self) -> bool {
-        let is_booting = self.phases.last().is_some_and(|phase| phase.phase == Phase::Boot);
-        is_booting && self.outcome.as_ref().is_some_and(Outcome::is_done)
+        self.is_done_after(Phase::Boot)
+    }
+
+    /// Returns true if the work on the clone has succeeded, with this as its last phase.
+    fn is_done_after(&self, phase: Phase) -> bool {
+        let is_last = self.phases.last().is_some_and(|last| last.phase == phase);
+        is_last && self.outcome.as_ref().is_some_and(Outcome::is_done)
     }
 
     pub fn end_phase(&mut self, now: Timestamp) {
-        if let Some(last) = self.phases.last_mut().filter(|phase| phase.ended_at.is_none()) {
+        if let Some(last) = self.phases.last_mut()
+            && last.ended_at.is_none()
+        {
             last.ended_at = Some(now);
         }
     }
@@ -240,18 +247,13 @@ impl OperationState {
             .filter_map(|clone| clone.droplet)
     }
 
-    /// The workers that a scale-down has marked, and that a later operation removes after their
-    /// last jobs.
+    /// The queue workers that a scale-down has marked, and that a later operation removes after
+    /// their last jobs.
     pub(crate) fn left_finishing(&self) -> impl Iterator<Item = DropletId> {
-        let is_marked = |clone: &&CloneProgress| {
-            let is_done = clone.outcome.as_ref().is_some_and(Outcome::is_done);
-            is_done && clone.phases.last().is_some_and(|phase| phase.phase == Phase::Mark)
-        };
         self.clones
             .iter()
-            .filter(|_| self.kind == OperationKind::DOWN)
-            .filter(is_marked)
-            .filter_map(|it| it.droplet)
+            .filter(|clone| self.kind == OperationKind::DOWN && clone.is_done_after(Phase::Mark))
+            .filter_map(|clone| clone.droplet)
     }
 
     /// The droplet, if it works on exactly one.

@@ -67,14 +67,19 @@ impl ClusterScaler {
     async fn supervise(&self, run: &Run) -> Vec<DropletResult> {
         let (running, ended) = oneshot::channel();
         let work = async move {
-            let _running = running;
-            let results = self.unless_stopped(Box::pin(run.work())).await;
-            let results = results.unwrap_or_else(|| Err(interrupted(run)));
-            let results = results.unwrap_or_else(|stop| vec![Err(stop)]);
+            let results = match self.unless_stopped(Box::pin(run.work())).await {
+                Some(Ok(results)) => results,
+                Some(Err(stop)) => vec![Err(stop)],
+                None => vec![Err(interrupted(run))],
+            };
             self.unless_stopped(conclude(run, &results)).await;
+            // Closing the channel ends the renewal of the lock.
+            drop(running);
             results
         };
-        tokio::join!(Box::pin(work), run.keep_lock(ended)).0
+
+        let (results, ()) = tokio::join!(Box::pin(work), run.keep_lock(ended));
+        results
     }
 
     async fn unless_stopped<T>(&self, work: impl Future<Output = T>) -> Option<T> {
@@ -97,6 +102,7 @@ impl ClusterScaler {
             outcome: None,
             ended_at: None,
         };
+
         let cloud = Arc::new(observer.cloud().with_client(Arc::clone(&self.cloud)).strict());
         Run {
             hooks: Arc::clone(&observer.hooks),
@@ -130,15 +136,18 @@ impl ClusterScaler {
     /// stop.
     async fn finish(&self, run: &Run, results: Vec<DropletResult>) -> OperationState {
         if lock(&run.leftovers).is_empty() {
-            let marker = run.marker.get().map(|marker| marker.tag(&run.spec.clone_prefix));
-            for tag in marker.iter().chain(run.record_tag.get()) {
-                run.attempt(run.cloud.delete_tag(tag)).await;
+            if let Some(marker) = run.marker.get() {
+                run.attempt(run.cloud.delete_tag(&marker.tag(&run.spec.clone_prefix))).await;
+            }
+            if let Some(record) = run.record_tag.get() {
+                run.attempt(run.cloud.delete_tag(record)).await;
             }
         }
+
         // Others who cannot see a new droplet yet would create another one. Then the lock stays
         // until it expires.
         let is_visible = run.are_new_droplets_visible().await;
-        if let Some(lease) = run.lease.get().filter(|_| is_visible) {
+        if is_visible && let Some(lease) = run.lease.get() {
             lease.release().await;
         }
         run.end(summarize(&results))
@@ -157,10 +166,12 @@ async fn conclude(run: &Run, results: &[DropletResult]) {
 }
 
 fn interrupted(run: &Run) -> OperationError {
-    let advice = match (run.operation.kind().is_scaling, lock(&run.leftovers).is_empty()) {
-        (true, _) => HOW_TO_FINISH,
-        (false, false) => HOW_TO_PUT_BACK,
-        (false, true) => "Run it again",
+    let advice = if run.operation.kind().is_scaling {
+        HOW_TO_FINISH
+    } else if lock(&run.leftovers).is_empty() {
+        "Run it again"
+    } else {
+        HOW_TO_PUT_BACK
     };
     OperationError::failed(FailureClass::Api, "interrupted").and(advice)
 }
@@ -168,33 +179,46 @@ fn interrupted(run: &Run) -> OperationError {
 /// Writes a backoff after a failure, and deletes it after a success. A release has its own, so that
 /// it never delays scaling.
 async fn update_backoff(run: &Run, results: &[DropletResult]) {
-    let is_own = run.options.backoff == BackoffScope::Release;
-    let failure = results.iter().find_map(|result| match result {
+    if let Some(release_failure) = run.release_result.get() {
+        match release_failure {
+            Some(class) => write_backoff(run, &run.spec.release_prefix(), *class).await,
+            None => clear_backoffs(run, &run.spec.release_prefix()).await,
+        }
+        return;
+    }
+
+    let scope = run.options.backoff;
+    let prefix = match scope {
+        BackoffScope::Scaling => run.spec.clone_prefix.clone(),
+        BackoffScope::Release => run.spec.release_prefix(),
+    };
+    let has_succeeded = results.iter().any(|result| result.as_ref().is_ok_and(Done::is_complete));
+    // In a release, a droplet that has started can still fail, so the backoff stays.
+    if has_succeeded && scope == BackoffScope::Scaling {
+        clear_backoffs(run, &prefix).await;
+    } else if let Some(class) = results.iter().find_map(|result| failure_class(result, scope)) {
+        write_backoff(run, &prefix, class).await;
+    }
+}
+
+fn failure_class(result: &DropletResult, scope: BackoffScope) -> Option<FailureClass> {
+    match result {
         Err(OperationError::Failed { class, .. }) => Some(*class),
-        // The same step may be chosen again, and must not be refused in silence for ever.
-        Err(OperationError::Refused(Refusal::NotRemovable { .. })) if is_own => {
+        // A release may choose the same step again, which must not be refused in silence for ever.
+        Err(OperationError::Refused(Refusal::NotRemovable { .. }))
+            if scope == BackoffScope::Release =>
+        {
             Some(FailureClass::Changed)
         }
         _ => None,
-    });
-    let has_succeeded = results.iter().any(|result| result.as_ref().is_ok_and(Done::is_complete));
-    let (prefix, has_succeeded, failure) = match run.release_result.get() {
-        Some(failure) => (run.spec.release_prefix(), failure.is_none(), *failure),
-        // A droplet that has started can still fail, so that is no success yet.
-        None if is_own => (run.spec.release_prefix(), false, failure),
-        None => (run.spec.clone_prefix.clone(), has_succeeded, failure),
-    };
-    if has_succeeded {
-        clear_backoffs(run, &prefix).await;
-    } else if let Some(class) = failure {
-        write_backoff(run, &prefix, class).await;
     }
 }
 
 async fn read_backoffs(run: &Run, prefix: &str) -> Vec<Backoff> {
     let Some(base) = run.base() else { return Vec::new() };
-    let tags = run.cloud.droplet(base).await.map(|d| d.tags).unwrap_or_default();
-    let mut known: Vec<Backoff> = tags.iter().filter_map(|t| Backoff::parse(prefix, t)).collect();
+    let tags = run.cloud.droplet(base).await.map(|droplet| droplet.tags).unwrap_or_default();
+    let mut known: Vec<Backoff> =
+        tags.iter().filter_map(|tag| Backoff::parse(prefix, tag)).collect();
     known.stable_sort();
     known
 }
@@ -209,12 +233,14 @@ async fn clear_backoffs(run: &Run, prefix: &str) {
 async fn write_backoff(run: &Run, prefix: &str, class: FailureClass) {
     let Some(base) = run.base() else { return };
     let known = read_backoffs(run, prefix).await;
-    let failures = known.last().map_or(0, |b| b.failures).saturating_add(1);
+    let failures = known.last().map_or(0, |backoff| backoff.failures).saturating_add(1);
+
     let backoff = Backoff::after(class, failures, run.cloud.clock().now(), &run.spec.timing);
     let tag = backoff.tag(prefix);
     if !run.attempt(run.cloud.add_tag(&tag, base)).await {
         return;
     }
+
     // Tags hold whole seconds: two backoffs are the same if their tags are.
     for old in known.iter().map(|old| old.tag(prefix)).filter(|old| *old != tag) {
         run.attempt(run.cloud.delete_tag(&old)).await;

@@ -64,57 +64,83 @@ impl Lease {
     /// Writes the lock and waits until it is the only one. Returns the current tags of the base
     /// droplet.
     pub async fn acquire(&self) -> Result<Vec<String>, OperationError> {
-        let own = self.written().lock.clone();
+        let our_lock = self.written().lock.clone();
         let written_at = Instant::now();
-        let deadline = written_at + self.spec.timing.attach;
-        while let Err(error) = self.write(&own).await {
+        self.write_with_retries(&our_lock, written_at + self.spec.timing.attach).await?;
+        let tags = self.wait_until_alone(&our_lock).await?;
+
+        self.written().at = Some(written_at);
+        self.renew().await;
+        Ok(tags)
+    }
+
+    async fn write_with_retries(&self, lock: &Lock, deadline: Instant) -> Result<(), CloudError> {
+        while let Err(error) = self.write(lock).await {
             if !error.is_transient() || Instant::now() >= deadline {
-                return Err(error.into());
+                return Err(error);
             }
             sleep(self.spec.timing.step_poll).await;
         }
-        let (first_read, mut deadline) = (Instant::now(), None);
-        let patience = Phase::Lock.deadline(&self.spec.timing);
+        Ok(())
+    }
+
+    /// Reads the tags of the base droplet until our lock is the only one, and returns them.
+    async fn wait_until_alone(&self, our_lock: &Lock) -> Result<Vec<String>, OperationError> {
+        let our_tag = our_lock.tag(&self.spec.clone_prefix);
+        let started_at = Instant::now();
+        let mut deadline = started_at + Phase::Lock.deadline(&self.spec.timing);
+        let mut has_seen_our_lock = false;
+
         loop {
             // After this wait we see every lock that was written before ours, and later ones see
             // ours.
             sleep(self.spec.timing.lock_settle).await;
-            let response = self.cloud.droplet(self.base).await;
-            if response.as_ref().is_ok_and(|base| base.has_tag(&own.tag(&self.spec.clone_prefix))) {
-                // Another controller sees our lock as late as we did, and we see its withdrawal as
-                // late again.
-                deadline.get_or_insert(first_read + patience + first_read.elapsed() * 2);
-            }
-            let in_time = Instant::now() < deadline.unwrap_or(first_read + patience);
-            let tags = match response {
-                Ok(base) => base.tags,
-                Err(error) if error.is_transient() && in_time => continue,
+            let base = match self.cloud.droplet(self.base).await {
+                Ok(base) => base,
+                Err(error) if error.is_transient() && Instant::now() < deadline => continue,
                 Err(error) => return Err(error.into()),
             };
-            if let Some(tag) = tags.iter().find(|tag| is_unknown_tag(tag)).cloned() {
-                return Err(Refusal::from(Problem::UnknownTag { tag }).into());
+
+            if !has_seen_our_lock && base.has_tag(&our_tag) {
+                has_seen_our_lock = true;
+                // The API's lag passes twice: until another controller sees our lock, and until we
+                // see its withdrawal.
+                let lag = started_at.elapsed();
+                deadline += lag * 2;
             }
-            let locks = self.live_locks(&tags, own.at);
-            match locks.iter().find(|lock| **lock != own) {
-                None if locks.contains(&own) => {
-                    self.written().at = Some(written_at);
-                    self.renew().await;
-                    return Ok(tags);
-                }
-                None if in_time => {}
-                None => {
-                    return Err(OperationError::failed(
-                        FailureClass::Api,
-                        "the lock was written but cannot be read back",
-                    ));
-                }
-                // The earlier of two waits for the later one to withdraw.
-                Some(other) if in_time && own < *other => {}
-                Some(other) => {
-                    return Err(Refusal::in_flight(other, self.cloud.clock().now()).into());
-                }
+            if self.is_alone(our_lock, &base.tags, deadline)? {
+                return Ok(base.tags);
             }
         }
+    }
+
+    /// Returns true if our lock is the only one, and false if that may still happen in time.
+    fn is_alone(
+        &self,
+        our_lock: &Lock,
+        tags: &[String],
+        deadline: Instant,
+    ) -> Result<bool, OperationError> {
+        let may_wait = Instant::now() < deadline;
+        if let Some(tag) = tags.iter().find(|tag| is_unknown_tag(tag)).cloned() {
+            return Err(Refusal::from(Problem::UnknownTag { tag }).into());
+        }
+
+        let locks = self.live_locks(tags, our_lock.at);
+        if let Some(rival) = locks.iter().find(|lock| *lock != our_lock) {
+            // The earlier of two locks waits for the later one to be withdrawn.
+            if may_wait && our_lock < rival {
+                return Ok(false);
+            }
+            return Err(Refusal::in_flight(rival, self.cloud.clock().now()).into());
+        }
+
+        let is_visible = locks.contains(our_lock);
+        if !is_visible && !may_wait {
+            let text = "the lock was written but cannot be read back";
+            return Err(OperationError::failed(FailureClass::Api, text));
+        }
+        Ok(is_visible)
     }
 
     /// The tags may be as old as `since`. A lock that was valid then may have been renewed.
@@ -131,12 +157,13 @@ impl Lease {
     /// Call this right before each change. Fails if the lock may expire before the change has taken
     /// effect.
     pub async fn check(&self) -> Result<(), OperationError> {
-        let is_recent = self.written().at.is_some_and(|at| at.elapsed() < USABLE_FOR);
-        if is_recent && self.age() >= USABLE_FOR {
+        let is_recent_by_our_clock = self.written().at.is_some_and(|at| at.elapsed() < USABLE_FOR);
+        if is_recent_by_our_clock && self.age() >= USABLE_FOR {
             // This machine was suspended, or its clock was changed. The response has the server's
             // time.
             drop(self.cloud.droplet(self.base).await);
         }
+
         if self.age() < USABLE_FOR {
             return Ok(());
         }
@@ -170,25 +197,32 @@ impl Lease {
         if self.written().at.is_none() || self.age() < RENEW_AFTER {
             return;
         }
+
         let old = self.written().lock.clone();
         let renewed = old.clone().renewed(whole_seconds(self.cloud.clock().now()));
         self.written().tags.push(renewed.tag(&self.spec.clone_prefix));
         let written_at = Instant::now();
         let is_written =
             matches!(timeout(self.spec.timing.attach, self.write(&renewed)).await, Ok(Ok(())));
-        // If the old lock has expired, another controller may have acquired one.
+
         let is_valid = !renewed.is_expired(self.cloud.clock().now()) && renewed != old;
-        if !is_written || !is_valid || self.age() >= Lock::LEASE {
+        // If the old lock has expired, another controller may have acquired one.
+        let has_old_expired = self.age() >= Lock::LEASE;
+        if !is_written || !is_valid || has_old_expired {
             return;
         }
-        {
-            let mut written = self.written();
-            (written.lock, written.at) = (renewed, Some(written_at));
+        self.set_current(renewed, written_at);
+
+        let old_tag = old.tag(&self.spec.clone_prefix);
+        if self.delete(&old_tag).await {
+            self.written().tags.retain(|tag| *tag != old_tag);
         }
-        let old = old.tag(&self.spec.clone_prefix);
-        if self.delete(&old).await {
-            self.written().tags.retain(|tag| *tag != old);
-        }
+    }
+
+    fn set_current(&self, lock: Lock, written_at: Instant) {
+        let mut written = self.written();
+        written.lock = lock;
+        written.at = Some(written_at);
     }
 
     /// Lets others operate on the cluster. A lock that cannot be deleted expires.

@@ -25,20 +25,14 @@ impl Run {
         let start = self.start();
         start.enter(Phase::Lock);
 
-        let known_base = self.reader.lock().await.observer.base();
-        let base = if let Some(base) = known_base.filter(|_| self.options.is_planned) {
-            base
-        } else {
-            let observation = start.read_cluster().await?;
-            self.plan(&observation, self.plan_options())?;
-            observation.require_base(&self.spec).map_err(Refusal::from)?.droplet.id
-        };
-        let lease = || {
+        let base = self.find_base_to_lock().await?;
+        let lease = self.lease.get_or_init(|| {
             Lease::new(Arc::clone(&self.cloud), Arc::clone(&self.spec), base, self.nonce.clone())
-        };
-        let mut base_tags = start.noting_delay(self.lease.get_or_init(lease).acquire()).await?;
+        });
+        let mut base_tags = start.noting_delay(lease.acquire()).await?;
         let locked_at = Instant::now();
         self.check_pause(&base_tags)?;
+
         let mut observation =
             start.read_cluster_until(|seen| self.is_current(seen, base, locked_at)).await?;
         // Limits and pauses take no lock, so a person may have changed them during a slow read.
@@ -49,28 +43,58 @@ impl Run {
             self.check_pause(&base_tags)?;
         }
         self.check_backoff(&observation)?;
+
         for tag in &observation.lost.restorable {
             start.tag(tag, base).await?;
         }
-        let beaten = self.other_locks_on(base, &observation);
-        let current = Arc::make_mut(&mut observation);
-        current.locks.retain(|lock| !beaten.contains(lock));
-        current.limits = TemporaryLimits::parse_all(&self.spec.clone_prefix, &base_tags);
+        self.update_locks_and_limits(Arc::make_mut(&mut observation), base, &base_tags);
         let planned = self.plan(&observation, self.plan_options())?;
+
         if let Some(tag) = observation.preparation_tag(&self.spec)
             && self.spec.preparation_tags(&base_tags).next().is_none()
         {
             start.tag(tag, base).await?;
         }
-        let droplets =
-            planned.existing().iter().filter_map(|planned| observation.member(planned.droplet));
-        // The observation adds tags to clones of the first version, which no response has.
-        for member in droplets
-            .filter(|member| member.role == Role::Clone && !legacy::is_marked(&member.droplet))
-        {
-            self.cloud.remember(&member.droplet);
-        }
+        self.remember_clones(&planned, &observation);
         Ok((observation, planned))
+    }
+
+    /// Returns the base droplet. Unless the driver has just planned the operation, this plans it
+    /// first, so that a refusal writes no lock.
+    async fn find_base_to_lock(&self) -> Result<DropletId, OperationError> {
+        let known_base = self.reader.lock().await.observer.base();
+        if self.options.is_planned
+            && let Some(base) = known_base
+        {
+            return Ok(base);
+        }
+
+        let observation = self.start().read_cluster().await?;
+        self.plan(&observation, self.plan_options())?;
+        Ok(observation.require_base(&self.spec).map_err(Refusal::from)?.droplet.id)
+    }
+
+    /// Corrects an observation by what the locking has shown: other locks on the base droplet have
+    /// lost against ours, and `base_tags` has the current limits.
+    fn update_locks_and_limits(
+        &self,
+        observation: &mut Observation,
+        base: DropletId,
+        base_tags: &[String],
+    ) {
+        let beaten = self.other_locks_on(base, observation);
+        observation.locks.retain(|lock| !beaten.contains(lock));
+        observation.limits = TemporaryLimits::parse_all(&self.spec.clone_prefix, base_tags);
+    }
+
+    fn remember_clones(&self, plan: &Plan, observation: &Observation) {
+        for planned in plan.existing() {
+            let Some(member) = observation.member(planned.droplet) else { continue };
+            // The observation adds tags to clones of the first version, which no response has.
+            if member.role == Role::Clone && !legacy::is_marked(&member.droplet) {
+                self.cloud.remember(&member.droplet);
+            }
+        }
     }
 
     /// Returns true if a list shows all that earlier operations have written. This operation's lock
@@ -105,9 +129,10 @@ impl Run {
     /// Refuses an automatic operation whose decision was made on a list that lacked the backoff. A
     /// release has its own.
     fn check_backoff(&self, observation: &Observation) -> Result<(), Refusal> {
-        let applies = !self.options.is_confirmed && self.options.backoff == BackoffScope::Scaling;
-        let Some((backoff, remaining)) = observation.backoff(&self.spec.timing).filter(|_| applies)
-        else {
+        if self.options.is_confirmed || self.options.backoff != BackoffScope::Scaling {
+            return Ok(());
+        }
+        let Some((backoff, remaining)) = observation.backoff(&self.spec.timing) else {
             return Ok(());
         };
         Err(Refusal::BackingOff { remaining, failures: backoff.failures, class: backoff.class })
@@ -123,14 +148,20 @@ impl Run {
         if self.options.is_confirmed {
             return Ok(());
         }
+
         let tags = start.read_droplet(base).await?.map(|droplet| droplet.tags).unwrap_or_default();
         self.check_pause(&tags)?;
+        Ok(self.check_other_markers(marker, &tags)?)
+    }
+
+    /// Refuses during the cooldown of any marker but this one.
+    fn check_other_markers(&self, marker: Marker, tags: &[String]) -> Result<(), Refusal> {
         let now = self.cloud.clock().now();
         let markers = tags.iter().filter_map(|tag| Marker::parse(&self.spec.clone_prefix, tag));
         let others = markers.filter(|other| other.at.as_second() != marker.at.as_second());
         match others.filter_map(|other| other.remaining(now, self.policy.scaling_interval)).max() {
             None => Ok(()),
-            Some(remaining) => Err(Refusal::Cooldown { remaining }.into()),
+            Some(remaining) => Err(Refusal::Cooldown { remaining }),
         }
     }
 }
