@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use jiff::Timestamp;
 use tokio::time::Instant;
 
 use super::TaggedClone;
@@ -17,7 +18,7 @@ use crate::control::scaling::run::{DropletWork, batch};
 use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{
     Droplet, DropletId, FailureClass, Health, LoadBalancer, LoadBalancerId, Member, Membership,
-    Observation, elapsed, format_duration,
+    Observation, Timing, elapsed, format_duration,
 };
 use crate::model::policy::{NotRemovable, Refusal};
 
@@ -46,14 +47,15 @@ pub async fn join(
 ) -> Result<Option<String>, OperationError> {
     let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
     run_check(work, droplet, IfUnrunnable::Fail).await?;
+
     work.enter(Phase::Attach);
-    let attached = attach(work, balancer, droplet).await;
-    if matches!(attached, Err(OperationError::Failed { class: FailureClass::Attach, .. }))
-        && balancer.membership == Membership::ById
-    {
-        ensure_detached(work, &balancer.id, droplet.id).await?;
+    if let Err(stop) = attach(work, balancer, droplet).await {
+        if stop.has_class(FailureClass::Attach) && balancer.membership == Membership::ById {
+            ensure_detached(work, &balancer.id, droplet.id).await?;
+        }
+        return Err(stop);
     }
-    attached?;
+
     work.enter(Phase::Health);
     wait_for_health(work, balancer, droplet, observation, HealthResults::Any).await
 }
@@ -76,18 +78,20 @@ pub async fn resume(
     droplet: &Droplet,
     observation: &Observation,
 ) -> Result<Option<String>, OperationError> {
-    let Some(balancer) =
-        observation.load_balancer.as_ref().filter(|balancer| balancer.sends_to(droplet))
-    else {
-        if observation.member(droplet.id).is_some_and(|member| observation.may_run_rejected(member))
-        {
-            return Ok(Some("it stays outside the load balancer".to_owned()));
-        }
-        let attach = observation.command_for("attach", droplet);
-        return Ok(Some(format!("to put it behind the load balancer, run `{attach}`")));
-    };
-    work.enter(Phase::Health);
-    wait_for_health(work, balancer, droplet, observation, HealthResults::Any).await
+    if let Some(balancer) = &observation.load_balancer
+        && balancer.sends_to(droplet)
+    {
+        work.enter(Phase::Health);
+        return wait_for_health(work, balancer, droplet, observation, HealthResults::Any).await;
+    }
+
+    if let Some(member) = observation.member(droplet.id)
+        && observation.may_run_rejected(member)
+    {
+        return Ok(Some("it stays outside the load balancer".to_owned()));
+    }
+    let attach = observation.command_for("attach", droplet);
+    Ok(Some(format!("to put it behind the load balancer, run `{attach}`")))
 }
 
 /// Detaches a clone unless it is needed.
@@ -96,18 +100,20 @@ pub async fn withdraw(removal: &mut Removal<'_>) -> Result<FormerPlace, Operatio
     work.enter(Phase::Detach);
     let observation = removal.read_if_spare().await?;
     let place = FormerPlace::of(removal, &observation);
-    let is_intended = match options.detached {
+
+    let may_be_outside = match options.detached {
         DetachedClones::None => false,
         DetachedClones::Off => observation.member(clone.id).is_some_and(Member::is_off),
         DetachedClones::All => true,
     };
-    if place.had_left && !is_intended {
+    if place.had_left && !may_be_outside {
         return Err(Refusal::NotRemovable {
             name: clone.name.clone(),
             why: NotRemovable::Detached,
         }
         .into());
     }
+
     if let Some(balancer) = &place.balancer {
         removal.has_detached = !place.had_left;
         detach(work, balancer, clone.id).await?;
@@ -120,20 +126,22 @@ pub async fn drain(removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(),
     let Removal { work, clone, .. } = *removal;
     let balancer = place.balancer.as_ref();
     work.enter(Phase::Drain);
-    // An earlier operation may have detached it, at most `attach` after it was marked.
-    let drained = elapsed(clone.since, work.run.cloud.clock().now())
-        .saturating_sub(work.run.spec.timing.attach);
-    work.wait(drain_time(work, balancer).saturating_sub(if place.had_left {
-        drained
-    } else {
-        Duration::ZERO
-    }))
-    .await?;
+
+    let mut time_left = drain_time(work, balancer);
+    if place.had_left {
+        // An earlier operation may have detached the clone, at most `attach` after marking it.
+        let marked_for = elapsed(clone.since, work.run.cloud.clock().now());
+        let drained_for = marked_for.saturating_sub(work.run.spec.timing.attach);
+        time_left = time_left.saturating_sub(drained_for);
+    }
+    work.wait(time_left).await?;
+
     let mut detached_again = 0;
     while let Some(current) = find_reattached(work, balancer, clone).await? {
         removal.read_if_spare().await?;
         removal.has_detached = true;
         detach(work, &current, clone.id).await?;
+
         detached_again += 1;
         if detached_again == MAX_REATTACHED {
             let name = &clone.name;
@@ -150,26 +158,29 @@ pub async fn drain(removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(),
 
 /// Attaches a clone to the load balancer again. Fails if it had left before this operation: it may
 /// have been shut down.
-pub async fn take_back(
+pub async fn return_to_service(
     removal: &Removal<'_>,
     observation: Observation,
 ) -> Result<(), OperationError> {
-    let (work, id, has_detached) = (removal.work, removal.clone.id, removal.has_detached);
+    let Removal { work, clone, options, has_detached, .. } = *removal;
     let Some(balancer) = observation.load_balancer else {
         return Err(OperationError::failed(FailureClass::Attach, "the load balancer is missing"));
     };
     work.check_lock().await?;
-    match balancer.membership {
-        Membership::ById if balancer.has(id) && (has_detached || removal.options.is_resumed) => {
-            ensure_attached(work, &balancer.id, id).await
-        }
-        Membership::ById if balancer.has(id) => Ok(()),
-        _ if !balancer.has(id) && !has_detached => {
-            Err(OperationError::failed(FailureClass::Attach, "it had left before"))
-        }
-        Membership::ById => Ok(work.run.cloud.attach(&balancer.id, &[id]).await?),
-        Membership::ByTag(tag) => Ok(work.run.cloud.tag_droplet(&tag, id).await?),
+
+    let is_listed = balancer.has(clone.id);
+    if !is_listed && !has_detached {
+        return Err(OperationError::failed(FailureClass::Attach, "it had left before"));
     }
+
+    let may_have_left = has_detached || options.is_resumed;
+    match balancer.membership {
+        Membership::ByTag(tag) => work.run.cloud.tag_droplet(&tag, clone.id).await?,
+        Membership::ById if !is_listed => work.run.cloud.attach(&balancer.id, &[clone.id]).await?,
+        Membership::ById if may_have_left => ensure_attached(work, &balancer.id, clone.id).await?,
+        Membership::ById => {}
+    }
+    Ok(())
 }
 
 /// Attaches a clone that is listed, but may have left: a request can succeed in spite of an error,
@@ -213,13 +224,14 @@ pub async fn attach_again(
         Membership::ById => work.change(|| work.run.cloud.attach(&balancer.id, &ids)).await,
         Membership::ByTag(tag) => work.tag(tag, id).await,
     };
-    attached.map_err(|stop| match stop {
-        OperationError::Failed { class: FailureClass::Refused, text } => {
-            OperationError::failed(FailureClass::Attach, text)
+
+    match attached {
+        Ok(()) => wait_until_listed(work, balancer, id).await,
+        Err(OperationError::Failed { class: FailureClass::Refused, text }) => {
+            Err(OperationError::failed(FailureClass::Attach, text))
         }
-        other => other,
-    })?;
-    wait_until_listed(work, balancer, id).await
+        Err(stop) => Err(stop),
+    }
 }
 
 async fn wait_until_listed(
@@ -228,19 +240,14 @@ async fn wait_until_listed(
     id: DropletId,
 ) -> Result<(), OperationError> {
     let timeout = work.run.spec.timing.attach;
-    let is_listed = |response: Result<LoadBalancer, CloudError>| {
-        Ok(Some(response?).filter(|lb| lb.has(id)).map(|_| ()))
-    };
-    work.poll(timeout, || work.run.cloud.load_balancer(&balancer.id), is_listed).await?.ok_or_else(
-        || {
-            let text = format!(
-                "{} did not list the droplet within {}",
-                balancer.name,
-                format_duration(timeout)
-            );
-            OperationError::failed(FailureClass::Attach, text)
-        },
-    )
+    let request = || work.run.cloud.load_balancer(&balancer.id);
+    if work.wait_until(timeout, request, |current| current.has(id)).await?.is_some() {
+        return Ok(());
+    }
+
+    let text =
+        format!("{} did not list the droplet within {}", balancer.name, format_duration(timeout));
+    Err(OperationError::failed(FailureClass::Attach, text))
 }
 
 /// Waits until the clone is healthy. Fails only if it is known to be unhealthy at the deadline.
@@ -253,44 +260,24 @@ pub async fn wait_for_health(
     results: HealthResults,
 ) -> Result<Option<String>, OperationError> {
     let timing = &work.run.spec.timing;
-    let others =
-        observation.serving().map(|member| &member.droplet).filter(|other| other.id != droplet.id);
-    let droplets: Vec<&Droplet> = others.chain([droplet]).collect();
-    // If even the serving droplets have no results, none will come. A release needs one, and waits
-    // all the same.
-    let may_give_up = droplets.len() > 1 && observation.releasing.is_none();
-    let mut responses_without_health = 0_u32;
-    let (returned_at, timeout) = match results {
-        HealthResults::Any => (None, timing.health_known()),
-        HealthResults::FromNow | HealthResults::Proof => {
-            (Some(work.run.cloud.clock().now()), timing.health_known() + OUTAGE_PATIENCE)
-        }
+    let returned_at = match results {
+        HealthResults::Any => None,
+        HealthResults::FromNow | HealthResults::Proof => Some(work.run.cloud.clock().now()),
     };
     let deadline = Instant::now() + timing.health_known();
-    let interval = timing.step_poll.max(timing.metrics_step / 8);
-    let request = || async {
-        let is_late = Instant::now() >= deadline;
-        Ok((is_late, batch::read_health(work, balancer, &droplets, interval).await?))
-    };
-    let check = |response: Result<(bool, BTreeMap<DropletId, Checked>), CloudError>| {
-        let (is_late, all) = match response {
-            Err(error) if !error.is_transient() => return Ok(Some(Err(error))),
-            response => response?,
-        };
-        responses_without_health =
-            if may_give_up && all.is_empty() { responses_without_health + 1 } else { 0 };
-        let checked = all.get(&droplet.id).filter(|checked| Some(checked.at) > returned_at);
-        let health = checked.map_or(Health::Unknown, |checked| checked.health);
-        let is_over = is_late || responses_without_health >= MAX_RESPONSES_WITHOUT_HEALTH;
-        Ok((is_over || health == Health::Healthy).then_some(Ok(health)))
-    };
     let mut health =
-        work.poll_every(interval, timeout, request, check).await?.unwrap_or(Ok(Health::Unknown));
-    if let (HealthResults::Proof, Some(since), Ok(Health::Unknown) | Err(_)) =
-        (results, returned_at, &health)
+        poll_health(work, balancer, droplet, observation, returned_at, deadline).await?;
+
+    let needs_proof = matches!(results, HealthResults::Proof);
+    let is_unknown = matches!(health, Ok(Health::Unknown) | Err(_));
+    if needs_proof
+        && is_unknown
+        && let Some(since) = returned_at
     {
-        health = Ok(Box::pin(wait_for_proof(work, balancer, droplet, since, deadline)).await?);
+        let proven = Box::pin(wait_for_proof(work, balancer, droplet, since, deadline)).await?;
+        health = Ok(proven);
     }
+
     match health {
         Ok(Health::Healthy) => Ok(None),
         Ok(Health::Unhealthy) => {
@@ -307,12 +294,102 @@ pub async fn wait_for_health(
     }
 }
 
+/// The health of a droplet, or the lasting error that hides it.
+type HealthReading = Result<Health, CloudError>;
+
+/// Reads the health checks until the droplet is healthy, or until waiting is of no use.
+async fn poll_health(
+    work: &DropletWork<'_>,
+    balancer: &LoadBalancer,
+    droplet: &Droplet,
+    observation: &Observation,
+    returned_at: Option<Timestamp>,
+    deadline: Instant,
+) -> Result<HealthReading, OperationError> {
+    let mut droplets: Vec<&Droplet> = observation.serving().map(|member| &member.droplet).collect();
+    droplets.retain(|other| other.id != droplet.id);
+    // If even the serving droplets have no results, none will come. A release needs a result, and
+    // waits all the same.
+    let may_give_up = !droplets.is_empty() && observation.releasing.is_none();
+    droplets.push(droplet);
+
+    let interval = health_interval(&work.run.spec.timing);
+    let mut timeout = work.run.spec.timing.health_known();
+    if returned_at.is_some() {
+        timeout += OUTAGE_PATIENCE;
+    }
+
+    let request = || async {
+        let is_after_deadline = Instant::now() >= deadline;
+        let checks = batch::read_health(work, balancer, &droplets, interval).await?;
+        Ok(HealthResponse { checks, is_after_deadline })
+    };
+    let mut wait = HealthWait { id: droplet.id, returned_at, may_give_up, empty_responses: 0 };
+    let reading =
+        work.poll_every(interval, timeout, request, |response| wait.accept(response)).await?;
+    Ok(reading.unwrap_or(Ok(Health::Unknown)))
+}
+
+/// The time between two reads of the health checks.
+pub(super) fn health_interval(timing: &Timing) -> Duration {
+    timing.step_poll.max(timing.metrics_step / 8)
+}
+
+struct HealthResponse {
+    checks: BTreeMap<DropletId, Checked>,
+    /// True if the request has started at the deadline or later.
+    is_after_deadline: bool,
+}
+
+/// Decides which response ends the wait for the health of a droplet.
+struct HealthWait {
+    id: DropletId,
+    /// If set, only later results count.
+    returned_at: Option<Timestamp>,
+    may_give_up: bool,
+    /// How many responses in a row had no result for any droplet.
+    empty_responses: u32,
+}
+
+impl HealthWait {
+    fn accept(
+        &mut self,
+        response: Result<HealthResponse, CloudError>,
+    ) -> Result<Option<HealthReading>, CloudError> {
+        match response {
+            Ok(response) => Ok(self.final_health(&response).map(Ok)),
+            Err(error) if error.is_transient() => Err(error),
+            // A lasting error ends the wait, but does not fail the operation.
+            Err(error) => Ok(Some(Err(error))),
+        }
+    }
+
+    /// Returns `None` if the wait goes on.
+    fn final_health(&mut self, response: &HealthResponse) -> Option<Health> {
+        if response.checks.is_empty() {
+            self.empty_responses += 1;
+        } else {
+            self.empty_responses = 0;
+        }
+        let gives_up = self.may_give_up && self.empty_responses >= MAX_RESPONSES_WITHOUT_HEALTH;
+
+        let health = match response.checks.get(&self.id) {
+            Some(checked) if self.returned_at.is_none_or(|since| checked.at > since) => {
+                checked.health
+            }
+            _ => Health::Unknown,
+        };
+        let is_final = health == Health::Healthy || response.is_after_deadline || gives_up;
+        is_final.then_some(health)
+    }
+}
+
 /// How long the requests of a droplet may take after it has left the load balancer.
 pub fn drain_time(work: &DropletWork<'_>, balancer: Option<&LoadBalancer>) -> Duration {
-    let of_balancer = balancer.and_then(|balancer| balancer.request_timeout);
-    of_balancer
-        .filter(|_| work.run.policy.drains_like_balancer)
-        .unwrap_or(work.run.spec.timing.drain)
+    match balancer.and_then(|balancer| balancer.request_timeout) {
+        Some(timeout) if work.run.policy.drains_like_balancer => timeout,
+        _ => work.run.spec.timing.drain,
+    }
 }
 
 /// Takes a droplet out of the load balancer, and waits until it is out.
@@ -321,27 +398,22 @@ pub async fn detach(
     balancer: &LoadBalancer,
     id: DropletId,
 ) -> Result<(), OperationError> {
-    let (timeout, ids) = (work.run.spec.timing.attach, [id]);
+    let ids = [id];
     match &balancer.membership {
         Membership::ById if !balancer.has(id) => return Ok(()),
         Membership::ById => work.change(|| work.run.cloud.detach(&balancer.id, &ids)).await?,
         Membership::ByTag(tag) => work.untag(tag, id).await?,
     }
-    let has_left = |response: Result<LoadBalancer, CloudError>| match response {
-        Ok(lb) => Ok((!lb.has(id)).then_some(())),
-        Err(error) if error.is_not_found() => Ok(Some(())),
-        Err(error) => Err(error),
-    };
-    work.poll(timeout, || work.run.cloud.load_balancer(&balancer.id), has_left).await?.ok_or_else(
-        || {
-            let text = format!(
-                "{} still lists the droplet after {}",
-                balancer.name,
-                format_duration(timeout)
-            );
-            OperationError::failed(FailureClass::Attach, text)
-        },
-    )
+
+    let timeout = work.run.spec.timing.attach;
+    let request = || work.run.cloud.load_balancer(&balancer.id);
+    let has_left = work.wait_until_gone_or(timeout, request, |current| !current.has(id)).await?;
+    if !has_left {
+        let text =
+            format!("{} still lists the droplet after {}", balancer.name, format_duration(timeout));
+        return Err(OperationError::failed(FailureClass::Attach, text));
+    }
+    Ok(())
 }
 
 /// Returns the load balancer if the clone is behind it again. `scale.go` attaches the clones that
@@ -353,7 +425,11 @@ pub async fn find_reattached(
 ) -> Result<Option<LoadBalancer>, OperationError> {
     let Some(balancer) = balancer else { return Ok(None) };
     let current = work.read(|| work.run.cloud.load_balancer(&balancer.id)).await?;
-    let Some(current) = current.filter(|balancer| balancer.has(clone.id)) else { return Ok(None) };
+    let Some(current) = current else { return Ok(None) };
+    if !current.has(clone.id) {
+        return Ok(None);
+    }
+
     // To keep the clone, users remove the draining tag or protect it.
     if clone.check_removable(work).await?.is_none() {
         return Ok(None);

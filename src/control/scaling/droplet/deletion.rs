@@ -21,9 +21,11 @@ pub async fn with_fresh_reads(
     if clone.check_removable(work).await?.is_none() {
         return Ok(());
     }
+
     let tag = work.run.operation_tag(work.index).last_check();
     let result = match work.tag(&tag, clone.id).await {
         Ok(()) => Box::pin(steps).await,
+        // The tagging has failed because the clone is gone.
         Err(_) if matches!(clone.check_removable(work).await, Ok(None)) => Ok(()),
         Err(stop) => Err(stop),
     };
@@ -36,7 +38,10 @@ pub async fn shut_down(removal: &Removal<'_>) -> Result<(), OperationError> {
     let Removal { work, clone, .. } = *removal;
     work.check_lock().await?;
     work.enter(Phase::Shutdown);
-    if !was_shut_down(removal).await.unwrap_or(true) {
+
+    // If the actions cannot be read, a second request is the greater risk.
+    let is_requested = was_shut_down(removal).await.unwrap_or(true);
+    if !is_requested {
         match work.run.cloud.shut_down(clone.id).await {
             Ok(_) => {}
             Err(error) if error.is_not_found() => return Ok(()),
@@ -46,14 +51,11 @@ pub async fn shut_down(removal: &Removal<'_>) -> Result<(), OperationError> {
             }
         }
     }
-    let is_off = |response: Result<Droplet, CloudError>| match response {
-        Ok(droplet) => Ok((droplet.status == DropletStatus::Off).then_some(())),
-        Err(error) if error.is_not_found() => Ok(Some(())),
-        Err(error) => Err(error),
-    };
-    let off =
-        work.poll(work.run.spec.timing.shutdown, || work.run.cloud.droplet(clone.id), is_off).await;
-    if !matches!(off, Ok(Some(()))) {
+
+    let request = || work.run.cloud.droplet(clone.id);
+    let is_off = |droplet: &Droplet| droplet.status == DropletStatus::Off;
+    let stopped = work.wait_until_gone_or(work.run.spec.timing.shutdown, request, is_off).await;
+    if !stopped.unwrap_or(false) {
         work.note("it did not shut down in time");
     }
     Ok(())
@@ -88,24 +90,23 @@ pub async fn delete(
         let Some(droplet) = clone.check_removable(work).await? else { break };
         // A new clone can boot and take jobs between two attempts.
         Form::of(&work.run.spec).require_idle(work, clone, &droplet).await?;
+
         work.check_lock().await?;
         match work.run.cloud.delete_droplet(clone.id).await {
             Ok(()) => break,
             Err(error) if error.is_transient() && Instant::now() < deadline => {
-                work.note(error.to_string())
+                work.note(error.to_string());
             }
             Err(error) => return Err(error.into()),
         }
         sleep(work.run.spec.timing.step_poll).await;
     }
-    let is_gone = |response: Result<_, CloudError>| match response {
-        Ok(_) => Ok(None),
-        Err(error) if error.is_not_found() => Ok(Some(())),
-        Err(error) => Err(error),
-    };
-    work.poll(timeout, || work.run.cloud.droplet(clone.id), is_gone).await?.ok_or_else(|| {
+
+    let is_gone = work.wait_until_gone(timeout, || work.run.cloud.droplet(clone.id)).await?;
+    if !is_gone {
         let text =
             format!("{} still exists {} after its deletion", clone.name, format_duration(timeout));
-        OperationError::failed(FailureClass::Api, text)
-    })
+        return Err(OperationError::failed(FailureClass::Api, text));
+    }
+    Ok(())
 }

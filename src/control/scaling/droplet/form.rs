@@ -53,8 +53,8 @@ impl Form {
         }
     }
 
-    /// Takes the work away from a droplet that stays. A worker keeps its jobs: nothing would start
-    /// it again after `clone.drain`.
+    /// Takes the work away from a droplet that stays. A queue worker keeps its jobs: nothing would
+    /// start it again after `clone.drain`.
     pub async fn step_out(
         self,
         work: &DropletWork<'_>,
@@ -138,8 +138,8 @@ impl Form {
         }
     }
 
-    /// Waits until the work that a clone has accepted is done. A worker has done that while it was
-    /// finishing.
+    /// Waits until the work that a clone has accepted is done. A queue worker has done that while
+    /// it was finishing.
     pub async fn drain(
         self,
         removal: &mut Removal<'_>,
@@ -165,37 +165,35 @@ impl Form {
     }
 
     /// Gives a clone work again after its removal was cancelled.
-    pub async fn take_back(
+    pub async fn return_to_service(
         self,
         removal: &Removal<'_>,
         observation: Observation,
     ) -> Result<(), OperationError> {
         match self {
-            Self::Balancer => balancer::take_back(removal, observation).await,
+            Self::Balancer => balancer::return_to_service(removal, observation).await,
             Self::Jobs => Ok(()),
         }
     }
 
     /// Describes what happens to a clone when it is removed.
     pub fn describe_removal(self, clone: &Member, spec: &ClusterSpec) -> &'static str {
-        match (self, clone.is_off(), clone.attached) {
-            (Self::Jobs, false, _) if spec.lacks_drain() => {
-                "It is shut down and deleted with its disk."
+        match self {
+            Self::Balancer if clone.is_off() && clone.attached => {
+                "It is off. It leaves the load balancer and is deleted with its disk."
             }
-            (Self::Jobs, false, _) => {
+            _ if clone.is_off() => "It is off. It is deleted with its disk.",
+            Self::Jobs if spec.lacks_drain() => "It is shut down and deleted with its disk.",
+            Self::Jobs => {
                 "It finishes its jobs, and then it is shut down and deleted with its disk."
             }
-            (Self::Balancer, false, true) => {
+            Self::Balancer if clone.attached => {
                 "It leaves the load balancer, its connections end, and then it is shut down and \
                  deleted with its disk."
             }
-            (Self::Balancer, false, false) => {
+            Self::Balancer => {
                 "It is not behind the load balancer. It is shut down and deleted with its disk."
             }
-            (Self::Balancer, true, true) => {
-                "It is off. It leaves the load balancer and is deleted with its disk."
-            }
-            (_, true, _) => "It is off. It is deleted with its disk.",
         }
     }
 

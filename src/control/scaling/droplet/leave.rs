@@ -83,20 +83,20 @@ pub struct FormerPlace {
 }
 
 impl FormerPlace {
-    pub fn of(Removal { work, clone, .. }: &Removal<'_>, observation: &Observation) -> Self {
+    pub fn of(removal: &Removal<'_>, observation: &Observation) -> Self {
+        let id = removal.clone.id;
+        let spec = &removal.work.run.spec;
         let balancer = observation.load_balancer.clone();
-        let had_left = balancer.as_ref().is_some_and(|balancer| !balancer.has(clone.id));
-        let may_serve = |member| minimum::may_serve(member, observation, &work.run.spec);
-        let failed = observation
-            .member(clone.id)
-            .filter(|member| final_logs::has_failed(member, observation, &work.run.spec));
-        let failed = failed.map(|member| Box::new(member.droplet.clone()));
-        Self {
-            balancer,
-            had_left,
-            served: observation.member(clone.id).is_some_and(may_serve),
-            failed,
+        let had_left = balancer.as_ref().is_some_and(|balancer| !balancer.has(id));
+        let mut place = Self { balancer, had_left, served: false, failed: None };
+
+        if let Some(member) = observation.member(id) {
+            place.served = minimum::may_serve(member, observation, spec);
+            if final_logs::has_failed(member, observation, spec) {
+                place.failed = Some(Box::new(member.droplet.clone()));
+            }
         }
+        place
     }
 }
 
@@ -121,6 +121,7 @@ impl<'a> Removal<'a> {
         if let Some(done) = form.postpone(&self).await? {
             return Ok(done);
         }
+
         work.set_leftover(Some(Leftover::Visible));
         if !options.is_resumed {
             work.enter(Phase::Mark);
@@ -128,31 +129,37 @@ impl<'a> Removal<'a> {
                 return Err(self.cancel(stop).await);
             }
         }
-        let left = self.withdraw().await;
-        if left.is_ok() {
-            drop(turn);
-        }
-        let stop = match left {
-            Ok(place) => match self.drain_and_delete(place).await {
-                Ok(()) => {
-                    work.enter(Phase::Cleanup);
-                    work.run.attempt(work.run.cloud.delete_tag(&clone.tag)).await;
-                    return Ok(Done::new(&clone.name, REMOVED));
-                }
-                Err(OperationError::Refused(refusal)) if refusal.needs_clone() => {
-                    OperationError::Refused(refusal)
-                }
-                Err(stop) => return Err(form.explain_unfinished(clone, stop)),
-            },
-            Err(stop) => stop,
+
+        let place = match self.withdraw().await {
+            Ok(place) => place,
+            Err(stop) => return self.keep_clone(stop).await,
         };
-        match self.cancel(stop).await {
-            // The removal was planned by an earlier operation, so keeping the clone is a success.
-            OperationError::Refused(refusal) if options.is_resumed && refusal.needs_clone() => {
-                Ok(Done::new(&clone.name, KEPT).and(Some(refusal.to_string())))
+        drop(turn);
+
+        match self.drain_and_delete(place).await {
+            Ok(()) => {
+                work.enter(Phase::Cleanup);
+                work.run.attempt(work.run.cloud.delete_tag(&clone.tag)).await;
+                Ok(Done::new(&clone.name, REMOVED))
             }
-            stop => Err(stop),
+            Err(OperationError::Refused(refusal)) if refusal.needs_clone() => {
+                self.keep_clone(refusal.into()).await
+            }
+            Err(stop) => Err(form.explain_unfinished(clone, stop)),
         }
+    }
+
+    /// Cancels the removal. If an earlier operation planned it, keeping a needed clone is a
+    /// success.
+    async fn keep_clone(&self, cause: OperationError) -> DropletResult {
+        let stop = self.cancel(cause).await;
+        if self.options.is_resumed
+            && let OperationError::Refused(refusal) = &stop
+            && refusal.needs_clone()
+        {
+            return Ok(Done::new(&self.clone.name, KEPT).and(Some(refusal.to_string())));
+        }
+        Err(stop)
     }
 
     /// Takes new work away from the clone unless it is needed. Returns `None` if it is gone.
@@ -175,16 +182,25 @@ impl<'a> Removal<'a> {
 
     async fn shut_down_and_delete(&mut self, place: &FormerPlace) -> Result<(), OperationError> {
         let Self { work, clone, options, form, .. } = *self;
+
         // The other droplets may have failed while it drained.
         if place.served {
             self.check_others(&*work.read_cluster().await?)?;
             // What was found for another clone a moment ago applies to this one, too.
-            work.run.needs_clones.get().cloned().map_or(Ok(()), Err)?;
+            if let Some(refusal) = work.run.needs_clones.get() {
+                return Err(refusal.clone().into());
+            }
         }
+
         // The droplet may have been changed manually while it drained.
         let Some(droplet) = clone.check_removable(work).await? else { return Ok(()) };
-        if place.had_left && options.is_resumed {
-            self.check_last_resort(&droplet).await.inspect_err(|_| self.has_detached = true)?;
+        if place.had_left
+            && options.is_resumed
+            && let Err(stop) = self.check_last_resort(&droplet).await
+        {
+            // The cancellation has to attach the clone, although an earlier operation detached it.
+            self.has_detached = true;
+            return Err(stop);
         }
         form.require_idle(work, clone, &droplet).await?;
 
@@ -206,18 +222,13 @@ impl<'a> Removal<'a> {
         if let Err(lock_lost) = work.check_lock().await {
             return lock_lost.and(HOW_TO_FINISH);
         }
-        let is_changed =
-            matches!(&stop, OperationError::Refused(refusal) if !refusal.needs_clone());
-        let is_left_alone = is_changed
-            || matches!(
-                clone.check_removable(work).await,
-                Ok(None) | Err(OperationError::Refused(_))
-            );
-        if !is_left_alone && self.take_back().await.is_err() {
+
+        if self.is_still_ours(&stop).await && self.return_to_service().await.is_err() {
             return stop.and(&format!("{} is only partly removed. {HOW_TO_FINISH}", clone.name));
         }
         work.run.attempt(work.run.cloud.delete_tag(&clone.tag)).await;
         work.set_leftover(None);
+
         match stop {
             OperationError::Refused(refusal) => OperationError::Refused(refusal),
             failed @ OperationError::Failed { .. } => {
@@ -226,11 +237,24 @@ impl<'a> Removal<'a> {
         }
     }
 
-    async fn take_back(&self) -> Result<(), OperationError> {
+    /// Returns false if the clone is gone, or if a person has changed it.
+    async fn is_still_ours(&self, stop: &OperationError) -> bool {
+        if let OperationError::Refused(refusal) = stop
+            && !refusal.needs_clone()
+        {
+            return false;
+        }
+        match self.clone.check_removable(self.work).await {
+            Ok(None) | Err(OperationError::Refused(_)) => false,
+            Ok(Some(_)) | Err(OperationError::Failed { .. }) => true,
+        }
+    }
+
+    async fn return_to_service(&self) -> Result<(), OperationError> {
         let observation = self.work.run.reader.lock().await.observer.read().await?;
         if observation.member(self.clone.id).is_some_and(Member::is_off) {
             return Err(OperationError::failed(FailureClass::Attach, "it is off"));
         }
-        self.form.take_back(self, observation).await
+        self.form.return_to_service(self, observation).await
     }
 }

@@ -45,8 +45,12 @@ impl Removal<'_> {
     }
 
     fn check_mass_failure(&self, observation: &Observation) -> Result<(), Refusal> {
-        let failure = observation.mass_failure().filter(|_| !self.options.despite_mass_failure);
-        failure.map_or(Ok(()), |failure| Err(Refusal::MassFailure(failure)))
+        if !self.options.despite_mass_failure
+            && let Some(failure) = observation.mass_failure()
+        {
+            return Err(Refusal::MassFailure(failure));
+        }
+        Ok(())
     }
 
     /// Refuses if nothing serves by now, and a clone that an earlier operation has detached still
@@ -57,10 +61,8 @@ impl Removal<'_> {
         }
         let observation = self.work.read_cluster().await?;
         if observation.serving().next().is_none() && !deletion::was_shut_down(self).await? {
-            return Err(Refusal::AtMinimum {
-                min: self.work.run.policy.in_force(&observation).min,
-            }
-            .into());
+            let min = self.work.run.policy.in_force(&observation).min;
+            return Err(Refusal::AtMinimum { min }.into());
         }
         Ok(())
     }
@@ -68,21 +70,28 @@ impl Removal<'_> {
 
 /// Returns true if a droplet is serving, or may start to at any moment.
 pub fn may_serve(member: &Member, observation: &Observation, spec: &ClusterSpec) -> bool {
-    let (droplet, balancer) = (&member.droplet, observation.load_balancer.as_ref());
-    // Lists are updated late, so the load balancer's own list counts as well.
-    let is_listed = balancer.is_some_and(|balancer| balancer.has(droplet.id));
-    let is_young = elapsed(droplet.created_at, observation.at) <= spec.timing.boot;
-    // A worker that cannot be reached has no such time until the fault has lasted. It may well be
-    // working.
-    let is_failing = member.health == Health::Unhealthy
-        && (member.failing_since.is_some() || !spec.has_own_checks());
+    let droplet = &member.droplet;
+
+    // A queue worker that cannot be reached may well be working. It only gets `failing_since` when
+    // the fault has lasted.
+    let is_briefly_unreachable = spec.has_own_checks() && member.failing_since.is_none();
+    let is_failing = member.health == Health::Unhealthy && !is_briefly_unreachable;
     if is_failing || droplet.finishing().is_some() {
         return false;
     }
-    match (droplet.status, balancer.map(|balancer| &balancer.membership)) {
-        (DropletStatus::Active, _) => member.attached || is_listed,
-        (DropletStatus::New, Some(Membership::ByTag(tag))) => is_young && droplet.has_tag(tag),
-        (DropletStatus::New, _) => is_young && is_listed,
+
+    // Lists are updated late, so the load balancer's own list counts as well.
+    let balancer = observation.load_balancer.as_ref();
+    let is_listed = balancer.is_some_and(|balancer| balancer.has(droplet.id));
+    let joins_after_boot = match balancer.map(|balancer| &balancer.membership) {
+        Some(Membership::ByTag(tag)) => droplet.has_tag(tag),
+        _ => is_listed,
+    };
+    let is_young = elapsed(droplet.created_at, observation.at) <= spec.timing.boot;
+
+    match droplet.status {
+        DropletStatus::Active => member.attached || is_listed,
+        DropletStatus::New => is_young && joins_after_boot,
         _ => false,
     }
 }

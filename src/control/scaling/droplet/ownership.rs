@@ -86,6 +86,7 @@ impl TaggedClone {
         let Some(tag) = work.run.cloud.missing_tags(self.id).into_iter().find(is_of_removal) else {
             return Ok(());
         };
+
         let time = format_duration(work.run.spec.timing.longest_lag());
         let text =
             format!("{} got the tag {tag}, but the API did not show it within {time}", self.name);
@@ -112,7 +113,7 @@ impl TaggedClone {
     /// the other one and stays.
     pub async fn delete_pending_tag(&self, work: &DropletWork<'_>) {
         let tagged = work.run.cloud.droplets(&self.tag).await;
-        if tagged.is_ok_and(|droplets| droplets.iter().all(|d| d.id == self.id)) {
+        if tagged.is_ok_and(|droplets| droplets.iter().all(|droplet| droplet.id == self.id)) {
             work.run.attempt(work.run.cloud.delete_tag(&self.tag)).await;
         } else {
             work.run.attempt(work.run.cloud.untag_droplet(&self.tag, self.id)).await;

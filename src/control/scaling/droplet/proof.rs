@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use tokio::time::Instant;
 
+use super::balancer::health_interval;
 use super::check::{IfUnrunnable, run_check};
 use crate::control::observe::health::HealthChecks;
 use crate::control::scaling::result::OperationError;
@@ -39,9 +40,10 @@ pub async fn wait_for_proof(
             Err(error) if is_over || !error.is_transient() => {
                 break format!("its health could not be read ({error})");
             }
-            Ok(_) | Err(_) => work.wait(timing.step_poll.max(timing.metrics_step / 8)).await?,
+            Ok(_) | Err(_) => work.wait(health_interval(timing)).await?,
         }
     };
+
     let text = format!(
         "{} may not work: {cause}. With `clone.check`, dropscale can test it directly",
         droplet.name
