@@ -30,6 +30,7 @@ pub async fn wait_for_check(
     if work.run.hooks.of_cluster(&spec.name).remote_check.is_none() {
         return Ok(None);
     }
+
     let wait = async {
         match wait_until_ready(work, droplet, spec.timing.health).await {
             Ok(()) => Ok(None),
@@ -65,8 +66,11 @@ async fn repeat(
     program: &str,
     if_unrunnable: IfUnrunnable,
 ) -> Result<(), OperationError> {
-    let (spec, hooks, mut contact) = (&work.run.spec, &*work.run.hooks, Contact::default());
+    let spec = &work.run.spec;
+    let hooks = &*work.run.hooks;
+    let mut contact = Contact::default();
     let deadline = Instant::now() + spec.timing.health;
+
     work.note(format!("running {program}"));
     loop {
         work.check_lock().await?;
@@ -79,7 +83,8 @@ async fn repeat(
                 pause.await.map_err(|why| unchecked(droplet, &why))?;
             }
             Err(error) if Instant::now() + PAUSE >= deadline => {
-                let (name, time) = (&droplet.name, format_duration(spec.timing.health));
+                let name = &droplet.name;
+                let time = format_duration(spec.timing.health);
                 let text = format!("{name} did not pass {program} within {time} ({error})");
                 return Err(OperationError::failed(FailureClass::Health, text));
             }

@@ -15,54 +15,77 @@ use crate::model::cluster::{
 /// the droplet up by its pending tag instead of retrying.
 pub async fn create(
     work: &DropletWork<'_>,
-    new: &mut NewDroplet,
+    request: &mut NewDroplet,
     other_sizes: &[String],
     pending_tag: &str,
 ) -> Result<DropletId, OperationError> {
     let mut other_sizes = other_sizes.iter();
-    let error = loop {
+    loop {
         work.check_lock().await?;
         // If the operation is interrupted from here on, others may not see the droplet yet.
         work.set_leftover(Some(Leftover::Requested));
-        match work.run.cloud.create_droplet(new).await {
+        let error = match work.run.cloud.create_droplet(request).await {
             Ok(droplet) => {
                 work.set_leftover(Some(Leftover::Created(droplet.id)));
                 return Ok(droplet.id);
             }
-            Err(error) if error.may_have_succeeded() => break error,
-            Err(error) => {
-                work.set_leftover(None);
-                let is_unavailable = error.kind == CloudErrorKind::SizeUnavailable;
-                let Some(size) = other_sizes.next().filter(|_| is_unavailable) else {
-                    return Err(error.into());
-                };
-                work.note(format!("{} is not available; trying {size}", new.size));
-                new.size.clone_from(size);
-            }
+            Err(error) => error,
+        };
+        if error.may_have_succeeded() {
+            return find_created(work, pending_tag, &error).await;
         }
-    };
+
+        work.set_leftover(None);
+        if error.kind != CloudErrorKind::SizeUnavailable {
+            return Err(error.into());
+        }
+        let Some(size) = other_sizes.next() else { return Err(error.into()) };
+        work.note(format!("{} is not available; trying {size}", request.size));
+        request.size.clone_from(size);
+    }
+}
+
+/// Searches for the droplet of a create request that may have succeeded in spite of this error.
+async fn find_created(
+    work: &DropletWork<'_>,
+    pending_tag: &str,
+    error: &CloudError,
+) -> Result<DropletId, OperationError> {
     work.note(format!("{error}; checking whether the droplet was created"));
-    // Other errors don't end the search: the droplet may exist and cost money.
-    let found = |response: Result<Vec<Droplet>, CloudError>| match response {
-        Err(error) if error.is_unauthorized() => Err(error),
-        response => Ok(response.ok().filter(|droplets| !droplets.is_empty())),
-    };
-    let found = work
-        .poll(work.run.spec.timing.create, || work.run.cloud.droplets(pending_tag), found)
-        .await?;
+    let list_tagged = || work.run.cloud.droplets(pending_tag);
+    let found = work.poll(work.run.spec.timing.create, list_tagged, accept_oldest).await?;
     work.set_leftover(Some(Leftover::Visible));
-    // One request can create two droplets. Recovery finds the second one by its tag.
-    let oldest =
-        found.and_then(|droplets| droplets.into_iter().min_by_key(|d| (d.created_at, d.id)));
-    oldest.inspect(|droplet| work.run.cloud.remember(droplet)).map(|droplet| droplet.id).ok_or_else(
-        || {
-            let text = format!(
-                "{error}. No droplet was found. If it appears later, dropscale will finish or \
-                 remove it"
-            );
-            OperationError::failed(FailureClass::Api, text)
-        },
-    )
+
+    let Some(droplet) = found else {
+        let text = format!(
+            "{error}. No droplet was found. If it appears later, dropscale will finish or remove it"
+        );
+        return Err(OperationError::failed(FailureClass::Api, text));
+    };
+    work.run.cloud.remember(&droplet);
+    Ok(droplet.id)
+}
+
+fn accept_oldest(
+    response: Result<Vec<Droplet>, CloudError>,
+) -> Result<Option<Droplet>, CloudError> {
+    match response {
+        // One request can create two droplets. Recovery finds the second one by its tag.
+        Ok(droplets) => {
+            Ok(droplets.into_iter().min_by_key(|droplet| (droplet.created_at, droplet.id)))
+        }
+        Err(error) if error.is_unauthorized() => Err(error),
+        // Other errors don't end the search: the droplet may exist and cost money.
+        Err(_) => Ok(None),
+    }
+}
+
+/// How the wait for a new droplet has ended.
+enum BootState {
+    Reached(Box<Droplet>),
+    Disappeared,
+    TimedOut,
+    NeverSeen,
 }
 
 /// Waits until DigitalOcean has created the droplet, and then until it is active, unlocked and has
@@ -71,47 +94,77 @@ pub async fn boot(
     work: &DropletWork<'_>,
     clone: &TaggedClone,
 ) -> Result<Option<Droplet>, OperationError> {
-    let (timeout, mut was_seen) = (work.run.spec.timing.boot, false);
-    let age = elapsed(clone.since, work.run.cloud.clock().now());
-    let request = || work.run.cloud.droplet(clone.id);
-    let is_created = |response: Result<Droplet, CloudError>| match response {
-        Ok(droplet) => {
-            was_seen = true;
-            Ok((droplet.status != DropletStatus::New).then_some(Some(droplet)))
-        }
-        // A new droplet can be missing for minutes. One that was seen before has been deleted.
-        Err(error) if error.is_not_found() => Ok(was_seen.then_some(None)),
-        Err(error) => Err(error),
+    let state = match wait_until_created(work, clone).await? {
+        BootState::Reached(droplet) if !is_ready(&droplet) => wait_until_ready(work, clone).await?,
+        BootState::TimedOut if !has_creation_failed(work, clone.id).await => return Ok(None),
+        state => state,
     };
-    let is_ready =
-        |d: &Droplet| d.status == DropletStatus::Active && !d.locked && !d.addresses.is_empty();
-    let is_booted = |response: Result<Droplet, CloudError>| match response {
-        Ok(d) if is_ready(&d) => Ok(Some(Some(d))),
-        Ok(_) => Ok(None),
-        Err(error) if error.is_not_found() => Ok(Some(None)),
-        Err(error) => Err(error),
-    };
-    let limit = format_duration(timeout);
-    let booted = match work.poll(timeout.saturating_sub(age), request, is_created).await? {
-        Some(Some(droplet)) if !is_ready(&droplet) => {
-            work.poll(timeout, request, is_booted).await?
-        }
-        Some(created) => Some(created),
-        None if was_seen && !has_creation_failed(work, clone.id).await => return Ok(None),
-        None if was_seen => None,
-        // It may still appear, so its pending tag must stay.
-        None => {
+
+    let name = &clone.name;
+    let limit = format_duration(work.run.spec.timing.boot);
+    match state {
+        BootState::Reached(droplet) => Ok(Some(*droplet)),
+        BootState::Disappeared => {
             let text =
-                format!("{} was requested, but could not be found within {limit}", clone.name);
-            return Err(OperationError::failed(FailureClass::Api, text));
+                format!("{name} disappeared: its creation failed, or it was deleted manually");
+            Err(OperationError::failed(FailureClass::Boot, text))
         }
+        BootState::TimedOut => {
+            let text = format!("{name} was not active within {limit}");
+            Err(OperationError::failed(FailureClass::Boot, text))
+        }
+        // The droplet may still appear. A failure of the API keeps its pending tag.
+        BootState::NeverSeen => {
+            let text = format!("{name} was requested, but could not be found within {limit}");
+            Err(OperationError::failed(FailureClass::Api, text))
+        }
+    }
+}
+
+async fn wait_until_created(
+    work: &DropletWork<'_>,
+    clone: &TaggedClone,
+) -> Result<BootState, OperationError> {
+    let age = elapsed(clone.since, work.run.cloud.clock().now());
+    let time_left = work.run.spec.timing.boot.saturating_sub(age);
+
+    let mut was_seen = false;
+    let accept_created = |response: Result<Droplet, CloudError>| match response {
+        Ok(droplet) if droplet.status == DropletStatus::New => {
+            was_seen = true;
+            Ok(None)
+        }
+        Ok(droplet) => Ok(Some(BootState::Reached(Box::new(droplet)))),
+        Err(error) if error.is_not_found() && was_seen => Ok(Some(BootState::Disappeared)),
+        // A new droplet can be missing for minutes.
+        Err(error) if error.is_not_found() => Ok(None),
+        Err(error) => Err(error),
     };
-    let text = match booted {
-        Some(Some(droplet)) => return Ok(Some(droplet)),
-        Some(None) => "disappeared: its creation failed, or it was deleted manually".to_owned(),
-        None => format!("was not active within {limit}"),
+
+    match work.poll(time_left, || work.run.cloud.droplet(clone.id), accept_created).await? {
+        Some(state) => Ok(state),
+        None if was_seen => Ok(BootState::TimedOut),
+        None => Ok(BootState::NeverSeen),
+    }
+}
+
+async fn wait_until_ready(
+    work: &DropletWork<'_>,
+    clone: &TaggedClone,
+) -> Result<BootState, OperationError> {
+    let request = || work.run.cloud.droplet(clone.id);
+    let accept_ready = |response: Result<Droplet, CloudError>| match response {
+        Ok(droplet) if is_ready(&droplet) => Ok(Some(BootState::Reached(Box::new(droplet)))),
+        Ok(_) => Ok(None),
+        Err(error) if error.is_not_found() => Ok(Some(BootState::Disappeared)),
+        Err(error) => Err(error),
     };
-    Err(OperationError::failed(FailureClass::Boot, format!("{} {text}", clone.name)))
+    let state = work.poll(work.run.spec.timing.boot, request, accept_ready).await?;
+    Ok(state.unwrap_or(BootState::TimedOut))
+}
+
+fn is_ready(droplet: &Droplet) -> bool {
+    droplet.status == DropletStatus::Active && !droplet.locked && !droplet.addresses.is_empty()
 }
 
 async fn has_creation_failed(work: &DropletWork<'_>, id: DropletId) -> bool {

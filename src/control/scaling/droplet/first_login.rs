@@ -36,28 +36,37 @@ pub async fn wait_until_ready(
     droplet: &Droplet,
     limit: Duration,
 ) -> Result<(), NotReady> {
-    let (hooks, longest) = (&*work.run.hooks, limit.max(work.run.spec.timing.boot));
-    let (mut contact, mut deadline) = (Contact::default(), None::<Instant>);
+    let cloud_init_limit = limit.max(work.run.spec.timing.boot);
+    let mut contact = Contact::default();
+    // The time for cloud-init counts from the first login that has worked.
+    let mut first_login_at: Option<Instant> = None;
+
     work.note("waiting for SSH and cloud-init");
     loop {
         let started_at = Instant::now();
-        let left = deadline
-            .map_or(longest, |at| at.saturating_duration_since(started_at).max(SHORTEST_LIMIT));
-        let call = hooks.run_for(CloneCall::wait_for_cloud_init(droplet, left));
-        match contact.attempt(async { call.await.result }).await {
-            Err(HookError::TimedOut) => return Err(NotReady::CloudInit(longest)),
-            // The login has worked, so this fault is a new one.
-            Err(HookError::ConnectionLost)
-                if Instant::now() < *deadline.get_or_insert(started_at + longest) =>
-            {
+        let time_left = match first_login_at {
+            Some(login_at) => {
+                cloud_init_limit.saturating_sub(started_at - login_at).max(SHORTEST_LIMIT)
+            }
+            None => cloud_init_limit,
+        };
+        let call = work.run.hooks.run_for(CloneCall::wait_for_cloud_init(droplet, time_left));
+        let fault = match contact.attempt(async { call.await.result }).await {
+            Err(HookError::TimedOut) => return Err(NotReady::CloudInit(cloud_init_limit)),
+            Err(error) if error.is_of_connection() => error,
+            _ => return Ok(()),
+        };
+
+        // A lost connection means that the login has worked, so earlier faults no longer count.
+        if fault == HookError::ConnectionLost {
+            let login_at = *first_login_at.get_or_insert(started_at);
+            if login_at.elapsed() < cloud_init_limit {
                 contact = Contact::default();
                 sleep(Contact::PAUSE).await;
+                continue;
             }
-            Err(error) if error.is_of_connection() => {
-                pause_or_give_up(work, &contact, error, limit).await?
-            }
-            _ => return Ok(()),
         }
+        pause_or_give_up(work, &contact, fault, limit).await?;
     }
 }
 
@@ -69,7 +78,9 @@ pub async fn pause_or_give_up(
     error: HookError,
     limit: Duration,
 ) -> Result<(), NotReady> {
-    if let Some(time) = contact.lasting_fault().filter(|time| *time >= limit) {
+    if let Some(time) = contact.lasting_fault()
+        && time >= limit
+    {
         return Err(NotReady::Unreachable { error, time: Duration::from_secs(time.as_secs()) });
     }
     work.note(format!("{error}; trying again"));
@@ -84,20 +95,25 @@ pub async fn supervise<T>(
     droplet: &Droplet,
     hooks: BoxFuture<'_, Result<T, OperationError>>,
 ) -> Result<T, OperationError> {
-    let watch = async {
-        loop {
-            work.wait((work.run.spec.timing.step_poll * POLLS_APART).max(work.min_interval()))
-                .await?;
-            // While the API fails, the hooks go on.
-            if work.run.cloud.droplet(droplet.id).await.is_err_and(|error| error.is_not_found()) {
-                let text = format!("{} was deleted while dropscale waited for it", droplet.name);
-                return Err(OperationError::failed(FailureClass::Changed, text));
-            }
-        }
-    };
     tokio::select! {
         biased;
         result = hooks => result,
-        stop = Box::pin(watch) => stop,
+        stop = Box::pin(wait_for_loss(work, droplet)) => Err(stop),
+    }
+}
+
+/// Returns as soon as the droplet or the lock is gone.
+async fn wait_for_loss(work: &DropletWork<'_>, droplet: &Droplet) -> OperationError {
+    let interval = work.run.spec.timing.step_poll * POLLS_APART;
+    loop {
+        if let Err(lock_lost) = work.wait(interval.max(work.min_interval())).await {
+            return lock_lost;
+        }
+
+        // While the API fails, the hooks go on.
+        if work.run.cloud.droplet(droplet.id).await.is_err_and(|error| error.is_not_found()) {
+            let text = format!("{} was deleted while dropscale waited for it", droplet.name);
+            return OperationError::failed(FailureClass::Changed, text);
+        }
     }
 }

@@ -4,10 +4,10 @@
 //! | file | has |
 //! |---|---|
 //! | `join`, `creation` | an addition: create, boot, get work, or be undone |
-//! | `leave`, `minimum`, `deletion` | a removal, which ends as gone or finishing, and what it checks on the way |
+//! | `leave`, `minimum`, `deletion` | a removal, which ends as gone or finishing, and its checks |
 //! | `ownership` | the checks that a clone is still ours to add or remove |
 //! | `form` | the choice between `balancer` and `jobs`, the two forms of joining and leaving |
-//! | `prepare`, `check`, `first_login` | `clone.prepare` and `clone.check`, which both forms run, and what they wait for |
+//! | `prepare`, `check`, `first_login` | `clone.prepare`, `clone.check`, and what they wait for |
 //! | `outside`, `power`, `rebooting` | a droplet that stays, but is out of service for a while |
 
 pub mod balancer;

@@ -38,31 +38,34 @@ pub async fn prepare(
     clone: &TaggedClone,
     droplet: &Droplet,
 ) -> Result<Option<String>, OperationError> {
-    let preparation = work.run.preparation();
-    let preparation = &preparation
-        .ok_or_else(|| failed(droplet, "`clone.prepare` is not set on this machine"))?;
+    let Some(preparation) = &work.run.preparation() else {
+        return Err(failed(droplet, "`clone.prepare` is not set on this machine"));
+    };
     // The pending tag is the same for every machine that continues this addition.
     let addition = OperationTag::parse_pending(&clone.tag)
         .unwrap_or_else(|| work.run.operation_tag(work.index));
-    let (started_at, preparing) =
-        (Instant::now(), Preparing { work, droplet, preparation, addition });
-    let late_start = supervise(work, droplet, Box::pin(preparing.wait_for_droplet())).await?;
+    let preparing = Preparing { work, droplet, preparation, addition };
+
+    let started_at = Instant::now();
+    let cloud_init_remark =
+        supervise(work, droplet, Box::pin(preparing.wait_for_droplet())).await?;
     let end = supervise(work, droplet, Box::pin(preparing.run())).await?;
     let is_recorded = work.record_output(&format!("{}\n{}", end.stdout, end.stderr));
+
     if let Some(why) = explain(&end, preparation) {
         let mut stop = failed(droplet, &why);
-        if let Some(cause) = &late_start {
+        if let Some(cause) = &cloud_init_remark {
             stop = stop.and(cause);
         }
-        return Err(if is_recorded {
-            stop.and("`dropscale history --details` has its output")
-        } else {
-            stop
-        });
+        if is_recorded {
+            stop = stop.and("`dropscale history --details` has its output");
+        }
+        return Err(stop);
     }
+
     lock(&work.run.preparation_times).push(started_at.elapsed());
     work.untag(UNPREPARED_TAG, droplet.id).await?;
-    Ok(late_start)
+    Ok(cloud_init_remark)
 }
 
 fn failed(droplet: &Droplet, why: &str) -> OperationError {
@@ -70,6 +73,15 @@ fn failed(droplet: &Droplet, why: &str) -> OperationError {
         FailureClass::Boot,
         format!("{} could not be prepared: {why}", droplet.name),
     )
+}
+
+/// What a droplet says about earlier runs of the hook.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum EarlierRun {
+    Running,
+    NotRunning,
+    /// The droplet's dispatcher does not know the question.
+    Unknown,
 }
 
 /// The preparation of one clone.
@@ -107,76 +119,75 @@ impl Preparing<'_> {
         if !self.preparation.command.is_remote() {
             return Ok(self.run_once().await);
         }
-        // The run of a killed process may hang, so the first one starts beside it.
-        let (mut is_running, mut retries) = (self.is_running().await?, PAUSES_S.into_iter());
-        loop {
+
+        // The run of a killed process may hang, so the first attempt does not wait for it.
+        let mut earlier_run = self.ask_for_earlier_run().await?;
+        for pause_s in PAUSES_S {
             let deadline = Instant::now() + self.preparation.timeout;
-            let end = self.run_marked(is_running).await?;
-            let may_pass = match &end.result {
-                // The other run may have held a lock.
-                Err(HookError::Failed { .. }) => is_running == Some(true),
-                result => result.as_ref().is_err_and(HookError::is_of_connection),
-            };
-            let Some(pause_s) = retries.next().filter(|_| may_pass) else { return Ok(end) };
+            let end = self.run_marked(earlier_run).await?;
+            if !is_worth_repeating(&end, earlier_run) {
+                return Ok(end);
+            }
+
             self.work.note("waiting for the end of the last run, to repeat it");
             sleep(Duration::from_secs(pause_s)).await;
-            is_running = self.wait_for_end(deadline).await?;
-            if is_running == Some(true) {
+            earlier_run = self.wait_for_end(deadline).await?;
+            if earlier_run == EarlierRun::Running {
                 return Ok(HookEnd { result: Err(HookError::TimedOut), ..end });
             }
         }
+        self.run_marked(earlier_run).await
     }
 
     async fn run_once(&self) -> HookEnd {
         self.work.note(format!("preparing it with {}", self.preparation.command.name()));
-        self.work
-            .run
-            .hooks
-            .run_for(CloneCall::prepare(self.preparation, self.droplet, &self.addition.nonce))
-            .await
+        let call = CloneCall::prepare(self.preparation, self.droplet, &self.addition.nonce);
+        self.work.run.hooks.run_for(call).await
     }
 
-    /// A worker has a tag for as long as a run may start it. That is of no use if the droplet
-    /// cannot be asked.
-    async fn run_marked(
-        &self,
-        is_another_running: Option<bool>,
-    ) -> Result<HookEnd, OperationError> {
-        let (work, tag) = (self.work, self.addition.preparing());
-        if matches!(Form::of(&work.run.spec), Form::Balancer) || is_another_running.is_none() {
+    /// Runs the hook once. A queue worker has the preparing tag for as long as a run may start its
+    /// jobs. The tag is of no use if the droplet cannot be asked about runs.
+    async fn run_marked(&self, earlier_run: EarlierRun) -> Result<HookEnd, OperationError> {
+        let work = self.work;
+        if matches!(Form::of(&work.run.spec), Form::Balancer) || earlier_run == EarlierRun::Unknown
+        {
             work.check_lock().await?;
             return Ok(self.run_once().await);
         }
+
+        let tag = self.addition.preparing();
         work.tag(&tag, self.droplet.id).await?;
         let end = self.run_once().await;
+
         let has_ended = matches!(end.result, Ok(()) | Err(HookError::Failed { code: Some(_), .. }));
-        if has_ended && is_another_running == Some(false) {
+        if has_ended && earlier_run == EarlierRun::NotRunning {
             work.check_lock().await?;
             work.run.attempt(work.run.cloud.delete_tag(&tag)).await;
         }
         Ok(end)
     }
 
-    /// Returns the last answer of [`Self::is_running`].
-    async fn wait_for_end(&self, deadline: Instant) -> Result<Option<bool>, OperationError> {
+    /// Returns the last answer of [`Self::ask_for_earlier_run`].
+    async fn wait_for_end(&self, deadline: Instant) -> Result<EarlierRun, OperationError> {
         loop {
             let is_last = Instant::now() >= deadline;
-            let is_running = self.is_running().await?;
-            if is_running != Some(true) || is_last {
-                return Ok(is_running);
+            let earlier_run = self.ask_for_earlier_run().await?;
+            if earlier_run != EarlierRun::Running || is_last {
+                return Ok(earlier_run);
             }
             sleep(self.work.run.spec.timing.step_poll * 2).await;
         }
     }
 
-    /// Asks the droplet whether an earlier run goes on. Returns `None` if its dispatcher does not
-    /// know the question.
-    async fn is_running(&self) -> Result<Option<bool>, OperationError> {
-        let (hooks, mut contact) = (&self.work.run.hooks, Contact::default());
+    /// Asks the droplet whether an earlier run goes on.
+    async fn ask_for_earlier_run(&self) -> Result<EarlierRun, OperationError> {
+        let hooks = &self.work.run.hooks;
+        let mut contact = Contact::default();
         loop {
             match contact.attempt(hooks.is_running(self.droplet, &self.addition.nonce)).await {
-                Ok(is_running) => return Ok(Some(is_running)),
-                Err(HookError::NotAllowed) => return Ok(None),
+                Ok(true) => return Ok(EarlierRun::Running),
+                Ok(false) => return Ok(EarlierRun::NotRunning),
+                Err(HookError::NotAllowed) => return Ok(EarlierRun::Unknown),
                 Err(error) if error.is_of_connection() => {
                     let pause =
                         pause_or_give_up(self.work, &contact, error, self.preparation.timeout);
@@ -192,10 +203,21 @@ impl Preparing<'_> {
     }
 }
 
+fn is_worth_repeating(end: &HookEnd, earlier_run: EarlierRun) -> bool {
+    match &end.result {
+        Ok(()) => false,
+        // The earlier run may have held a lock that the hook needs.
+        Err(HookError::Failed { .. }) => earlier_run == EarlierRun::Running,
+        Err(error) => error.is_of_connection(),
+    }
+}
+
 /// Describes a failure without the program's output. That may contain secrets, and this text
 /// reaches notifications and CI logs.
 fn explain(end: &HookEnd, preparation: &Preparation) -> Option<String> {
-    let (error, is_remote) = (end.result.as_ref().err()?, preparation.command.is_remote());
+    let Err(error) = &end.result else { return None };
+    let is_remote = preparation.command.is_remote();
+
     let why = match error {
         HookError::TimedOut => {
             format!("it did not end within {}", format_duration(preparation.timeout))
@@ -209,16 +231,30 @@ fn explain(end: &HookEnd, preparation: &Preparation) -> Option<String> {
         }
         error => error.to_string(),
     };
-    let remark = if is_remote {
-        matches!(error, HookError::TimedOut | HookError::ConnectionLost)
-            .then_some("It may still be running")
-    } else {
-        let is_in_output =
-            |(text, _): &(&str, _)| end.stdout.contains(text) || end.stderr.contains(text);
-        CAUSES_IN_OUTPUT.into_iter().find(is_in_output).map(|(_, cause)| cause)
-    };
-    let remark = remark.map(|remark| format!(". {remark}")).unwrap_or_default();
-    Some(format!("{} failed ({why}){remark}", preparation.command.name()))
+    let text = format!("{} failed ({why})", preparation.command.name());
+
+    if is_remote && matches!(error, HookError::TimedOut | HookError::ConnectionLost) {
+        return Some(format!("{text}. It may still be running"));
+    }
+    if !is_remote && let Some(cause) = find_cause_in_output(end) {
+        return Some(format!("{text}. {cause}"));
+    }
+    Some(text)
+}
+
+fn find_cause_in_output(end: &HookEnd) -> Option<&'static str> {
+    for (message, cause) in CAUSES_IN_OUTPUT {
+        if end.stdout.contains(message) || end.stderr.contains(message) {
+            return Some(cause);
+        }
+    }
+    None
+}
+
+fn has_similar_time(preparation_tag: &str, time: Duration) -> bool {
+    let Some((_, stored)) = parse_preparation(preparation_tag) else { return false };
+    let tolerance = (stored / 4).max(Duration::from_secs(10));
+    stored.abs_diff(time) <= tolerance
 }
 
 impl Run {
@@ -230,24 +266,25 @@ impl Run {
     /// Stores how long the preparation has taken, for the plans and forecasts of all machines. A
     /// similar time is not replaced.
     pub async fn store_preparation_time(&self) {
-        let time = lock(&self.preparation_times).iter().max().copied();
-        let Some((time, base)) = time.map(|time| time + Duration::from_secs(1)).zip(self.base())
-        else {
-            return;
-        };
-        let Ok(base) = self.cloud.droplet(base).await else { return };
-        let old: Vec<&String> = self.spec.preparation_tags(&base.tags).collect();
-        let is_similar = |tag: &&String| {
-            parse_preparation(tag).is_some_and(|(_, old)| {
-                old.abs_diff(time) <= (old / 4).max(Duration::from_secs(10))
-            })
-        };
-        let new = preparation_tag(&self.spec.clone_prefix, time);
-        if old.iter().all(is_similar) || !self.attempt(self.cloud.add_tag(&new, base.id)).await {
+        let Some(longest) = lock(&self.preparation_times).iter().max().copied() else { return };
+        let Some(base_id) = self.base() else { return };
+        let Ok(base) = self.cloud.droplet(base_id).await else { return };
+
+        // Tags hold whole seconds, so this rounds up.
+        let time = longest + Duration::from_secs(1);
+        let old_tags: Vec<&String> = self.spec.preparation_tags(&base.tags).collect();
+        if old_tags.iter().all(|tag| has_similar_time(tag, time)) {
             return;
         }
-        for tag in old.into_iter().filter(|tag| **tag != new) {
-            self.attempt(self.cloud.delete_tag(tag)).await;
+
+        let new_tag = preparation_tag(&self.spec.clone_prefix, time);
+        if !self.attempt(self.cloud.add_tag(&new_tag, base.id)).await {
+            return;
+        }
+        for tag in old_tags {
+            if *tag != new_tag {
+                self.attempt(self.cloud.delete_tag(tag)).await;
+            }
         }
     }
 }
