@@ -1,5 +1,5 @@
-//! The form of joining and leaving for workers: pass `clone.check`, and finish the jobs before the
-//! removal. `cluster::finishing` explains the tags.
+//! The form of joining and leaving for queue workers: pass `clone.check`, and finish the jobs
+//! before the removal. `cluster::finishing` explains the tags.
 
 use std::time::Duration;
 
@@ -30,8 +30,8 @@ const LONGEST_PREPARATION: Duration = Duration::from_secs(3600);
 
 pub async fn join(work: &DropletWork<'_>, droplet: &Droplet) -> Result<(), OperationError> {
     work.enter(Phase::Health);
-    // As the health check, one that cannot run is unknown. That must not stop scaling, and it
-    // blocks a release.
+    // A check that cannot run leaves the health unknown. That blocks a release, but must not stop
+    // scaling.
     run_check(work, droplet, IfUnrunnable::Pass).await
 }
 
@@ -54,24 +54,24 @@ pub async fn require_idle(
     clone: &TaggedClone,
     droplet: &Droplet,
 ) -> Result<(), OperationError> {
-    // It could take a job between this check and the request. One that is overdue is not waited
-    // for.
+    // A booting droplet could take a job between this check and the request. A boot that is overdue
+    // is not waited for.
     let age = elapsed(clone.since.min(droplet.created_at), work.run.cloud.clock().now());
     let is_booting = droplet.status == DropletStatus::New && age < work.run.spec.timing.boot;
     if is_booting {
         let text = format!("{} is still booting, and can take jobs at any moment", droplet.name);
         return Err(OperationError::failed(FailureClass::Changed, text));
     }
-    let is_undone = droplet.pending().is_some() && droplet.draining().is_none();
-    let may_work = must_drain(work, droplet) || (is_undone && may_have_jobs(work, droplet));
+
+    let is_undone_addition = droplet.pending().is_some() && droplet.draining().is_none();
+    let may_work =
+        must_drain(work, droplet) || (is_undone_addition && may_have_jobs(work, droplet));
     if may_work
         || was_restarted(work, droplet).await?
         || has_booted_meanwhile(work, clone, droplet).await?
     {
-        return Err(OperationError::failed(
-            FailureClass::Changed,
-            format!("{} may have jobs by now", droplet.name),
-        ));
+        let text = format!("{} may have jobs by now", droplet.name);
+        return Err(OperationError::failed(FailureClass::Changed, text));
     }
     Ok(())
 }
@@ -86,26 +86,30 @@ async fn has_booted_meanwhile(
     if droplet.finishing().is_none() {
         return Ok(false);
     }
-    Ok(clone
-        .check_removable(work)
-        .await?
-        .is_some_and(|current| droplet.is_off() && !current.is_off()))
+    let Some(current) = clone.check_removable(work).await? else { return Ok(false) };
+    Ok(droplet.is_off() && !current.is_off())
 }
 
 /// Returns true if a droplet is booting, or may have booted since it was reported idle. Its workers
 /// then run again.
 async fn was_restarted(work: &DropletWork<'_>, droplet: &Droplet) -> Result<bool, OperationError> {
-    let Some(report) = droplet.draining().filter(|_| droplet.finishing().is_some()) else {
+    if droplet.finishing().is_none() {
         return Ok(false);
-    };
+    }
+    let Some(idle_report) = droplet.draining() else { return Ok(false) };
+
     let actions = work.read(|| work.run.cloud.actions(droplet.id)).await?.unwrap_or_default();
-    let is_restart = |action: &DropletAction| match action.kind.as_str() {
+    Ok(actions.iter().any(|action| may_restart(action, droplet, idle_report.at)))
+}
+
+fn may_restart(action: &DropletAction, droplet: &Droplet, idle_since: Timestamp) -> bool {
+    // The end counts, because a droplet can still answer in the first seconds of a reboot.
+    let ended_at = action.completed_at.unwrap_or(action.started_at);
+    match action.kind.as_str() {
         "shutdown" => false,
         "power_on" | "power_cycle" | "reboot" if action.status == ActionStatus::InProgress => true,
-        // A droplet can still answer in the first seconds of a reboot.
-        _ => !droplet.is_off() && action.completed_at.unwrap_or(action.started_at) >= report.at,
-    };
-    Ok(actions.iter().any(is_restart))
+        _ => !droplet.is_off() && ended_at >= idle_since,
+    }
 }
 
 /// Marks a clone as finishing instead of removing it. Returns `None` if the removal can go on now.
@@ -113,24 +117,31 @@ pub async fn postpone(removal: &Removal<'_>) -> Result<Option<Done>, OperationEr
     let Removal { work, clone, options, .. } = *removal;
     let Some(droplet) = work.read_droplet(clone.id).await? else { return Ok(None) };
     let is_marked = droplet.finishing().is_some();
-    // The undoing of an addition can be interrupted while the clone has both tags.
-    let is_postponed = must_drain(work, &droplet)
-        || (is_marked && droplet.draining().is_none())
-        || was_restarted(work, &droplet).await?;
+
+    // An interrupted undoing of an addition can leave a clone marked, but not yet reported idle.
+    let awaits_idle_report = is_marked && droplet.draining().is_none();
+    let is_postponed =
+        must_drain(work, &droplet) || awaits_idle_report || was_restarted(work, &droplet).await?;
     if !is_postponed {
         return Ok(None);
     }
-    let has_failed = match clone.require_removable(work.run, &droplet) {
-        // The rest of the removal takes its tag away.
-        Err(_) if options.is_resumed && !is_marked => return Ok(None),
-        Err(refusal) if !is_marked => return Err(refusal.into()),
-        _ if options.is_resumed => false,
-        _ => {
-            let seen = removal.read_if_spare().await?;
-            seen.member(clone.id)
-                .is_some_and(|member| final_logs::has_failed(member, &seen, &work.run.spec))
+
+    if !is_marked && let Err(refusal) = clone.require_removable(work.run, &droplet) {
+        if options.is_resumed {
+            // The next step refuses as well, and takes the draining tag away.
+            return Ok(None);
         }
-    };
+        return Err(refusal.into());
+    }
+
+    let mut has_failed = false;
+    if !options.is_resumed {
+        let observation = removal.read_if_spare().await?;
+        if let Some(member) = observation.member(clone.id) {
+            has_failed = final_logs::has_failed(member, &observation, &work.run.spec);
+        }
+    }
+
     mark_finishing(work, &droplet).await?;
     if has_failed {
         final_logs::keep(work, &droplet).await;
@@ -160,25 +171,28 @@ pub async fn postpone_undoing(
 async fn mark_finishing(work: &DropletWork<'_>, droplet: &Droplet) -> Result<(), OperationError> {
     work.enter(Phase::Mark);
     if droplet.finishing().is_none() {
-        // It is left from a removal that a person has ended.
+        // This tag is left from a removal that a person has ended.
         if droplet.has_tag(DRAIN_FAILED_TAG) {
             work.untag(DRAIN_FAILED_TAG, droplet.id).await?;
         }
         work.tag(&work.run.operation_tag(work.index).finishing(), droplet.id).await?;
     }
     work.set_leftover(Some(Leftover::Visible));
-    let is_other = |tag: &&String| {
-        OperationTag::is_unfinished(tag) && OperationTag::parse_finishing(tag).is_none()
-    };
-    for tag in droplet.tags.iter().filter(is_other) {
-        work.untag(tag, droplet.id).await?;
+
+    for tag in &droplet.tags {
+        if OperationTag::is_unfinished(tag) && OperationTag::parse_finishing(tag).is_none() {
+            work.untag(tag, droplet.id).await?;
+        }
     }
-    let is_listed = |seen: &Observation| seen.member(droplet.id).is_none_or(Member::is_finishing);
-    work.read_cluster_until(|seen| {
-        is_listed(seen) || seen.droplet(droplet.id).is_some_and(|it| it.is_reported_idle(seen.at))
-    })
-    .await
-    .map(drop)
+
+    work.read_cluster_until(|seen| is_listed_as_leaving(droplet, seen)).await?;
+    Ok(())
+}
+
+fn is_listed_as_leaving(droplet: &Droplet, seen: &Observation) -> bool {
+    let is_finishing_or_gone = seen.member(droplet.id).is_none_or(Member::is_finishing);
+    let is_idle = seen.droplet(droplet.id).is_some_and(|listed| listed.is_reported_idle(seen.at));
+    is_finishing_or_gone || is_idle
 }
 
 /// What the drain command says about a clone.
@@ -199,23 +213,24 @@ pub async fn ask_if_idle(
     spec: &ClusterSpec,
     droplet: &Droplet,
 ) -> Result<DrainAnswer, CloudError> {
-    // Powering it off is how a person gives its jobs up.
+    // Powering a droplet off is how a person gives its jobs up.
     let answer = if droplet.is_off() {
         Ok(())
     } else {
         drain_despite_one_fault(hooks, spec, droplet, cloud.clock().now()).await
     };
+
     let had_failed = droplet.has_tag(DRAIN_FAILED_TAG);
     match answer {
         Ok(()) => report_idle(cloud, spec, droplet).await,
-        Err(HookError::Failed { code: Some(BUSY), .. }) if had_failed => {
-            cloud.untag_droplet(DRAIN_FAILED_TAG, droplet.id).await?;
+        Err(HookError::Failed { code: Some(BUSY), .. }) => {
+            if had_failed {
+                cloud.untag_droplet(DRAIN_FAILED_TAG, droplet.id).await?;
+            }
             Ok(DrainAnswer::Busy)
         }
-        // The time in the finishing tag shows a timeout.
-        Err(HookError::Failed { code: Some(BUSY), .. } | HookError::TimedOut) => {
-            Ok(DrainAnswer::Busy)
-        }
+        // A timeout needs no tag of its own: the time in the finishing tag shows it.
+        Err(HookError::TimedOut) => Ok(DrainAnswer::Busy),
         Err(HookError::LoginPaused(_)) if !had_failed => Ok(DrainAnswer::Busy),
         Err(error) => {
             if !had_failed {
@@ -232,10 +247,13 @@ async fn drain_despite_one_fault(
     droplet: &Droplet,
     now: Timestamp,
 ) -> Result<(), HookError> {
+    let connection_fault = match drain(hooks, spec, droplet, now).await {
+        Err(error) if error.is_of_connection() => error,
+        answer => return answer,
+    };
     match drain(hooks, spec, droplet, now).await {
-        Err(first) if first.is_of_connection() => drain(hooks, spec, droplet, now)
-            .await
-            .map_err(|error| if let HookError::LoginPaused(_) = error { first } else { error }),
+        // The first fault says more than the pause that follows it.
+        Err(HookError::LoginPaused(_)) => Err(connection_fault),
         answer => answer,
     }
 }
@@ -254,15 +272,9 @@ async fn drain(
             text: "`clone.prepare` is still running".to_owned(),
         });
     }
-    hooks
-        .run_for(CloneCall::drain(
-            hooks,
-            spec,
-            droplet,
-            spec.clone.drain_timeout.max(SHORTEST_LIMIT),
-        ))
-        .await
-        .result
+
+    let limit = spec.clone.drain_timeout.max(SHORTEST_LIMIT);
+    hooks.run_for(CloneCall::drain(hooks, spec, droplet, limit)).await.result
 }
 
 /// Asks the droplet whether `clone.prepare` runs. If it cannot tell, as with the dispatcher of
@@ -294,7 +306,7 @@ fn has_timeout_long_passed(
     now: Timestamp,
 ) -> bool {
     let allowed = timeout * 2;
-    // No run starts once the removal has.
+    // The hook is never started after the start of the removal.
     if droplet.finishing().is_some_and(|removal| elapsed(removal.at, now) > allowed) {
         return true;
     }
@@ -302,6 +314,7 @@ fn has_timeout_long_passed(
     if droplet.has_tag(UNPREPARED_TAG) {
         return false;
     }
+
     // The hook waits for the boot, for a login and for cloud-init.
     let latest_start = spec.timing.boot + timeout + timeout.max(spec.timing.boot);
     elapsed(addition.at, now) > latest_start + allowed
@@ -314,15 +327,17 @@ async fn report_idle(
 ) -> Result<DrainAnswer, CloudError> {
     // A restart during the next request must count as later than the report.
     let answered_at = cloud.clock().now();
+
     // The command may have run for hours.
     let droplet = cloud.droplet(asked.id).await?;
-    let is_unchanged = (droplet.finishing(), droplet.preparing())
-        == (asked.finishing(), asked.preparing())
-        && (droplet.is_off() || !asked.is_off())
-        && !droplet.is_kept(spec);
-    let Some(operation) = droplet.finishing().filter(|_| is_unchanged) else {
+    let has_same_operations =
+        droplet.finishing() == asked.finishing() && droplet.preparing() == asked.preparing();
+    let was_powered_on = asked.is_off() && !droplet.is_off();
+    if !has_same_operations || was_powered_on || droplet.is_kept(spec) {
         return Ok(DrainAnswer::Busy);
-    };
+    }
+    let Some(operation) = droplet.finishing() else { return Ok(DrainAnswer::Busy) };
+
     if droplet.draining().is_none() {
         // A droplet that is off takes jobs again if it is powered on, so its report is dated as
         // expired.

@@ -6,8 +6,8 @@ use crate::control::scaling::Phase;
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
 use crate::control::scaling::run::DropletWork;
 use crate::model::cluster::{
-    ClusterSpec, DETACHED_TAG, Droplet, DropletId, Health, LoadBalancer, Member, Observation,
-    PROTECT_TAG, RETIRED_TAG, ROLLING_TAG, Role,
+    ClusterSpec, DETACHED_TAG, DropletId, Health, LoadBalancer, Member, Observation, PROTECT_TAG,
+    RETIRED_TAG, ROLLING_TAG, Role,
 };
 use crate::model::policy::Refusal;
 
@@ -43,6 +43,7 @@ pub async fn take_out(work: &DropletWork<'_>, member: &Member) -> DropletResult 
     let droplet = &member.droplet;
     work.enter(Phase::Mark);
     protect_outside(work, member).await?;
+
     work.enter(Phase::Detach);
     // Others may have failed since the plan was made.
     let observation = work.read_cluster().await?;
@@ -53,6 +54,7 @@ pub async fn take_out(work: &DropletWork<'_>, member: &Member) -> DropletResult 
         }
         return Err(refusal.into());
     }
+
     let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
     balancer::detach(work, balancer, droplet.id).await?;
     Ok(Done::new(&droplet.name, DETACHED))
@@ -87,13 +89,16 @@ pub async fn put_back(
     member: &Member,
     results: HealthResults,
 ) -> DropletResult {
-    let (droplet, spec) = (&member.droplet, &work.run.spec);
+    let droplet = &member.droplet;
+    let spec = &work.run.spec;
     let balancer = observation.require_load_balancer(spec).map_err(Refusal::from)?;
+
     work.enter(Phase::Attach);
     if !droplet.has_tag(&spec.tag) {
         work.tag(&spec.tag, droplet.id).await?;
     }
     balancer::attach(work, balancer, droplet).await?;
+
     work.enter(Phase::Cleanup);
     if droplet.has_tag(DETACHED_TAG) {
         unprotect(work, droplet.id).await?;
@@ -103,6 +108,7 @@ pub async fn put_back(
             work.untag(tag, droplet.id).await?;
         }
     }
+
     work.enter(Phase::Health);
     let remark = balancer::wait_for_health(work, balancer, droplet, observation, results).await?;
     Ok(Done::new(&droplet.name, ATTACHED).and(remark))
@@ -127,16 +133,18 @@ pub async fn end_rolling(
     member: &Member,
     results: HealthResults,
 ) -> DropletResult {
-    let (id, observation) = (member.droplet.id, work.read_cluster().await?);
-    // Lists may still show the tags that it had before it left.
-    let droplet = work.read_droplet(id).await?;
-    let current = droplet.map(|droplet| Member { droplet, ..member.clone() });
-    let is_meant_out = |droplet: &Droplet| droplet.has_tag(DETACHED_TAG);
-    if let Some(current) =
-        current.filter(|now| now.is_active() && now.is_rolling() && !is_meant_out(&now.droplet))
-    {
-        return put_back(work, &observation, &current, results).await;
+    let id = member.droplet.id;
+    let observation = work.read_cluster().await?;
+
+    // Lists may still show the tags that the droplet had before it left.
+    if let Some(droplet) = work.read_droplet(id).await? {
+        let is_detached_by_person = droplet.has_tag(DETACHED_TAG);
+        let current = Member { droplet, ..member.clone() };
+        if current.is_active() && current.is_rolling() && !is_detached_by_person {
+            return put_back(work, &observation, &current, results).await;
+        }
     }
+
     work.untag(ROLLING_TAG, id).await?;
     Ok(Done::new(&member.droplet.name, STAYED_OUT).and(Some("it was changed meanwhile".to_owned())))
 }

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use jiff::Timestamp;
+
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::DropletWork;
@@ -23,19 +25,20 @@ pub async fn power_on(
     work: &DropletWork<'_>,
     droplet: &Droplet,
 ) -> Result<Droplet, OperationError> {
-    let (Droplet { id, name, .. }, timing) = (droplet, &work.run.spec.timing);
+    let cloud = &work.run.cloud;
+    let limit = work.run.spec.timing.boot;
+
     work.enter(Phase::Boot);
     // A second request does no harm.
-    work.change(async || work.run.cloud.power_on(*id).await.map(|_| ())).await?;
-    let is_active = |response: Result<Droplet, CloudError>| {
-        response.map(|droplet| (droplet.status == DropletStatus::Active).then_some(droplet))
+    work.change(async || cloud.power_on(droplet.id).await.map(|_| ())).await?;
+
+    let is_active = |current: &Droplet| current.status == DropletStatus::Active;
+    let Some(active) = work.wait_until(limit, || cloud.droplet(droplet.id), is_active).await?
+    else {
+        let text = format!("{} was not on within {}", droplet.name, format_duration(limit));
+        return Err(OperationError::failed(FailureClass::Boot, text));
     };
-    work.poll(timing.boot, || work.run.cloud.droplet(*id), is_active).await?.ok_or_else(|| {
-        OperationError::failed(
-            FailureClass::Boot,
-            format!("{name} was not on within {}", format_duration(timing.boot)),
-        )
-    })
+    Ok(active)
 }
 
 /// Powers a droplet on if it is off. Returns `None` if it is gone, or if a person has powered it
@@ -44,19 +47,22 @@ pub async fn ensure_on(
     work: &DropletWork<'_>,
     id: DropletId,
 ) -> Result<Option<Droplet>, OperationError> {
-    match work.read_droplet(id).await? {
-        Some(droplet) if droplet.is_off() => {
-            let actions = work.read(|| work.run.cloud.actions(id)).await?.unwrap_or_default();
-            // A person may have resized it or taken a snapshot since.
-            let mut kinds = actions.iter().map(|action| action.kind.as_str());
-            let last = kinds.find(|kind| STOPS.contains(kind) || STARTS.contains(kind));
-            if last.is_some_and(|kind| STOPS.contains(&kind)) {
-                return Ok(None);
-            }
-            power_on(work, &droplet).await.map(Some)
-        }
-        other => Ok(other),
+    let Some(droplet) = work.read_droplet(id).await? else { return Ok(None) };
+    if !droplet.is_off() {
+        return Ok(Some(droplet));
     }
+
+    // Other actions are skipped: a person may have resized the droplet or taken a snapshot since.
+    let actions = work.read(|| work.run.cloud.actions(id)).await?.unwrap_or_default();
+    let newest_power_action = actions
+        .iter()
+        .map(|action| action.kind.as_str())
+        .find(|kind| STOPS.contains(kind) || STARTS.contains(kind));
+    if newest_power_action.is_some_and(|kind| STOPS.contains(&kind)) {
+        return Ok(None);
+    }
+
+    power_on(work, &droplet).await.map(Some)
 }
 
 /// Reboots a droplet, and waits for the end of the action: its status may never change.
@@ -65,15 +71,13 @@ pub async fn reboot(
     droplet: &Droplet,
     method: RebootMethod,
 ) -> Result<(), OperationError> {
-    let (Droplet { id, name, .. }, limit) = (droplet, work.run.spec.timing.boot);
+    let Droplet { id, name, .. } = droplet;
+    let limit = work.run.spec.timing.boot;
+
     work.enter(Phase::Boot);
     let action = request_reboot(work, droplet, method).await?;
-    let has_ended = |response: Result<DropletAction, CloudError>| match response {
-        Ok(action) => Ok(Some(action.status).filter(|status| *status != ActionStatus::InProgress)),
-        Err(error) if error.is_not_found() => Ok(None),
-        Err(error) => Err(error),
-    };
-    let text = match work.poll(limit, || work.run.cloud.action(*id, action), has_ended).await? {
+
+    let text = match work.poll(limit, || work.run.cloud.action(*id, action), accept_ended).await? {
         Some(ActionStatus::Completed) => return Ok(()),
         Some(_) => format!("DigitalOcean could not reboot {name}"),
         None => format!(
@@ -84,6 +88,17 @@ pub async fn reboot(
     Err(OperationError::failed(FailureClass::Boot, text))
 }
 
+fn accept_ended(
+    response: Result<DropletAction, CloudError>,
+) -> Result<Option<ActionStatus>, CloudError> {
+    match response {
+        Ok(action) if action.status == ActionStatus::InProgress => Ok(None),
+        Ok(action) => Ok(Some(action.status)),
+        Err(error) if error.is_not_found() => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
 /// Repeats the request only if it has certainly had no effect. After a lost response, it searches
 /// for the action instead.
 async fn request_reboot(
@@ -91,45 +106,75 @@ async fn request_reboot(
     droplet: &Droplet,
     method: RebootMethod,
 ) -> Result<ActionId, OperationError> {
-    let (cloud, limit, id) = (&work.run.cloud, work.run.spec.timing.attach, droplet.id);
-    let since = cloud.clock().now();
-    let is_final = |response: Result<ActionId, CloudError>| match response {
-        Err(error) if !error.may_have_succeeded() => Err(error),
-        response => Ok(Some(response)),
-    };
-    match work.poll(limit, || cloud.reboot(id, method), is_final).await? {
-        Some(Ok(action)) => return Ok(action),
-        Some(Err(error)) => work.note(format!("{error}; checking whether the reboot has started")),
+    let cloud = &work.run.cloud;
+    let requested_at = cloud.clock().now();
+
+    let request = || cloud.reboot(droplet.id, method);
+    match work.poll(work.run.spec.timing.attach, request, accept_possible_reboot).await? {
+        Some(RebootRequest::Confirmed(action)) => return Ok(action),
+        Some(RebootRequest::Uncertain(error)) => {
+            work.note(format!("{error}; checking whether the reboot has started"));
+        }
         None => {}
     }
-    let is_ours = |action: &&DropletAction| {
-        action.kind == method.action() && elapsed(action.started_at, since) <= CLOCK_TOLERANCE
+    find_reboot(work, droplet, method, requested_at).await
+}
+
+/// A request for a reboot that must not be repeated.
+enum RebootRequest {
+    Confirmed(ActionId),
+    Uncertain(CloudError),
+}
+
+fn accept_possible_reboot(
+    response: Result<ActionId, CloudError>,
+) -> Result<Option<RebootRequest>, CloudError> {
+    match response {
+        Ok(action) => Ok(Some(RebootRequest::Confirmed(action))),
+        Err(error) if error.may_have_succeeded() => Ok(Some(RebootRequest::Uncertain(error))),
+        Err(error) => Err(error),
+    }
+}
+
+async fn find_reboot(
+    work: &DropletWork<'_>,
+    droplet: &Droplet,
+    method: RebootMethod,
+    requested_at: Timestamp,
+) -> Result<ActionId, OperationError> {
+    let is_ours = |action: &DropletAction| {
+        action.kind == method.action()
+            && elapsed(action.started_at, requested_at) <= CLOCK_TOLERANCE
     };
-    let find = |response: Result<Vec<DropletAction>, CloudError>| {
-        Ok(response?.iter().find(is_ours).map(|it| it.id))
+    let limit = work.run.spec.timing.attach;
+    let list_actions = || work.run.cloud.actions(droplet.id);
+    let found =
+        work.poll(limit, list_actions, |actions| Ok(actions?.into_iter().find(is_ours))).await?;
+
+    let Some(action) = found else {
+        let name = &droplet.name;
+        let text =
+            format!("DigitalOcean did not confirm the request, and shows no reboot of {name}");
+        return Err(OperationError::failed(FailureClass::Api, text));
     };
-    work.poll(limit, || cloud.actions(id), find).await?.ok_or_else(|| {
-        let text = format!(
-            "DigitalOcean did not confirm the request, and shows no reboot of {}",
-            droplet.name
-        );
-        OperationError::failed(FailureClass::Api, text)
-    })
+    Ok(action.id)
 }
 
 /// Waits up to `timing.boot` for a reboot that another operation has started.
 pub async fn wait_for_reboot(work: &DropletWork<'_>, id: DropletId) -> Result<(), OperationError> {
-    let kinds = [RebootMethod::Graceful, RebootMethod::PowerCycle].map(RebootMethod::action);
-    let is_running = |it: &DropletAction| {
-        it.status == ActionStatus::InProgress && kinds.contains(&it.kind.as_str())
-    };
-    let has_ended = |response: Result<Vec<DropletAction>, CloudError>| match response {
-        Ok(actions) if actions.iter().any(is_running) => {
+    let request = || work.run.cloud.actions(id);
+    let has_ended = |actions: &Vec<DropletAction>| {
+        let is_running = actions.iter().any(is_running_reboot);
+        if is_running {
             work.note("the reboot is still running");
-            Ok(None)
         }
-        Err(error) if !error.is_not_found() => Err(error),
-        _ => Ok(Some(())),
+        !is_running
     };
-    work.poll(work.run.spec.timing.boot, || work.run.cloud.actions(id), has_ended).await.map(drop)
+    work.wait_until_gone_or(work.run.spec.timing.boot, request, has_ended).await?;
+    Ok(())
+}
+
+fn is_running_reboot(action: &DropletAction) -> bool {
+    let kinds = [RebootMethod::Graceful, RebootMethod::PowerCycle].map(RebootMethod::action);
+    action.status == ActionStatus::InProgress && kinds.contains(&action.kind.as_str())
 }

@@ -2,8 +2,8 @@
 //! recovery to it.
 //!
 //! Earlier versions ignore that tag. Behind a load balancer, the droplet also has the rolling tag,
-//! by which `4f3f7fc` puts it back. A worker must not have it: that version could never remove it,
-//! and would stop scaling.
+//! by which `4f3f7fc` puts it back. A queue worker must not have it: that version could never
+//! remove it, and would stop scaling.
 
 use super::balancer::HealthResults;
 use super::{Form, power};
@@ -53,26 +53,34 @@ pub async fn bring_back(
     comeback: Comeback,
 ) -> DropletResult {
     let result = match rejoin(work, droplet, comeback).await {
-        // A late response may have hidden that it is off.
-        Err(stop @ OperationError::Failed { class: FailureClass::Health, .. })
-            if is_off(work, droplet.id).await == Ok(false) =>
-        {
-            Err(stop)
-        }
-        Err(
-            stop @ OperationError::Failed {
-                class: FailureClass::Boot | FailureClass::Refused, ..
-            },
-        ) if matches!(comeback, Comeback::Recovered)
-            && is_off(work, droplet.id).await == Ok(true) =>
-        {
+        Ok(done) => Ok(done),
+        Err(stop) if is_on_but_unhealthy(work, droplet.id, &stop).await => Err(stop),
+        Err(stop) if stays_off(work, droplet.id, &stop, comeback).await => {
             Err(stop.and(&format!("{} stays out of service", droplet.name)))
         }
+        // Another attempt could help, so the tags stay.
         Err(stop) => return Err(stop.and(HOW_TO_PUT_BACK)),
-        done => done,
     };
+
     remove_tags(work, droplet.id).await.map_err(|stop| stop.and(HOW_TO_PUT_BACK))?;
     result
+}
+
+async fn is_on_but_unhealthy(work: &DropletWork<'_>, id: DropletId, stop: &OperationError) -> bool {
+    // A late response may have hidden that the droplet is off.
+    stop.has_class(FailureClass::Health) && is_off(work, id).await == Ok(false)
+}
+
+/// Returns true if even a recovery could not power the droplet on.
+async fn stays_off(
+    work: &DropletWork<'_>,
+    id: DropletId,
+    stop: &OperationError,
+    comeback: Comeback,
+) -> bool {
+    let is_recovery = matches!(comeback, Comeback::Recovered);
+    let cannot_boot = stop.has_class(FailureClass::Boot) || stop.has_class(FailureClass::Refused);
+    is_recovery && cannot_boot && is_off(work, id).await == Ok(true)
 }
 
 /// Brings a droplet back after its operation was interrupted. The reboot is never repeated.
@@ -81,27 +89,33 @@ pub async fn recover(work: &DropletWork<'_>, member: &Member) -> DropletResult {
     // An earlier version has ignored the tag, or has put the droplet back before a person took it
     // out.
     let has_left_again = member.stage().is_detached() && !droplet.has_tag(ROLLING_TAG);
-    if has_left_again || [DETACHED_TAG, RETIRED_TAG].iter().any(|tag| droplet.has_tag(tag)) {
-        return remove_tags(work, droplet.id).await.map(|()| Done::new(&droplet.name, LEFT_ALONE));
+    if has_left_again || droplet.has_tag(DETACHED_TAG) || droplet.has_tag(RETIRED_TAG) {
+        remove_tags(work, droplet.id).await?;
+        return Ok(Done::new(&droplet.name, LEFT_ALONE));
     }
+
     work.enter(Phase::Boot);
     power::wait_for_reboot(work, droplet.id).await?;
     bring_back(work, droplet, Comeback::Recovered).await
 }
 
 async fn rejoin(work: &DropletWork<'_>, droplet: &Droplet, comeback: Comeback) -> DropletResult {
-    let (form, name) = (Form::of(&work.run.spec), &droplet.name);
+    let name = &droplet.name;
     let Some(droplet) = power::ensure_on(work, droplet.id).await? else {
         return Ok(Done::new(name, LEFT_ALONE));
     };
+
+    let form = Form::of(&work.run.spec);
     let observation = work.read_cluster().await?;
     form.step_in(work, droplet.id, &observation).await?;
+
     let (what, results) = match comeback {
         Comeback::Booted(what, results) => (what, results),
         Comeback::Recovered => (BACK, HealthResults::FromNow),
         Comeback::Unchanged => return Ok(Done::new(name, PUT_BACK)),
     };
-    Ok(Done::new(name, what).and(form.check_anew(work, &droplet, &observation, results).await?))
+    let remark = form.check_anew(work, &droplet, &observation, results).await?;
+    Ok(Done::new(name, what).and(remark))
 }
 
 async fn is_off(work: &DropletWork<'_>, id: DropletId) -> Result<bool, OperationError> {
