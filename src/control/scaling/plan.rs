@@ -79,16 +79,17 @@ impl Plan {
             PlannedDroplets::Existing { clones: [self.existing(), next.existing()].concat() };
         self.add_line(&next.text);
         self.requests.extend(next.requests);
-        let new: Vec<String> =
-            next.warnings.into_iter().filter(|it| !self.warnings.contains(it)).collect();
-        self.warnings.extend(new);
+
+        let further_warnings: Vec<String> =
+            next.warnings.into_iter().filter(|warning| !self.warnings.contains(warning)).collect();
+        self.warnings.extend(further_warnings);
         self
     }
 
     /// Adds a line to what it does, before the remarks that follow as a paragraph of their own.
     pub(crate) fn add_line(&mut self, line: &str) {
-        self.text
-            .insert_str(self.text.find("\n\n").unwrap_or(self.text.len()), &format!("\n{line}"));
+        let paragraph_end = self.text.find("\n\n").unwrap_or(self.text.len());
+        self.text.insert_str(paragraph_end, &format!("\n{line}"));
     }
 
     pub fn existing(&self) -> &[PlannedDroplet] {
@@ -116,6 +117,13 @@ pub struct PlanOptions<'a> {
     pub force: bool,
 }
 
+/// The cost of the droplets that a plan adds or removes.
+#[derive(Clone, Copy)]
+pub(super) enum CostChange {
+    Added(Cost),
+    Removed(Cost),
+}
+
 /// What a plan is based on.
 #[derive(Clone, Copy)]
 pub(super) struct PlanContext<'a> {
@@ -135,7 +143,10 @@ impl<'a> PlanContext<'a> {
             .live_locks()
             .filter(|lock| Some(&lock.nonce) != self.options.own)
             .last();
-        foreign.map_or(Ok(()), |lock| Err(Refusal::in_flight(lock, self.observation.at)))
+        match foreign {
+            Some(lock) => Err(Refusal::in_flight(lock, self.observation.at)),
+            None => Ok(()),
+        }
     }
 
     /// Checks what scaling up and down have in common. Returns warnings.
@@ -143,6 +154,7 @@ impl<'a> PlanContext<'a> {
         let Self { observation, spec, policy, options } = self;
         self.check_unlocked()?;
         let mut warnings = Vec::new();
+
         let unfinished: Vec<&str> =
             observation.unfinished().map(|member| member.droplet.name.as_str()).collect();
         if !unfinished.is_empty() {
@@ -151,6 +163,7 @@ impl<'a> PlanContext<'a> {
                 "an earlier operation is unfinished ({names}) and will be finished first"
             ));
         }
+
         if let Some(remaining) = observation.cooldown(policy.scaling_interval) {
             if !options.force {
                 return Err(Refusal::Cooldown { remaining });
@@ -158,6 +171,7 @@ impl<'a> PlanContext<'a> {
             let ago = format_duration(policy.scaling_interval.saturating_sub(remaining));
             warnings.push(format!("the cluster was scaled {ago} ago and is still cooling down"));
         }
+
         if let Some(remaining) = observation.pause() {
             let refusal = Refusal::Paused { remaining };
             if !options.force {
@@ -165,6 +179,7 @@ impl<'a> PlanContext<'a> {
             }
             warnings.push(refusal.to_string());
         }
+
         if let Some((backoff, _)) = observation.backoff(&spec.timing) {
             let which = match backoff.failures {
                 1 => "operation".to_owned(),
@@ -189,6 +204,7 @@ impl<'a> PlanContext<'a> {
                 why: NotChanged::Unknown,
             });
         };
+
         let why = match member.role {
             Role::Guest => NotChanged::Guest { command: command(member) },
             _ if member.is_unfinished() => NotChanged::Unfinished,
@@ -238,15 +254,20 @@ impl<'a> PlanContext<'a> {
 
     /// Describes the cluster after a change by these prices. Without all prices the total cost is
     /// left out.
-    pub fn describe_total(&self, count_after: usize, sign: f64, change: Cost) -> String {
+    pub fn describe_total(&self, count_after: usize, change: CostChange) -> String {
         let droplets = plural(count_after, "droplet");
         let before = Cost::sum(self.staying().map(|member| member.droplet.size.price));
-        if before.unknown + change.unknown > 0 {
+        let (sign, cost) = match change {
+            CostChange::Added(cost) => (1.0, cost),
+            CostChange::Removed(cost) => (-1.0, cost),
+        };
+
+        if before.unknown + cost.unknown > 0 {
             return format!("The cluster will have {droplets}.");
         }
         format!(
             "The cluster will have {droplets} for ${:.2}/mo.",
-            before.monthly + sign * change.monthly
+            before.monthly + sign * cost.monthly
         )
     }
 }

@@ -119,7 +119,7 @@ impl Done {
     }
 
     /// Adds the droplet's version.
-    pub fn of(self, version: &str) -> Self {
+    pub fn with_version(self, version: &str) -> Self {
         Self { version: Some(version.to_owned()), ..self }
     }
 

@@ -16,14 +16,15 @@ use crate::compat::scaling as released;
 use crate::control::scaling::droplet::leave::{Removal, RemovalOptions};
 use crate::control::scaling::droplet::{Form, TaggedClone};
 use crate::control::scaling::plan::{
-    PlanContext, PlannedDroplet, PlannedDroplets, format_price, with_lock,
+    CostChange, PlanContext, PlannedDroplet, PlannedDroplets, format_price, with_lock,
 };
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
 use crate::control::scaling::run::{DropletWork, Run};
 use crate::control::scaling::{Change, OperationKind, Phase, Plan, Selection};
 use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{
-    Cost, DropletId, FailureClass, Health, Intake, Member, REBOOTING_TAG, Role,
+    Cost, Droplet, DropletId, FailureClass, Health, Intake, Member, Observation, REBOOTING_TAG,
+    Role,
 };
 use crate::model::policy::{NotRemovable, Refusal, ScalingAction};
 
@@ -65,9 +66,9 @@ impl OperationKind {
     }
 }
 
-/// The first part of scaling down for workers, which leaves them to finish their jobs. Both parts
-/// are equal to the whole, since they are one operation for people. They are statics, so that their
-/// addresses identify them.
+/// The first part of scaling down for queue workers, which leaves them to finish their jobs. Both
+/// parts are equal to the whole, since they are one operation for people. They are statics, so that
+/// their addresses identify them.
 static START_DRAINING: OperationKind =
     OperationKind { phases: &[Phase::Lock, Phase::Mark], ..*OperationKind::DOWN };
 
@@ -88,70 +89,34 @@ pub fn plan(selection: &Selection, context: &PlanContext<'_>) -> Result<Plan, Re
     let PlanContext { observation, spec, options, .. } = *context;
     observation.require_base(spec)?;
     let intake = observation.require_intake(spec)?;
-    let of_drains = Refusal::of_drains(observation, spec);
-    if let Some(refusal) = of_drains.filter(|_| !options.force) {
-        return Err(refusal);
-    }
-    let failure = observation.mass_failure();
-    if let Some(failure) = failure.filter(|_| !options.force) {
-        return Err(Refusal::MassFailure(failure));
-    }
-    let targets: Vec<Option<DropletId>> = match selection {
-        Selection::Count(count) => vec![None; *count],
-        Selection::Droplets(ids) => ids.iter().copied().map(Some).collect(),
-    };
-    let (mut rest, mut clones, mut limit) =
-        (Cow::Borrowed(observation), Vec::<&Member>::new(), None);
-    for target in &targets {
-        if let Some(previous) = clones.last() {
-            rest.to_mut().members.retain(|member| member.droplet.id != previous.droplet.id);
+    if !options.force {
+        if let Some(refusal) = Refusal::of_drains(observation, spec) {
+            return Err(refusal);
         }
-        match choose(*target, &PlanContext { observation: &rest, ..*context })
-            .map(|clone| clone.droplet.id)
-        {
-            Ok(id) => clones.extend(observation.member(id)),
-            Err(refusal) if clones.is_empty() => return Err(refusal),
-            Err(refusal) => {
-                limit = Some(refusal);
-                break;
-            }
+        if let Some(failure) = observation.mass_failure() {
+            return Err(Refusal::MassFailure(failure));
         }
     }
-    if clones.is_empty() {
-        return Err(Refusal::NoClone { guests: observation.count_guests() });
-    }
+    let Choice { clones, wanted, limit } = choose_all(selection, context)?;
+    let ids: Vec<DropletId> = clones.iter().map(|clone| clone.droplet.id).collect();
+
     let mut warnings = context.check_scaling()?;
-    warnings.extend(failure.map(|failure| failure.to_string()));
-    if spec.lacks_drain() && clones.iter().any(|clone| !clone.is_off()) {
-        warnings
-            .push("running jobs will be interrupted, because `clone.drain` is not set".to_owned());
+    warnings.extend(removal_warnings(&clones, context));
+    if let Some(limit) = &limit {
+        warnings.push(format!("only {} of {wanted} clones can be removed: {limit}", clones.len()));
     }
-    let is_current = |m: &&Member| m.role == Role::Clone && !observation.is_outdated(m, spec);
-    if observation.kept_clone(spec).is_some()
-        && observation.serving().filter(is_current).all(|m| clones.contains(&m))
-    {
-        warnings.push(
-            "no droplet will run the version in use, because the base droplet runs another one"
-                .to_owned(),
-        );
-    }
-    let (count, all) = (clones.len(), targets.len());
-    warnings.extend(
-        limit.as_ref().map(|limit| format!("only {count} of {all} clones can be removed: {limit}")),
-    );
+
+    let mut requests = Vec::from(ApiRequest::add_tag("<marker>", "<base>"));
+    requests.push(ApiRequest::create_tag("<log>"));
+    requests.extend(ids.iter().flat_map(|id| removal_requests(*id, intake)));
+
     let count_after = context.count_staying() - clones.len();
-    let marker = ApiRequest::add_tag("<marker>", "<base>");
-    let removals = clones.iter().flat_map(|clone| removal_requests(clone.droplet.id, intake));
     Ok(Plan {
-        change: Change::Down(Selection::Droplets(
-            clones.iter().map(|clone| clone.droplet.id).collect(),
-        )),
+        change: Change::Down(Selection::Droplets(ids)),
         text: describe(&clones, count_after, context),
         count_after,
         warnings,
-        requests: with_lock(
-            marker.into_iter().chain([ApiRequest::create_tag("<log>")]).chain(removals),
-        ),
+        requests: with_lock(requests),
         droplets: PlannedDroplets::Existing {
             clones: clones.into_iter().map(PlannedDroplet::new).collect(),
         },
@@ -159,13 +124,77 @@ pub fn plan(selection: &Selection, context: &PlanContext<'_>) -> Result<Plan, Re
     })
 }
 
+/// The clones to remove, at least one.
+struct Choice<'a> {
+    clones: Vec<&'a Member>,
+    wanted: usize,
+    /// The reason why there are fewer than wanted.
+    limit: Option<Refusal>,
+}
+
+/// Chooses one clone after another, each from the cluster that remains without the previous ones.
+fn choose_all<'a>(selection: &Selection, context: &PlanContext<'a>) -> Result<Choice<'a>, Refusal> {
+    let observation = context.observation;
+    // `None` leaves the choice of a clone to scaling.
+    let targets: Vec<Option<DropletId>> = match selection {
+        Selection::Count(count) => vec![None; *count],
+        Selection::Droplets(ids) => ids.iter().copied().map(Some).collect(),
+    };
+    let wanted = targets.len();
+
+    let mut remaining = Cow::Borrowed(observation);
+    let mut clones: Vec<&Member> = Vec::new();
+    for target in targets {
+        if let Some(previous) = clones.last() {
+            remaining.to_mut().members.retain(|member| member.droplet.id != previous.droplet.id);
+        }
+        match choose(target, &PlanContext { observation: &remaining, ..*context }) {
+            Ok(chosen) => clones.extend(observation.member(chosen.droplet.id)),
+            Err(refusal) if clones.is_empty() => return Err(refusal),
+            Err(refusal) => return Ok(Choice { clones, wanted, limit: Some(refusal) }),
+        }
+    }
+
+    if clones.is_empty() {
+        return Err(Refusal::NoClone { guests: observation.count_guests() });
+    }
+    Ok(Choice { clones, wanted, limit: None })
+}
+
+fn removal_warnings(clones: &[&Member], context: &PlanContext<'_>) -> Vec<String> {
+    let PlanContext { observation, spec, .. } = *context;
+    let mut warnings = Vec::new();
+    if let Some(failure) = observation.mass_failure() {
+        warnings.push(failure.to_string());
+    }
+    if spec.lacks_drain() && clones.iter().any(|clone| !clone.is_off()) {
+        let text = "running jobs will be interrupted, because `clone.drain` is not set";
+        warnings.push(text.to_owned());
+    }
+
+    let removes_all_current_clones = observation
+        .serving()
+        .filter(|member| member.role == Role::Clone && !observation.is_outdated(member, spec))
+        .all(|member| clones.contains(&member));
+    if observation.kept_clone(spec).is_some() && removes_all_current_clones {
+        let text =
+            "no droplet will run the version in use, because the base droplet runs another one";
+        warnings.push(text.to_owned());
+    }
+    warnings
+}
+
 /// Returns this clone, or the one that scaling down would choose.
 fn choose<'a>(target: Option<DropletId>, context: &PlanContext<'a>) -> Result<&'a Member, Refusal> {
     let PlanContext { observation, spec, policy, options } = *context;
-    let next = || observation.next_to_remove(spec, options.force);
-    let none = || Refusal::NoClone { guests: observation.count_guests() };
-    let clone = target.map_or_else(|| next().ok_or_else(none), |id| find_removable(id, context))?;
-    // Automatic scaling only chooses a clone itself to replace it because it is unhealthy.
+    let clone = match target {
+        Some(id) => find_removable(id, context)?,
+        None => observation
+            .next_to_remove(spec, options.force)
+            .ok_or_else(|| Refusal::NoClone { guests: observation.count_guests() })?,
+    };
+
+    // Autoscaling only names a clone in order to replace it, so that clone must still be unhealthy.
     let is_failing = clone.is_in_rotation() && clone.health == Health::Unhealthy;
     if target.is_some() && !options.force && !is_failing {
         return Err(Refusal::NotRemovable {
@@ -173,6 +202,7 @@ fn choose<'a>(target: Option<DropletId>, context: &PlanContext<'a>) -> Result<&'
             why: NotRemovable::NotFailing,
         });
     }
+
     if clone.serves() && !observation.can_scale_down(clone.droplet.id, policy.min) {
         return Err(Refusal::AtMinimum { min: policy.min });
     }
@@ -192,6 +222,7 @@ fn find_removable<'a>(id: DropletId, context: &PlanContext<'a>) -> Result<&'a Me
             why: NotRemovable::Unknown,
         });
     };
+
     let why = match member.role {
         Role::Base => NotRemovable::Base,
         Role::Guest => NotRemovable::Guest,
@@ -208,14 +239,16 @@ fn find_removable<'a>(id: DropletId, context: &PlanContext<'a>) -> Result<&'a Me
 fn describe(clones: &[&Member], count_after: usize, context: &PlanContext<'_>) -> String {
     let mut text = String::new();
     for clone in clones {
-        let (droplet, cluster) = (&clone.droplet, &context.spec.name);
-        let (name, id, price) = (&droplet.name, droplet.id, format_price(droplet.size.price));
+        let Droplet { name, id, size, .. } = &clone.droplet;
+        let cluster = &context.spec.name;
+        let price = format_price(size.price);
         let what = Form::of(context.spec).describe_removal(clone, context.spec);
         let _ =
             writeln!(text, "Remove clone {name} (id {id}, {price}) from cluster {cluster}. {what}");
     }
+
     let prices = Cost::sum(clones.iter().map(|clone| clone.droplet.size.price));
-    text + &context.describe_total(count_after, -1.0, prices)
+    text + &context.describe_total(count_after, CostChange::Removed(prices))
 }
 
 /// The requests that remove a clone, which may not exist yet.
@@ -224,15 +257,15 @@ pub fn removal_requests<'a>(
     intake: impl Into<Intake<'a>>,
 ) -> Vec<ApiRequest> {
     let intake = intake.into();
-    let marks = removal_tags(intake).flat_map(|tag| ApiRequest::add_tag(tag, id));
+    let marks = removal_tags(intake).iter().copied().flat_map(|tag| ApiRequest::add_tag(tag, id));
     marks.chain(marked_removal_requests(id, intake)).collect()
 }
 
-fn removal_tags(intake: Intake<'_>) -> impl DoubleEndedIterator<Item = &'static str> {
-    matches!(intake, Intake::Jobs { has_drain: true })
-        .then_some("<finishing>")
-        .into_iter()
-        .chain(["<draining>"])
+fn removal_tags(intake: Intake<'_>) -> &'static [&'static str] {
+    match intake {
+        Intake::Jobs { has_drain: true } => &["<finishing>", "<draining>"],
+        _ => &["<draining>"],
+    }
 }
 
 /// The requests that remove a clone which has the tags for that.
@@ -246,14 +279,32 @@ pub fn marked_removal_requests(
         Intake::ByTag(_, tag) => requests.push(ApiRequest::untag_droplet(tag, id)),
         Intake::Jobs { .. } => {}
     }
+
     requests.extend(ApiRequest::add_tag("<check>", id));
     requests.extend([
         ApiRequest::shut_down(id),
         ApiRequest::delete_droplet(id),
         ApiRequest::delete_tag("<check>"),
     ]);
-    requests.extend(removal_tags(intake).rev().map(ApiRequest::delete_tag));
+    requests.extend(removal_tags(intake).iter().copied().rev().map(ApiRequest::delete_tag));
     requests
+}
+
+/// A clone that waits for its turn to be removed.
+pub enum Departure<'a> {
+    /// Its tag is only dated on its turn, because that time says since when it has been draining.
+    Planned(&'a PlannedDroplet, &'a Observation),
+    /// An earlier operation has tagged it.
+    Resumed(TaggedClone),
+}
+
+impl Departure<'_> {
+    fn into_tagged(self, work: &DropletWork<'_>) -> TaggedClone {
+        match self {
+            Self::Planned(clone, observation) => TaggedClone::leaving(work, clone, observation),
+            Self::Resumed(clone) => clone,
+        }
+    }
 }
 
 impl Run {
@@ -261,61 +312,62 @@ impl Run {
     pub async fn down(&self) -> Result<Vec<DropletResult>, OperationError> {
         let (observation, planned) = self.lock_cluster().await?;
         self.write_cooldown_tag().await?;
-        // Without it, only `history` is incomplete.
-        self.attempt(self.cloud.create_tag(self.record_tag(&observation, planned.count_after)))
-            .await;
-        let work = self.work_on(
-            planned.existing().iter().map(|clone| (Some(clone.droplet), clone.name.clone())),
-        );
-        // Tagged only when it is the clone's turn, because the time says since when it has been
-        // draining.
-        let observation = &observation;
-        let leave =
-            |clone| move |work: &DropletWork<'_>| TaggedClone::leaving(work, clone, observation);
-        let clones =
-            work.into_iter().zip(planned.existing()).map(|(work, clone)| (work, leave(clone)));
-        let (options, valid_for) = if self.options.is_confirmed {
-            (RemovalOptions::CONFIRMED, Duration::MAX)
+        // If this fails, only `history` is incomplete.
+        let record = self.record_tag(&observation, planned.count_after);
+        self.attempt(self.cloud.create_tag(record)).await;
+
+        let clones = planned.existing();
+        let work =
+            self.work_on(clones.iter().map(|clone| (Some(clone.droplet), clone.name.clone())));
+        let departures = clones.iter().map(|clone| Departure::Planned(clone, &observation));
+        let removals = work.into_iter().zip(departures).collect();
+
+        let mut results = if self.options.is_confirmed {
+            self.remove_all(removals, RemovalOptions::CONFIRMED, Duration::MAX).await
         } else {
             // After the cooldown autoscaling decides again, since the load may have risen.
-            (RemovalOptions::AUTOMATIC, self.policy.scaling_interval)
+            self.remove_all(removals, RemovalOptions::AUTOMATIC, self.policy.scaling_interval).await
         };
-        let mut results = self.remove_all(clones, options, valid_for).await;
-        results.extend(planned.limit.map(|refusal| Err(refusal.into())));
+        if let Some(limit) = planned.limit {
+            results.push(Err(limit.into()));
+        }
         Ok(results)
     }
 
     /// Removes clones. They leave the load balancer one after another, until one fails for a reason
     /// that applies to the others as well. Their connections end at the same time. No removal
     /// starts after `valid_for`.
-    pub async fn remove_all<'a, L: FnOnce(&DropletWork<'a>) -> TaggedClone>(
+    pub async fn remove_all(
         &self,
-        clones: impl Iterator<Item = (DropletWork<'a>, L)>,
+        removals: Vec<(DropletWork<'_>, Departure<'_>)>,
         options: RemovalOptions,
         valid_for: Duration,
     ) -> Vec<DropletResult> {
-        let (started_at, turns, is_stopped) =
-            (Instant::now(), &AsyncMutex::new(()), &AtomicBool::new(false));
-        let removals = clones.map(|(work, leave)| async move {
-            let turn = turns.lock().await;
-            let clone = leave(&work);
+        let started_at = Instant::now();
+        let turns = &AsyncMutex::new(());
+        let is_stopped = &AtomicBool::new(false);
 
+        let tasks = removals.into_iter().map(|(work, departure)| async move {
+            let turn = turns.lock().await;
+            let clone = departure.into_tagged(&work);
             if is_stopped.load(Ordering::Relaxed) || started_at.elapsed() >= valid_for {
                 return Ok(Done::new(&clone.name, UNCHANGED));
             }
+
             let result = work.end(Removal::new(&work, &clone, options).run(Some(turn)).await);
-            let affects_others = match &result {
+            match &result {
                 Err(OperationError::Refused(refusal)) if refusal.needs_clone() => {
                     // Only the first reason counts.
                     let _ = self.needs_clones.set(refusal.clone());
-                    true
+                    is_stopped.store(true, Ordering::Relaxed);
                 }
-                Err(OperationError::Failed { class, .. }) => *class == FailureClass::Api,
-                _ => false,
-            };
-            is_stopped.fetch_or(affects_others, Ordering::Relaxed);
+                Err(stop) if stop.has_class(FailureClass::Api) => {
+                    is_stopped.store(true, Ordering::Relaxed);
+                }
+                _ => {}
+            }
             result
         });
-        future::join_all(removals).await
+        future::join_all(tasks).await
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::{FutureExt, future};
 
-use super::down::marked_removal_requests;
+use super::down::{Departure, marked_removal_requests};
 use super::replace::is_broken;
 use crate::compat::scaling as released;
 use crate::control::scaling::droplet::balancer::HealthResults;
@@ -48,7 +48,10 @@ impl OperationKind {
 /// cluster.
 pub fn unfinished_clones(observation: &Observation) -> Vec<DropletId> {
     let is_locked = observation.require_known_tags().is_err() || observation.lock().is_some();
-    observation.unfinished().filter(|_| !is_locked).map(|member| member.droplet.id).collect()
+    if is_locked {
+        return Vec::new();
+    }
+    observation.unfinished().map(|member| member.droplet.id).collect()
 }
 
 /// Returns true if there is an operation to finish.
@@ -64,12 +67,14 @@ pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
         return Err(Refusal::NothingToFinish);
     }
     context.check_unlocked()?;
+
     // Without the load balancer it is unknown which clones are serving.
     let intake = observation.require_intake(spec)?;
     let leaving = observation
         .unfinished()
         .filter(|clone| clone.is_draining() && !clone.droplet.is_protected(spec));
     let removals = leaving.flat_map(|clone| marked_removal_requests(clone.droplet.id, intake));
+
     let names: Vec<&str> = clones.iter().map(|clone| clone.name.as_str()).collect();
     Ok(Plan {
         change: Change::Recover,
@@ -83,72 +88,110 @@ pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     })
 }
 
+/// The droplets of a recovery, each with its work.
+#[derive(Default)]
+struct Unfinished<'a> {
+    additions: Vec<(DropletWork<'a>, TaggedClone)>,
+    removals: Vec<(DropletWork<'a>, Departure<'a>)>,
+    /// Droplets that were taken out for a command or a reboot.
+    returns: Vec<(DropletWork<'a>, &'a Member)>,
+}
+
 impl Run {
     /// Finishes or undoes all unfinished operations.
     pub async fn recover(&self) -> Result<Vec<DropletResult>, OperationError> {
         let (observation, planned) = self.lock_cluster().await?;
-        let clones =
-            planned.existing().iter().filter_map(|clone| observation.droplet(clone.droplet));
-        let clones: Vec<Droplet> = clones.cloned().collect();
-        for clone in clones.iter().filter(|clone| legacy::is_marked(clone)) {
-            self.add_missing_tags(clone.id).await?;
+        let clones: Vec<Droplet> = planned
+            .existing()
+            .iter()
+            .filter_map(|clone| observation.droplet(clone.droplet))
+            .cloned()
+            .collect();
+        for clone in &clones {
+            if legacy::is_marked(clone) {
+                self.add_missing_tags(clone.id).await?;
+            }
         }
-        let work = self.work_on_planned(&planned, &observation);
-        let (mut additions, mut removals, mut rolling) = (Vec::new(), Vec::new(), Vec::new());
-        let rollout = Rollout::running(&observation, &self.spec, &self.policy);
-        let is_wanted =
-            |new: &&Member| rollout.as_ref().is_some_and(|rollout| rollout.has_target(new));
-        let released: Vec<DropletId> =
-            observation.replacements().filter(is_wanted).map(|new| new.droplet.id).collect();
-        for (work, member) in work {
-            match (member.stage(), self.tagged(&member.droplet, &observation)) {
-                (Stage::Creating | Stage::Joining, Some(clone)) => additions.push((work, clone)),
-                (Stage::Leaving | Stage::Abandoned, Some(clone)) => removals.push((work, clone)),
-                (Stage::InService | Stage::Out(_) | Stage::Off | Stage::Finishing, _)
-                | (_, None) => {
-                    rolling.push((work, member));
+
+        let Unfinished { additions, removals, returns } =
+            self.work_on_unfinished(&planned, &observation);
+        let added_ids: Vec<DropletId> = additions.iter().map(|(_, clone)| clone.id).collect();
+        let (added, returned) =
+            future::join(recover_additions(additions, &observation), recover_returns(returns))
+                .await;
+        let verdict = self.judge_successors(&added_ids, &added, &observation).await;
+
+        let removed = self.remove_all(removals, RemovalOptions::RESUMED, Duration::MAX).await;
+        self.delete_leaving_tag(&clones).await;
+        Ok(added.into_iter().chain(returned).chain(verdict).chain(removed).collect())
+    }
+
+    /// Starts the work on the planned droplets, and sorts it by what was interrupted.
+    fn work_on_unfinished<'a>(
+        &'a self,
+        plan: &Plan,
+        observation: &'a Observation,
+    ) -> Unfinished<'a> {
+        let mut unfinished = Unfinished::default();
+        for (work, member) in self.work_on_planned(plan, observation) {
+            let Some(clone) = self.tagged(&member.droplet, observation) else {
+                unfinished.returns.push((work, member));
+                continue;
+            };
+            match member.stage() {
+                Stage::Creating | Stage::Joining => unfinished.additions.push((work, clone)),
+                Stage::Leaving | Stage::Abandoned => {
+                    unfinished.removals.push((work, Departure::Resumed(clone)));
+                }
+                Stage::InService | Stage::Out(_) | Stage::Off | Stage::Finishing => {
+                    unfinished.returns.push((work, member));
                 }
             }
         }
-        let observation = &observation;
-        let are_released: Vec<bool> =
-            additions.iter().map(|(_, clone)| released.contains(&clone.id)).collect();
-        let additions = additions.into_iter().map(|(work, clone)| async move {
-            work.end(recover_addition(&work, observation, clone).await)
-        });
-        let rolling = rolling.into_iter().map(|(work, member)| async move {
-            work.end(if member.droplet.has_tag(REBOOTING_TAG) {
-                rebooting::recover(&work, member).boxed().await
-            } else {
-                outside::end_rolling(&work, member, HealthResults::Any).await
-            })
-        });
-        let (mut results, returned) =
-            future::join(future::join_all(additions), future::join_all(rolling)).await;
-        results.extend(returned);
-        let any_released = |is: fn(&DropletResult) -> bool| {
-            results.iter().zip(&are_released).any(|(r, of)| *of && is(r))
-        };
-        if let Some(rollout) = rollout.as_ref().filter(|_| any_released(is_broken)) {
-            results.extend(self.handle_broken(rollout).await);
-        } else if any_released(|result| {
-            result.as_ref().is_ok_and(|done| done.is(REMOVED) || done.is(FINISHING))
-        }) {
+        unfinished
+    }
+
+    /// Lets a running release react if one of its own additions has failed. Returns its verdict, if
+    /// there is one.
+    async fn judge_successors(
+        &self,
+        added_ids: &[DropletId],
+        results: &[DropletResult],
+        observation: &Observation,
+    ) -> Option<DropletResult> {
+        let rollout = Rollout::running(observation, &self.spec, &self.policy)?;
+        let successors: Vec<DropletId> = observation
+            .replacements()
+            .filter(|member| rollout.has_target(member))
+            .map(|member| member.droplet.id)
+            .collect();
+
+        let mut is_any_undone = false;
+        for (id, result) in added_ids.iter().zip(results) {
+            if !successors.contains(id) {
+                continue;
+            }
+            if is_broken(result) {
+                return self.handle_broken(&rollout).await;
+            }
+            if result.as_ref().is_ok_and(|done| done.is(REMOVED) || done.is(FINISHING)) {
+                is_any_undone = true;
+            }
+        }
+
+        if is_any_undone {
             self.set_release_result(Some(FailureClass::Boot));
         }
-        let removals =
-            removals.into_iter().map(|(work, clone)| (work, |_: &DropletWork<'_>| clone));
-        results.extend(self.remove_all(removals, RemovalOptions::RESUMED, Duration::MAX).await);
-        self.delete_leaving_tag(&clones).await;
-        Ok(results)
+        None
     }
 
     /// Returns a clone with the tag of its unfinished operation. If it has both, its addition was
     /// being undone, and the removal continues.
     fn tagged(&self, droplet: &Droplet, observation: &Observation) -> Option<TaggedClone> {
-        let draining = droplet.draining().map(|operation| (operation.draining(), operation.at));
-        let (tag, since) =
-            draining.or_else(|| Some((droplet.pending_tag()?.clone(), droplet.pending()?.at)))?;
+        let (tag, since) = match droplet.draining() {
+            Some(removal) => (removal.draining(), removal.at),
+            None => (droplet.pending_tag()?.clone(), droplet.pending()?.at),
+        };
         let may_lack_cluster_tag =
             observation.leaves_by_tag(&self.spec) || legacy::is_marked(droplet);
         Some(TaggedClone {
@@ -177,14 +220,36 @@ impl Run {
         if !clones.iter().any(|clone| clone.has_tag(&tag)) {
             return;
         }
-        let is_unused =
-            |droplets: Vec<Droplet>| droplets.iter().all(|droplet| droplet.has_tag(&self.spec.tag));
-        if self.cloud.droplets(&tag).await.is_ok_and(is_unused)
-            && self.start().check_lock().await.is_ok()
-        {
+
+        let Ok(tagged) = self.cloud.droplets(&tag).await else { return };
+        let is_unneeded = tagged.iter().all(|droplet| droplet.has_tag(&self.spec.tag));
+        if is_unneeded && self.start().check_lock().await.is_ok() {
             self.attempt(self.cloud.delete_tag(&tag)).await;
         }
     }
+}
+
+async fn recover_returns(returns: Vec<(DropletWork<'_>, &Member)>) -> Vec<DropletResult> {
+    let tasks = returns.into_iter().map(|(work, member)| async move {
+        let result = if member.droplet.has_tag(REBOOTING_TAG) {
+            rebooting::recover(&work, member).boxed().await
+        } else {
+            outside::end_rolling(&work, member, HealthResults::Any).await
+        };
+        work.end(result)
+    });
+    future::join_all(tasks).await
+}
+
+async fn recover_additions(
+    additions: Vec<(DropletWork<'_>, TaggedClone)>,
+    observation: &Observation,
+) -> Vec<DropletResult> {
+    // With its type erased, callers stay within the compiler's recursion limit.
+    let tasks = additions.into_iter().map(|(work, clone)| async move {
+        work.end(recover_addition(&work, observation, clone).boxed().await)
+    });
+    future::join_all(tasks).await
 }
 
 async fn recover_addition(
@@ -193,32 +258,50 @@ async fn recover_addition(
     mut clone: TaggedClone,
 ) -> DropletResult {
     work.set_leftover(Some(Leftover::Visible));
-    let member = observation.member(clone.id);
-    let operation = OperationTag::parse_pending(&clone.tag);
-    let was_left_to_cloud = OperationTag::parse_adding(&clone.tag).is_some();
-    let is_twin = |other: &Droplet| other.id < clone.id && other.pending() == operation;
-    let why = if observation.members.iter().any(|member| is_twin(&member.droplet)) {
-        Some("it was created twice")
-    } else if member.is_some_and(|member| member.droplet.status == DropletStatus::New) {
-        Some("its creation did not end")
-    } else if member.is_some_and(|member| is_taken_back(work, member, observation)) {
-        Some("its version was rolled back")
-    } else if !was_left_to_cloud
-        && member.is_none_or(|m| !m.attached)
-        && is_late(work, &clone).await
-    {
-        Some("it did not become ready in time")
-    } else {
-        None
-    };
-    let readiness = find_readiness(work, member).await?;
-    if was_left_to_cloud {
+    let reason_to_undo = find_reason_to_undo(work, observation, &clone).await;
+    let readiness = find_readiness(work, observation.member(clone.id)).await?;
+    if was_handed_over(&clone) {
         clone = creation::take_over(work, clone).await?;
     }
-    match why {
+
+    match reason_to_undo {
         Some(why) => Ok(join::undo_addition(work, &clone).await?.and(Some(why.to_owned()))),
         None => join::bring_into_service(work, &clone, readiness).await,
     }
+}
+
+/// Returns true if an operation has ended while DigitalOcean was still creating the clone.
+fn was_handed_over(clone: &TaggedClone) -> bool {
+    OperationTag::parse_adding(&clone.tag).is_some()
+}
+
+async fn find_reason_to_undo(
+    work: &DropletWork<'_>,
+    observation: &Observation,
+    clone: &TaggedClone,
+) -> Option<&'static str> {
+    let operation = OperationTag::parse_pending(&clone.tag);
+    let is_older_twin = |other: &Droplet| other.id < clone.id && other.pending() == operation;
+    if observation.members.iter().any(|member| is_older_twin(&member.droplet)) {
+        return Some("it was created twice");
+    }
+
+    if let Some(member) = observation.member(clone.id) {
+        if member.droplet.status == DropletStatus::New {
+            return Some("its creation did not end");
+        }
+        if is_rolled_back(work, member, observation) {
+            return Some("its version was rolled back");
+        }
+        if member.attached {
+            return None;
+        }
+    }
+
+    if !was_handed_over(clone) && is_late(work, clone).await {
+        return Some("it did not become ready in time");
+    }
+    None
 }
 
 /// A person may have attached an unprepared clone. It is not prepared while it serves, and loses
@@ -227,18 +310,20 @@ async fn find_readiness(
     work: &DropletWork<'_>,
     clone: Option<&Member>,
 ) -> Result<Readiness, OperationError> {
-    match clone.filter(|clone| clone.droplet.has_tag(UNPREPARED_TAG)) {
-        Some(clone) if clone.attached && work.run.spec.has_load_balancer() => {
-            work.untag(UNPREPARED_TAG, clone.droplet.id).await.map(|()| Readiness::Ready)
-        }
-        Some(_) => Ok(Readiness::Unprepared),
-        None => Ok(Readiness::Ready),
+    let Some(clone) = clone else { return Ok(Readiness::Ready) };
+    if !clone.droplet.has_tag(UNPREPARED_TAG) {
+        return Ok(Readiness::Ready);
     }
+    if clone.attached && work.run.spec.has_load_balancer() {
+        work.untag(UNPREPARED_TAG, clone.droplet.id).await?;
+        return Ok(Readiness::Ready);
+    }
+    Ok(Readiness::Unprepared)
 }
 
 /// Returns true if the version of a clone is rejected, or a release created it and wants another
 /// version by now.
-fn is_taken_back(work: &DropletWork<'_>, clone: &Member, observation: &Observation) -> bool {
+fn is_rolled_back(work: &DropletWork<'_>, clone: &Member, observation: &Observation) -> bool {
     let is_other =
         |release: &Release| release.target().is_of(&clone.droplet, &work.run.spec) == Some(false);
     let is_of_release = clone.droplet.tags.iter().any(|tag| parse_replaces(tag).is_some());
@@ -256,6 +341,7 @@ async fn is_late(work: &DropletWork<'_>, clone: &TaggedClone) -> bool {
     if !is_late(clone.since) {
         return false;
     }
+
     let Ok(actions) = work.run.cloud.actions(clone.id).await else { return false };
     let creation = actions.iter().find(|action| action.kind == "create");
     creation.and_then(|action| action.completed_at).is_none_or(is_late)

@@ -1,9 +1,11 @@
 //! Carries out the step that `release` has chosen.
 
+use std::sync::Arc;
+
 use futures::future;
 
 use super::down::removal_requests;
-use super::up::{addition_requests, droplet_from};
+use super::up::{Addition, addition_requests, droplet_from, unused_names};
 use crate::control::scaling::droplet::balancer::HealthResults;
 use crate::control::scaling::droplet::leave::{Removal, RemovalOptions};
 use crate::control::scaling::droplet::{TaggedClone, outside};
@@ -12,10 +14,9 @@ use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run, batch};
 use crate::control::scaling::{Change, OperationKind, Phase, Plan, release_tags};
-use crate::io::cloud::NewDroplet;
 use crate::model::cluster::{
-    DropletId, FailureClass, Observation, OperationTag, RETIRED_TAG, ReleaseFailure, ReleaseRecord,
-    Verdict, free_clone_names, replaces_tag,
+    DropletId, FailureClass, Member, Observation, OperationTag, RETIRED_TAG, ReleaseFailure,
+    ReleaseRecord, Verdict, replaces_tag,
 };
 use crate::model::policy::{NotReleased, Refusal, ScalingAction};
 use crate::model::release::{
@@ -38,7 +39,7 @@ impl OperationKind {
         request: |_| None,
     };
 
-    pub(crate) const GO_BACK: &'static Self = &GO_BACK;
+    pub(crate) const GO_BACK: &'static Self = &ROLLBACK;
 
     pub(crate) fn is_going_back(&self) -> bool {
         std::ptr::eq(self, Self::GO_BACK)
@@ -46,43 +47,47 @@ impl OperationKind {
 }
 
 /// A step after the new version has failed. It is equal to any other step.
-static GO_BACK: OperationKind =
+static ROLLBACK: OperationKind =
     OperationKind { direction: ScalingAction::Down, ..*OperationKind::REPLACE };
 
 /// Returns the step to make now, or why there is none.
-fn next_action(
-    PlanContext { observation, spec, policy, options }: &PlanContext<'_>,
-) -> Result<StepAction, Refusal> {
-    Err(match next_step(observation, spec, policy, options.own) {
-        NextStep::Do(StepAction::Recover) => Refusal::Unfinished {
-            droplets: observation.unfinished().map(|m| m.droplet.name.clone()).collect(),
-        },
-        NextStep::Do(action) => return Ok(action),
-        NextStep::Wait(Waiting::Pause(remaining)) => Refusal::Paused { remaining },
-        NextStep::Wait(Waiting::Lock(refusal)) => refusal,
-        NextStep::Wait(_) => NotReleased::Waiting.into(),
-        NextStep::Blocked(blockage) => blockage.into(),
-        NextStep::Ended => NotReleased::NotRunning.into(),
-    })
+fn next_action(context: &PlanContext<'_>) -> Result<StepAction, Refusal> {
+    let PlanContext { observation, spec, policy, options } = *context;
+    match next_step(observation, spec, policy, options.own) {
+        NextStep::Do(StepAction::Recover) => {
+            let names = observation.unfinished().map(|member| member.droplet.name.clone());
+            Err(Refusal::Unfinished { droplets: names.collect() })
+        }
+        NextStep::Do(action) => Ok(action),
+        NextStep::Wait(Waiting::Pause(remaining)) => Err(Refusal::Paused { remaining }),
+        NextStep::Wait(Waiting::Lock(refusal)) => Err(refusal),
+        NextStep::Wait(_) => Err(NotReleased::Waiting.into()),
+        NextStep::Blocked(blockage) => Err(blockage.into()),
+        NextStep::Ended => Err(NotReleased::NotRunning.into()),
+    }
 }
 
 /// Plans the next step.
 pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, policy, .. } = *context;
     let action = next_action(context)?;
-    let (base, intake) = (observation.require_base(spec)?, observation.require_intake(spec)?);
+    let base = observation.require_base(spec)?;
+    let intake = observation.require_intake(spec)?;
+
     let text = NextStep::Do(action.clone()).describe(observation, spec);
     let mut plan = context.plan_one(Change::Replace, base, text, Vec::new());
     match (action, Rollout::running(observation, spec, policy)) {
         (StepAction::Add { version, replaced, leaving }, Some(rollout)) => {
-            let new =
-                successors(&replaced, &rollout, |_| OperationTag::placeholder(observation.at))?;
+            let placeholder = |_| OperationTag::placeholder(observation.at);
+            let clones = successors(&replaced, &rollout, placeholder)?;
             let removals = leaving.iter().flat_map(|id| removal_requests(*id, intake));
-            let additions = new.iter().flat_map(|(new, _)| addition_requests(new, intake, spec));
+            let additions =
+                clones.iter().flat_map(|clone| addition_requests(&clone.droplet, intake, spec));
+
             plan.requests = with_lock(removals.chain(additions));
             plan.droplets = PlannedDroplets::New {
-                region: new[0].0.region.clone(),
-                names: new.into_iter().map(|(new, _)| new.name).collect(),
+                region: clones[0].droplet.region.clone(),
+                names: clones.into_iter().map(|clone| clone.droplet.name).collect(),
                 image: observation.image_name(version.image),
                 size: version.size,
                 price: rollout.price(),
@@ -90,11 +95,7 @@ pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
         }
         (StepAction::Remove(ids) | StepAction::Discard(ids), _) => {
             plan.requests = with_lock(ids.iter().flat_map(|id| removal_requests(*id, intake)));
-            let clones = ids
-                .iter()
-                .filter_map(|id| observation.member(*id))
-                .map(PlannedDroplet::new)
-                .collect();
+            let clones = planned_droplets(&ids, observation);
             plan.droplets = PlannedDroplets::Existing { clones };
         }
         _ => {}
@@ -107,44 +108,56 @@ fn successors(
     replaced: &[DropletId],
     rollout: &Rollout<'_>,
     operation_tag: impl Fn(usize) -> OperationTag,
-) -> Result<Vec<(NewDroplet, OperationTag)>, Refusal> {
+) -> Result<Vec<Addition>, Refusal> {
     let Rollout { observation, spec, .. } = *rollout;
-    let (base, image) = (&observation.require_base(spec)?.droplet, rollout.require_image()?);
-    let taken = observation
-        .members
-        .iter()
-        .map(|m| m.droplet.name.as_str())
-        .chain([spec.base_droplet.as_str()]);
-    let new = free_clone_names(&spec.clone_prefix, taken).zip(replaced).enumerate().map(
-        |(index, (name, old))| {
-            let operation = operation_tag(index);
-            let mut new = droplet_from(image, observation, spec, base, &name, &operation)?;
-            new.size.clone_from(&rollout.target().size);
-            new.tags.push(replaces_tag(*old, observation.at));
-            Ok((new, operation))
-        },
-    );
-    new.collect()
+    let base = &observation.require_base(spec)?.droplet;
+    let image = rollout.require_image()?;
+    let names = unused_names(replaced.len(), observation, spec);
+
+    let mut additions = Vec::new();
+    for (index, (name, predecessor)) in names.iter().zip(replaced).enumerate() {
+        let operation = operation_tag(index);
+        let mut droplet = droplet_from(image, observation, spec, base, name, &operation)?;
+        droplet.size.clone_from(&rollout.target().size);
+        droplet.tags.push(replaces_tag(*predecessor, observation.at));
+        additions.push(Addition { droplet, operation });
+    }
+    Ok(additions)
+}
+
+fn planned_droplets(ids: &[DropletId], observation: &Observation) -> Vec<PlannedDroplet> {
+    ids.iter().filter_map(|id| observation.member(*id)).map(PlannedDroplet::new).collect()
+}
+
+/// Checks that there is room for a droplet that only exceeds the count during the release.
+fn require_room(rollout: &Rollout<'_>) -> Result<(), Refusal> {
+    let is_lasting = false;
+    rollout.room(is_lasting)?;
+    Ok(())
 }
 
 impl Run {
     /// Makes the next step.
     pub async fn replace(&self) -> Result<Vec<DropletResult>, OperationError> {
-        let (start, spec) = (self.start(), &*self.spec);
         let (observation, planned) = self.lock_cluster().await?;
-        let (observation, policy) = (&*observation, &self.policy.in_force(&observation));
+        let observation = &*observation;
+        let spec = &*self.spec;
+        let policy = &self.policy.in_force(observation);
         let action =
             next_action(&PlanContext { observation, spec, policy, options: self.plan_options() })?;
         let base = observation.require_base(spec).map_err(Refusal::from)?;
-        let done = |text: String| vec![Ok(Done::sentence(text))];
-        Ok(match (action, Rollout::running(observation, spec, policy)) {
-            // Every operation does that as soon as it has the lock.
+
+        let results = match (action, Rollout::running(observation, spec, policy)) {
+            // `lock_cluster` has restored the tags already.
             (StepAction::Restore, _) => {
-                done(format!("{} has the tags of the release again", base.droplet.name))
+                let text = format!("{} has the tags of the release again", base.droplet.name);
+                vec![Ok(Done::sentence(text))]
             }
             (StepAction::Finish, rollout) => {
-                vec![Ok(self.finish(rollout.as_ref(), base.droplet.id, observation).await?)]
+                vec![self.finish(rollout.as_ref(), base.droplet.id, observation).await]
             }
+
+            // All other steps need a running release.
             (StepAction::Recover, _) | (_, None) => {
                 return Err(Refusal::from(NotReleased::NotRunning).into());
             }
@@ -152,7 +165,7 @@ impl Run {
                 self.add_successors(&replaced, &leaving, &rollout).await?
             }
             (StepAction::Judge(verdict), Some(rollout)) => {
-                start.enter(Phase::Mark);
+                self.start().enter(Phase::Mark);
                 vec![self.store_verdict(verdict, &rollout).await]
             }
             (StepAction::Remove(_), _) => {
@@ -166,20 +179,30 @@ impl Run {
                 self.set_release_result(Some(FailureClass::Health));
                 self.remove_planned(&planned, observation).await
             }
-            (StepAction::Keep(ids), _) => {
-                release_tags::unpair(&start, observation, |new, _| ids.contains(&new)).await?;
-                done(format!("{} stays as an additional clone", droplet_names(&ids, observation)))
-            }
-            (StepAction::RetireBase, _) => {
-                start.tag(RETIRED_TAG, base.droplet.id).await?;
-                let done = outside::take_out(&start, base).await?;
-                release_tags::unpair(&start, observation, |_, old| old == base.droplet.id).await?;
-                vec![Ok(done)]
-            }
+            (StepAction::Keep(ids), _) => vec![self.keep_successors(&ids, observation).await],
+            (StepAction::RetireBase, _) => vec![self.retire_base(base, observation).await],
             (StepAction::ReturnBase, _) => {
-                vec![outside::put_back(&start, observation, base, HealthResults::Any).await]
+                vec![outside::put_back(&self.start(), observation, base, HealthResults::Any).await]
             }
-        })
+        };
+        Ok(results)
+    }
+
+    async fn keep_successors(&self, ids: &[DropletId], observation: &Observation) -> DropletResult {
+        let is_kept = |successor, _| ids.contains(&successor);
+        release_tags::unpair(&self.start(), observation, is_kept).await?;
+        let names = droplet_names(ids, observation);
+        Ok(Done::sentence(format!("{names} stays as an additional clone")))
+    }
+
+    async fn retire_base(&self, base: &Member, observation: &Observation) -> DropletResult {
+        let work = self.start();
+        work.tag(RETIRED_TAG, base.droplet.id).await?;
+        let done = outside::take_out(&work, base).await?;
+
+        let replaces_base = |_, predecessor| predecessor == base.droplet.id;
+        release_tags::unpair(&work, observation, replaces_base).await?;
+        Ok(done)
     }
 
     /// The tag of the running release goes last, so that whoever continues it also deletes the rest
@@ -190,23 +213,26 @@ impl Run {
         base: DropletId,
         observation: &Observation,
     ) -> DropletResult {
-        let (start, mut snapshots) = (self.start(), None);
+        let start = self.start();
         start.enter(Phase::Cleanup);
+
+        let mut snapshot_report = None;
         if let Some(rollout) = rollout {
             release_tags::record_end(&start, &rollout.record, base).await?;
-            snapshots = Box::pin(delete_old_snapshots(&start, observation)).await;
+            snapshot_report = Box::pin(delete_old_snapshots(&start, observation)).await;
         }
         if let Err(error) = release_tags::end_release(&start, observation).await {
-            return Err(match &snapshots {
+            return Err(match &snapshot_report {
                 Some(report) => error.and(&capitalize(report)),
                 None => error,
             });
         }
-        let end = rollout.map_or_else(
-            || "its start was interrupted".to_owned(),
-            |_| describe_end(observation, &self.spec),
-        );
-        Ok(Done::sentence(format!("Release finished: {end}")).and(snapshots))
+
+        let end = match rollout {
+            Some(_) => describe_end(observation, &self.spec),
+            None => "its start was interrupted".to_owned(),
+        };
+        Ok(Done::sentence(format!("Release finished: {end}")).and(snapshot_report))
     }
 
     /// Adds successors while other clones leave. Without room, those leave first.
@@ -216,71 +242,86 @@ impl Run {
         leaving: &[DropletId],
         rollout: &Rollout<'_>,
     ) -> Result<Vec<DropletResult>, OperationError> {
-        let (observation, sizes) = (rollout.observation, rollout.fallback_sizes());
-        let new = || successors(replaced, rollout, |index| self.operation_tag(index));
-        let old: Vec<PlannedDroplet> = leaving
-            .iter()
-            .filter_map(|id| observation.member(*id))
-            .map(PlannedDroplet::new)
-            .collect();
-        let names = new()?.into_iter().map(|(new, _)| (None, new.name));
-        let mut additions = self.work_on(
-            names.chain(old.iter().map(|clone| (Some(clone.droplet), clone.name.clone()))),
-        );
-        let removal = Self::remove_together(additions.split_off(replaced.len()), &old, observation);
-        let (results, mut removed) = if rollout.room(false).is_ok() {
-            future::join(self.add_all(additions, new()?, sizes, observation), removal).await
-        } else {
-            let removed = removal.await;
-            if !removed.iter().all(Result::is_ok) {
-                return Ok(removed);
-            }
-            let seen = self
-                .start()
-                .read_cluster_until(|seen| leaving.iter().all(|id| seen.member(*id).is_none()))
-                .await?;
-            Rollout {
-                observation: &seen,
-                policy: &self.policy.in_force(&seen),
-                record: rollout.record.clone(),
-                ..*rollout
-            }
-            .room(false)?;
-            (self.add_all(additions, new()?, sizes, &seen).await, removed)
-        };
+        let observation = rollout.observation;
+        let sizes = rollout.fallback_sizes();
+        // The tags of the successors hold the time, so they are built again when the addition
+        // starts.
+        let additions = || successors(replaced, rollout, |index| self.operation_tag(index));
+        let old_clones = planned_droplets(leaving, observation);
+
+        let new_names = additions()?.into_iter().map(|addition| (None, addition.droplet.name));
+        let old_names = old_clones.iter().map(|clone| (Some(clone.droplet), clone.name.clone()));
+        let mut addition_work = self.work_on(new_names.chain(old_names));
+        let removal_work = addition_work.split_off(replaced.len());
+        let removal = Self::remove_together(removal_work, &old_clones, observation);
+
+        if require_room(rollout).is_ok() {
+            let addition = self.add_all(addition_work, additions()?, sizes, observation);
+            let (added, removed) = future::join(addition, removal).await;
+            return Ok(self.conclude_additions(added, removed, rollout).await);
+        }
+
+        let removed = removal.await;
+        if removed.iter().any(Result::is_err) {
+            return Ok(removed);
+        }
+        let current = self.wait_for_room(leaving, rollout).await?;
+        let added = self.add_all(addition_work, additions()?, sizes, &current).await;
+        Ok(self.conclude_additions(added, removed, rollout).await)
+    }
+
+    /// Reads the cluster until the removed clones are gone. Refuses if there is still no room.
+    async fn wait_for_room(
+        &self,
+        removed: &[DropletId],
+        rollout: &Rollout<'_>,
+    ) -> Result<Arc<Observation>, OperationError> {
+        let are_gone = |seen: &Observation| removed.iter().all(|id| seen.member(*id).is_none());
+        let current = self.start().read_cluster_until(are_gone).await?;
+
+        require_room(&Rollout {
+            observation: &current,
+            policy: &self.policy.in_force(&current),
+            record: rollout.record.clone(),
+            ..*rollout
+        })?;
+        Ok(current)
+    }
+
+    /// Reacts to broken successors, and returns all results of the step.
+    async fn conclude_additions(
+        &self,
+        added: Vec<DropletResult>,
+        removed: Vec<DropletResult>,
+        rollout: &Rollout<'_>,
+    ) -> Vec<DropletResult> {
         let version = rollout.observation.version_name(rollout.target());
-        let mut results: Vec<DropletResult> =
-            results.into_iter().map(|result| Ok(result?.of(&version))).collect();
+        let mut results: Vec<DropletResult> = added
+            .into_iter()
+            .map(|result| result.map(|done| done.with_version(&version)))
+            .collect();
+
         if results.iter().any(is_broken) {
             results.extend(self.handle_broken(rollout).await);
         }
-        results.append(&mut removed);
-        Ok(results)
+        results.extend(removed);
+        results
     }
 
     /// Draws the consequence from a new droplet that did not get into service: rejects its version
     /// if that is new.
     pub async fn handle_broken(&self, rollout: &Rollout<'_>) -> Option<DropletResult> {
-        let verdict = rollout.is_judged().then_some(Verdict::Fails(ReleaseFailure::NotStarted));
-        let result =
-            future::OptionFuture::from(verdict.map(|verdict| self.store_verdict(verdict, rollout)))
-                .await;
+        let mut result = None;
+        if rollout.is_judged() {
+            let verdict = Verdict::Fails(ReleaseFailure::NotStarted);
+            result = Some(self.store_verdict(verdict, rollout).await);
+        }
         self.set_release_result(Some(FailureClass::Health));
         result
     }
 
     async fn store_verdict(&self, verdict: Verdict, rollout: &Rollout<'_>) -> DropletResult {
-        let remark = remark_on_times(rollout.observation);
-        let (version, why) =
-            (rollout.observation.version_name(rollout.target()), verdict.reason() + &remark);
-        let accepted = match verdict {
-            // The plan and the end of the release say why.
-            Verdict::NotChecked(_) => {
-                format!("{version} passes the health check, and is in use now{remark}")
-            }
-            _ => format!("{version} is in use now, and {verdict}{remark}"),
-        };
-        let record = ReleaseRecord { verdict: Some(verdict), ..rollout.record.clone() };
+        let record = ReleaseRecord { verdict: Some(verdict.clone()), ..rollout.record.clone() };
         let release = if record.has_failed() {
             rollout.release.rejected()
         } else {
@@ -288,7 +329,11 @@ impl Run {
         };
         release_tags::write_release(&self.start(), &release, &record, rollout.observation).await?;
         self.set_release_result(None);
+
+        let version = rollout.observation.version_name(rollout.target());
+        let remark = remark_on_times(rollout.observation);
         if record.has_failed() {
+            let why = verdict.reason() + &remark;
             let text = if rollout.is_renewal() {
                 format!("the renewal has stopped, and {version} stays in use: {why}")
             } else {
@@ -296,7 +341,15 @@ impl Run {
             };
             return Err(OperationError::failed(FailureClass::Health, text));
         }
-        Ok(Done::sentence(accepted))
+
+        let text = match verdict {
+            // The plan and the end of the release say why the version was not checked.
+            Verdict::NotChecked(_) => {
+                format!("{version} passes the health check, and is in use now{remark}")
+            }
+            _ => format!("{version} is in use now, and {verdict}{remark}"),
+        };
+        Ok(Done::sentence(text))
     }
 
     async fn remove_planned(&self, plan: &Plan, observation: &Observation) -> Vec<DropletResult> {
@@ -314,13 +367,16 @@ impl Run {
         let removals = work.into_iter().zip(old).map(|(work, clone)| async move {
             batch::wait_for_turn(&work, observation).await;
             let clone = TaggedClone::leaving(&work, clone, observation);
-            let done =
-                work.end(Removal::new(&work, &clone, RemovalOptions::REPLACED).run(None).await)?;
-            release_tags::unpair(&work, observation, |new, old| [new, old].contains(&clone.id))
-                .await?;
-            let image =
-                observation.member(clone.id).and_then(|member| observation.image_of(member));
-            Ok(image.into_iter().fold(done, |done, image| done.of(&observation.image_name(image))))
+            let removal = Removal::new(&work, &clone, RemovalOptions::REPLACED);
+            let done = work.end(removal.run(None).await)?;
+
+            let has_clone = |successor, predecessor| [successor, predecessor].contains(&clone.id);
+            release_tags::unpair(&work, observation, has_clone).await?;
+
+            match observation.member(clone.id).and_then(|member| observation.image_of(member)) {
+                Some(image) => Ok(done.with_version(&observation.image_name(image))),
+                None => Ok(done),
+            }
         });
         future::join_all(removals).await
     }

@@ -6,7 +6,9 @@ use tokio::sync::Semaphore;
 
 use crate::compat::scaling as released;
 use crate::control::scaling::droplet::join;
-use crate::control::scaling::plan::{PlanContext, PlannedDroplets, format_price, with_lock};
+use crate::control::scaling::plan::{
+    CostChange, PlanContext, PlannedDroplets, format_price, with_lock,
+};
 use crate::control::scaling::result::{DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run, batch, lock};
 use crate::control::scaling::{Change, OperationKind, Phase, Plan, PlanOptions};
@@ -42,89 +44,150 @@ impl OperationKind {
 
 /// Plans to add this many clones, or as many as possible. Refuses if none is possible.
 pub fn plan(count: usize, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
-    let PlanContext { observation, spec, .. } = context;
+    let PlanContext { observation, spec, .. } = *context;
     let base = &observation.require_base(spec)?.droplet;
     let intake = observation.require_intake(spec)?;
+    let room = room_for(count, context)?;
+    let mut warnings = context.check_scaling()?;
+
+    let names = unused_names(room.count, observation, spec);
+    let clones = preview_clones(&names, base, context)?;
+    // There is at least one clone, and they only differ in their names.
+    let example = &clones[0];
+
+    if let Some(limit) = &room.limit {
+        warnings.push(format!("only {} of {count} clones can be added: {limit}", clones.len()));
+    }
+    warnings.extend(setup_warnings(example, intake, context));
+
+    let mut requests = Vec::from(ApiRequest::add_tag("<marker>", "<base>"));
+    for clone in &clones {
+        requests.extend(addition_requests(clone, intake, spec));
+    }
+
+    let count_after = context.count_staying() + clones.len();
+    Ok(Plan {
+        change: Change::Up(names.len()),
+        text: describe(&names, example, count_after, context),
+        droplets: PlannedDroplets::New {
+            names,
+            size: example.size.clone(),
+            region: example.region.clone(),
+            image: snapshot_name(observation).to_owned(),
+            price: observation.clone_price(spec),
+        },
+        count_after,
+        warnings,
+        requests: with_lock(requests),
+        limit: room.limit,
+    })
+}
+
+/// How many of the wanted clones can be added, at least one.
+struct Room {
+    count: usize,
+    /// The reason why that is fewer than wanted.
+    limit: Option<Refusal>,
+}
+
+fn room_for(wanted: usize, context: &PlanContext<'_>) -> Result<Room, Refusal> {
+    let PlanContext { observation, spec, policy, .. } = *context;
     let being_created: Vec<String> =
         observation.being_created().map(|member| member.droplet.name.clone()).collect();
     if being_created.len() >= MAX_NEW_DROPLETS {
         return Err(Refusal::BeingCreated { droplets: being_created });
     }
-    let (free, limit) =
-        context.policy.free_places(observation.highest_clone_price(spec), 0, observation);
-    if count.min(free) == 0 {
+
+    let extra_places = 0;
+    let price = observation.highest_clone_price(spec);
+    let (free, limit) = policy.free_places(price, extra_places, observation);
+    let count = wanted.min(free);
+    if count == 0 {
         return Err(limit);
     }
-    let mut warnings = context.check_scaling()?;
-    let taken = observation
-        .members
-        .iter()
-        .map(|m| m.droplet.name.as_str())
-        .chain([spec.base_droplet.as_str()]);
-    let names: Vec<String> =
-        free_clone_names(&spec.clone_prefix, taken).take(count.min(free)).collect();
-    let placeholder = OperationTag::placeholder(observation.at);
-    let new = names.iter().map(|name| {
-        let mut new = new_droplet(observation, spec, base, name, &placeholder)?;
-        new.tags.push("<log>".to_owned());
-        Ok(new)
-    });
-    let new = new.collect::<Result<Vec<NewDroplet>, Refusal>>()?;
-    let limit = (count > free).then_some(limit);
-    warnings.extend(
-        limit
-            .as_ref()
-            .map(|limit| format!("only {} of {count} clones can be added: {limit}", new.len())),
-    );
-    if intake
-        .load_balancer()
-        .and_then(|balancer| balancer.vpc.as_ref())
-        .zip(new[0].vpc.as_ref())
-        .is_some_and(|(a, b)| a != b)
-    {
-        warnings.push(
-            "clones and load balancer are in different VPCs and may not reach each other"
-                .to_owned(),
-        );
+    Ok(Room { count, limit: (count < wanted).then_some(limit) })
+}
+
+pub(super) fn unused_names(
+    count: usize,
+    observation: &Observation,
+    spec: &ClusterSpec,
+) -> Vec<String> {
+    let members = observation.members.iter().map(|member| member.droplet.name.as_str());
+    let taken = members.chain([spec.base_droplet.as_str()]);
+    free_clone_names(&spec.clone_prefix, taken).take(count).collect()
+}
+
+/// Returns the clones of a plan, with placeholders for the tags that are not known yet.
+fn preview_clones(
+    names: &[String],
+    base: &Droplet,
+    context: &PlanContext<'_>,
+) -> Result<Vec<NewDroplet>, Refusal> {
+    let placeholder = OperationTag::placeholder(context.observation.at);
+    let mut clones = Vec::new();
+    for name in names {
+        let mut clone = new_droplet(context.observation, context.spec, base, name, &placeholder)?;
+        clone.tags.push("<log>".to_owned());
+        clones.push(clone);
     }
-    warnings.extend(firewall_gaps(observation, spec).map(|gap| gap.text()));
-    if !spec.clone.monitoring {
-        warnings.push(
-            "clones get no metrics agent, so their load and memory will be unknown".to_owned(),
-        );
+    Ok(clones)
+}
+
+/// Warns about settings with which a clone may be unreachable or unmonitored.
+fn setup_warnings(
+    clone: &NewDroplet,
+    intake: Intake<'_>,
+    context: &PlanContext<'_>,
+) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if let Some(balancer) = intake.load_balancer()
+        && let Some(balancer_vpc) = &balancer.vpc
+        && let Some(clone_vpc) = &clone.vpc
+        && balancer_vpc != clone_vpc
+    {
+        let text = "clones and load balancer are in different VPCs and may not reach each other";
+        warnings.push(text.to_owned());
     }
 
-    let additions = new.iter().flat_map(|new| addition_requests(new, intake, spec));
-    let NewDroplet { size, region, .. } = new[0].clone();
-    let image =
-        observation.snapshot.as_ref().map(|snapshot| snapshot.name.clone()).unwrap_or_default();
-    let price = observation.clone_price(spec);
-    let count_after = context.count_staying() + new.len();
-    let (clones, each) = if names.len() == 1 { ("clone", "") } else { ("clones", " each") };
-    let preparation = observation.preparation_tag(spec).map_or_else(String::new, |_| {
-        format!(" Allow {} for `clone.prepare`.", format_duration(observation.preparation_time()))
-    });
-    let text = format!(
-        "Add {clones} {} to cluster {}: {size} in {region} from snapshot \
-         {image}.{preparation}\nPrice: {}{each}. {}",
+    warnings.extend(firewall_gaps(context.observation, context.spec).map(|gap| gap.text()));
+    if !context.spec.clone.monitoring {
+        let text = "clones get no metrics agent, so their load and memory will be unknown";
+        warnings.push(text.to_owned());
+    }
+    warnings
+}
+
+fn snapshot_name(observation: &Observation) -> &str {
+    observation.snapshot.as_ref().map_or("", |snapshot| &snapshot.name)
+}
+
+fn describe(
+    names: &[String],
+    example: &NewDroplet,
+    count_after: usize,
+    context: &PlanContext<'_>,
+) -> String {
+    let PlanContext { observation, spec, .. } = *context;
+    let NewDroplet { size, region, .. } = example;
+
+    let clones = if names.len() == 1 { "clone" } else { "clones" };
+    let mut addition = format!(
+        "Add {clones} {} to cluster {}: {size} in {region} from snapshot {}.",
         names.join(", "),
         spec.name,
-        format_price(price),
-        context.describe_total(
-            count_after,
-            1.0,
-            Cost::sum(std::iter::repeat_n(price, names.len()))
-        ),
+        snapshot_name(observation)
     );
-    Ok(Plan {
-        change: Change::Up(names.len()),
-        text,
-        droplets: PlannedDroplets::New { names, size, region, image, price },
-        count_after,
-        warnings,
-        requests: with_lock(ApiRequest::add_tag("<marker>", "<base>").into_iter().chain(additions)),
-        limit,
-    })
+    if observation.preparation_tag(spec).is_some() {
+        let time = format_duration(observation.preparation_time());
+        addition = format!("{addition} Allow {time} for `clone.prepare`.");
+    }
+
+    let price = observation.clone_price(spec);
+    let each = if names.len() == 1 { "" } else { " each" };
+    let added_cost = Cost::sum(std::iter::repeat_n(price, names.len()));
+    let total = context.describe_total(count_after, CostChange::Added(added_cost));
+    format!("{addition}\nPrice: {}{each}. {total}", format_price(price))
 }
 
 /// The droplet that scaling up creates: like the base droplet, except for what is configured.
@@ -151,18 +214,27 @@ pub fn droplet_from(
     if !snapshot.regions.is_empty() && !snapshot.regions.contains(&region) {
         return Err(Refusal::SnapshotElsewhere { snapshot: snapshot.name.clone(), region });
     }
-    let is_private =
-        spec.clone.public_networking.map_or_else(|| base.is_private(), |is_public| !is_public);
+
+    let is_private = match spec.clone.public_networking {
+        Some(is_public) => !is_public,
+        None => base.is_private(),
+    };
+    let vpc = match &spec.clone.vpc {
+        Some(vpc) => Some(vpc.clone()),
+        None if region == base.region => base.vpc.clone(),
+        None => None,
+    };
+
     let mut tags = first_tags(observation, spec);
-    tags.insert(
-        tags.iter().position(|tag| *tag == spec.ownership_tag()).map_or(0, |at| at + 1),
-        operation.pending(),
-    );
+    let after_ownership =
+        tags.iter().position(|tag| *tag == spec.ownership_tag()).map_or(0, |index| index + 1);
+    tags.insert(after_ownership, operation.pending());
+
     Ok(NewDroplet {
         name: name.to_owned(),
         size: observation.clone_size(spec).unwrap_or(&base.size.slug).clone(),
         image: snapshot.id,
-        vpc: spec.clone.vpc.clone().or_else(|| base.vpc.clone().filter(|_| region == base.region)),
+        vpc,
         region,
         is_private,
         has_ipv6: !is_private && spec.clone.ipv6.unwrap_or_else(|| base.has_ipv6()),
@@ -176,14 +248,18 @@ pub fn droplet_from(
 /// Returns the tags that a clone has from its creation on, besides those of its operation.
 pub fn first_tags(observation: &Observation, spec: &ClusterSpec) -> Vec<String> {
     let mut tags = vec![spec.tag.clone(), spec.ownership_tag()];
-    tags.extend(spec.clone.extra_tags.iter().filter(|t| **t != spec.tag).cloned());
-    let is_prepared = observation.preparation_tag(spec).is_some();
-    tags.extend(is_prepared.then(|| UNPREPARED_TAG.to_owned()));
-    if let Some(Membership::ByTag(tag)) =
-        observation.load_balancer.as_ref().map(|balancer| &balancer.membership)
-        && (is_prepared || !spec.clone.check.is_empty())
+    tags.extend(spec.clone.extra_tags.iter().filter(|tag| **tag != spec.tag).cloned());
+    let needs_preparation = observation.preparation_tag(spec).is_some();
+    if needs_preparation {
+        tags.push(UNPREPARED_TAG.to_owned());
+    }
+
+    // The clone joins the load balancer after its hooks.
+    let has_hooks = needs_preparation || !spec.clone.check.is_empty();
+    if has_hooks
+        && let Some(balancer) = &observation.load_balancer
+        && let Membership::ByTag(tag) = &balancer.membership
     {
-        // It gets this tag after both.
         tags.retain(|other| other != tag);
     }
     tags
@@ -191,37 +267,50 @@ pub fn first_tags(observation: &Observation, spec: &ClusterSpec) -> Vec<String> 
 
 /// The requests that add a clone.
 pub fn addition_requests(
-    new: &NewDroplet,
+    clone: &NewDroplet,
     intake: Intake<'_>,
     spec: &ClusterSpec,
 ) -> Vec<ApiRequest> {
-    let placeholder = |tag: &String| match OperationTag::parse_pending(tag) {
-        Some(_) => "<pending>".to_owned(),
-        None => tag.clone(),
-    };
-    let tags = new.tags.iter().map(placeholder).collect();
-    let user_data = new
-        .user_data
-        .as_ref()
-        .filter(|text| !text.is_empty())
-        .map(|text| format!("<{} bytes>", text.len()));
-    let mut requests =
-        vec![ApiRequest::create_droplet(&NewDroplet { user_data, tags, ..new.clone() })];
-    if new.tags.iter().any(|tag| tag == UNPREPARED_TAG) {
+    let has_tag = |wanted: &str| clone.tags.iter().any(|tag| tag == wanted);
+    let mut requests = vec![ApiRequest::create_droplet(&with_placeholders(clone))];
+    if has_tag(UNPREPARED_TAG) {
         requests.push(ApiRequest::untag_droplet(UNPREPARED_TAG, "<clone>"));
     }
+
     match intake {
         Intake::ById(balancer) => requests.push(ApiRequest::attach(&balancer.id, &["<clone>"])),
-        Intake::ByTag(_, tag) if !new.tags.iter().any(|other| other == tag) => {
+        Intake::ByTag(_, tag) if !has_tag(tag) => {
             requests.extend(ApiRequest::add_tag(tag, "<clone>"));
         }
         Intake::ByTag(..) | Intake::Jobs { .. } => {}
     }
-    requests.extend(
-        intake.project(spec).map(|project| ApiRequest::assign_to_project(project, "<clone>")),
-    );
+
+    if let Some(project) = intake.project(spec) {
+        requests.push(ApiRequest::assign_to_project(project, "<clone>"));
+    }
     requests.push(ApiRequest::delete_tag("<pending>"));
     requests
+}
+
+/// Returns a clone as plans show it, without its pending tag and user data.
+fn with_placeholders(clone: &NewDroplet) -> NewDroplet {
+    let mut shown = clone.clone();
+    for tag in &mut shown.tags {
+        if OperationTag::parse_pending(tag).is_some() {
+            *tag = String::from("<pending>");
+        }
+    }
+    shown.user_data = match &clone.user_data {
+        Some(text) if !text.is_empty() => Some(format!("<{} bytes>", text.len())),
+        _ => None,
+    };
+    shown
+}
+
+/// A clone to create, and the operation that its pending tag names.
+pub struct Addition {
+    pub droplet: NewDroplet,
+    pub operation: OperationTag,
 }
 
 impl Run {
@@ -236,19 +325,23 @@ impl Run {
             planned =
                 self.plan(&observation, PlanOptions { force: true, ..self.plan_options() })?;
         }
+
         let base = &observation.require_base(&self.spec).map_err(Refusal::from)?.droplet;
-        let new = |(index, name): (usize, &String)| {
+        let mut additions = Vec::new();
+        for (index, name) in planned.new_names().iter().enumerate() {
             let operation = self.operation_tag(index);
-            let mut new = new_droplet(&observation, &self.spec, base, name, &operation)?;
-            new.tags.push(self.record_tag(&observation, planned.count_after).clone());
-            Ok((new, operation))
-        };
-        let new =
-            planned.new_names().iter().enumerate().map(new).collect::<Result<Vec<_>, Refusal>>()?;
-        let work = self.work_on(new.iter().map(|(new, _)| (None, new.name.clone())));
+            let mut droplet = new_droplet(&observation, &self.spec, base, name, &operation)?;
+            droplet.tags.push(self.record_tag(&observation, planned.count_after).clone());
+            additions.push(Addition { droplet, operation });
+        }
+
+        let work =
+            self.work_on(additions.iter().map(|addition| (None, addition.droplet.name.clone())));
         let mut results =
-            self.add_all(work, new, &self.spec.clone.fallback_sizes, &observation).await;
-        results.extend(planned.limit.map(|refusal| Err(refusal.into())));
+            self.add_all(work, additions, &self.spec.clone.fallback_sizes, &observation).await;
+        if let Some(limit) = planned.limit {
+            results.push(Err(limit.into()));
+        }
         Ok(results)
     }
 
@@ -256,27 +349,26 @@ impl Run {
     pub async fn add_all(
         &self,
         work: Vec<DropletWork<'_>>,
-        new: Vec<(NewDroplet, OperationTag)>,
+        additions: Vec<Addition>,
         other_sizes: &[String],
         observation: &Observation,
     ) -> Vec<DropletResult> {
         let may_lack_cluster_tag = observation.leaves_by_tag(&self.spec);
-        let places =
-            &Semaphore::new(MAX_NEW_DROPLETS.saturating_sub(observation.being_created().count()));
-        let additions = work.into_iter().zip(new).map(|(work, (new, operation))| async move {
+        let free_places = MAX_NEW_DROPLETS.saturating_sub(observation.being_created().count());
+        let places = &Semaphore::new(free_places);
+
+        let tasks = work.into_iter().zip(additions).map(|(work, addition)| async move {
             batch::wait_for_turn(&work, observation).await;
             let place = places.acquire().await.ok();
-            let result = match self.check_creations() {
-                Ok(()) => {
-                    let addition =
-                        join::add(&work, new, other_sizes, &operation, may_lack_cluster_tag);
-                    batch::holding(&work, place, Box::pin(addition)).await
-                }
-                Err(refusal) => Err(refusal.into()),
-            };
-            work.end(result)
+            if let Err(refusal) = self.check_creations() {
+                return work.end(Err(refusal.into()));
+            }
+
+            let Addition { droplet, operation } = addition;
+            let add = join::add(&work, droplet, other_sizes, &operation, may_lack_cluster_tag);
+            work.end(batch::holding(&work, place, Box::pin(add)).await)
         });
-        future::join_all(additions).await
+        future::join_all(tasks).await
     }
 
     /// Refuses to create another clone while DigitalOcean may still be creating as many as it can.
