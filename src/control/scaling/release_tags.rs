@@ -1,7 +1,7 @@
 //! Writes and deletes the tags of a release. The cluster is locked.
 
 use super::result::OperationError;
-use super::run::DropletWork;
+use super::run::{DropletWork, Run};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
     Backoff, DropletId, Observation, Release, ReleaseRecord, SnapshotProof, Tag, TagValue, elapsed,
@@ -26,44 +26,70 @@ pub async fn write_release(
     record: &ReleaseRecord,
     observation: &Observation,
 ) -> Result<u32, OperationError> {
-    let (run, prefix) = (work.run, &work.run.spec.clone_prefix);
-    let base = observation.require_base(&run.spec).map_err(Refusal::from)?.droplet.id;
+    let spec = &work.run.spec;
+    let base = observation.require_base(spec).map_err(Refusal::from)?.droplet.id;
     let tags = delete_abandoned(work, observation).await?;
-    let releases = || {
-        tags.iter().filter_map(|tag| Some((&tag.name, Release::parse(prefix, &tag.name)?.number)))
-    };
+
+    let number = next_number(&tags, observation, &spec.clone_prefix);
+    work.tag(&ReleaseRecord { number, ..record.clone() }.tag(&spec.clone_prefix), base).await?;
+    work.tag(&Release { number, ..release.clone() }.tag(&spec.clone_prefix), base).await?;
+
+    let changes_version =
+        observation.version_in_use(spec).is_ok_and(|in_use| in_use != release.in_use);
+    delete_superseded(work.run, &tags, changes_version).await;
+    archive_records(work.run, &tags, record, observation, base).await;
+    Ok(number)
+}
+
+fn next_number(tags: &[AccountTag], observation: &Observation, prefix: &str) -> u32 {
     let current = observation.release.as_ref().map_or(0, |release| release.number);
-    let number = releases().map(|(_, number)| number).fold(current, u32::max).saturating_add(1);
-    work.tag(&ReleaseRecord { number, ..record.clone() }.tag(prefix), base).await?;
-    work.tag(&Release { number, ..release.clone() }.tag(prefix), base).await?;
-    // Failures say nothing about another version.
-    let is_other =
-        observation.version_in_use(&run.spec).is_ok_and(|in_use| in_use != release.in_use);
-    let is_over = |tag: &&String| {
-        Backoff::parse(&run.spec.release_prefix(), tag).is_some()
-            || (is_other && Backoff::parse(prefix, tag).is_some())
-    };
-    let over: Vec<&String> = releases()
-        .map(|(tag, _)| tag)
-        .chain(tags.iter().map(|tag| &tag.name).filter(is_over))
-        .collect();
-    for old in over {
-        run.attempt(run.cloud.delete_tag(old)).await;
+    let releases = tags.iter().filter_map(|tag| Release::parse(prefix, &tag.name));
+    let highest = releases.map(|release| release.number).max().unwrap_or(0);
+    current.max(highest).saturating_add(1)
+}
+
+/// Deletes the earlier releases, and then the backoffs that no longer apply.
+async fn delete_superseded(run: &Run, tags: &[AccountTag], changes_version: bool) {
+    let prefix = &run.spec.clone_prefix;
+    for tag in tags {
+        if Release::parse(prefix, &tag.name).is_some() {
+            run.attempt(run.cloud.delete_tag(&tag.name)).await;
+        }
     }
-    let expired =
-        observation.release_records.iter().rev().nth(KEPT_RECORDS - 1).map(|record| record.id);
-    for tag in &tags {
-        let Some(old) = ReleaseRecord::parse(prefix, &tag.name) else { continue };
-        if old.origin.as_second() != record.origin.as_second()
-            || old.id == record.id
-            || Some(old.id) <= expired
-        {
+
+    for tag in tags {
+        let is_release_backoff = Backoff::parse(&run.spec.release_prefix(), &tag.name).is_some();
+        let is_scaling_backoff = Backoff::parse(prefix, &tag.name).is_some();
+        // Failures of scaling say nothing about another version.
+        if is_release_backoff || (is_scaling_backoff && changes_version) {
+            run.attempt(run.cloud.delete_tag(&tag.name)).await;
+        }
+    }
+}
+
+/// Takes earlier records off the base droplet, and deletes those that the history does not need.
+async fn archive_records(
+    run: &Run,
+    tags: &[AccountTag],
+    current: &ReleaseRecord,
+    observation: &Observation,
+    base: DropletId,
+) {
+    let newest_expired = observation.release_records.iter().rev().nth(KEPT_RECORDS - 1);
+    for tag in tags {
+        let Some(record) = ReleaseRecord::parse(&run.spec.clone_prefix, &tag.name) else {
+            continue;
+        };
+        let is_of_deleted_cluster = record.origin.as_second() != current.origin.as_second();
+        let is_replaced = record.id == current.id;
+        let is_expired = newest_expired.is_some_and(|expired| record.id <= expired.id);
+
+        if is_of_deleted_cluster || is_replaced || is_expired {
             run.attempt(run.cloud.delete_tag(&tag.name)).await;
         } else if tag.is_attached {
             run.attempt(run.cloud.untag_droplet(&tag.name, base)).await;
         }
     }
-    Ok(number)
 }
 
 /// Writes which snapshots the confirmed plan has named. The tags have no effect until the release
@@ -85,16 +111,17 @@ pub async fn record_end(
     record: &ReleaseRecord,
     base: DropletId,
 ) -> Result<(), OperationError> {
-    if record.minutes.is_none() {
-        let minutes =
-            elapsed(record.at, work.run.cloud.clock().now()).as_secs().div_ceil(60).try_into().ok();
-        work.tag(
-            &ReleaseRecord { minutes, ..record.clone() }.tag(&work.run.spec.clone_prefix),
-            base,
-        )
-        .await?;
-        work.run.attempt(work.run.cloud.delete_tag(&record.tag(&work.run.spec.clone_prefix))).await;
+    if record.minutes.is_some() {
+        return Ok(());
     }
+
+    let prefix = &work.run.spec.clone_prefix;
+    let duration = elapsed(record.at, work.run.cloud.clock().now());
+    let minutes = duration.as_secs().div_ceil(60).try_into().ok();
+    let ended = ReleaseRecord { minutes, ..record.clone() };
+
+    work.tag(&ended.tag(prefix), base).await?;
+    work.run.attempt(work.run.cloud.delete_tag(&record.tag(prefix))).await;
     Ok(())
 }
 
@@ -106,14 +133,16 @@ pub async fn end_release(
     let spec = &work.run.spec;
     let mut tags = delete_abandoned(work, observation).await?;
     unpair(work, observation, |_, _| true).await?;
+
     let prefix = &spec.clone_prefix;
-    let is_over = |tag: &str| {
-        is_proof_of_nothing(tag, observation, prefix) || is_approval(tag, observation, prefix)
-    };
-    for tag in tags.iter().filter(|tag| is_over(&tag.name)) {
-        work.run.attempt(work.run.cloud.delete_tag(&tag.name)).await;
+    for AccountTag { name, .. } in &tags {
+        if is_obsolete_proof(name, observation, prefix) || is_approval(name, observation, prefix) {
+            work.run.attempt(work.run.cloud.delete_tag(name)).await;
+        }
     }
-    // The last one says that there is something to delete.
+
+    // The attached tag of the running release goes last. After an interruption, it shows that there
+    // is still something to delete.
     let is_running = |tag: &AccountTag| parse_releasing(&spec.clone_prefix, &tag.name).is_some();
     tags.retain(|tag| {
         is_running(tag) || Backoff::parse(&spec.release_prefix(), &tag.name).is_some()
@@ -127,13 +156,15 @@ pub async fn end_release(
 
 /// Returns true if a tag lets any release of this cluster delete a snapshot.
 fn is_approval(tag: &str, observation: &Observation, prefix: &str) -> bool {
-    let value = Tag::of(prefix, tag).map(|tag| tag.value);
-    matches!(value, Some(TagValue::ApprovedDeletion { proof, .. }) if Some(proof.base) == observation.base)
+    match Tag::of(prefix, tag).map(|tag| tag.value) {
+        Some(TagValue::ApprovedDeletion { proof, .. }) => Some(proof.base) == observation.base,
+        _ => false,
+    }
 }
 
 /// Returns true for the proof of a snapshot that is gone. A list that has a later snapshot cannot
 /// be too old to show it.
-fn is_proof_of_nothing(tag: &str, observation: &Observation, prefix: &str) -> bool {
+fn is_obsolete_proof(tag: &str, observation: &Observation, prefix: &str) -> bool {
     SnapshotProof::parse(prefix, tag).is_some_and(|proof| {
         observation.image(proof.image).is_none()
             && observation.snapshots.iter().any(|image| image.id > proof.image)
@@ -146,9 +177,11 @@ pub async fn unpair(
     observation: &Observation,
     is_wanted: impl Fn(DropletId, DropletId) -> bool,
 ) -> Result<(), OperationError> {
-    for new in observation.members.iter().map(|member| &member.droplet) {
-        for tag in &new.tags {
-            if parse_replaces(tag).is_some_and(|(old, _)| is_wanted(new.id, old)) {
+    for successor in observation.members.iter().map(|member| &member.droplet) {
+        for tag in &successor.tags {
+            if let Some((predecessor, _)) = parse_replaces(tag)
+                && is_wanted(successor.id, predecessor)
+            {
                 work.change(|| work.run.cloud.delete_tag(tag)).await?;
             }
         }
@@ -162,25 +195,38 @@ async fn delete_abandoned(
     work: &DropletWork<'_>,
     observation: &Observation,
 ) -> Result<Vec<AccountTag>, OperationError> {
-    let (prefix, current) =
-        (&work.run.spec.clone_prefix, observation.release.as_ref().map(|release| release.number));
-    let mut others = Vec::new();
-    for tag in work.read(|| work.run.cloud.tags()).await?.unwrap_or_default() {
-        let is_attached = observation.lost.restorable.contains(&tag.name)
-            || observation.members.iter().any(|member| member.droplet.tags.contains(&tag.name));
-        if !is_attached && tag.droplets > 0 {
+    let mut remaining = Vec::new();
+    for summary in work.read(|| work.run.cloud.tags()).await?.unwrap_or_default() {
+        let name = summary.name;
+        let is_attached = observation.lost.restorable.contains(&name)
+            || observation.members.iter().any(|member| member.droplet.tags.contains(&name));
+        let is_of_other_droplets = !is_attached && summary.droplets > 0;
+        if is_of_other_droplets {
             continue;
         }
-        // Without a release, an unused tag may be all that is left of a lost one.
-        let release = Release::parse(prefix, &tag.name)
-            .filter(|r| current.is_some() || observation.is_first_trial(r));
-        let record =
-            ReleaseRecord::parse(prefix, &tag.name).filter(|_| current.is_some() || is_attached);
-        if release.map(|release| release.number).or(record.map(|record| record.number)) > current {
+
+        let tag = AccountTag { name, is_attached };
+        if is_abandoned(&tag, observation, &work.run.spec.clone_prefix) {
             work.change(|| work.run.cloud.delete_tag(&tag.name)).await?;
         } else {
-            others.push(AccountTag { name: tag.name, is_attached });
+            remaining.push(tag);
         }
     }
-    Ok(others)
+    Ok(remaining)
+}
+
+/// Returns true for the tag of a release, or of its record, that never came into force.
+fn is_abandoned(tag: &AccountTag, observation: &Observation, prefix: &str) -> bool {
+    let release = Release::parse(prefix, &tag.name);
+    let record = ReleaseRecord::parse(prefix, &tag.name);
+
+    let Some(current) = &observation.release else {
+        // Any other tag may be all that is left of a lost release.
+        let is_first_trial = release.is_some_and(|release| observation.is_first_trial(&release));
+        return is_first_trial || (record.is_some() && tag.is_attached);
+    };
+    match release {
+        Some(release) => release.number > current.number,
+        None => record.is_some_and(|record| record.number > current.number),
+    }
 }

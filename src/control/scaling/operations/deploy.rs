@@ -1,13 +1,15 @@
-//! Starts a release, or takes it back: writes the release to the base droplet. `replace` does the
+//! Starts a release, or rolls it back: writes the release to the base droplet. `replace` does the
 //! rest, step by step.
+
+use std::time::Duration;
 
 use crate::control::scaling::plan::{PlanContext, UPGRADE_OTHERS, format_price};
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
-use crate::control::scaling::run::Run;
+use crate::control::scaling::run::{DropletWork, Run};
 use crate::control::scaling::{Change, OperationKind, Phase, Plan, host_name, release_tags};
 use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{
-    Member, Observation, Release, ReleaseKind, ReleaseRecord, Role, SnapshotProof, Verdict,
+    Droplet, Member, Observation, Release, ReleaseKind, Role, SnapshotProof, Verdict,
     deploying_tag, format_duration, plural, renewing_tag, short_list,
 };
 use crate::model::policy::{NotReleased, Refusal, ScalingAction};
@@ -17,7 +19,7 @@ use crate::model::release::{
 };
 
 impl OperationKind {
-    /// Starts a release, or takes it back.
+    /// Starts a release, or rolls it back.
     pub const DEPLOY: &'static Self = &Self {
         key: "deploy",
         name: "Release",
@@ -35,11 +37,14 @@ impl OperationKind {
 impl Deployment {
     /// Returns the title of its confirmation.
     pub(crate) fn title(&self) -> String {
-        match (self.is_undo(), self.is_resumed, self.is_renewal()) {
-            (true, ..) => format!("Roll back to {}", self.snapshot),
-            (_, true, _) => "Continue the release".to_owned(),
-            (_, _, true) => "Renew all clones".to_owned(),
-            _ => format!("Release {}", self.snapshot),
+        if self.is_undo() {
+            format!("Roll back to {}", self.snapshot)
+        } else if self.is_resumed {
+            "Continue the release".to_owned()
+        } else if self.is_renewal() {
+            "Renew all clones".to_owned()
+        } else {
+            format!("Release {}", self.snapshot)
         }
     }
 }
@@ -47,7 +52,9 @@ impl Deployment {
 /// Plans to write this release. A lock does not prevent that: the start waits for it.
 pub fn plan(deployment: &Deployment, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, policy, .. } = *context;
-    let (base, change) = (observation.require_base(spec)?, Change::Deploy(deployment.clone()));
+    let base = observation.require_base(spec)?;
+    let change = Change::Deploy(deployment.clone());
+
     let after = match deployment.check(observation, spec, policy)? {
         ReleaseStart::Write(after) => after,
         ReleaseStart::Unneeded => {
@@ -58,35 +65,48 @@ pub fn plan(deployment: &Deployment, context: &PlanContext<'_>) -> Result<Plan, 
         }
     };
     let rollout = Rollout::running(&after, spec, policy).ok_or(NotReleased::NotRunning)?;
-    let prefix = &spec.clone_prefix;
-    let tags = [running_tag(&rollout), "<record>".to_owned(), rollout.release.tag(prefix)];
-    let old = base.droplet.tags.iter().filter(|tag| Release::parse(prefix, tag).is_some());
-    let requests = tags.iter().flat_map(|tag| ApiRequest::add_tag(tag, base.droplet.id));
-    let requests = requests.chain(old.map(|tag| ApiRequest::delete_tag(tag))).collect();
+    let requests = requests(&rollout, &base.droplet);
     if rollout.is_continued_from(observation) {
         return Ok(context.plan_one(change, base, CONTINUE.to_owned(), requests));
     }
-    let (goal, effort) =
-        (describe_goal(&rollout) + &describe_base(&rollout, base), describe_effort(&rollout));
-    let text = format!(
-        "{goal}{}\n\n{}",
-        effort.map(|effort| format!("\n{effort}")).unwrap_or_default(),
-        remarks(&rollout, observation)
-    );
-    let warnings = warn_of_rejection(deployment, observation)
-        .into_iter()
-        .chain(warnings(deployment, &rollout))
-        .collect();
-    let plan = Plan { warnings, ..context.plan_one(change, base, text, requests) };
-    if !deployment.lacks_snapshot() {
-        return Ok(plan);
+
+    let text = describe(&rollout, base, observation);
+    let mut plan = context.plan_one(change, base, text, requests);
+    plan.warnings.extend(warn_of_rejection(deployment, observation));
+    plan.warnings.extend(warnings(deployment, &rollout));
+
+    if deployment.lacks_snapshot() {
+        let name = &deployment.snapshot;
+        plan.text = format!(
+            "Take snapshot {name} of {} while it runs. That takes {SNAPSHOT_TIME}.\n{}",
+            base.droplet.name, plan.text
+        );
+        plan.requests = vec![ApiRequest::take_snapshot(base.droplet.id, name)];
     }
-    let (name, base) = (&deployment.snapshot, &base.droplet);
-    let text = format!(
-        "Take snapshot {name} of {} while it runs. That takes {SNAPSHOT_TIME}.\n{}",
-        base.name, plan.text
-    );
-    Ok(Plan { text, requests: vec![ApiRequest::take_snapshot(base.id, name)], ..plan })
+    Ok(plan)
+}
+
+fn requests(rollout: &Rollout<'_>, base: &Droplet) -> Vec<ApiRequest> {
+    let prefix = &rollout.spec.clone_prefix;
+    let mut requests = Vec::new();
+    for tag in [running_tag(rollout), "<record>".to_owned(), rollout.release.tag(prefix)] {
+        requests.extend(ApiRequest::add_tag(&tag, base.id));
+    }
+    for tag in &base.tags {
+        if Release::parse(prefix, tag).is_some() {
+            requests.push(ApiRequest::delete_tag(tag));
+        }
+    }
+    requests
+}
+
+fn describe(rollout: &Rollout<'_>, base: &Member, before: &Observation) -> String {
+    let goal = describe_goal(rollout) + &describe_base(rollout, base);
+    let remarks = remarks(rollout, before);
+    match describe_effort(rollout) {
+        Some(effort) => format!("{goal}\n{effort}\n\n{remarks}"),
+        None => format!("{goal}\n\n{remarks}"),
+    }
 }
 
 /// How long DigitalOcean takes for a snapshot.
@@ -95,6 +115,7 @@ pub const SNAPSHOT_TIME: &str = "1 to 3 minutes per GB of used disk space";
 const KEEP_BASE: &str = "Do not delete it: its tags hold the state of the cluster.";
 
 const CONTINUE: &str = "Continue the running release.";
+const CONTINUED: &str = "Release continued";
 
 fn running_tag(rollout: &Rollout<'_>) -> String {
     let tag = if rollout.is_renewal() { renewing_tag } else { deploying_tag };
@@ -102,9 +123,11 @@ fn running_tag(rollout: &Rollout<'_>) -> String {
 }
 
 fn describe_goal(rollout: &Rollout<'_>) -> String {
-    let (target, count) = (rollout.target(), rollout.outdated().len());
+    let target = rollout.target();
     let version =
         format!("snapshot {} ({})", rollout.observation.image_name(target.image), target.size);
+
+    let count = rollout.outdated().len();
     let has_room = rollout.observation.count() < rollout.policy.max;
     let replaced = match count {
         0 if rollout.is_trial() && has_room => "it stays".to_owned(),
@@ -113,15 +136,17 @@ fn describe_goal(rollout: &Rollout<'_>) -> String {
         1 => "1 clone is replaced".to_owned(),
         _ => format!("{count} clones are replaced"),
     };
+
     match rollout.record.kind {
         ReleaseKind::Release if rollout.is_renewal() => format!(
             "Renew the clones of cluster {} from {version}. One new droplet, the canary, goes \
              first. If it works, {replaced}.",
             rollout.spec.name
         ),
-        ReleaseKind::Cancel if rollout.is_renewal() => "Stop the renewal: new droplets that have \
-                                                        not replaced a clone yet are removed."
-            .to_owned(),
+        ReleaseKind::Cancel if rollout.is_renewal() => {
+            "Stop the renewal: new droplets that have not replaced a clone yet are removed."
+                .to_owned()
+        }
         ReleaseKind::Release => format!(
             "Release {version} to cluster {}. One new droplet, the canary, goes first. If it \
              works, {replaced}.",
@@ -136,19 +161,21 @@ fn describe_goal(rollout: &Rollout<'_>) -> String {
 }
 
 fn describe_base(rollout: &Rollout<'_>, base: &Member) -> String {
-    let (name, price) = (&base.droplet.name, format_price(rollout.price()));
+    let name = &base.droplet.name;
+    let price = format_price(rollout.price());
     let retired = format!(
         "takes the place of {name}, which leaves the load balancer, keeps running and is still \
          billed. {KEEP_BASE}"
     );
+
     if rollout.must_retire_base() {
         format!(" One more clone ({price}) {retired}")
     } else if rollout.record.returns_base {
         format!(" If it works, {name} returns to the load balancer.")
     } else if rollout.record.retires_base && rollout.is_trial() && base.is_in_rotation() {
-        let old =
+        let old_price =
             rollout.observation.size(&rollout.release.in_use.size).and_then(|size| size.price);
-        format!(" If it fails, one more clone ({}) {retired}", format_price(old))
+        format!(" If it fails, one more clone ({}) {retired}", format_price(old_price))
     } else {
         String::new()
     }
@@ -166,41 +193,54 @@ fn remarks(rollout: &Rollout<'_>, before: &Observation) -> String {
 
 /// Says how long it takes and what it costs, unless there is nothing to do.
 fn describe_effort(rollout: &Rollout<'_>) -> Option<String> {
-    let count = rollout.outdated().len() + usize::from(rollout.needs_lasting_clone());
+    let mut count = rollout.outdated().len();
+    if rollout.needs_lasting_clone() {
+        count += 1;
+    }
     if count == 0 && !rollout.is_trial() {
         return None;
     }
-    let Ok(room) = rollout.room(false) else {
+
+    let is_lasting = false;
+    let Ok(room) = rollout.room(is_lasting) else {
         return Some(
             "There is no room for more droplets, so each clone is removed before its successor \
              starts."
                 .to_owned(),
         );
     };
+
     let batches = if rollout.is_going_back() { vec![count] } else { release_batches(count) };
     let steps: usize = batches.iter().map(|batch| batch.div_ceil(room)).sum();
+    let largest_step = batches.into_iter().max().unwrap_or(1).min(room);
+    let mut sentences = vec![format!(
+        "This takes about {}, with up to {} more at a time ({} each).",
+        format_duration(estimate_duration(steps, rollout)),
+        plural(largest_step, "droplet"),
+        format_price(rollout.price())
+    )];
+
+    if !rollout.is_renewal() {
+        let work = if rollout.spec.has_load_balancer() { "requests" } else { "jobs" };
+        sentences.push(format!("Meanwhile both versions get {work}."));
+    }
+    if let Some((_, total)) = rollout.monthly_costs() {
+        sentences.push(format!("Afterwards the cluster costs ${total:.2}/mo."));
+    }
+    Some(sentences.join(" "))
+}
+
+fn estimate_duration(steps: usize, rollout: &Rollout<'_>) -> Duration {
+    /// Droplets that are not judged need only one sample, and save this many.
+    const SAMPLES_FOR_VERDICT: u32 = 4;
+
     let timing = &rollout.spec.timing;
-    // Droplets that are not judged need one sample.
-    let saved = timing.metrics_step * if rollout.is_judged() { 0 } else { 4 };
-    let step = release_step_duration(timing).saturating_sub(saved)
-        + rollout.observation.preparation_time();
-    let time = step.saturating_mul(u32::try_from(steps).unwrap_or(u32::MAX));
-    let work = if rollout.spec.has_load_balancer() { "requests" } else { "jobs" };
-    let overlap = if rollout.is_renewal() {
-        String::new()
-    } else {
-        format!(" Meanwhile both versions get {work}.")
-    };
-    let total = rollout
-        .monthly_costs()
-        .map(|(_, total)| format!(" Afterwards the cluster costs ${total:.2}/mo."));
-    Some(format!(
-        "This takes about {}, with up to {} more at a time ({} each).{overlap}{}",
-        format_duration(time),
-        plural(batches.into_iter().max().unwrap_or(1).min(room), "droplet"),
-        format_price(rollout.price()),
-        total.unwrap_or_default(),
-    ))
+    let mut step = release_step_duration(timing);
+    if !rollout.is_judged() {
+        step = step.saturating_sub(timing.metrics_step * SAMPLES_FOR_VERDICT);
+    }
+    step += rollout.observation.preparation_time();
+    step.saturating_mul(u32::try_from(steps).unwrap_or(u32::MAX))
 }
 
 /// Warns if the version was rejected or rolled back. A new snapshot of an unchanged base droplet
@@ -210,68 +250,79 @@ fn warn_of_rejection(deployment: &Deployment, observation: &Observation) -> Opti
         let warning = observation.warn_of_version(observation.base_member()?)?;
         return Some(format!("unless you have corrected it, {warning}"));
     }
-    Some(format!(
-        "{} was {}",
-        deployment.snapshot,
-        observation.rejection(deployment.version().image)?
-    ))
+    let rejection = observation.rejection(deployment.version().image)?;
+    Some(format!("{} was {rejection}", deployment.snapshot))
 }
 
 fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
-    let Rollout { observation, spec, release, .. } = *rollout;
+    let Rollout { observation, release, .. } = *rollout;
     let mut warnings = Vec::new();
-    warnings.extend(rollout.expected_unchecked().map(|why| Verdict::NotChecked(why).to_string()));
+    if let Some(why) = rollout.expected_unchecked() {
+        warnings.push(Verdict::NotChecked(why).to_string());
+    }
     if deployment.is_fresh && observation.is_resized() {
-        let (name, command) = (
-            observation.image_name(release.in_use.image),
-            deploy_command(release.in_use.image, observation),
-        );
+        let name = observation.image_name(release.in_use.image);
+        let command = deploy_command(release.in_use.image, observation);
         warnings.push(format!(
             "this replaces {name}, too. To change only the size, run `{command} --size {}`",
             release.other.size
         ));
     }
-    let stays = |member: &&Member| {
-        member.role != Role::Base && !is_replaceable(member, spec) && !member.is_unfinished()
-    };
-    let staying: Vec<&Member> =
-        observation.members.iter().filter(stays).filter(|m| rollout.is_outdated(m)).collect();
-    if !staying.is_empty() {
-        let names = short_list(&staying, |member| member.droplet.name.clone());
-        warnings.push(format!(
-            "{names} will not be replaced: protected, off, detached, or not created by dropscale"
-        ));
-    }
-    if let Some(limit) =
-        rollout.must_drain_for_room().filter(|_| observation.finishing().next().is_none())
+
+    warnings.extend(warn_of_unreplaced(rollout));
+    if let Some(limit) = rollout.must_drain_for_room()
+        && observation.finishing().next().is_none()
     {
         warnings.push(format!(
             "{limit}, so the first clone leaves to make room, and gets no successor"
         ));
     }
-    if let Some(base) = rollout.other_base().filter(|_| !rollout.record.retires_base) {
-        let name = &base.droplet.name;
-        let advice = if spec.has_load_balancer() {
-            "With --retire-base, a clone takes its place"
-        } else {
-            "Update it by hand"
-        };
-        let version = if observation.runs_rejected(base) {
-            "a version that was rolled back"
-        } else {
-            "another version"
-        };
-        warnings.push(format!("the base droplet {name} goes on serving {version}. {advice}"));
+    if !rollout.record.retires_base
+        && let Some(base) = rollout.other_base()
+    {
+        warnings.push(warn_of_outdated_base(base, rollout));
     }
-    warnings.extend(observation.pause().map(|remaining| {
-        format!("{}, and the release waits for that", Refusal::Paused { remaining })
-    }));
-    warnings.extend(
-        observation
-            .lock()
-            .map(|_| "this starts when the running operation has finished".to_owned()),
-    );
+
+    if let Some(remaining) = observation.pause() {
+        warnings.push(format!("{}, and the release waits for that", Refusal::Paused { remaining }));
+    }
+    if observation.lock().is_some() {
+        warnings.push("this starts when the running operation has finished".to_owned());
+    }
     warnings
+}
+
+fn warn_of_unreplaced(rollout: &Rollout<'_>) -> Option<String> {
+    let Rollout { observation, spec, .. } = *rollout;
+    let staying: Vec<&Member> = observation
+        .members
+        .iter()
+        .filter(|member| member.role != Role::Base && !member.is_unfinished())
+        .filter(|member| rollout.is_outdated(member) && !is_replaceable(member, spec))
+        .collect();
+    if staying.is_empty() {
+        return None;
+    }
+
+    let names = short_list(&staying, |member| member.droplet.name.clone());
+    Some(format!(
+        "{names} will not be replaced: protected, off, detached, or not created by dropscale"
+    ))
+}
+
+fn warn_of_outdated_base(base: &Member, rollout: &Rollout<'_>) -> String {
+    let name = &base.droplet.name;
+    let version = if rollout.observation.runs_rejected(base) {
+        "a version that was rolled back"
+    } else {
+        "another version"
+    };
+    let advice = if rollout.spec.has_load_balancer() {
+        "With --retire-base, a clone takes its place"
+    } else {
+        "Update it by hand"
+    };
+    format!("the base droplet {name} goes on serving {version}. {advice}")
 }
 
 impl Run {
@@ -281,60 +332,73 @@ impl Run {
         deployment: &Deployment,
     ) -> Result<Vec<DropletResult>, OperationError> {
         self.work_on_one(async |work, observation, base| {
-            // The plan allows a lock, which can also be on the base droplet of another
-            // configuration.
-            PlanContext {
-                observation,
-                spec: &self.spec,
-                policy: &self.policy,
-                options: self.plan_options(),
-            }
-            .check_unlocked()?;
-            work.enter(Phase::Mark);
-            let continued = || Done::sentence("Release continued".to_owned());
-            let policy = self.policy.in_force(observation);
-            let ReleaseStart::Write(after) = deployment.check(observation, &self.spec, &policy)?
-            else {
-                return Ok(continued());
-            };
-            let rollout = Rollout::running(&after, &self.spec, &policy)
-                .ok_or(Refusal::from(NotReleased::NotRunning))?;
-            let is_new = !rollout.is_continued_from(observation);
-            let host = if is_new { host_name() } else { rollout.record.host.clone() };
-            let record = ReleaseRecord { host, ..rollout.record.clone() };
-            if deployment.is_fresh && is_new {
-                // Without it, the snapshot is only never deleted.
-                let proof = SnapshotProof::new(
-                    base.droplet.id,
-                    deployment.version().image,
-                    &deployment.snapshot,
-                );
-                self.attempt(self.cloud.create_tag(&proof.tag(&self.spec.clone_prefix))).await;
-            }
-            if is_new {
-                release_tags::approve_deletions(work, &record).await?;
-            }
-            // Earlier versions of dropscale must stop before they see clones of another version.
-            work.tag(&running_tag(&rollout), base.droplet.id).await?;
-            let number =
-                release_tags::write_release(work, rollout.release, &record, observation).await?;
-            // In an outdated list, the release would seem to have ended.
-            drop(
-                work.read_cluster_until(|seen| {
-                    seen.release.as_ref().is_some_and(|release| release.number >= number)
-                })
-                .await,
-            );
-            let goal = match record.kind {
-                ReleaseKind::Release if rollout.is_renewal() => "renewing",
-                ReleaseKind::Cancel if rollout.is_renewal() => "stopping the renewal of",
-                ReleaseKind::Release => "trying",
-                ReleaseKind::Cancel | ReleaseKind::Undo => "rolling back to",
-                ReleaseKind::Repair => "completing",
-            };
-            let text = format!("Release started: {goal} {}", after.version_name(&record.version));
-            Ok(if is_new { Done::sentence(text) } else { continued() })
+            self.start_release(work, deployment, observation, &base.droplet).await
         })
         .await
     }
+
+    async fn start_release(
+        &self,
+        work: &DropletWork<'_>,
+        deployment: &Deployment,
+        observation: &Observation,
+        base: &Droplet,
+    ) -> DropletResult {
+        let spec = &*self.spec;
+        // The plan ignores locks, and one may be on the base droplet of another configuration.
+        let context =
+            PlanContext { observation, spec, policy: &self.policy, options: self.plan_options() };
+        context.check_unlocked()?;
+
+        work.enter(Phase::Mark);
+        let policy = self.policy.in_force(observation);
+        let ReleaseStart::Write(after) = deployment.check(observation, spec, &policy)? else {
+            return Ok(Done::sentence(CONTINUED.to_owned()));
+        };
+        let rollout = Rollout::running(&after, spec, &policy)
+            .ok_or(Refusal::from(NotReleased::NotRunning))?;
+
+        let is_new = !rollout.is_continued_from(observation);
+        let mut record = rollout.record.clone();
+        if is_new {
+            record.host = host_name();
+            if deployment.is_fresh {
+                self.write_snapshot_proof(deployment, base).await;
+            }
+            release_tags::approve_deletions(work, &record).await?;
+        }
+
+        // Earlier versions of dropscale must stop before they see clones of another version.
+        work.tag(&running_tag(&rollout), base.id).await?;
+        let number =
+            release_tags::write_release(work, rollout.release, &record, observation).await?;
+        wait_until_listed(work, number).await;
+
+        let text = if is_new { describe_start(&rollout) } else { CONTINUED.to_owned() };
+        Ok(Done::sentence(text))
+    }
+
+    /// Records that dropscale has taken the snapshot. If this fails, the snapshot is never deleted.
+    async fn write_snapshot_proof(&self, deployment: &Deployment, base: &Droplet) {
+        let proof = SnapshotProof::new(base.id, deployment.version().image, &deployment.snapshot);
+        self.attempt(self.cloud.create_tag(&proof.tag(&self.spec.clone_prefix))).await;
+    }
+}
+
+/// Waits for a list that shows this release. In an outdated one, it would seem to have ended.
+async fn wait_until_listed(work: &DropletWork<'_>, number: u32) {
+    let is_listed =
+        |seen: &Observation| seen.release.as_ref().is_some_and(|release| release.number >= number);
+    drop(work.read_cluster_until(is_listed).await);
+}
+
+fn describe_start(rollout: &Rollout<'_>) -> String {
+    let goal = match rollout.record.kind {
+        ReleaseKind::Release if rollout.is_renewal() => "renewing",
+        ReleaseKind::Cancel if rollout.is_renewal() => "stopping the renewal of",
+        ReleaseKind::Release => "trying",
+        ReleaseKind::Cancel | ReleaseKind::Undo => "rolling back to",
+        ReleaseKind::Repair => "completing",
+    };
+    format!("Release started: {goal} {}", rollout.observation.version_name(&rollout.record.version))
 }
