@@ -2,6 +2,8 @@
 //! account that an interrupted operation left. They do no harm and any controller may delete them
 //! at any time, so this needs no lock.
 
+use std::time::Duration;
+
 use jiff::Timestamp;
 
 use crate::io::cloud::{CloudError, DynCloud, TagSummary};
@@ -23,55 +25,68 @@ pub async fn delete_each_tag(cloud: &dyn DynCloud, tags: &[String]) -> Result<()
 /// them.
 pub fn expired_tags(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<String> {
     let prefix = &spec.clone_prefix;
-    let markers = observation
-        .markers
-        .iter()
-        .filter(|m| is_marker_expired(**m, observation.at, spec, policy))
-        .map(|m| m.tag(prefix));
-    let locks = observation
-        .locks
-        .iter()
-        .filter(|lock| lock.is_expired(observation.at))
-        .map(|lock| lock.tag(prefix));
+    let now = observation.at;
+    let mut tags = Vec::new();
+
+    for marker in &observation.markers {
+        if is_marker_expired(*marker, now, spec, policy) {
+            tags.push(marker.tag(prefix));
+        }
+    }
+    for lock in &observation.locks {
+        if lock.is_expired(now) {
+            tags.push(lock.tag(prefix));
+        }
+    }
+    for backoff in &observation.backoffs {
+        if !is_backoff_needed(backoff, observation, spec) {
+            tags.push(backoff.tag(prefix));
+        }
+    }
+    for pause in &observation.pauses {
+        if pause.until <= now {
+            tags.push(pause.tag(prefix));
+        }
+    }
+    for limits in &observation.limits {
+        if Some(limits) != observation.temporary_limits() {
+            tags.push(limits.tag(prefix));
+        }
+    }
+
+    tags.extend(expired_presences(observation, prefix));
+    tags.extend(abandoned_last_checks(observation));
+    tags
+}
+
+fn is_backoff_needed(backoff: &Backoff, observation: &Observation, spec: &ClusterSpec) -> bool {
     let longest = spec.timing.backoff_max;
-    let current = observation
-        .backoffs
-        .iter()
-        .rfind(|backoff| !backoff.ends_too_late(observation.at, longest));
+    let current =
+        observation.backoffs.iter().rfind(|other| !other.ends_too_late(observation.at, longest));
+    if current != Some(backoff) {
+        return false;
+    }
     // An ended backoff is kept for a while, because it counts the failures in a row.
-    let is_needed =
-        |b: &Backoff| elapsed(b.until, observation.at) <= longest || observation.is_check_suspect();
-    let is_expired = |b: &&Backoff| current != Some(*b) || !is_needed(b);
-    let backoffs =
-        observation.backoffs.iter().filter(is_expired).map(|backoff| backoff.tag(prefix));
-    let pauses = observation
-        .pauses
+    elapsed(backoff.until, observation.at) <= longest || observation.is_check_suspect()
+}
+
+fn expired_presences(observation: &Observation, prefix: &str) -> Vec<String> {
+    // The newest presence stays, because it says who scaled the cluster last.
+    let Some((_newest, earlier)) = observation.presences.split_last() else { return Vec::new() };
+    earlier
         .iter()
-        .filter(|pause| pause.until <= observation.at)
-        .map(|pause| pause.tag(prefix));
-    let current = observation.temporary_limits();
-    let limits = observation
-        .limits
-        .iter()
-        .filter(|limits| Some(*limits) != current)
-        .map(|limits| limits.tag(prefix));
-    // The newest one says who scaled the cluster last.
-    let earlier = observation.presences.split_last().map_or(&[][..], |(_, earlier)| earlier);
-    let is_over = |presence: &&Presence| elapsed(presence.at, observation.at) > Presence::EXPIRY;
-    let presences = earlier.iter().filter(is_over).map(|presence| presence.tag(prefix));
-    // An interrupted removal leaves one on a clone that may be kept.
-    let unlocked = observation.members.iter().filter(|_| observation.lock().is_none());
-    let checks = unlocked
-        .flat_map(|member| &member.droplet.tags)
-        .filter(|tag| OperationTag::parse_last_check(tag).is_some());
-    markers
-        .chain(locks)
-        .chain(backoffs)
-        .chain(pauses)
-        .chain(limits)
-        .chain(presences)
-        .chain(checks.cloned())
+        .filter(|presence| elapsed(presence.at, observation.at) > Presence::EXPIRY)
+        .map(|presence| presence.tag(prefix))
         .collect()
+}
+
+/// An interrupted removal leaves the tag of its last check on a clone that may be kept.
+fn abandoned_last_checks(observation: &Observation) -> Vec<String> {
+    if observation.lock().is_some() {
+        return Vec::new();
+    }
+    let tags = observation.members.iter().flat_map(|member| &member.droplet.tags);
+    tags.filter(|tag| OperationTag::parse_last_check(tag).is_some()).cloned().collect()
 }
 
 /// Markers are kept for the cooldown, and as long as samples from before the scaling must be left
@@ -99,29 +114,38 @@ pub fn unused_tags(
 ) -> Vec<String> {
     let prefix = &spec.clone_prefix;
     let longest = spec.timing.longest_operation().max(policy.scaling_interval);
-    let is_over = |value: &TagValue<'_>| match value.time() {
-        _ if matches!(value, TagValue::Marker(marker) if marker.is_in_future(now)) => true,
+
+    let mut unused = Vec::new();
+    for summary in all {
+        let Some(tag) = Tag::of(prefix, &summary.name) else { continue };
+        // A droplet that has left the cluster can still have the tag of a last check.
+        let is_free = summary.droplets == 0 || matches!(tag.value, TagValue::LastCheck(_));
+        if is_free && tag.kind.is_removed_by(Remover::CleanUp) && is_over(&tag.value, now, longest)
+        {
+            unused.push(summary.name.clone());
+        }
+    }
+
+    let records = ScalingRecord::parse_all(prefix, all.iter().map(|tag| tag.name.as_str()));
+    unused.extend(ScalingRecord::expired(&records, now).iter().map(|record| record.tag(prefix)));
+    unused
+}
+
+/// Returns true if a tag cannot belong to a running operation or cooldown.
+fn is_over(value: &TagValue<'_>, now: Timestamp, longest: Duration) -> bool {
+    if let TagValue::Marker(marker) = value
+        && marker.is_in_future(now)
+    {
+        return true;
+    }
+    match value.time() {
         Some(TagTime::Written(at) | TagTime::Until(at)) => elapsed(at, now) > longest,
         None => true,
-    };
-    let is_unused = |summary: &&TagSummary| {
-        Tag::of(prefix, &summary.name).is_some_and(|tag| {
-            // A droplet that has left the cluster can still have the tag of a last check.
-            let is_free = summary.droplets == 0 || matches!(tag.value, TagValue::LastCheck(_));
-            is_free && tag.kind.is_removed_by(Remover::CleanUp) && is_over(&tag.value)
-        })
-    };
-    let unused = all.iter().filter(is_unused).map(|tag| tag.name.clone());
-    let records = ScalingRecord::parse_all(prefix, all.iter().map(|tag| tag.name.as_str()));
-    unused
-        .chain(ScalingRecord::expired(&records, now).iter().map(|entry| entry.tag(prefix)))
-        .collect()
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
     use crate::control::scaling::tests::{policy, spec};
     use crate::model::cluster::{Lock, Nonce, Pause, Timing};

@@ -34,6 +34,7 @@ pub async fn delete_old_snapshots(
     if retention.keep.is_none() || !has_ended_well(observation) {
         return None;
     }
+
     let mut deletion = Deletion {
         work,
         slow_reads: 0,
@@ -41,14 +42,29 @@ pub async fn delete_old_snapshots(
         deleted: Vec::new(),
         problems: Vec::new(),
     };
-    while deletion.delete_some(observation, &retention).await {}
+    if let Err(why) = deletion.delete_all(observation, &retention).await {
+        deletion.warn(format!("cannot delete older snapshots: {why}"));
+    }
+
+    let mut report = Vec::new();
     let deleted = UnneededSnapshot::names(&deletion.deleted);
-    let deleted = (!deleted.is_empty()).then(|| format!("deleted older snapshots: {deleted}"));
-    deleted.into_iter().chain(deletion.problems).reduce(|all, next| format!("{all}; {next}"))
+    if !deleted.is_empty() {
+        report.push(format!("deleted older snapshots: {deleted}"));
+    }
+    report.extend(deletion.problems);
+    if report.is_empty() { None } else { Some(report.join("; ")) }
+}
+
+/// How the deletions after one read of the account have ended.
+#[derive(PartialEq, Eq)]
+enum Round {
+    Complete,
+    ListsOutdated,
 }
 
 struct Deletion<'a> {
     work: &'a DropletWork<'a>,
+    /// The reads of the account since the last attempt to delete a snapshot.
     slow_reads: usize,
     tried: BTreeSet<u64>,
     deleted: Vec<UnneededSnapshot>,
@@ -56,52 +72,71 @@ struct Deletion<'a> {
 }
 
 impl Deletion<'_> {
-    /// Returns true if more may be left.
+    /// Fails with the reason for giving up.
+    async fn delete_all(
+        &mut self,
+        observation: &Observation,
+        retention: &SnapshotRetention,
+    ) -> Result<(), String> {
+        while self.slow_reads < MAX_SLOW_READS {
+            if self.delete_some(observation, retention).await? == Round::Complete {
+                return Ok(());
+            }
+        }
+        Err(TOO_SLOW.to_owned())
+    }
+
+    /// Reads the account, and deletes snapshots for as long as its lists are valid.
     async fn delete_some(
         &mut self,
         observation: &Observation,
         retention: &SnapshotRetention,
-    ) -> bool {
-        let (cloud, spec) = (&*self.work.run.cloud, &self.work.run.spec);
+    ) -> Result<Round, String> {
         let read_at = Instant::now();
-        let uses =
-            match timeout(spec.timing.attach + cloud.longest_wait(), read_snapshot_uses(cloud))
-                .await
-            {
-                Ok(Ok(uses)) => uses,
-                Ok(Err(error)) => return self.give_up(&error.to_string()),
-                Err(_) => return self.give_up(TOO_SLOW),
-            };
-        let mut due = uses.deletable(observation, spec, retention);
+        let uses = self.read_uses().await?;
+        self.slow_reads += 1;
+
+        let mut due = uses.deletable(observation, &self.work.run.spec, retention);
         self.report_kept(&uses, &due, observation);
         due.retain(|snapshot| !self.tried.contains(&snapshot.image.id));
-        self.slow_reads += 1;
+
         for snapshot in due {
-            if let Err(error) = self.work.check_lock().await {
-                return self.give_up(&error.text());
-            }
+            self.work.check_lock().await.map_err(|error| error.text())?;
             if read_at.elapsed() > LISTS_VALID_FOR {
-                return self.slow_reads < MAX_SLOW_READS || self.give_up(TOO_SLOW);
+                return Ok(Round::ListsOutdated);
             }
             self.slow_reads = 0;
-            self.tried.insert(snapshot.image.id);
-            match cloud.delete_snapshot(snapshot.image.id).await {
-                Ok(()) => self.forget(snapshot).await,
-                Err(CloudError { kind: CloudErrorKind::MissingScope { .. }, .. }) => {
-                    return self
-                        .give_up("the token needs the scopes snapshot:delete and image:delete");
-                }
-                Err(error) if error.is_transient() || error.is_unauthorized() => {
-                    return self.give_up(&format!(
-                        "the request for {} failed: {error}",
-                        snapshot.image.name
-                    ));
-                }
-                Err(error) => self
-                    .warn(format!("cannot delete the snapshot {}: {error}", snapshot.image.name)),
-            }
+            self.delete(snapshot).await?;
         }
-        false
+        Ok(Round::Complete)
+    }
+
+    async fn read_uses(&self) -> Result<SnapshotUses, String> {
+        let cloud = &*self.work.run.cloud;
+        let limit = self.work.run.spec.timing.attach + cloud.longest_wait();
+        match timeout(limit, read_snapshot_uses(cloud)).await {
+            Ok(uses) => uses.map_err(|error| error.to_string()),
+            Err(_) => Err(TOO_SLOW.to_owned()),
+        }
+    }
+
+    /// Fails only for an error that would hit the other snapshots as well.
+    async fn delete(&mut self, snapshot: UnneededSnapshot) -> Result<(), String> {
+        let name = &snapshot.image.name;
+        self.tried.insert(snapshot.image.id);
+        match self.work.run.cloud.delete_snapshot(snapshot.image.id).await {
+            Ok(()) => self.forget(snapshot).await,
+            Err(CloudError { kind: CloudErrorKind::MissingScope { .. }, .. }) => {
+                return Err(
+                    "the token needs the scopes snapshot:delete and image:delete".to_owned()
+                );
+            }
+            Err(error) if error.is_transient() || error.is_unauthorized() => {
+                return Err(format!("the request for {name} failed: {error}"));
+            }
+            Err(error) => self.warn(format!("cannot delete the snapshot {name}: {error}")),
+        }
+        Ok(())
     }
 
     /// Names the snapshots of the plan that stay after all.
@@ -136,11 +171,6 @@ impl Deletion<'_> {
         self.deleted.push(snapshot);
     }
 
-    fn give_up(&mut self, why: &str) -> bool {
-        self.warn(format!("cannot delete older snapshots: {why}"));
-        false
-    }
-
     fn warn(&mut self, problem: String) {
         tracing::warn!(cluster = self.work.run.spec.name, "{problem}");
         self.problems.push(problem);
@@ -169,10 +199,13 @@ impl Plan {
             }
             _ => Vec::new(),
         };
+
         if let Some(sentence) = UnneededSnapshot::describe_deletion(&deleted) {
             self.add_line(&sentence);
         }
-        self.requests.extend(deleted.iter().map(|it| ApiRequest::delete_snapshot(it.image.id)));
+        for snapshot in &deleted {
+            self.requests.push(ApiRequest::delete_snapshot(snapshot.image.id));
+        }
         deleted
     }
 }
