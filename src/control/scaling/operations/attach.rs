@@ -38,6 +38,7 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let balancer = observation.require_load_balancer(spec)?;
     let member = context.find_managed(id, |_| attach_command(balancer, id))?;
     let droplet = &member.droplet;
+
     let refuse = |why| Err(Refusal::NotChanged { name: droplet.name.clone(), why });
     if member.is_off() {
         return refuse(NotChanged::Off);
@@ -45,6 +46,7 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     if droplet.has_tag(UNPREPARED_TAG) {
         return Err(Problem::UnknownTag { tag: UNPREPARED_TAG.to_owned() }.into());
     }
+
     let is_listed = balancer.has(id);
     if member.attached && is_listed && !droplet.has_tag(DETACHED_TAG) {
         return refuse(NotChanged::Attached);
@@ -59,6 +61,7 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
         });
     }
     context.check_unlocked()?;
+
     let text = format!("Put {} (id {id}) behind {}.", droplet.name, balancer.name);
     let mut plan =
         context.plan_one(Change::Attach(id), member, text, requests(droplet, balancer, spec));
@@ -74,29 +77,28 @@ pub fn plan_all(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
         .stray_clones(spec)
         .filter(|clone| !clone.droplet.has_tag(UNPREPARED_TAG))
         .collect();
-    let first = plan(clones.first().ok_or(Refusal::NothingToAttach)?.droplet.id, context)?;
-    let names = |clones: &[&Member]| short_list(clones, |clone| clone.droplet.name.clone());
+    // The plan for the first clone makes the checks.
+    let first = clones.first().ok_or(Refusal::NothingToAttach)?;
+    let first_plan = plan(first.droplet.id, context)?;
+
+    let mut warnings = Vec::new();
     let outdated: Vec<&Member> =
         clones.iter().copied().filter(|clone| observation.is_outdated(clone, spec)).collect();
-    let warning = (!outdated.is_empty())
-        .then(|| format!("{} will not serve the version in use", names(&outdated)));
-    Ok(Plan {
-        change: Change::AttachAll,
-        text: format!(
-            "Put {} ({}) behind {}.",
-            plural(clones.len(), "clone"),
-            names(&clones),
-            balancer.name
-        ),
-        warnings: warning.into_iter().collect(),
-        requests: with_lock(
-            clones.iter().flat_map(|clone| requests(&clone.droplet, balancer, spec)),
-        ),
-        droplets: PlannedDroplets::Existing {
-            clones: clones.into_iter().map(PlannedDroplet::new).collect(),
-        },
-        ..first
-    })
+    if !outdated.is_empty() {
+        warnings.push(format!("{} will not serve the version in use", names(&outdated)));
+    }
+
+    let count = plural(clones.len(), "clone");
+    let text = format!("Put {count} ({}) behind {}.", names(&clones), balancer.name);
+    let requests =
+        with_lock(clones.iter().flat_map(|clone| requests(&clone.droplet, balancer, spec)));
+    let droplets =
+        PlannedDroplets::Existing { clones: clones.into_iter().map(PlannedDroplet::new).collect() };
+    Ok(Plan { change: Change::AttachAll, text, droplets, warnings, requests, ..first_plan })
+}
+
+fn names(clones: &[&Member]) -> String {
+    short_list(clones, |clone| clone.droplet.name.clone())
 }
 
 fn requests(droplet: &Droplet, balancer: &LoadBalancer, spec: &ClusterSpec) -> Vec<ApiRequest> {
@@ -112,11 +114,13 @@ fn requests(droplet: &Droplet, balancer: &LoadBalancer, spec: &ClusterSpec) -> V
         }
         Membership::ByTag(_) => {}
     }
+
     if droplet.has_tag(DETACHED_TAG) {
         requests.extend([PROTECT_TAG, DETACHED_TAG].map(|tag| ApiRequest::untag_droplet(tag, id)));
     }
-    requests
-        .extend(droplet.has_tag(RETIRED_TAG).then(|| ApiRequest::untag_droplet(RETIRED_TAG, id)));
+    if droplet.has_tag(RETIRED_TAG) {
+        requests.push(ApiRequest::untag_droplet(RETIRED_TAG, id));
+    }
     requests
 }
 

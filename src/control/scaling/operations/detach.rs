@@ -7,7 +7,9 @@ use crate::control::scaling::result::{DropletResult, OperationError};
 use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, OperationKind, Phase, Plan};
 use crate::io::cloud::ApiRequest;
-use crate::model::cluster::{DETACHED_TAG, DropletId, LoadBalancer, Membership, PROTECT_TAG, Role};
+use crate::model::cluster::{
+    DETACHED_TAG, DropletId, LoadBalancer, Member, Membership, Observation, PROTECT_TAG, Role,
+};
 use crate::model::policy::{NotChanged, Refusal, ScalingAction};
 
 impl OperationKind {
@@ -31,6 +33,7 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, policy, .. } = *context;
     let balancer = observation.require_load_balancer(spec)?;
     let member = context.find_managed(id, |_| command(balancer, id))?;
+
     context.check_may_leave(member)?;
     if !member.attached && !balancer.has(id) {
         return Err(Refusal::NotChanged {
@@ -40,27 +43,32 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     }
     check_minimum(id, observation, policy.min)?;
     context.check_unlocked()?;
-    let name = &member.droplet.name;
-    let protection =
-        if member.role == Role::Clone { " dropscale does not remove it meanwhile." } else { "" };
-    let mut text = format!(
-        "Take {name} (id {id}) out of {}. It keeps running and is still billed.{protection}",
-        balancer.name
-    );
-    if !observation.may_run_rejected(member) {
-        text = format!(
-            "{text} To put it back, run `{}`.",
-            observation.command_for("attach", &member.droplet)
-        );
+
+    let mut requests = Vec::new();
+    if needs_protection(member, spec) {
+        requests.extend(ApiRequest::add_tag(DETACHED_TAG, id));
+        requests.extend(ApiRequest::add_tag(PROTECT_TAG, id));
     }
-    let protect = needs_protection(member, context.spec).then_some([DETACHED_TAG, PROTECT_TAG]);
-    let protect = protect.into_iter().flatten().flat_map(|tag| ApiRequest::add_tag(tag, id));
-    Ok(context.plan_one(
-        Change::Detach(id),
-        member,
-        text,
-        protect.chain([request(balancer, id)]).collect(),
-    ))
+    requests.push(request(balancer, id));
+
+    let text = describe(member, balancer, observation);
+    Ok(context.plan_one(Change::Detach(id), member, text, requests))
+}
+
+fn describe(member: &Member, balancer: &LoadBalancer, observation: &Observation) -> String {
+    let droplet = &member.droplet;
+    let mut sentences = vec![format!(
+        "Take {} (id {}) out of {}. It keeps running and is still billed.",
+        droplet.name, droplet.id, balancer.name
+    )];
+    if member.role == Role::Clone {
+        sentences.push("dropscale does not remove it meanwhile.".to_owned());
+    }
+    if !observation.may_run_rejected(member) {
+        let attach = observation.command_for("attach", droplet);
+        sentences.push(format!("To put it back, run `{attach}`."));
+    }
+    sentences.join(" ")
 }
 
 pub fn request(balancer: &LoadBalancer, id: DropletId) -> ApiRequest {

@@ -28,80 +28,91 @@ impl OperationKind {
 const SET: ResultText = ResultText::new(["apply on every machine"; 2]);
 const ENDED: ResultText = ResultText::new(["have ended"; 2]);
 
+const END_LIMITS: &str =
+    "End the temporary limits, so that the configuration of each machine applies again.";
+
 /// Plans to set these limits, or to end the ones that apply.
 pub fn plan(limits: Option<TemporaryLimits>, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
-    let PlanContext { observation, spec, policy, .. } = *context;
+    let PlanContext { observation, spec, .. } = *context;
     observation.require_known_tags()?;
     let base = observation.require_base(spec)?;
-    let text = match limits {
-        Some(limits) => {
-            let ((min, max), until) =
-                (limits.or(policy.min, policy.max), policy.schedule.format(limits.until));
-            let droplets = match (limits.min, limits.max) {
-                _ if min > max => return Err(Refusal::ContradictoryLimits { min, max }),
-                (TemporaryLimits::OPEN, _) => format!("at most {}", plural(max, "droplet")),
-                (_, TemporaryLimits::OPEN) => format!("at least {}", plural(min, "droplet")),
-                _ if min == max => plural(max, "droplet"),
-                _ => format!("{min} to {max} droplets"),
-            };
-            format!(
-                "Keep {droplets} in cluster {} until {until}, on every machine. Now it is {} to \
-                 {}.",
-                spec.name, policy.min, policy.max
-            )
-        }
-        None => "End the temporary limits, so that the configuration of each machine applies \
-                 again."
-            .to_owned(),
-    };
-    let new = limits
-        .iter()
-        .flat_map(|limits| ApiRequest::add_tag(&limits.tag(&spec.clone_prefix), base.droplet.id));
-    let old = observation
-        .limits
-        .iter()
-        .chain(&observation.lost.limits)
-        .map(|old| ApiRequest::delete_tag(&old.tag(&spec.clone_prefix)));
-    let spending =
-        policy.max_monthly_cost.filter(|_| limits.is_some_and(|limits| limits.max > policy.max));
-    Ok(Plan {
-        requests: new.chain(old).collect(),
-        warnings: spending
-            .map(|limit| format!("the spending limit of ${limit}/mo still applies"))
-            .into_iter()
-            .chain(
-                limits
-                    .into_iter()
-                    .flat_map(|limits| lower_limits(limits.max.max(limits.min), observation)),
-            )
-            .chain(
-                limits
-                    .filter(|_| observation.limits.is_empty())
-                    .map(|_| format!("{UPGRADE_OTHERS} may stop scaling under these limits")),
-            )
-            .collect(),
-        ..context.plan_one(Change::Limit(limits), base, text, Vec::new())
-    })
+
+    let mut plan = context.plan_one(Change::Limit(limits), base, END_LIMITS.to_owned(), Vec::new());
+    // Limits take no lock.
+    plan.requests.clear();
+
+    if let Some(limits) = limits {
+        plan.text = describe(limits, context)?;
+        plan.warnings = warnings(limits, context);
+        plan.requests.extend(ApiRequest::add_tag(&limits.tag(&spec.clone_prefix), base.droplet.id));
+    }
+    for tag in limit_tags(observation, &spec.clone_prefix) {
+        plan.requests.push(ApiRequest::delete_tag(&tag));
+    }
+    Ok(plan)
 }
 
-/// Warns about what allows fewer droplets than this.
-fn lower_limits(count: usize, observation: &Observation) -> impl Iterator<Item = String> {
-    let needed = count + observation.other_droplets.unwrap_or_default();
-    let account = observation.droplet_limit.filter(|limit| *limit < needed as u64);
-    let balancer = observation
-        .load_balancer
-        .as_ref()
-        .filter(|balancer| balancer.membership == Membership::ById && count > MAX_MEMBERS_BY_ID);
-    let warnings = [
-        account.map(|limit| format!("the account allows only {limit} droplets in total")),
-        balancer.map(|balancer| {
-            format!(
-                "{} takes only {MAX_MEMBERS_BY_ID} droplets, unless it selects them by a tag",
-                balancer.name
-            )
-        }),
-    ];
-    warnings.into_iter().flatten()
+/// Returns the tags of all temporary limits, including expired and lost ones.
+fn limit_tags(observation: &Observation, prefix: &str) -> Vec<String> {
+    let all = observation.limits.iter().chain(&observation.lost.limits);
+    all.map(|limits| limits.tag(prefix)).collect()
+}
+
+/// Describes new limits. Refuses if their minimum is above their maximum.
+fn describe(limits: TemporaryLimits, context: &PlanContext<'_>) -> Result<String, Refusal> {
+    let PlanContext { spec, policy, .. } = *context;
+    let (min, max) = limits.or(policy.min, policy.max);
+    if min > max {
+        return Err(Refusal::ContradictoryLimits { min, max });
+    }
+
+    let droplets = if limits.min == TemporaryLimits::OPEN {
+        format!("at most {}", plural(max, "droplet"))
+    } else if limits.max == TemporaryLimits::OPEN {
+        format!("at least {}", plural(min, "droplet"))
+    } else if min == max {
+        plural(max, "droplet")
+    } else {
+        format!("{min} to {max} droplets")
+    };
+    let until = policy.schedule.format(limits.until);
+    Ok(format!(
+        "Keep {droplets} in cluster {} until {until}, on every machine. Now it is {} to {}.",
+        spec.name, policy.min, policy.max
+    ))
+}
+
+/// Warns about whatever allows fewer droplets than these limits, and about older versions.
+fn warnings(limits: TemporaryLimits, context: &PlanContext<'_>) -> Vec<String> {
+    let PlanContext { observation, policy, .. } = *context;
+    let mut warnings = Vec::new();
+    if limits.max > policy.max
+        && let Some(limit) = policy.max_monthly_cost
+    {
+        warnings.push(format!("the spending limit of ${limit}/mo still applies"));
+    }
+
+    let in_cluster = limits.max.max(limits.min);
+    let in_account = in_cluster + observation.other_droplets.unwrap_or_default();
+    if let Some(limit) = observation.droplet_limit
+        && limit < in_account as u64
+    {
+        warnings.push(format!("the account allows only {limit} droplets in total"));
+    }
+    if let Some(balancer) = &observation.load_balancer
+        && balancer.membership == Membership::ById
+        && in_cluster > MAX_MEMBERS_BY_ID
+    {
+        warnings.push(format!(
+            "{} takes only {MAX_MEMBERS_BY_ID} droplets, unless it selects them by a tag",
+            balancer.name
+        ));
+    }
+
+    if observation.limits.is_empty() {
+        warnings.push(format!("{UPGRADE_OTHERS} may stop scaling under these limits"));
+    }
+    warnings
 }
 
 impl Run {
@@ -114,21 +125,19 @@ impl Run {
         work.enter(Phase::Cleanup);
         let observation = work.read_cluster().await?;
         self.plan(&observation, self.plan_options())?;
+
         let prefix = &self.spec.clone_prefix;
-        let tag = limits.map(|limits| limits.tag(prefix));
-        if let Some(tag) = &tag {
-            work.tag(tag, observation.require_base(&self.spec).map_err(Refusal::from)?.droplet.id)
-                .await?;
+        let mut old_tags = limit_tags(&observation, prefix);
+        if let Some(limits) = limits {
+            let base = observation.require_base(&self.spec).map_err(Refusal::from)?;
+            let new_tag = limits.tag(prefix);
+            work.tag(&new_tag, base.droplet.id).await?;
+            old_tags.retain(|tag| *tag != new_tag);
         }
-        for old in observation
-            .limits
-            .iter()
-            .chain(&observation.lost.limits)
-            .map(|old| old.tag(prefix))
-            .filter(|old| Some(old) != tag.as_ref())
-        {
-            work.change(|| self.cloud.delete_tag(&old)).await?;
+        for tag in &old_tags {
+            work.change(|| self.cloud.delete_tag(tag)).await?;
         }
+
         Ok(vec![work.end(Ok(self.describe_limits(limits, &observation)))])
     }
 

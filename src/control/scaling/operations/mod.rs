@@ -40,7 +40,7 @@ pub enum Change {
     Down(Selection),
     /// Finishes or undoes unfinished operations.
     Recover,
-    /// Continues the removal of workers that have finished their jobs.
+    /// Continues the removal of queue workers that have finished their jobs.
     RemoveIdle,
     /// Takes a droplet out of the load balancer.
     Detach(DropletId),
@@ -52,7 +52,7 @@ pub enum Change {
     Reboot(DropletId, RebootMethod),
     /// Like `Reboot`, but others follow, so it fails unless the droplet proves to be healthy.
     RebootInSeries(DropletId, RebootMethod),
-    /// Starts a release, or takes it back.
+    /// Starts a release, or rolls it back.
     Deploy(Deployment),
     /// Makes the next step of the running release.
     Replace,
@@ -94,22 +94,27 @@ impl OperationKind {
 
     /// Also finds the kinds that were added later.
     pub(crate) fn find_any(key: &str) -> Option<&'static Self> {
-        Self::find(key)
-            .or_else(|| [Self::REBOOT, Self::POWER_CYCLE].into_iter().find(|kind| kind.key == key))
+        let later = [Self::REBOOT, Self::POWER_CYCLE];
+        Self::ALL.into_iter().chain(later).find(|kind| kind.key == key)
     }
 }
 
 impl Change {
     /// Returns what the key or command of this kind asks for while this droplet is selected.
     pub(crate) fn of_key(key: &str, droplet: Option<DropletId>) -> Option<Self> {
-        let down =
-            Self::Down(droplet.map_or(Selection::Count(1), |id| Selection::Droplets(vec![id])));
-        let of_droplet = droplet.into_iter().flat_map(|id| {
-            let reboots = [RebootMethod::Graceful, RebootMethod::PowerCycle]
-                .map(|method| Self::Reboot(id, method));
-            [Self::Detach(id), Self::Attach(id), Self::PowerOn(id)].into_iter().chain(reboots)
-        });
-        [Self::Up(1), down].into_iter().chain(of_droplet).find(|change| change.kind().key == key)
+        let candidates = match droplet {
+            None => vec![Self::Up(1), Self::Down(Selection::Count(1))],
+            Some(id) => vec![
+                Self::Up(1),
+                Self::Down(Selection::Droplets(vec![id])),
+                Self::Detach(id),
+                Self::Attach(id),
+                Self::PowerOn(id),
+                Self::Reboot(id, RebootMethod::Graceful),
+                Self::Reboot(id, RebootMethod::PowerCycle),
+            ],
+        };
+        candidates.into_iter().find(|change| change.kind().key == key)
     }
 
     pub fn kind(&self) -> &'static OperationKind {
@@ -187,8 +192,8 @@ impl Change {
     /// Returns a question that a person has to answer besides the usual one, if it can interrupt a
     /// job.
     pub(crate) fn question_about_jobs(&self, spec: &ClusterSpec) -> Option<&'static str> {
-        (matches!(self, Self::Reboot(..) | Self::RebootInSeries(..)) && !spec.has_load_balancer())
-            .then_some("Interrupt its jobs?")
+        let is_reboot = matches!(self, Self::Reboot(..) | Self::RebootInSeries(..));
+        if is_reboot && !spec.has_load_balancer() { Some("Interrupt its jobs?") } else { None }
     }
 }
 
@@ -204,15 +209,21 @@ pub fn change_to_count(
     let is_check_wrong = observation.mass_failure().is_some();
     let serves =
         |member: &&Member| if is_check_wrong { member.is_in_rotation() } else { member.serves() };
+
     let serving = observation.members.iter().filter(serves).count();
     let pending = observation.members.iter().filter(|member| member.is_pending()).count();
     if wanted > serving + pending {
         return Some(Change::Up(wanted - serving - pending));
     }
-    let idle = observation.removable(spec, true).filter(|member| !serves(member)).count();
+
+    let is_requested = true;
+    let idle = observation.removable(spec, is_requested).filter(|member| !serves(member)).count();
     let surplus = serving.saturating_sub(wanted);
-    let is_due = surplus > 0 || (idle > 0 && observation.unfinished().next().is_none());
-    is_due.then_some(Change::Down(Selection::Count(surplus + idle)))
+    let is_settled = observation.unfinished().next().is_none();
+    if surplus > 0 || (idle > 0 && is_settled) {
+        return Some(Change::Down(Selection::Count(surplus + idle)));
+    }
+    None
 }
 
 impl Operation {
@@ -227,16 +238,13 @@ impl Operation {
         match self.change {
             Change::Up(_) | Change::Pause(_) => RunOptions { reads: Reads::Droplets, ..usual },
             Change::Deploy(_) => RunOptions { is_planned: true, reads: Reads::Release, ..usual },
-            Change::Replace => {
-                let (reads, pace) = (Reads::Verdict, Pace::Spread);
-                RunOptions {
-                    is_planned: true,
-                    reads,
-                    pace,
-                    backoff: BackoffScope::Release,
-                    ..usual
-                }
-            }
+            Change::Replace => RunOptions {
+                is_planned: true,
+                reads: Reads::Verdict,
+                pace: Pace::Spread,
+                backoff: BackoffScope::Release,
+                ..usual
+            },
             _ => usual,
         }
     }

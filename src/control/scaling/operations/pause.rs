@@ -48,11 +48,35 @@ fn replaced_pause_tags(
 
 /// Plans to start this pause, or to end the one that applies.
 pub fn plan(pause: Option<Pause>, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
+    let PlanContext { observation, spec, .. } = *context;
+    // The end of a pause needs no base droplet, because the tags outlive a deleted one.
+    let mut base = observation.base_member();
+    let mut requests = Vec::new();
+
+    if let Some(pause) = pause {
+        let member = observation.require_base(spec)?;
+        requests.extend(ApiRequest::add_tag(&pause.tag(&spec.clone_prefix), member.droplet.id));
+        base = Some(member);
+    }
+    for tag in replaced_pause_tags(pause, observation, &spec.clone_prefix) {
+        requests.push(ApiRequest::delete_tag(&tag));
+    }
+
+    let clones = base.into_iter().map(PlannedDroplet::new).collect();
+    Ok(Plan {
+        change: Change::Pause(pause),
+        text: describe(pause, context),
+        droplets: PlannedDroplets::Existing { clones },
+        count_after: context.count_staying(),
+        warnings: Vec::new(),
+        requests,
+        limit: None,
+    })
+}
+
+fn describe(pause: Option<Pause>, context: &PlanContext<'_>) -> String {
     let PlanContext { observation, spec, policy, .. } = *context;
-    // The tags of a pause outlive a deleted base droplet.
-    let base =
-        pause.map(|_| observation.require_base(spec)).transpose()?.or(observation.base_member());
-    let text = match pause {
+    match pause {
         Some(pause) => {
             let until = policy.schedule.format(pause.until);
             format!("No machine scales or releases cluster {} by itself until {until}.", spec.name)
@@ -61,24 +85,17 @@ pub fn plan(pause: Option<Pause>, context: &PlanContext<'_>) -> Result<Plan, Ref
             format!("Autoscaling of cluster {} is not paused.", spec.name)
         }
         None => format!("Machines on which autoscaling is on scale cluster {} again.", spec.name),
-    };
-    let new = pause.zip(base).into_iter().flat_map(|(pause, base)| {
-        ApiRequest::add_tag(&pause.tag(&spec.clone_prefix), base.droplet.id)
-    });
-    let old = replaced_pause_tags(pause, observation, &spec.clone_prefix);
-    let requests = new.chain(old.iter().map(|tag| ApiRequest::delete_tag(tag))).collect();
-    let droplets =
-        PlannedDroplets::Existing { clones: base.into_iter().map(PlannedDroplet::new).collect() };
-    let (change, count_after) = (Change::Pause(pause), context.count_staying());
-    Ok(Plan { change, text, droplets, count_after, warnings: Vec::new(), requests, limit: None })
+    }
 }
 
 impl Run {
     /// Writes the pause to the base droplet, and deletes the earlier ones.
     pub async fn pause(&self, pause: Option<Pause>) -> Result<Vec<DropletResult>, OperationError> {
-        let (work, prefix) = (self.start(), &self.spec.clone_prefix);
+        let work = self.start();
         work.enter(Phase::Cleanup);
         let observation = work.read_cluster().await?;
+
+        let prefix = &self.spec.clone_prefix;
         if let Some(pause) = pause {
             let base = observation.require_base(&self.spec).map_err(Refusal::from)?.droplet.id;
             work.tag(&pause.tag(prefix), base).await?;
@@ -86,6 +103,7 @@ impl Run {
         for old in replaced_pause_tags(pause, &observation, prefix) {
             work.change(|| self.cloud.delete_tag(&old)).await?;
         }
+
         let text = match pause {
             Some(pause) => {
                 format!(

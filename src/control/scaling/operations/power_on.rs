@@ -34,6 +34,7 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
         return Err(Refusal::NotChanged { name: member.droplet.name.clone(), why: NotChanged::On });
     }
     context.check_unlocked()?;
+
     let text =
         format!("Power {} (id {id}) on. It was billed while it was off, too.", member.droplet.name);
     let mut plan =
@@ -46,8 +47,8 @@ impl Run {
     pub async fn power_on(&self) -> Result<Vec<DropletResult>, OperationError> {
         self.work_on_one(async |work, observation, member| {
             let active = power::power_on(work, &member.droplet).await?;
-            Ok(Done::new(&member.droplet.name, ON)
-                .and(Form::of(&self.spec).resume(work, &active, observation).await?))
+            let remark = Form::of(&self.spec).resume(work, &active, observation).await?;
+            Ok(Done::new(&member.droplet.name, ON).and(remark))
         })
         .await
     }

@@ -56,49 +56,74 @@ pub fn plan(
     method: RebootMethod,
     context: &PlanContext<'_>,
 ) -> Result<Plan, Refusal> {
-    let PlanContext { observation, spec, policy, .. } = *context;
-    let doctl = |_: &Member| {
-        format!("doctl compute droplet-action {} {id}", method.action().replace('_', "-"))
+    let PlanContext { observation, spec, .. } = *context;
+    let action = method.action().replace('_', "-");
+    let member =
+        context.find_managed(id, |_| format!("doctl compute droplet-action {action} {id}"))?;
+    check_may_reboot(member, context)?;
+
+    let form = Form::of(spec);
+    let requests = if is_in_service(member, observation) {
+        requests(id, method, rebooting::tags(form), observation.load_balancer.as_ref())
+    } else {
+        vec![ApiRequest::reboot(id, method)]
     };
-    let member = context.find_managed(id, doctl)?;
-    let name = &member.droplet.name;
+    let text = describe(member, method, observation);
+    let plan = context.plan_one(Change::Reboot(id, method), member, text, requests);
+    Ok(Plan { warnings: warnings(method, form, observation), ..plan })
+}
+
+fn check_may_reboot(member: &Member, context: &PlanContext<'_>) -> Result<(), Refusal> {
+    let PlanContext { observation, spec, policy, .. } = *context;
+    let Droplet { id, name, .. } = &member.droplet;
     observation.require_intake(spec)?;
-    // After an interrupted reboot, recovery powers it on first.
+
+    // After an interrupted reboot, recovery powers the droplet on first.
     if member.is_off() && !member.is_rolling() {
         return Err(Refusal::NotChanged { name: name.clone(), why: NotChanged::Off });
     }
-    // Its errors could reject the version, and then it would be deleted.
+    // Errors during the reboot could reject the version, and then the droplet would be deleted.
     if observation.releasing.is_some() {
         return Err(Refusal::NotReleased(NotReleased::Running));
     }
-    let is_in_service = is_in_service(member, observation);
-    if is_in_service {
+
+    if is_in_service(member, observation) {
         context.check_may_leave(member)?;
     }
-    if outside::answers(id, observation) {
+    if outside::answers(*id, observation) {
         check_spare(&member.droplet, observation, policy.min)?;
     }
-    context.check_unlocked()?;
+    context.check_unlocked()
+}
 
-    let (form, balancer) = (Form::of(spec), observation.load_balancer.as_ref());
-    let course = match balancer.filter(|_| is_in_service) {
-        Some(balancer) => format!("It leaves {} first, and returns afterwards.", balancer.name),
-        None if is_in_service => "It takes jobs again as soon as it has booted.".to_owned(),
-        None => "It is out of service, and stays so.".to_owned(),
+fn describe(member: &Member, method: RebootMethod, observation: &Observation) -> String {
+    let Droplet { id, name, .. } = &member.droplet;
+    let verb = match method {
+        RebootMethod::Graceful => "Reboot",
+        RebootMethod::PowerCycle => "Power-cycle",
     };
-    let is_hard = method == RebootMethod::PowerCycle;
-    let text =
-        format!("{} {name} (id {id}). {course}", if is_hard { "Power-cycle" } else { "Reboot" });
-    let warnings = [
-        is_hard.then(|| "cutting the power loses data that is not on disk yet".to_owned()),
-        matches!(form, Form::Jobs)
-            .then(|| "it is not drained first, so running jobs are interrupted".to_owned()),
-        observation.mass_failure().map(|failure| failure.to_string()),
-    ];
-    let tags = if is_in_service { rebooting::tags(form) } else { &[] };
-    let requests = requests(id, method, tags, balancer.filter(|_| is_in_service));
-    let plan = context.plan_one(Change::Reboot(id, method), member, text, requests);
-    Ok(Plan { warnings: warnings.into_iter().flatten().collect(), ..plan })
+    let course = if !is_in_service(member, observation) {
+        "It is out of service, and stays so.".to_owned()
+    } else if let Some(balancer) = &observation.load_balancer {
+        format!("It leaves {} first, and returns afterwards.", balancer.name)
+    } else {
+        "It takes jobs again as soon as it has booted.".to_owned()
+    };
+    format!("{verb} {name} (id {id}). {course}")
+}
+
+fn warnings(method: RebootMethod, form: Form, observation: &Observation) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if method == RebootMethod::PowerCycle {
+        warnings.push("cutting the power loses data that is not on disk yet".to_owned());
+    }
+    if matches!(form, Form::Jobs) {
+        warnings.push("it is not drained first, so running jobs are interrupted".to_owned());
+    }
+    if let Some(failure) = observation.mass_failure() {
+        warnings.push(failure.to_string());
+    }
+    warnings
 }
 
 /// Also warns if nothing can show that the droplet works again.
@@ -110,6 +135,7 @@ pub fn plan_in_series(
     let PlanContext { observation, spec, .. } = *context;
     let mut plan = plan(id, method, context)?;
     plan.change = Change::RebootInSeries(id, method);
+
     if !spec.has_load_balancer() && !spec.has_own_checks() {
         let text = "without `clone.check`, the next worker is rebooted even if the previous one \
                     does not work";
@@ -133,12 +159,18 @@ fn requests(
 ) -> Vec<ApiRequest> {
     let mut requests: Vec<ApiRequest> =
         tags.iter().flat_map(|tag| ApiRequest::add_tag(tag, id)).collect();
-    requests.extend(balancer.map(|balancer| super::detach::request(balancer, id)));
+    if let Some(balancer) = balancer {
+        requests.push(super::detach::request(balancer, id));
+    }
+
     requests.push(ApiRequest::reboot(id, method));
-    requests.extend(balancer.into_iter().flat_map(|balancer| match &balancer.membership {
-        Membership::ById => vec![ApiRequest::attach(&balancer.id, &[id])],
-        Membership::ByTag(tag) => ApiRequest::add_tag(tag, id).into(),
-    }));
+
+    if let Some(balancer) = balancer {
+        match &balancer.membership {
+            Membership::ById => requests.push(ApiRequest::attach(&balancer.id, &[id])),
+            Membership::ByTag(tag) => requests.extend(ApiRequest::add_tag(tag, id)),
+        }
+    }
     requests.extend(tags.iter().rev().map(|tag| ApiRequest::untag_droplet(tag, id)));
     requests
 }
@@ -172,19 +204,17 @@ impl Run {
             } else {
                 reboot_outside(work, droplet, method).await
             };
-            result.map_err(|stop| match stop {
-                OperationError::Failed { class: FailureClass::Boot, .. }
-                    if method == RebootMethod::Graceful =>
+
+            match result {
+                Err(stop)
+                    if stop.has_class(FailureClass::Boot) && method == RebootMethod::Graceful =>
                 {
-                    let command = advice::command([
-                        "reboot",
-                        &observation.argument_for(droplet),
-                        "--power-cycle",
-                    ]);
-                    stop.and(&format!("To cut its power, run `{command}`"))
+                    let argument = observation.argument_for(droplet);
+                    let command = advice::command(["reboot", &argument, "--power-cycle"]);
+                    Err(stop.and(&format!("To cut its power, run `{command}`")))
                 }
                 other => other,
-            })
+            }
         })
         .await
     }
@@ -211,29 +241,34 @@ async fn reboot_in_service(
     results: HealthResults,
     observation: &Observation,
 ) -> DropletResult {
-    let reboot = async {
-        rebooting::take_out(work, droplet.id, observation).await?;
-        // The others may have failed while its connections ended.
-        if outside::answers(droplet.id, observation) {
-            let current = work.read_cluster().await?;
-            check_spare(droplet, &current, work.run.policy.in_force(&current).min)?;
-        }
-        power::reboot(work, droplet, method).await
-    };
-    if let Err(stop) = reboot.await {
-        return Err(
-            match (stop, rebooting::bring_back(work, droplet, Comeback::Unchanged).await) {
-                (refused @ OperationError::Refused(_), Ok(_)) => refused,
-                (stop, Ok(back)) => stop.and(&back.text()),
-                (stop, Err(_)) => stop.and(HOW_TO_PUT_BACK),
-            },
-        );
+    if let Err(stop) = take_out_and_reboot(work, droplet, method, observation).await {
+        return match rebooting::bring_back(work, droplet, Comeback::Unchanged).await {
+            Ok(_) if stop.is_refusal() => Err(stop),
+            Ok(back) => Err(stop.and(&back.text())),
+            Err(_) => Err(stop.and(HOW_TO_PUT_BACK)),
+        };
     }
-    let rest = match rebooting::bring_back(work, droplet, Comeback::Booted(REBOOTED, results)).await
-    {
+
+    let comeback = Comeback::Booted(REBOOTED, results);
+    let problem = match rebooting::bring_back(work, droplet, comeback).await {
         Ok(done) if done.is(REBOOTED) => return Ok(done),
         Ok(left_alone) => left_alone.text(),
         Err(stop) => stop.text(),
     };
-    Err(OperationError::failed(FailureClass::Changed, format!("the reboot has ended. {rest}")))
+    Err(OperationError::failed(FailureClass::Changed, format!("the reboot has ended. {problem}")))
+}
+
+async fn take_out_and_reboot(
+    work: &DropletWork<'_>,
+    droplet: &Droplet,
+    method: RebootMethod,
+    observation: &Observation,
+) -> Result<(), OperationError> {
+    rebooting::take_out(work, droplet.id, observation).await?;
+    // The other droplets may have failed while its connections ended.
+    if outside::answers(droplet.id, observation) {
+        let current = work.read_cluster().await?;
+        check_spare(droplet, &current, work.run.policy.in_force(&current).min)?;
+    }
+    power::reboot(work, droplet, method).await
 }

@@ -66,31 +66,29 @@ impl Eq for RollingTask {}
 /// Plans to take these droplets out.
 pub fn plan(task: &RollingTask, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, policy, .. } = *context;
-    let (base, balancer) =
-        (observation.require_base(spec)?, observation.require_load_balancer(spec)?);
-    let find =
-        |id: &DropletId| context.find_managed(*id, |_| super::detach::command(balancer, *id));
-    let members = task.droplets.iter().map(find).collect::<Result<Vec<&Member>, Refusal>>()?;
-    members.iter().try_for_each(|member| context.check_may_leave(member))?;
-    let (ids, droplets): (BTreeSet<DropletId>, _) =
-        (task.droplets.iter().copied().collect(), droplet_names(&task.droplets, observation));
+    let base = observation.require_base(spec)?;
+    let balancer = observation.require_load_balancer(spec)?;
+
+    let mut members = Vec::new();
+    for &id in &task.droplets {
+        members.push(context.find_managed(id, |_| super::detach::command(balancer, id))?);
+    }
+    for member in &members {
+        context.check_may_leave(member)?;
+    }
+
+    let ids: BTreeSet<DropletId> = task.droplets.iter().copied().collect();
+    let names = droplet_names(&task.droplets, observation);
     if members.iter().any(|member| member.serves()) && !observation.can_spare_all(&ids, policy.min)
     {
-        return Err(Refusal::NoneToSpare { droplets, min: policy.min });
+        return Err(Refusal::NoneToSpare { droplets: names, min: policy.min });
     }
     context.check_unlocked()?;
-    let plan = context.plan_one(
-        Change::Roll(task.clone()),
-        base,
-        format!("Taking {droplets} out of {}", balancer.name),
-        Vec::new(),
-    );
-    Ok(Plan {
-        droplets: PlannedDroplets::Existing {
-            clones: members.into_iter().map(PlannedDroplet::new).collect(),
-        },
-        ..plan
-    })
+
+    let text = format!("Taking {names} out of {}", balancer.name);
+    let plan = context.plan_one(Change::Roll(task.clone()), base, text, Vec::new());
+    let clones = members.into_iter().map(PlannedDroplet::new).collect();
+    Ok(Plan { droplets: PlannedDroplets::Existing { clones }, ..plan })
 }
 
 impl Run {
@@ -98,10 +96,10 @@ impl Run {
         let (observation, planned) = self.lock_cluster().await?;
         let observation = &*observation;
         let all = self.work_on_planned(&planned, observation).into_iter();
-        Ok(future::join_all(all.map(|(work, member)| async move {
+        let tasks = all.map(|(work, member)| async move {
             work.end(roll(&work, task, member, observation).await)
-        }))
-        .await)
+        });
+        Ok(future::join_all(tasks).await)
     }
 }
 
@@ -111,15 +109,18 @@ async fn roll(
     member: &Member,
     observation: &Observation,
 ) -> DropletResult {
-    let (id, name) = (member.droplet.id, &member.droplet.name);
+    let id = member.droplet.id;
+    let name = &member.droplet.name;
     let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
     let was_attached = balancer.sends_to(&member.droplet);
     if was_attached {
         outside::start_rolling(work, balancer, id).await?;
     }
+
     work.enter(Phase::Command);
-    if !(task.run)(member.droplet.clone()).await {
-        // It may be broken in a way that the health check does not see.
+    let has_succeeded = (task.run)(member.droplet.clone()).await;
+    if !has_succeeded {
+        // The droplet may be broken in a way that the health check does not see.
         outside::protect_outside(work, member).await?;
         work.untag(ROLLING_TAG, id).await?;
         let attach = observation.command_for("attach", &member.droplet);
@@ -129,10 +130,12 @@ async fn roll(
         );
         return Err(OperationError::failed(FailureClass::Changed, text));
     }
+
     if !was_attached {
         return Ok(Done::new(name, STAYED_OUT));
     }
     let done = outside::end_rolling(work, member, HealthResults::Proof).await?;
+    // A remark means that the droplet is not known to serve again.
     if done.has_remark() {
         Err(OperationError::failed(FailureClass::Health, done.text()))
     } else {
