@@ -48,11 +48,11 @@ pub(crate) enum Delay {
     /// DigitalOcean has created these clones, and another machine is expected to continue with
     /// them.
     Continuation(Vec<DropletId>),
-    /// One answer of the drain command for each of these workers.
+    /// One answer of the drain command for each of these queue workers.
     DrainCommand(Vec<DropletId>),
-    /// A result of `clone.check` for each of these workers.
+    /// A result of `clone.check` for each of these queue workers.
     HealthChecks(Vec<DropletId>),
-    /// The last jobs of these workers.
+    /// The last jobs of these queue workers.
     Jobs(Vec<DropletId>),
     Release(Waiting),
 }
@@ -62,7 +62,7 @@ pub(crate) enum Delay {
 pub(crate) enum BlockReason {
     /// The next operation, if it is known, would be refused.
     Refused(Option<Operation>, Refusal),
-    /// A worker is not removed without help.
+    /// A queue worker is not removed without help.
     NotDrained(Finding),
     /// Scaling or a backoff may still end this one.
     Release(Blockage),
@@ -107,11 +107,9 @@ impl Next {
     /// release say the same.
     pub fn remark(&self, situation: Situation<'_>) -> Option<String> {
         match self {
-            Self::Do(next) => next
-                .operation
-                .kind()
-                .is_recovery()
-                .then(|| format!("Next: {}", self.describe(situation))),
+            Self::Do(next) if next.operation.kind().is_recovery() => {
+                Some(format!("Next: {}", self.describe(situation)))
+            }
             Self::Wait(Delay::HealthChecks(_))
             | Self::Blocked(BlockReason::Refused(Some(_), _) | BlockReason::BusyBase) => {
                 Some(self.describe(situation))
@@ -119,7 +117,7 @@ impl Next {
             Self::Blocked(BlockReason::Refused(None, refusal)) => {
                 refusal.describe_leavers(situation.observation)
             }
-            Self::Wait(_) | Self::Blocked(_) | Self::Done => None,
+            Self::Do(_) | Self::Wait(_) | Self::Blocked(_) | Self::Done => None,
         }
     }
 
@@ -131,6 +129,7 @@ impl Next {
                 NextStep::Do(step.clone()).describe(observation, spec)
             }
             Self::Do(NextOperation { operation, .. }) => operation.kind().activity.to_owned(),
+
             Self::Wait(Delay::Lock(refusal) | Delay::Autoscaling(refusal)) => {
                 format!("Waiting: {refusal}")
             }
@@ -150,6 +149,7 @@ impl Next {
             Self::Wait(Delay::Release(waiting)) => {
                 NextStep::Wait(waiting.clone()).describe(observation, spec)
             }
+
             Self::Blocked(BlockReason::Release(blockage)) => {
                 format!("The release is blocked: {blockage}")
             }

@@ -7,7 +7,7 @@ use super::finish::{self, ask_workers, clones_to_drain, recovery};
 use super::{Attempts, BlockReason, Delay, Next, NextOperation, Situation, release};
 use crate::control::scaling::{Change, Operation, Plan, Selection};
 use crate::io::cloud::ApiRequest;
-use crate::model::cluster::{DropletId, Member, Observation, OperationTag, short_list};
+use crate::model::cluster::{DropletId, Member, OperationTag, short_list};
 use crate::model::policy::{BusyBase, Decision, Refusal, ScalingAction, ScalingMode};
 use crate::model::release::{Rollout, StepAction};
 
@@ -19,19 +19,22 @@ pub(super) fn next(
     if situation.policy.mode == ScalingMode::Advise {
         return Next::Done;
     }
-    let due = due_operation(decision, situation).map(|operation| {
+
+    if let Some(operation) = due_operation(decision, situation) {
         let is_removal = operation.kind().direction == ScalingAction::Down;
-        situation
-            .wait_for_checks()
-            .filter(|_| is_removal)
-            .unwrap_or_else(|| situation.attempt(operation))
-    });
-    if due.is_none() && is_held_by_base(decision, situation) {
+        if is_removal && let Some(wait) = situation.wait_for_checks() {
+            return wait;
+        }
+        return situation.attempt(operation);
+    }
+
+    if is_held_by_base(decision, situation) {
         return Next::Blocked(BlockReason::BusyBase);
     }
-    let answer =
-        due.or_else(|| ask_workers(situation, attempts)).or_else(|| blocked_change(decision));
-    answer.unwrap_or_else(|| under_way(situation))
+    if let Some(wait) = ask_workers(situation, attempts) {
+        return wait;
+    }
+    blocked_change(decision).unwrap_or_else(|| under_way(situation))
 }
 
 /// Returns what comes next for autoscaling, to show it. The drain commands run beside it.
@@ -50,35 +53,43 @@ pub(crate) fn is_held_by_base(decision: &Decision, situation: Situation<'_>) -> 
 /// for example.
 fn blocked_change(decision: &Decision) -> Option<Next> {
     let refusals = &decision.blocked_by;
-    let needs_person = |refusal: &&Refusal| {
-        refusal.needs_attention()
-            || matches!(
-                refusal,
-                Refusal::MassFailure(_) | Refusal::DrainStuck { .. } | Refusal::NoDrainCommand
-            )
-    };
-    match refusals.iter().find(needs_person) {
-        Some(refusal) => Some(Next::Blocked(refusal.clone().into())),
-        None if refusals.iter().all(Refusal::is_temporary) => {
-            refusals.first().map(|refusal| Next::Wait(Delay::Autoscaling(refusal.clone())))
-        }
-        None => None,
+    if let Some(refusal) = refusals.iter().find(|refusal| needs_person(refusal)) {
+        return Some(Next::Blocked(refusal.clone().into()));
+    }
+    if refusals.iter().all(Refusal::is_temporary)
+        && let Some(refusal) = refusals.first()
+    {
+        return Some(Next::Wait(Delay::Autoscaling(refusal.clone())));
+    }
+    None
+}
+
+fn needs_person(refusal: &Refusal) -> bool {
+    match refusal {
+        Refusal::MassFailure(_) | Refusal::DrainStuck { .. } | Refusal::NoDrainCommand => true,
+        other => other.needs_attention(),
     }
 }
 
 /// Says what the release, or an earlier operation, is waiting for.
 fn under_way(situation: Situation<'_>) -> Next {
     let Situation { observation, spec, .. } = situation;
-    let droplets: Vec<DropletId> =
-        observation.members.iter().map(|member| member.droplet.id).collect();
-    let answers = [release::next(None, situation), finish::next(&droplets, situation)];
-    match answers.into_iter().find(|answer| *answer != Next::Done) {
-        // It was not due.
-        Some(Next::Do(_) | Next::Blocked(BlockReason::Refused(Some(_), _))) => {
-            let refusal = Refusal::of_pause_or_backoff(observation, spec).next();
-            refusal.map_or(Next::Done, |refusal| Next::Wait(Delay::Autoscaling(refusal)))
-        }
-        answer => answer.unwrap_or(Next::Done),
+    let mut answer = release::next(None, situation);
+    if answer == Next::Done {
+        let droplets: Vec<DropletId> =
+            observation.members.iter().map(|member| member.droplet.id).collect();
+        answer = finish::next(&droplets, situation);
+    }
+
+    let has_operation =
+        matches!(answer, Next::Do(_) | Next::Blocked(BlockReason::Refused(Some(_), _)));
+    if !has_operation {
+        return answer;
+    }
+    // The caller has found that no operation is due, so this one has to wait.
+    match Refusal::of_pause_or_backoff(observation, spec).next() {
+        Some(refusal) => Next::Wait(Delay::Autoscaling(refusal)),
+        None => Next::Done,
     }
 }
 
@@ -103,20 +114,11 @@ pub(crate) fn due_operation(
 ) -> Option<Operation> {
     let Situation { observation, spec, .. } = situation;
     if let Some(operation) = recovery(observation, Some(decision)) {
-        return Refusal::of_pause_or_backoff(observation, spec)
-            .next()
-            .is_none()
-            .then_some(operation);
+        let must_wait = Refusal::of_pause_or_backoff(observation, spec).next().is_some();
+        return if must_wait { None } else { Some(operation) };
     }
-    let change = match decided_change(decision) {
-        Some(_) if is_held_by_base(decision, situation) => {
-            release_operation(decision, situation)?.change
-        }
-        Some(up @ Change::Up(_)) if can_scale_up(situation) => up,
-        change => {
-            release_operation(decision, situation).map(|operation| operation.change).or(change)?
-        }
-    };
+
+    let change = due_change(decision, situation)?;
     Some(Operation {
         change,
         decision: Some(Arc::clone(decision)),
@@ -126,28 +128,46 @@ pub(crate) fn due_operation(
     })
 }
 
+/// Prefers a possible scale-up to a step of a release, and that to any other change.
+fn due_change(decision: &Decision, situation: Situation<'_>) -> Option<Change> {
+    let decided =
+        if is_held_by_base(decision, situation) { None } else { decided_change(decision) };
+    if matches!(decided, Some(Change::Up(_))) && can_scale_up(situation) {
+        return decided;
+    }
+    if let Some(operation) = release_operation(decision, situation) {
+        return Some(operation.change);
+    }
+    decided
+}
+
 /// Returns the next step of the running release. Old droplets stay while more are about to be
 /// added.
 pub(crate) fn release_operation(
     decision: &Decision,
     situation: Situation<'_>,
 ) -> Option<Operation> {
-    let Situation { observation, spec, policy } = situation;
     let Next::Do(NextOperation { operation, step, .. }) = release::next(None, situation) else {
         return None;
     };
-    let is_short = || {
-        let is_cooldown =
-            decision.blocked_by.iter().all(|refusal| matches!(refusal, Refusal::Cooldown { .. }));
-        let are_good =
-            Rollout::running(observation, spec, policy).is_some_and(|rollout| rollout.is_judged());
-        let is_needed =
-            decision.wanted == ScalingAction::Up && !is_held_by_base(decision, situation);
-        is_needed && is_cooldown && are_good && can_scale_up(situation)
-    };
-    let is_delayed = observation.pause().is_some()
-        || (matches!(step, Some(StepAction::Remove(_))) && is_short());
-    (!is_delayed).then_some(operation)
+    if situation.observation.pause().is_some() {
+        return None;
+    }
+    if matches!(step, Some(StepAction::Remove(_))) && needs_old_droplets(decision, situation) {
+        return None;
+    }
+    Some(operation)
+}
+
+/// Returns true if the old droplets of a release work, and a scale-up only waits for the cooldown.
+fn needs_old_droplets(decision: &Decision, situation: Situation<'_>) -> bool {
+    let Situation { observation, spec, policy } = situation;
+    let needs_more = decision.wanted == ScalingAction::Up && !is_held_by_base(decision, situation);
+    let only_cools_down =
+        decision.blocked_by.iter().all(|refusal| matches!(refusal, Refusal::Cooldown { .. }));
+    let old_droplets_work =
+        Rollout::running(observation, spec, policy).is_some_and(|rollout| rollout.is_judged());
+    needs_more && only_cools_down && old_droplets_work && can_scale_up(situation)
 }
 
 fn can_scale_up(situation: Situation<'_>) -> bool {
@@ -159,43 +179,53 @@ pub(crate) fn plan_dry_run(
     decision: &Arc<Decision>,
     situation: Situation<'_>,
 ) -> Option<Result<Plan, Refusal>> {
-    let plan = |situation: Situation<'_>| match next(decision, situation, &Attempts::default()) {
+    let workers = clones_to_drain(situation.observation, situation.spec);
+    let mut planned = match plan_round(decision, situation) {
+        Some(planned) => planned,
+        None => plan_round_if_idle(&workers, decision, situation)?,
+    };
+
+    let running: Vec<&Member> = workers.into_iter().filter(|clone| !clone.is_off()).collect();
+    if let Ok(plan) = &mut planned
+        && !running.is_empty()
+    {
+        let names = short_list(&running, |clone| clone.droplet.name.clone());
+        plan.warnings.push(format!(
+            "{names} must be idle to be removed. A dry run does not run `clone.drain`"
+        ));
+    }
+    Some(planned)
+}
+
+/// Plans the operation of one round, if it has one.
+fn plan_round(decision: &Arc<Decision>, situation: Situation<'_>) -> Option<Result<Plan, Refusal>> {
+    match next(decision, situation, &Attempts::default()) {
         Next::Do(NextOperation { operation, .. })
         | Next::Blocked(BlockReason::Refused(Some(operation), _)) => {
             Some(situation.plan(&operation))
         }
         Next::Wait(_) | Next::Blocked(_) | Next::Done => None,
-    };
-    let workers = clones_to_drain(situation.observation, situation.spec);
-    let planned = plan(situation).or_else(|| {
-        let (observation, reports) = report_idle(situation.observation, &workers);
-        let planned = plan(Situation { observation: &observation, ..situation })?;
-        Some(planned.map(|plan| Plan { requests: [reports, plan.requests].concat(), ..plan }))
-    })?;
-    let running: Vec<&Member> = workers.into_iter().filter(|clone| !clone.is_off()).collect();
-    Some(planned.map(|mut plan| {
-        if !running.is_empty() {
-            let names = short_list(&running, |clone| clone.droplet.name.clone());
-            plan.warnings.push(format!(
-                "{names} must be idle to be removed. A dry run does not run `clone.drain`"
-            ));
-        }
-        plan
-    }))
+    }
 }
 
-/// Returns the cluster after the drain command has reported these workers idle, and the requests
-/// for that.
-fn report_idle(observation: &Observation, workers: &[&Member]) -> (Observation, Vec<ApiRequest>) {
-    let (mut drained, mut requests) = (observation.clone(), Vec::new());
-    for Member { droplet, .. } in
-        drained.members.iter_mut().filter(|member| workers.contains(&&**member))
-    {
-        let report = droplet
-            .finishing()
-            .map(|asked| OperationTag { at: observation.at, ..asked }.draining());
-        droplet.tags.extend(report);
-        requests.extend(ApiRequest::add_tag("<draining>", droplet.id));
+/// Plans a round as if the drain command had reported these queue workers idle.
+fn plan_round_if_idle(
+    workers: &[&Member],
+    decision: &Arc<Decision>,
+    situation: Situation<'_>,
+) -> Option<Result<Plan, Refusal>> {
+    let mut drained = situation.observation.clone();
+    let mut reports = Vec::new();
+    for member in &mut drained.members {
+        if !workers.iter().any(|worker| *worker == member) {
+            continue;
+        }
+        if let Some(removal) = member.droplet.finishing() {
+            member.droplet.tags.push(OperationTag { at: drained.at, ..removal }.draining());
+        }
+        reports.extend(ApiRequest::add_tag("<draining>", member.droplet.id));
     }
-    (drained, requests)
+
+    let planned = plan_round(decision, Situation { observation: &drained, ..situation })?;
+    Some(planned.map(|plan| Plan { requests: [reports, plan.requests].concat(), ..plan }))
 }

@@ -107,11 +107,8 @@ impl Goal {
     /// Returns true if nothing more is tried after this operation, whatever the cluster looks like
     /// then.
     pub fn is_ended_by(&self, operation: &Operation, state: &OperationState) -> bool {
-        let (is_done, is_refused) = match state.outcome {
-            Some(Outcome::Done(_)) => (true, false),
-            Some(Outcome::Refused(_)) => (false, true),
-            Some(Outcome::Failed(_)) | None => (false, false),
-        };
+        let is_done = matches!(state.outcome, Some(Outcome::Done(_)));
+        let is_refused = matches!(state.outcome, Some(Outcome::Refused(_)));
         match self {
             Self::Autoscale(_) => true,
             Self::Request(requested) => operation == requested || !allows_next(state),
@@ -135,7 +132,8 @@ impl Goal {
         }
     }
 
-    /// Returns true if the drain command runs for finishing workers beside whatever comes next.
+    /// Returns true if the drain command runs for finishing queue workers beside whatever comes
+    /// next.
     pub fn asks_workers(&self, situation: Situation<'_>, attempts: &Attempts) -> bool {
         match self {
             Self::Autoscale(_) => {
@@ -162,17 +160,22 @@ impl Situation<'_> {
         }
     }
 
-    /// Waits while a worker has no result of its check. Nothing is removed or judged until then.
+    /// Waits while a queue worker has no result of its check. Nothing is removed or judged until
+    /// then.
     fn wait_for_checks(self) -> Option<Next> {
         let Observation { members, problems, .. } = self.observation;
         let cannot_run =
             problems.iter().any(|problem| matches!(problem, Problem::CheckCannotRun { .. }));
-        let unchecked = members
+        if cannot_run || !self.spec.has_own_checks() {
+            return None;
+        }
+
+        let unchecked: Vec<DropletId> = members
             .iter()
-            .filter(|member| member.is_in_rotation() && member.health == Health::Unknown);
-        let unchecked: Vec<DropletId> = unchecked.map(|member| member.droplet.id).collect();
-        let will_arrive = self.spec.has_own_checks() && !cannot_run && !unchecked.is_empty();
-        will_arrive.then_some(Next::Wait(Delay::HealthChecks(unchecked)))
+            .filter(|member| member.is_in_rotation() && member.health == Health::Unknown)
+            .map(|member| member.droplet.id)
+            .collect();
+        if unchecked.is_empty() { None } else { Some(Next::Wait(Delay::HealthChecks(unchecked))) }
     }
 
     fn wait_for_lock(self) -> Option<Next> {

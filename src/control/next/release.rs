@@ -20,28 +20,42 @@ pub(super) fn start(confirmed: &ConfirmedRelease, situation: Situation<'_>) -> N
 
 pub(super) fn next(wanted: Option<&Deployment>, situation: Situation<'_>) -> Next {
     let Situation { observation, spec, policy } = situation;
-    let running = || Rollout::running(observation, spec, policy);
-    if wanted.is_some_and(|wanted| running().is_some_and(|running| !wanted.is_part_of(&running))) {
+    if let Some(wanted) = wanted
+        && let Some(running) = Rollout::running(observation, spec, policy)
+        && !wanted.is_part_of(&running)
+    {
         return Next::Done;
     }
+
     match next_step(observation, spec, policy, None) {
-        NextStep::Do(step) => situation.wait_for_checks().unwrap_or_else(|| {
-            Next::Do(NextOperation {
-                operation: operation_for(&step, observation),
-                announcement: is_announced(&step)
-                    .then(|| NextStep::Do(step.clone()).describe(observation, spec)),
-                step: Some(step),
-            })
-        }),
+        NextStep::Do(step) => attempt_step(step, situation),
         NextStep::Wait(waiting) => Next::Wait(Delay::Release(waiting)),
         NextStep::Blocked(blockage) => Next::Blocked(BlockReason::Release(blockage)),
         NextStep::Ended => Next::Done,
     }
 }
 
+fn attempt_step(step: StepAction, situation: Situation<'_>) -> Next {
+    let Situation { observation, spec, .. } = situation;
+    if let Some(wait) = situation.wait_for_checks() {
+        return wait;
+    }
+
+    let operation = operation_for(&step, observation);
+    let mut announcement = None;
+    if is_announced(&step) {
+        announcement = Some(NextStep::Do(step.clone()).describe(observation, spec));
+    }
+    Next::Do(NextOperation { operation, step: Some(step), announcement })
+}
+
 fn operation_for(step: &StepAction, observation: &Observation) -> Operation {
-    let recovery = recovery(observation, None).filter(|_| *step == StepAction::Recover);
-    recovery.unwrap_or_else(|| Operation::requested(Change::Replace))
+    if *step == StepAction::Recover
+        && let Some(operation) = recovery(observation, None)
+    {
+        return operation;
+    }
+    Operation::requested(Change::Replace)
 }
 
 /// Returns false for steps that are quick, so that their result says enough.
@@ -55,6 +69,7 @@ fn is_announced(step: &StepAction) -> bool {
 impl NextOperation {
     /// Returns true if it makes a new version the one in use.
     pub fn accepts_version(&self) -> bool {
-        matches!(&self.step, Some(StepAction::Judge(verdict)) if !matches!(verdict, Verdict::Fails(_)))
+        let Some(StepAction::Judge(verdict)) = &self.step else { return false };
+        !matches!(verdict, Verdict::Fails(_))
     }
 }

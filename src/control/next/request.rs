@@ -22,25 +22,32 @@ pub(super) fn next(operation: &Operation, situation: Situation<'_>, attempts: &A
     // Other limits, a pause and another version are the way out of a recovery that keeps failing.
     let is_way_out = [OperationKind::LIMIT, OperationKind::DEPLOY].contains(&operation.kind())
         || operation.kind().is_of_pause();
-    let comes_first =
+    let recovers_first =
         attempts.operations.is_empty() && !is_way_out && !operation.kind().is_recovery();
-    let recovery = recover_first(situation.observation).filter(|_| comes_first);
-    recovery.unwrap_or_else(|| Next::Do(operation.clone().into()))
+    if recovers_first && let Some(recovery) = recover_first(situation.observation) {
+        return recovery;
+    }
+    Next::Do(operation.clone().into())
 }
 
 pub(super) fn roll(task: &RollingTask, situation: Situation<'_>) -> Next {
-    let (observation, mut task) = (situation.observation, task.clone());
-    // Scaling may have removed some.
+    let observation = situation.observation;
+    let mut task = task.clone();
+    // Scaling may have removed some of the droplets.
     task.droplets.retain(|id| observation.member(*id).is_some());
     if task.droplets.is_empty() {
         return Next::Done;
     }
+    if let Some(wait) = situation.wait_for_lock() {
+        return wait;
+    }
+
     let operation = finish::recovery(observation, None)
         .unwrap_or_else(|| Operation::requested(Change::Roll(task)));
-    situation.wait_for_lock().unwrap_or_else(|| match situation.plan(&operation) {
+    match situation.plan(&operation) {
         Ok(plan) => Next::Do(NextOperation { announcement: Some(plan.text), ..operation.into() }),
         Err(refusal) => Next::Blocked(refusal.into()),
-    })
+    }
 }
 
 pub(super) fn discard(
@@ -57,14 +64,18 @@ pub(super) fn discard(
         let may_appear = attempts.operations.is_empty() && observation.at < expected_until;
         return if may_appear { Next::Wait(Delay::Creation(vec![id])) } else { Next::Done };
     }
-    match finish::next(&[id], situation) {
-        Next::Done => {
-            let removal = Operation::requested(Change::Down(Selection::Droplets(vec![id])));
-            situation
-                .wait_for_lock()
-                .or_else(|| recover_first(observation))
-                .unwrap_or(Next::Do(removal.into()))
-        }
-        unfinished => unfinished,
+
+    let earlier_work = finish::next(&[id], situation);
+    if earlier_work != Next::Done {
+        return earlier_work;
     }
+    if let Some(wait) = situation.wait_for_lock() {
+        return wait;
+    }
+    if let Some(recovery) = recover_first(observation) {
+        return recovery;
+    }
+
+    let removal = Operation::requested(Change::Down(Selection::Droplets(vec![id])));
+    Next::Do(removal.into())
 }

@@ -69,15 +69,21 @@ pub(crate) fn turn(
         .filter(|member| droplets.contains(&member.droplet.id))
         .count();
     let is_serving = leaving > 0;
-    let load = if is_serving { describe_overload(leaving, decision, situation) } else { None };
-    let is_in_vain = is_held_by_base(decision, situation) || decision.is_held_by_health_check();
-    let is_due = decision.wanted == ScalingAction::Up && !is_in_vain;
+    let overload = if is_serving { describe_overload(leaving, decision, situation) } else { None };
 
-    match (find_scaler(situation, configured), load) {
-        (Ok(host), load) if is_due || load.is_some() => return Turn::AwaitScaleUp { host, load },
-        (Err(obstacle), Some(load)) => return Turn::Stop(Overload { load, obstacle }),
-        _ => {}
+    match find_scaler(situation, configured) {
+        Ok(host) => {
+            if overload.is_some() || is_scale_up_due(decision, situation) {
+                return Turn::AwaitScaleUp { host, load: overload };
+            }
+        }
+        Err(obstacle) => {
+            if let Some(load) = overload {
+                return Turn::Stop(Overload { load, obstacle });
+            }
+        }
     }
+
     if !is_serving || load_rules(decision).all(is_measured) {
         return Turn::Go;
     }
@@ -86,6 +92,11 @@ pub(crate) fn turn(
     } else {
         Turn::Unmeasured
     }
+}
+
+fn is_scale_up_due(decision: &Decision, situation: Situation<'_>) -> bool {
+    let is_in_vain = is_held_by_base(decision, situation) || decision.is_held_by_health_check();
+    decision.wanted == ScalingAction::Up && !is_in_vain
 }
 
 /// Returns the rules that can show overload. A restart is the usual remedy for full memory or
@@ -123,25 +134,32 @@ fn describe_overload(
     decision: &Decision,
     situation: Situation<'_>,
 ) -> Option<String> {
-    for rule in load_rules(decision)
-        .filter(|rule| rule.vote == Vote::Up && !is_bearable(rule, leaving, decision))
-    {
+    for rule in load_rules(decision) {
+        if rule.vote != Vote::Up || is_bearable(rule, leaving, decision) {
+            continue;
+        }
         let Some(need) = rule.need else { return Some(rule.explain_busy(Metric::format)) };
         // Below the target, only a forecast or the room for peaks asks for more.
         if need.value > need.target {
             return Some(describe_value(need.metric, need.value));
         }
     }
+
     // Queue workers are meant to use their processors fully.
     if !situation.spec.has_load_balancer() {
         return None;
     }
+    let cpu = mean_cpu(situation);
+    if cpu >= OVERLOADED_CPU_PERCENT { Some(describe_value(Metric::Cpu, cpu)) } else { None }
+}
+
+/// Returns the mean of the serving droplets with a fresh reading, or 0 if there is none.
+fn mean_cpu(situation: Situation<'_>) -> f64 {
     let Situation { observation, policy, .. } = situation;
     let readings = observation.serving().filter_map(|member| member.readings.get(&Metric::Cpu));
     let fresh = readings.filter(|reading| reading.age(observation.at) <= policy.stale_after);
     let values: Vec<f64> = fresh.map(|reading| reading.value).collect();
-    let mean = values.iter().sum::<f64>() / values.len().max(1) as f64;
-    (mean >= OVERLOADED_CPU_PERCENT).then(|| describe_value(Metric::Cpu, mean))
+    values.iter().sum::<f64>() / values.len().max(1) as f64
 }
 
 fn describe_value(metric: Metric, value: f64) -> String {
@@ -155,12 +173,14 @@ fn find_scaler(situation: Situation<'_>, configured: &Policy) -> Result<String, 
     if let Some(remaining) = observation.pause() {
         return Err(Obstacle::Refused(Refusal::Paused { remaining }));
     }
+
     let policy =
         Policy { min: scaler.min, max: scaler.max, ..configured.clone() }.in_force(observation);
     let (room, refusal) = policy.room_for_clones(observation, spec);
     if room == 0 {
         return Err(Obstacle::Refused(refusal));
     }
+
     observation.require_snapshot(spec).map_err(|problem| Obstacle::Refused(problem.into()))?;
     Ok(scaler.host.clone())
 }
