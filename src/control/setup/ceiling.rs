@@ -26,18 +26,24 @@ impl Ceiling {
         inventory: &Inventory,
         droplet_limit: Option<u64>,
     ) -> Option<Self> {
-        let others = inventory
-            .droplets
-            .iter()
-            .filter(|it| it.id != proposal.base.id && !it.has_tag(&proposal.tag));
-        let account =
-            droplet_limit.and_then(|limit| usize::try_from(limit).ok()).map(|limit| Self {
-                droplets: limit.saturating_sub(others.count()).max(1),
-                cause: CeilingCause::Account(limit),
-            });
-        let is_by_id = matches!(&proposal.load_balancer, Wanted::Found(found) if found.membership == Membership::ById);
-        let balancer = is_by_id
-            .then_some(Self { droplets: MAX_MEMBERS_BY_ID, cause: CeilingCause::LoadBalancer });
-        account.into_iter().chain(balancer).min_by_key(|ceiling| ceiling.droplets)
+        let mut ceilings = Vec::new();
+        if let Some(limit) = droplet_limit
+            && let Ok(limit) = usize::try_from(limit)
+        {
+            let others = inventory
+                .droplets
+                .iter()
+                .filter(|droplet| droplet.id != proposal.base.id && !droplet.has_tag(&proposal.tag))
+                .count();
+            let droplets = limit.saturating_sub(others).max(1);
+            ceilings.push(Self { droplets, cause: CeilingCause::Account(limit) });
+        }
+        if let Wanted::Found(balancer) = &proposal.load_balancer
+            && balancer.membership == Membership::ById
+        {
+            ceilings.push(Self { droplets: MAX_MEMBERS_BY_ID, cause: CeilingCause::LoadBalancer });
+        }
+
+        ceilings.into_iter().min_by_key(|ceiling| ceiling.droplets)
     }
 }

@@ -31,7 +31,8 @@ pub struct Configured {
 
 impl Inventory {
     pub async fn read(cloud: &impl Cloud) -> Result<Self> {
-        Ok(Self::read_with_global(cloud).await?.0)
+        let (inventory, _global) = Self::read_with_global(cloud).await?;
+        Ok(inventory)
     }
 
     /// Also returns the global load balancers.
@@ -43,14 +44,14 @@ impl Inventory {
                 members => members,
             }
         };
-        let lists = future::try_join4(
+        let (mut droplets, load_balancers, mut snapshots, pool_members) = future::try_join4(
             cloud.all_droplets(),
             cloud.load_balancers(),
             cloud.snapshots(),
             pool_members,
         )
         .await?;
-        let (mut droplets, load_balancers, mut snapshots, pool_members) = lists;
+
         droplets.stable_sort_by_key(|droplet| (droplet.created_at, droplet.id));
         let (global, load_balancers) =
             load_balancers.into_iter().partition(LoadBalancer::is_global);

@@ -126,54 +126,38 @@ pub fn propose(
 ) -> Result<Proposal, ProposalError> {
     let base = choose_base(inventory, wishes, configured)?;
     let balancer = find_balancer(inventory, wishes, base)?;
-    if let Some(balancer) = balancer.filter(|_| wishes.is_without_load_balancer) {
+    if wishes.is_without_load_balancer
+        && let Some(balancer) = balancer
+    {
         return Err(ProposalError::BehindBalancer {
             balancer: balancer.name.clone(),
             droplet: base.name.clone(),
         });
     }
-    let members = balancer.map_or_else(Vec::new, |balancer| inventory.members(balancer));
-    let is_other = |droplet: &&Droplet| droplet.id != base.id && !inventory.is_in_pool(droplet);
-    let others: Vec<Droplet> = members.into_iter().filter(is_other).cloned().collect();
-    let selected_by = balancer.and_then(|balancer| match &balancer.membership {
-        Membership::ByTag(tag) => Some(tag.strip_prefix(SERVING).unwrap_or(tag)),
-        Membership::ById => None,
-    });
-    let tag = wishes.tag.as_deref().or(selected_by).map(str::to_owned);
-    let tag = tag.unwrap_or_else(|| choose_tag(inventory, configured, base, &others));
-    let snapshot_named = |name: &str| {
-        let mut all = inventory.snapshots.iter();
-        all.find(|image| image.id.to_string() == name || image.name == name).cloned()
+
+    let others = other_members(inventory, balancer, base);
+    let tag = match given_tag(wishes, balancer) {
+        Some(tag) => tag.to_owned(),
+        None => choose_tag(inventory, configured, base, &others),
     };
-    let snapshot = match &wishes.snapshot {
-        Some(name) => {
-            snapshot_named(name).map_or_else(|| Wanted::Missing(name.clone()), Wanted::Found)
-        }
-        None => inventory.snapshots_of(base).next().map_or_else(
-            || {
-                Wanted::Missing(unused(&resource_name(&tag, "snapshot"), |name| {
-                    snapshot_named(name).is_some()
-                }))
-            },
-            |image| Wanted::Found(image.clone()),
-        ),
+    let name = match &wishes.name {
+        Some(name) => name.clone(),
+        None => unused(&tag, |name| configured.names.iter().any(|taken| taken == name)),
     };
-    let load_balancer = balancer.map_or_else(
-        || Wanted::Missing(new_balancer(inventory, wishes, base, &tag)),
-        |lb| Wanted::Found(lb.clone()),
-    );
-    let is_prefix_taken = |prefix: &str| configured.prefixes.iter().any(|taken| taken == prefix);
-    let new_prefix = || clone_prefix(&tag, &base.name, is_prefix_taken);
+    let clone_prefix = match &wishes.clone_prefix {
+        Some(prefix) => prefix.clone(),
+        None => choose_prefix(inventory, configured, base, &tag),
+    };
+
+    let snapshot = choose_snapshot(inventory, wishes, base, &tag);
+    let load_balancer = match balancer {
+        Some(balancer) => Wanted::Found(balancer.clone()),
+        None => Wanted::Missing(new_balancer(inventory, wishes, base, &tag)),
+    };
+
     Ok(Proposal {
-        name: wishes
-            .name
-            .clone()
-            .unwrap_or_else(|| unused(&tag, |name| configured.names.iter().any(|n| n == name))),
-        clone_prefix: wishes
-            .clone_prefix
-            .clone()
-            .or_else(|| find_prefix(inventory, &tag))
-            .unwrap_or_else(new_prefix),
+        name,
+        clone_prefix,
         base: base.clone(),
         tag,
         snapshot,
@@ -181,6 +165,62 @@ pub fn propose(
         needs_load_balancer: !wishes.is_without_load_balancer,
         others,
     })
+}
+
+/// Returns the droplets behind the load balancer, without the base droplet and those of pools.
+fn other_members(
+    inventory: &Inventory,
+    balancer: Option<&LoadBalancer>,
+    base: &Droplet,
+) -> Vec<Droplet> {
+    let Some(balancer) = balancer else { return Vec::new() };
+    let is_other = |droplet: &&Droplet| droplet.id != base.id && !inventory.is_in_pool(droplet);
+    inventory.members(balancer).into_iter().filter(is_other).cloned().collect()
+}
+
+/// Returns the cluster's tag if the user or the load balancer names one.
+fn given_tag<'a>(wishes: &'a Wishes, balancer: Option<&'a LoadBalancer>) -> Option<&'a str> {
+    if let Some(tag) = &wishes.tag {
+        return Some(tag);
+    }
+    match &balancer?.membership {
+        Membership::ByTag(tag) => Some(tag.strip_prefix(SERVING).unwrap_or(tag)),
+        Membership::ById => None,
+    }
+}
+
+fn choose_prefix(
+    inventory: &Inventory,
+    configured: &Configured,
+    base: &Droplet,
+    tag: &str,
+) -> String {
+    let is_taken = |prefix: &str| configured.prefixes.iter().any(|taken| taken == prefix);
+    find_prefix(inventory, tag).unwrap_or_else(|| clone_prefix(tag, &base.name, is_taken))
+}
+
+fn choose_snapshot(
+    inventory: &Inventory,
+    wishes: &Wishes,
+    base: &Droplet,
+    tag: &str,
+) -> Wanted<Image, String> {
+    if let Some(name) = &wishes.snapshot {
+        return match find_snapshot(inventory, name) {
+            Some(image) => Wanted::Found(image.clone()),
+            None => Wanted::Missing(name.clone()),
+        };
+    }
+    if let Some(newest) = inventory.snapshots_of(base).next() {
+        return Wanted::Found(newest.clone());
+    }
+
+    let is_taken = |name: &str| find_snapshot(inventory, name).is_some();
+    Wanted::Missing(unused(&resource_name(tag, "snapshot"), is_taken))
+}
+
+fn find_snapshot<'a>(inventory: &'a Inventory, name: &str) -> Option<&'a Image> {
+    inventory.snapshots.iter().find(|image| image.id.to_string() == name || image.name == name)
 }
 
 fn choose_base<'a>(
@@ -196,54 +236,96 @@ fn choose_base<'a>(
             None => Ok(base),
         };
     }
-    let is_free = |droplet: &&Droplet| {
-        is_manual(droplet)
-            && !inventory.is_in_pool(droplet)
-            && configured.cluster_of(droplet).is_none()
-    };
-    let mut free: Vec<&Droplet> = inventory.droplets.iter().filter(is_free).collect();
-    let is_named =
-        |lb: &&LoadBalancer| wishes.load_balancer.as_ref().is_some_and(|name| is_called(lb, name));
-    let named = inventory.load_balancers.iter().find(is_named);
-    narrow(&mut free, |droplet| wishes.tag.as_ref().is_some_and(|tag| droplet.has_tag(tag)));
-    narrow(&mut free, |droplet| named.is_some_and(|balancer| is_member(balancer, droplet)));
-    narrow(&mut free, |droplet| {
-        wishes.is_without_load_balancer
-            && !inventory.load_balancers.iter().any(|balancer| is_member(balancer, droplet))
-    });
-    // All droplets behind a load balancer are one candidate.
-    let mut candidates = Vec::new();
-    for balancer in &inventory.load_balancers {
-        let (behind, rest): (Vec<_>, Vec<_>) =
-            free.into_iter().partition(|droplet| is_member(balancer, droplet));
-        free = rest;
-        let with_snapshot =
-            behind.iter().find(|droplet| inventory.snapshots_of(droplet).next().is_some());
-        let base = with_snapshot.or(behind.first()).copied();
-        candidates.extend(base.map(|base| (base, Some((balancer.name.clone(), behind.len())))));
-    }
-    // A single droplet next to a cluster is more likely a database than another cluster.
-    if candidates.len() != 1 {
-        candidates.extend(free.into_iter().map(|droplet| (droplet, None)));
-    }
+
+    let candidates = group_by_balancer(inventory, eligible_droplets(inventory, wishes, configured));
     // A droplet beside a configured cluster must be chosen explicitly, or else a repeated command
     // would set up a second one.
     let is_chosen =
         configured.names.is_empty() || wishes.tag.is_some() || wishes.load_balancer.is_some();
     match candidates.as_slice() {
-        [(base, _)] if is_chosen => Ok(base),
-        [] => {
-            let cluster = configured.names.first().cloned().map(ProposalError::AlreadyConfigured);
-            let in_pool = inventory.droplets.iter().find(|droplet| inventory.is_in_pool(droplet));
-            let in_pool = in_pool.map(|droplet| ProposalError::InPool(droplet.name.clone()));
-            Err(cluster.or(in_pool).unwrap_or(ProposalError::NoDroplet))
+        [only] if is_chosen => Ok(only.base),
+        [] => Err(explain_no_candidate(inventory, configured)),
+        groups => {
+            Err(ProposalError::SeveralDroplets(groups.iter().map(Group::candidate).collect()))
         }
-        several => Err(ProposalError::SeveralDroplets(
-            several
-                .iter()
-                .map(|(base, lb)| Candidate { droplet: (*base).clone(), balancer: lb.clone() })
-                .collect(),
-        )),
+    }
+}
+
+/// Returns the droplets that could be the base. Each wish narrows them down, unless none matches
+/// it.
+fn eligible_droplets<'a>(
+    inventory: &'a Inventory,
+    wishes: &Wishes,
+    configured: &Configured,
+) -> Vec<&'a Droplet> {
+    let balancers = &inventory.load_balancers;
+    let mut eligible: Vec<&Droplet> = inventory
+        .droplets
+        .iter()
+        .filter(|droplet| is_manual(droplet) && !inventory.is_in_pool(droplet))
+        .filter(|droplet| configured.cluster_of(droplet).is_none())
+        .collect();
+
+    if let Some(tag) = &wishes.tag {
+        narrow(&mut eligible, |droplet| droplet.has_tag(tag));
+    }
+    if let Some(name) = &wishes.load_balancer
+        && let Some(balancer) = balancers.iter().find(|balancer| is_called(balancer, name))
+    {
+        narrow(&mut eligible, |droplet| is_member(balancer, droplet));
+    }
+    if wishes.is_without_load_balancer {
+        narrow(&mut eligible, |droplet| {
+            !balancers.iter().any(|balancer| is_member(balancer, droplet))
+        });
+    }
+    eligible
+}
+
+/// Droplets that would form one cluster: all behind a load balancer, or a single one.
+struct Group<'a> {
+    base: &'a Droplet,
+    balancer: Option<&'a LoadBalancer>,
+    size: usize,
+}
+
+impl Group<'_> {
+    fn candidate(&self) -> Candidate {
+        let balancer = self.balancer.map(|balancer| (balancer.name.clone(), self.size));
+        Candidate { droplet: self.base.clone(), balancer }
+    }
+}
+
+fn group_by_balancer<'a>(
+    inventory: &'a Inventory,
+    mut ungrouped: Vec<&'a Droplet>,
+) -> Vec<Group<'a>> {
+    let has_snapshot = |droplet: &Droplet| inventory.snapshots_of(droplet).next().is_some();
+    let mut groups = Vec::new();
+    for balancer in &inventory.load_balancers {
+        let (behind, rest): (Vec<_>, Vec<_>) =
+            ungrouped.into_iter().partition(|droplet| is_member(balancer, droplet));
+        ungrouped = rest;
+
+        let Some(oldest) = behind.first() else { continue };
+        let base = behind.iter().find(|droplet| has_snapshot(droplet)).unwrap_or(oldest);
+        groups.push(Group { base, balancer: Some(balancer), size: behind.len() });
+    }
+
+    // Next to exactly one cluster, a single droplet is more likely a database than another cluster.
+    if groups.len() != 1 {
+        groups.extend(ungrouped.into_iter().map(|base| Group { base, balancer: None, size: 1 }));
+    }
+    groups
+}
+
+fn explain_no_candidate(inventory: &Inventory, configured: &Configured) -> ProposalError {
+    if let Some(cluster) = configured.names.first() {
+        return ProposalError::AlreadyConfigured(cluster.clone());
+    }
+    match inventory.droplets.iter().find(|droplet| inventory.is_in_pool(droplet)) {
+        Some(droplet) => ProposalError::InPool(droplet.name.clone()),
+        None => ProposalError::NoDroplet,
     }
 }
 
@@ -259,6 +341,7 @@ fn find_droplet<'a>(inventory: &'a Inventory, name: &str) -> Result<&'a Droplet,
     {
         return Ok(droplet);
     }
+
     let named: Vec<&Droplet> =
         inventory.droplets.iter().filter(|droplet| droplet.name == name).collect();
     let name = name.to_owned();
@@ -289,6 +372,7 @@ fn find_balancer<'a>(
         return Ok(all.find(|balancer| is_member(balancer, base)));
     };
     let Some(balancer) = all.find(|balancer| is_called(balancer, name)) else { return Ok(None) };
+
     let is_same_vpc = balancer.vpc.is_none() || base.vpc.is_none() || balancer.vpc == base.vpc;
     if balancer.region != base.region || !is_same_vpc {
         return Err(ProposalError::BalancerElsewhere {
@@ -319,26 +403,27 @@ fn choose_tag(
     base: &Droplet,
     others: &[Droplet],
 ) -> String {
-    let is_in_cluster = |droplet: &Droplet| {
-        droplet.id == base.id || others.iter().any(|other| other.id == droplet.id)
-    };
-    let selects_cluster = |tag: &&String| {
-        !is_reserved_tag(tag)
-            && inventory
-                .droplets
-                .iter()
-                .all(|droplet| droplet.has_tag(tag) == is_in_cluster(droplet))
-    };
+    let is_in_cluster = |id| id == base.id || others.iter().any(|other| other.id == id);
+    let (inside, outside): (Vec<&Droplet>, Vec<&Droplet>) =
+        inventory.droplets.iter().partition(|droplet| is_in_cluster(droplet.id));
+    let is_used_outside = |tag: &str| outside.iter().any(|droplet| droplet.has_tag(tag));
+
+    let fitting: Vec<&String> = base
+        .tags
+        .iter()
+        .filter(|tag| inside.iter().all(|droplet| droplet.has_tag(tag)))
+        .filter(|tag| !is_reserved_tag(tag) && !is_used_outside(tag))
+        .collect();
     let name = stem(&base.name);
-    if let Some(tag) = base.tags.iter().filter(selects_cluster).min_by_key(|tag| **tag != name) {
+    if fitting.contains(&&name) {
+        return name;
+    }
+    if let Some(&tag) = fitting.first() {
         return tag.clone();
     }
+
     // The droplets of the cluster may have the new tag already, from an interrupted run.
-    let is_taken = |tag: &str| {
-        inventory.droplets.iter().any(|droplet| !is_in_cluster(droplet) && droplet.has_tag(tag))
-            || configured.tags.iter().any(|taken| taken == tag)
-    };
-    unused(&name, is_taken)
+    unused(&name, |tag| is_used_outside(tag) || configured.tags.iter().any(|taken| taken == tag))
 }
 
 fn new_balancer(
@@ -354,8 +439,8 @@ fn new_balancer(
         name: name.unwrap_or_else(|| unused(&resource_name(tag, "lb"), is_taken)),
         region: base.region.clone(),
         vpc: base.vpc.clone(),
-        // With a tag of its own, a droplet can leave it and keep the tag that firewalls and
-        // databases trust.
+        // The load balancer has its own tag, so a droplet can leave it and keep the tag that
+        // firewalls and databases trust.
         tag: format!("{SERVING}{tag}"),
         port: wishes.port.unwrap_or(80),
         health_path: wishes.health_path.clone().unwrap_or_else(|| "/".to_owned()),

@@ -62,20 +62,22 @@ impl Proposal {
         if !base.has_tag(&self.tag) {
             steps.push(SetupStep::Tag { droplet: base, tag: &self.tag });
         }
-        match &self.load_balancer {
-            _ if !self.needs_load_balancer => {}
-            Wanted::Missing(new) => {
-                steps.extend(
-                    (!base.has_tag(&new.tag))
-                        .then_some(SetupStep::Tag { droplet: base, tag: &new.tag }),
-                );
-                steps.push(SetupStep::CreateLoadBalancer(new));
+
+        if self.needs_load_balancer {
+            match &self.load_balancer {
+                Wanted::Missing(balancer) => {
+                    if !base.has_tag(&balancer.tag) {
+                        steps.push(SetupStep::Tag { droplet: base, tag: &balancer.tag });
+                    }
+                    steps.push(SetupStep::CreateLoadBalancer(balancer));
+                }
+                Wanted::Found(balancer) if self.must_attach_to(balancer) => {
+                    steps.push(SetupStep::Attach { droplet: base, balancer });
+                }
+                Wanted::Found(_) => {}
             }
-            Wanted::Found(balancer) if self.must_attach_to(balancer) => {
-                steps.push(SetupStep::Attach { droplet: base, balancer });
-            }
-            Wanted::Found(_) => {}
         }
+
         if let Wanted::Missing(name) = &self.snapshot {
             steps.push(SetupStep::TakeSnapshot { droplet: base, name, power_off });
         }

@@ -22,7 +22,8 @@ fn balancer(name: &str, membership: Membership, members: &[u64]) -> LoadBalancer
 }
 
 fn snapshot(id: u64, droplet: u64) -> Image {
-    let (name, regions) = (format!("snapshot {id}"), vec!["nyc3".to_owned()]);
+    let name = format!("snapshot {id}");
+    let regions = vec!["nyc3".to_owned()];
     let droplet = Some(DropletId(droplet));
     Image { id, name, distribution: None, created_at: None, regions, min_disk_gib: 25, droplet }
 }
