@@ -78,25 +78,38 @@ impl<'a> ClusterBuilder<'a> {
     ) -> Result<Cluster, SetupError> {
         let base = &proposal.base;
         self.tag_base(proposal).await?;
-        let balancer = match &proposal.load_balancer {
-            Wanted::Found(balancer) => balancer.clone(),
-            Wanted::Missing(new) => {
-                self.cloud.add_tag(&new.tag, base.id).await?;
-                self.create_load_balancer(new).await?
-            }
-        };
-        let is_new = matches!(proposal.load_balancer, Wanted::Missing(_));
+        let balancer = self.put_base_behind_balancer(proposal).await?;
         let is_new_member = proposal.has_new_load_balancer() || !is_member(&balancer, base);
-        if !is_new && proposal.must_attach_to(&balancer) {
-            match &balancer.membership {
-                Membership::ById => self.cloud.attach(&balancer.id, &[base.id]).await?,
-                Membership::ByTag(tag) => self.cloud.add_tag(tag, base.id).await?,
+        let snapshot = self.find_or_take_snapshot(proposal, power_off, stop).await?;
+
+        let load_balancer = self.wait_for_address(balancer).await?;
+        let is_healthy =
+            if is_new_member { self.wait_for_health(&load_balancer, base).await } else { true };
+        Ok(Cluster { snapshot, load_balancer, is_healthy })
+    }
+
+    /// Creates the load balancer if it is missing. An existing one is returned as it was before the
+    /// base droplet joined.
+    async fn put_base_behind_balancer(
+        &self,
+        proposal: &Proposal,
+    ) -> Result<LoadBalancer, SetupError> {
+        let base = proposal.base.id;
+        match &proposal.load_balancer {
+            Wanted::Missing(wanted) => {
+                self.cloud.add_tag(&wanted.tag, base).await?;
+                self.create_load_balancer(wanted).await
+            }
+            Wanted::Found(balancer) => {
+                if proposal.must_attach_to(balancer) {
+                    match &balancer.membership {
+                        Membership::ById => self.cloud.attach(&balancer.id, &[base]).await?,
+                        Membership::ByTag(tag) => self.cloud.add_tag(tag, base).await?,
+                    }
+                }
+                Ok(balancer.clone())
             }
         }
-        let snapshot = self.find_or_take_snapshot(proposal, power_off, stop).await?;
-        let load_balancer = self.wait_for_address(balancer).await?;
-        let is_healthy = !is_new_member || self.wait_for_health(&load_balancer, base).await;
-        Ok(Cluster { snapshot, load_balancer, is_healthy })
     }
 
     /// Like [`Self::build`], for a cluster without a load balancer. Returns the snapshot.
@@ -131,29 +144,35 @@ impl<'a> ClusterBuilder<'a> {
 
     async fn create_load_balancer(
         &self,
-        new: &NewLoadBalancer,
+        wanted: &NewLoadBalancer,
     ) -> Result<LoadBalancer, SetupError> {
-        if let Some(balancer) = self.find_load_balancer(new).await? {
+        if let Some(balancer) = self.find_load_balancer(wanted).await? {
             return Ok(balancer);
         }
-        self.say(&format!("Creating load balancer {}", new.name));
+
+        self.say(&format!("Creating load balancer {}", wanted.name));
         let created = match &self.certificate_id {
-            Some(id) => self.cloud.create_https_load_balancer(new, id).await,
-            None => self.cloud.create_load_balancer(new).await,
+            Some(id) => self.cloud.create_https_load_balancer(wanted, id).await,
+            None => self.cloud.create_load_balancer(wanted).await,
         };
-        let error = match created {
-            Err(error) if error.may_have_succeeded() => error,
-            created => return Ok(created?),
-        };
-        Ok(search(self.cloud, self.report, &error, || self.find_load_balancer(new)).await?)
+        match created {
+            Ok(balancer) => Ok(balancer),
+            Err(error) if error.may_have_succeeded() => {
+                let find = || self.find_load_balancer(wanted);
+                Ok(search(self.cloud, self.report, &error, find).await?)
+            }
+            Err(error) => Err(error.into()),
+        }
     }
 
     async fn find_load_balancer(
         &self,
-        new: &NewLoadBalancer,
+        wanted: &NewLoadBalancer,
     ) -> Result<Option<LoadBalancer>, CloudError> {
         let all = self.cloud.load_balancers().await?;
-        Ok(all.into_iter().find(|balancer| balancer.name == new.name && balancer.selects(&new.tag)))
+        Ok(all
+            .into_iter()
+            .find(|balancer| balancer.name == wanted.name && balancer.selects(&wanted.tag)))
     }
 
     /// Waits until a new load balancer has its address.
@@ -177,14 +196,12 @@ impl<'a> ClusterBuilder<'a> {
     /// Returns false if it takes too long.
     async fn wait_for_health(&self, balancer: &LoadBalancer, droplet: &Droplet) -> bool {
         self.say(&format!("Waiting until {} passes the health check", droplet.name));
+
         let started_at = self.cloud.clock().now();
         let mut delays = Delays::default();
         loop {
             let is_last = elapsed(started_at, self.cloud.clock().now()) >= HEALTH_TIMEOUT;
-            let checks =
-                health::fetch(self.cloud, &balancer.id, &[droplet], Timing::default().metrics_step)
-                    .await;
-            match checks.map(|checks| checks.get(&droplet.id).map(|checked| checked.health)) {
+            match self.read_health(balancer, droplet).await {
                 Ok(Some(Health::Healthy)) => return true,
                 Err(error) if is_last || error.is_unauthorized() => {
                     self.say(&format!("Cannot read the health of {}: {error}", droplet.name));
@@ -194,6 +211,16 @@ impl<'a> ClusterBuilder<'a> {
                 _ => delays.wait().await,
             }
         }
+    }
+
+    async fn read_health(
+        &self,
+        balancer: &LoadBalancer,
+        droplet: &Droplet,
+    ) -> Result<Option<Health>, CloudError> {
+        let step = Timing::default().metrics_step;
+        let checks = health::fetch(self.cloud, &balancer.id, &[droplet], step).await?;
+        Ok(checks.get(&droplet.id).map(|checked| checked.health))
     }
 
     pub(super) fn say(&self, progress: &str) {
@@ -210,7 +237,9 @@ pub(super) async fn search<T, F: Future<Output = Result<Option<T>, CloudError>>>
     find: impl Fn() -> F,
 ) -> Result<T, CloudError> {
     report(&format!("{error}. Checking whether the request has succeeded"));
-    let (started_at, mut delays) = (cloud.clock().now(), Delays::default());
+
+    let started_at = cloud.clock().now();
+    let mut delays = Delays::default();
     while elapsed(started_at, cloud.clock().now()) < Timing::default().longest_lag() {
         delays.wait().await;
         if let Some(found) = find().await? {
@@ -221,17 +250,19 @@ pub(super) async fn search<T, F: Future<Output = Result<Option<T>, CloudError>>>
 }
 
 /// Growing delays between requests that wait for something.
-pub(super) struct Delays(Duration);
+pub(super) struct Delays {
+    next: Duration,
+}
 
 impl Default for Delays {
     fn default() -> Self {
-        Self(FIRST_DELAY)
+        Self { next: FIRST_DELAY }
     }
 }
 
 impl Delays {
     pub async fn wait(&mut self) {
-        tokio::time::sleep(self.0).await;
-        self.0 = (self.0 * 3 / 2).min(LONGEST_DELAY);
+        tokio::time::sleep(self.next).await;
+        self.next = (self.next * 3 / 2).min(LONGEST_DELAY);
     }
 }

@@ -38,7 +38,10 @@ pub(crate) enum CertificateError {
          with --domain alone"
     )]
     Expired(String),
-    #[error("the certificate {name:?} does not cover {domain}, only {}. Choose another one", covered.join(", "))]
+    #[error(
+        "the certificate {name:?} does not cover {domain}, only {}. Choose another one",
+        covered.join(", ")
+    )]
     NotCovering { name: String, domain: String, covered: Vec<String> },
     #[error(
         "{0} is not in this account's DNS, so DigitalOcean cannot order a certificate for it. \
@@ -78,6 +81,7 @@ pub(crate) fn named_certificate(
         let suggestion = did_you_mean(name, all.iter().map(|other| other.name.as_str()));
         return Err(CertificateError::Unknown { name: name.to_owned(), suggestion });
     };
+
     if certificate.state == CertificateState::Failed {
         return Err(CertificateError::failed(certificate));
     }
@@ -104,7 +108,7 @@ pub(crate) fn propose_certificate(
     now: Timestamp,
 ) -> Result<WantedCertificate, CertificateError> {
     let covering =
-        all.iter().filter(|it| it.is_managed && domains.iter().all(|domain| it.covers(domain)));
+        all.iter().filter(|certificate| certificate.is_managed && covers_all(certificate, domains));
     let usable = covering.clone().filter(|certificate| certificate.is_usable(now));
     if let Some(certificate) = usable.max_by_key(|certificate| certificate.expires_at) {
         return Ok(Wanted::Found(certificate.clone()));
@@ -126,6 +130,10 @@ pub(crate) fn propose_certificate(
     Ok(Wanted::Missing(NewCertificate { name, domains }))
 }
 
+fn covers_all(certificate: &AccountCertificate, domains: &[String]) -> bool {
+    domains.iter().all(|domain| certificate.covers(domain))
+}
+
 fn find_named<'a>(all: &'a [AccountCertificate], name: &str) -> Option<&'a AccountCertificate> {
     all.iter()
         .filter(|certificate| certificate.is_called(name))
@@ -140,45 +148,46 @@ pub(crate) async fn obtain_certificate(
 ) -> Result<AccountCertificate, CertificateError> {
     let certificate = match wanted {
         Wanted::Found(certificate) => certificate.clone(),
-        Wanted::Missing(new) => order(client, new, report).await?,
+        Wanted::Missing(request) => order(client, request, report).await?,
     };
     wait_until_issued(client, certificate, report).await
 }
 
 async fn order(
     client: &Client,
-    new: &NewCertificate,
+    request: &NewCertificate,
     report: &dyn Fn(&str),
 ) -> Result<AccountCertificate, CertificateError> {
-    if let Some(certificate) = find_order(client, new).await? {
+    if let Some(certificate) = find_order(client, request).await? {
         return Ok(certificate);
     }
 
-    report(&format!("Ordering certificate {}", new.name));
-    let error = match client.order_certificate(new).await {
+    report(&format!("Ordering certificate {}", request.name));
+    let error = match client.order_certificate(request).await {
         Ok(certificate) => return Ok(certificate),
         Err(error) => error,
     };
     if error.may_have_succeeded() {
-        return Ok(search(client, report, &error, || find_order(client, new)).await?);
+        return Ok(search(client, report, &error, || find_order(client, request)).await?);
     }
-    if matches!(error.kind, CloudErrorKind::Rejected | CloudErrorKind::NotFound)
-        && error.status != Some(403)
-    {
+
+    let is_rejected = matches!(error.kind, CloudErrorKind::Rejected | CloudErrorKind::NotFound);
+    let is_forbidden = error.status == Some(403);
+    if is_rejected && !is_forbidden {
         // The order of another run may have taken the name.
-        return find_order(client, new).await?.ok_or(CertificateError::Rejected(error));
+        return find_order(client, request).await?.ok_or(CertificateError::Rejected(error));
     }
     Err(error.into())
 }
 
 async fn find_order(
     client: &Client,
-    new: &NewCertificate,
+    request: &NewCertificate,
 ) -> Result<Option<AccountCertificate>, CloudError> {
     let all = client.certificates().await?;
-    Ok(all
-        .into_iter()
-        .find(|it| it.name == new.name && new.domains.iter().all(|domain| it.covers(domain))))
+    Ok(all.into_iter().find(|certificate| {
+        certificate.name == request.name && covers_all(certificate, &request.domains)
+    }))
 }
 
 async fn wait_until_issued(

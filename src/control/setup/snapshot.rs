@@ -39,65 +39,103 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
         name: &str,
         may_reuse: bool,
     ) -> Result<Image, SetupError> {
-        let mut earlier = None;
-        let mut started_at = self.cloud.clock().now();
+        let mut busy_since = self.cloud.clock().now();
         let mut delays = Delays::default();
-        let (action, name) = loop {
-            let before = self.snapshot_actions(droplet.id).await?;
-            if let Some(running) =
-                before.iter().find(|action| action.status == ActionStatus::InProgress)
-            {
+        loop {
+            let actions = self.snapshot_actions(droplet.id).await?;
+            let running = actions.iter().find(|action| action.status == ActionStatus::InProgress);
+            if let Some(running) = running {
                 if may_reuse {
-                    // It can have any name.
-                    break (running.id, None);
+                    // The running snapshot can have any name.
+                    return self.wait_for_image(droplet, running.id, None, None).await;
                 }
-                (self.report)(&format!(
-                    "Waiting for another snapshot of {} to finish",
-                    droplet.name
-                ));
-                match self.wait_for_snapshot(droplet.id, running.id).await {
-                    Ok(()) | Err(SetupError::SnapshotFailed) => delays.wait().await,
-                    Err(error) => return Err(error),
-                }
-                started_at = self.cloud.clock().now();
+                self.wait_for_other_snapshot(droplet, running.id).await?;
+                delays.wait().await;
+                busy_since = self.cloud.clock().now();
                 continue;
             }
+
             // The snapshot of an interrupted run may have been finished while the user confirmed
             // this one.
-            earlier = self.newest_snapshot(droplet.id, Some(name)).await?;
-            if let Some(image) = earlier.take_if(|_| may_reuse) {
+            let earlier = self.newest_snapshot(droplet.id, Some(name)).await?;
+            if may_reuse && let Some(image) = earlier {
                 return Ok(image);
             }
-            match self.cloud.take_snapshot(droplet.id, name).await {
-                Err(error) if error.may_have_succeeded() => {
-                    let is_new =
-                        |action: &DropletAction| !before.iter().any(|known| known.id == action.id);
-                    let find = || async {
-                        Ok(self.snapshot_actions(droplet.id).await?.into_iter().find(is_new))
-                    };
-                    break (search(self.cloud, self.report, &error, find).await?.id, Some(name));
-                }
-                // A droplet can be off before its shutdown has ended.
-                Err(error)
-                    if error.is_transient()
-                        && elapsed(started_at, self.cloud.clock().now()) < BUSY_TIMEOUT =>
-                {
-                    delays.wait().await;
-                }
-                action => break (action?, Some(name)),
+
+            if let Some(action) = self.request(droplet.id, name, &actions, busy_since).await? {
+                return self.wait_for_image(droplet, action, Some(name), earlier.as_ref()).await;
             }
+            delays.wait().await;
+        }
+    }
+
+    async fn wait_for_other_snapshot(
+        &self,
+        droplet: &Droplet,
+        action: ActionId,
+    ) -> Result<(), SetupError> {
+        (self.report)(&format!("Waiting for another snapshot of {} to finish", droplet.name));
+        match self.wait_for_snapshot(droplet.id, action).await {
+            Ok(()) | Err(SetupError::SnapshotFailed) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Requests a snapshot. Returns `None` if the request should be repeated.
+    async fn request(
+        &self,
+        droplet: DropletId,
+        name: &str,
+        known_actions: &[DropletAction],
+        busy_since: Timestamp,
+    ) -> Result<Option<ActionId>, CloudError> {
+        let error = match self.cloud.take_snapshot(droplet, name).await {
+            Ok(action) => return Ok(Some(action)),
+            Err(error) => error,
         };
+
+        if error.may_have_succeeded() {
+            let find = || self.find_new_action(droplet, known_actions);
+            let action = search(self.cloud, self.report, &error, find).await?;
+            return Ok(Some(action));
+        }
+        // A droplet can be off before its shutdown has ended, and refuses other actions until then.
+        if error.is_transient() && elapsed(busy_since, self.cloud.clock().now()) < BUSY_TIMEOUT {
+            return Ok(None);
+        }
+        Err(error)
+    }
+
+    async fn find_new_action(
+        &self,
+        droplet: DropletId,
+        known: &[DropletAction],
+    ) -> Result<Option<ActionId>, CloudError> {
+        let actions = self.snapshot_actions(droplet).await?;
+        let is_new = |id: &ActionId| known.iter().all(|action| action.id != *id);
+        Ok(actions.iter().map(|action| action.id).find(is_new))
+    }
+
+    /// Waits for the snapshot that this action takes. `earlier` is an older one with the same name.
+    async fn wait_for_image(
+        &self,
+        droplet: &Droplet,
+        action: ActionId,
+        name: Option<&str>,
+        earlier: Option<&Image>,
+    ) -> Result<Image, SetupError> {
         (self.report)(&format!(
             "Taking a snapshot of {}. This takes {SNAPSHOT_TIME}. If it is interrupted, run the \
              same command again",
             droplet.name
         ));
         self.wait_for_snapshot(droplet.id, action).await?;
+
         let mut delays = Delays::default();
         loop {
             // The list may be a little late and show only older snapshots.
             if let Some(image) = self.newest_snapshot(droplet.id, name).await?
-                && earlier.as_ref().is_none_or(|earlier| earlier.id != image.id)
+                && earlier.is_none_or(|earlier| earlier.id != image.id)
             {
                 return Ok(image);
             }
@@ -131,7 +169,8 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
         action: ActionId,
     ) -> Result<(), SetupError> {
         let started_at = self.cloud.clock().now();
-        let (mut delays, mut next_report) = (Delays::default(), REPORT_INTERVAL);
+        let mut delays = Delays::default();
+        let mut next_report = REPORT_INTERVAL;
         loop {
             match self.cloud.action(droplet, action).await {
                 Ok(action) if action.status == ActionStatus::Completed => return Ok(()),
@@ -141,6 +180,7 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
                 Err(error) if !error.is_transient() => return Err(error.into()),
                 _ => delays.wait().await,
             }
+
             let duration = elapsed(started_at, self.cloud.clock().now());
             if duration >= next_report {
                 (self.report)(&format!(
@@ -170,7 +210,9 @@ impl SetupError {
 impl ClusterBuilder<'_> {
     /// Takes a snapshot of a droplet, or waits for the one that is being taken.
     pub async fn take_snapshot(&self, droplet: &Droplet, name: &str) -> Result<Image, SetupError> {
-        SnapshotTaker { cloud: self.cloud, report: self.report }.take(droplet, name, true).await
+        let taker = SnapshotTaker { cloud: self.cloud, report: self.report };
+        let may_reuse = true;
+        taker.take(droplet, name, may_reuse).await
     }
 
     /// Shuts a droplet down and takes a snapshot. Powers the droplet on again, whatever fails, and
@@ -183,6 +225,7 @@ impl ClusterBuilder<'_> {
     ) -> Result<Image, SetupError> {
         let tag = power_on_tag(droplet.id);
         self.cloud.add_tag(&tag, droplet.id).await?;
+
         let snapshot = async {
             self.say(&format!("Shutting {} down", droplet.name));
             self.shut_down(droplet.id).await?;
@@ -191,10 +234,12 @@ impl ClusterBuilder<'_> {
         let result = tokio::select! {
             result = snapshot => result,
             () = stop.cancelled() => {
-                self.say(&format!("If a snapshot of {} has started, it must finish first", droplet.name));
+                let base = &droplet.name;
+                self.say(&format!("If a snapshot of {base} has started, it must finish first"));
                 Err(SetupError::Stopped)
             }
         };
+
         self.power_on(droplet).await?;
         result
     }
@@ -202,13 +247,16 @@ impl ClusterBuilder<'_> {
     async fn shut_down(&self, id: DropletId) -> Result<(), SetupError> {
         let started_at = self.cloud.clock().now();
         self.cloud.shut_down(id).await?;
-        let (mut delays, mut is_cut) = (Delays::default(), false);
+
+        let mut delays = Delays::default();
+        let mut is_cut = false;
         while self.cloud.droplet(id).await?.status != DropletStatus::Off {
             delays.wait().await;
             if !is_cut && elapsed(started_at, self.cloud.clock().now()) > SHUTDOWN_TIMEOUT {
                 match self.cloud.power_off(id).await {
+                    Ok(_) => is_cut = true,
                     Err(error) if error.is_transient() => {}
-                    other => is_cut = other.map(|_| true)?,
+                    Err(error) => return Err(error.into()),
                 }
             }
         }
@@ -225,7 +273,7 @@ impl ClusterBuilder<'_> {
                 Ok(true) => return Ok(self.cloud.delete_tag(&power_on_tag(droplet.id)).await?),
                 Ok(false) => {}
                 Err(error) if error.is_transient() => {
-                    tracing::info!(%error, "cannot power the droplet on yet")
+                    tracing::info!(%error, "cannot power the droplet on yet");
                 }
                 Err(error) => {
                     return Err(SetupError::StillOff {
@@ -242,7 +290,10 @@ impl ClusterBuilder<'_> {
     /// Returns true if the droplet is on and stays on.
     async fn try_power_on(&self, id: DropletId) -> Result<bool, CloudError> {
         match self.cloud.droplet(id).await?.status {
-            DropletStatus::Off => self.cloud.power_on(id).await.map(|_| false),
+            DropletStatus::Off => {
+                self.cloud.power_on(id).await?;
+                Ok(false)
+            }
             DropletStatus::Active => {
                 let actions = self.cloud.actions(id).await?;
                 let now = self.cloud.clock().now();

@@ -11,8 +11,8 @@ use crate::control::scaling::{Lease, Nonces, OperationError};
 use crate::io::cloud::{CloudError, CloudErrorKind, ConsistentCloud, DynCloud, TagSummary};
 use crate::io::hook::Hooks;
 use crate::model::cluster::{
-    ClusterSpec, Database, Firewall, LoadBalancer, Observation, Presence, Role, Tag, TagValue,
-    elapsed, format_duration, format_time_left, plural,
+    ClusterSpec, Database, DropletId, Firewall, LoadBalancer, Observation, Presence, Role, Tag,
+    TagValue, elapsed, format_duration, format_time_left, plural,
 };
 use crate::model::policy::Refusal;
 use crate::util::sort::Sort;
@@ -29,14 +29,18 @@ pub enum UndoError {
     )]
     Releasing,
     #[error(
-        "{host} was last seen autoscaling this cluster {} ago, and may still do so. Stop dropscale there, and any timer that starts \
-         it. If it has stopped already, wait {}, or run `doctl compute tag delete {}`",
+        "{host} was last seen autoscaling this cluster {} ago, and may still do so. Stop \
+         dropscale there, and any timer that starts it. If it has stopped already, wait {}, or \
+         run `doctl compute tag delete {}`",
         format_duration(*ago),
         format_time_left(Presence::EXPIRY.saturating_sub(*ago)),
         tags.join(" ")
     )]
     Scaled { host: String, ago: Duration, tags: Vec<String> },
-    #[error("the cluster has {}. Remove each with `dropscale down`, or pass --keep-clones", plural(*.0, "clone"))]
+    #[error(
+        "the cluster has {}. Remove each with `dropscale down`, or pass --keep-clones",
+        plural(*.0, "clone")
+    )]
     Clones(usize),
     #[error("the cluster has changed since its tags were listed. Run the command again")]
     Changed,
@@ -96,6 +100,7 @@ impl TagRemoval {
             return Err(Refusal::in_flight(lock, observation.at).into());
         }
         check(&observation, spec, keeps_clones)?;
+
         let (tags, balancers, firewalls) =
             future::join3(cloud.tags(), cloud.load_balancers(), cloud.firewalls()).await;
         let firewalls = match firewalls {
@@ -103,23 +108,15 @@ impl TagRemoval {
             firewalls => Some(firewalls?),
         };
         let mut tags = tags?;
-        let is_twin = |tag: &TagSummary| match Tag::parse(&tag.name).map(|tag| tag.value) {
-            Some(TagValue::Ownership { cluster, prefix }) => {
-                !cluster.eq_ignore_ascii_case(&spec.tag) && prefix == spec.clone_prefix
-            }
-            _ => spec.is_named_by_prefix(&tag.name) && is_elsewhere(tag, &observation),
-        };
-        let users = TagUsers {
-            databases,
-            balancers: balancers?,
-            firewalls,
-            is_prefix_shared: has_twin || tags.iter().any(is_twin),
-        };
+        let is_prefix_shared =
+            has_twin || tags.iter().any(|tag| is_of_twin(tag, &observation, spec));
+        let users = TagUsers { databases, balancers: balancers?, firewalls, is_prefix_shared };
+
         tags.retain(|tag| spec.is_named_by_prefix(&tag.name) || spec.is_named_by_tag(&tag.name));
-        // If this is interrupted, old records must not look like the current one, and no clone may
-        // outlive the version in use.
-        tags.stable_sort_by_key(|tag| (tag.droplets > 0, !spec.is_named_by_tag(&tag.name)));
-        let (mut removed, mut kept) = (Vec::new(), Vec::new());
+        sort_for_removal(&mut tags, spec);
+
+        let mut removed = Vec::new();
+        let mut kept = Vec::new();
         for tag in tags {
             match users.reason_to_keep(&tag, &observation, spec) {
                 Some(reason) => kept.push((tag.name, reason)),
@@ -158,32 +155,30 @@ impl TagRemoval {
         if let Some(lease) = lease {
             lease.acquire().await?;
         }
+
         let current = observer(cloud.client(), &self.hooks, spec)
             .with_writes_of(Arc::clone(cloud))
             .read()
             .await?;
-        check(&current, spec, true)?;
-        let state = |seen: &Observation| {
-            (
-                seen.members.iter().map(|it| it.droplet.id).collect::<BTreeSet<_>>(),
-                seen.release.clone(),
-            )
-        };
-        if state(&current) != state(&self.observation) {
+        // The plan has accepted the clones that it saw, and any other clone counts as a change.
+        let keeps_clones = true;
+        check(&current, spec, keeps_clones)?;
+        if member_ids(&current) != member_ids(&self.observation)
+            || current.release != self.observation.release
+        {
             return Err(UndoError::Changed);
         }
+
         for tag in &self.removed {
             if let Some(lease) = lease {
                 lease.renew().await;
                 lease.check().await?;
             }
-            cloud.delete_tag(tag).await.map_err(|error| {
-                if error.is_unauthorized() {
-                    error.into()
-                } else {
-                    UndoError::Failed(error.to_string())
-                }
-            })?;
+            match cloud.delete_tag(tag).await {
+                Ok(()) => {}
+                Err(error) if error.is_unauthorized() => return Err(error.into()),
+                Err(error) => return Err(UndoError::Failed(error.to_string())),
+            }
         }
         Ok(())
     }
@@ -217,35 +212,58 @@ fn check(
     keeps_clones: bool,
 ) -> Result<(), UndoError> {
     observation.require_known_tags().map_err(Refusal::from)?;
-    let clones = observation.members.iter().filter(|member| member.role == Role::Clone).count();
+
     if let Some(scaler) = observation.scaled_by() {
         // A single run leaves the same tag as a service. A machine that still scales writes a
         // deleted tag again.
         let alive =
             observation.presences.iter().filter(|presence| presence.is_alive(observation.at));
         let tags = alive.map(|presence| presence.tag(&spec.clone_prefix)).collect();
-        Err(UndoError::Scaled {
-            host: scaler.host.clone(),
-            ago: elapsed(scaler.at, observation.at),
-            tags,
-        })
-    } else if observation.releasing.is_some() {
-        Err(UndoError::Releasing)
-    } else if observation.members.iter().any(|member| member.is_unfinished() || member.is_rolling())
-    {
-        Err(UndoError::Unfinished)
-    } else if clones > 0 && !keeps_clones {
-        Err(UndoError::Clones(clones))
-    } else {
-        Ok(())
+        let ago = elapsed(scaler.at, observation.at);
+        return Err(UndoError::Scaled { host: scaler.host.clone(), ago, tags });
     }
+    if observation.releasing.is_some() {
+        return Err(UndoError::Releasing);
+    }
+    if observation.members.iter().any(|member| member.is_unfinished() || member.is_rolling()) {
+        return Err(UndoError::Unfinished);
+    }
+
+    let clones = observation.members.iter().filter(|member| member.role == Role::Clone).count();
+    if clones > 0 && !keeps_clones {
+        return Err(UndoError::Clones(clones));
+    }
+    Ok(())
+}
+
+fn member_ids(observation: &Observation) -> BTreeSet<DropletId> {
+    observation.members.iter().map(|member| member.droplet.id).collect()
+}
+
+/// Puts unused tags first, and then those that make droplets clones. If the removal is interrupted,
+/// old records must not look like the current one, and no clone may outlive the version in use.
+fn sort_for_removal(tags: &mut [TagSummary], spec: &ClusterSpec) {
+    tags.stable_sort_by_key(|tag| (tag.droplets > 0, !spec.is_named_by_tag(&tag.name)));
+}
+
+/// Returns true if a tag shows that another cluster has the same prefix.
+fn is_of_twin(tag: &TagSummary, observation: &Observation, spec: &ClusterSpec) -> bool {
+    match Tag::parse(&tag.name).map(|tag| tag.value) {
+        Some(TagValue::Ownership { cluster, prefix }) => {
+            !cluster.eq_ignore_ascii_case(&spec.tag) && prefix == spec.clone_prefix
+        }
+        _ => spec.is_named_by_prefix(&tag.name) && is_elsewhere(tag, observation),
+    }
+}
+
+fn uses_tag(firewall: &Firewall, tag: &str) -> bool {
+    firewall.tags.iter().chain(&firewall.rule_tags).any(|used| used.eq_ignore_ascii_case(tag))
 }
 
 /// Returns true if a droplet outside the cluster has the tag.
 fn is_elsewhere(tag: &TagSummary, observation: &Observation) -> bool {
-    tag.droplets
-        > observation.members.iter().filter(|member| member.droplet.has_tag(&tag.name)).count()
-            as u64
+    let members = observation.members.iter().filter(|member| member.droplet.has_tag(&tag.name));
+    tag.droplets > members.count() as u64
 }
 
 impl TagUsers<'_> {
@@ -255,27 +273,29 @@ impl TagUsers<'_> {
         observation: &Observation,
         spec: &ClusterSpec,
     ) -> Option<KeptBecause> {
-        let uses = |firewall: &&Firewall| {
-            firewall
-                .tags
-                .iter()
-                .chain(&firewall.rule_tags)
-                .any(|used| used.eq_ignore_ascii_case(&tag.name))
-        };
-        if let Some(balancer) = self.balancers.iter().find(|balancer| balancer.selects(&tag.name)) {
-            Some(KeptBecause::LoadBalancer(balancer.name.clone()))
-        } else if let Some(firewall) = self.firewalls.iter().flatten().find(uses) {
-            Some(KeptBecause::Firewall(firewall.name.clone()))
-        } else if let Some(database) =
-            self.databases.iter().find(|database| database.trusts_tag(&tag.name))
-        {
-            Some(KeptBecause::Database(database.name.clone()))
-        } else if spec.is_named_by_tag(&tag.name) {
-            // The other tags contain a time or a number, so no firewall is set up with them.
-            self.firewalls.is_none().then_some(KeptBecause::FirewallsUnknown)
-        } else {
-            (is_elsewhere(tag, observation) || (self.is_prefix_shared && tag.droplets == 0))
-                .then_some(KeptBecause::Shared)
+        let name = &tag.name;
+        if let Some(balancer) = self.balancers.iter().find(|balancer| balancer.selects(name)) {
+            return Some(KeptBecause::LoadBalancer(balancer.name.clone()));
         }
+        if let Some(firewalls) = &self.firewalls
+            && let Some(firewall) = firewalls.iter().find(|firewall| uses_tag(firewall, name))
+        {
+            return Some(KeptBecause::Firewall(firewall.name.clone()));
+        }
+        if let Some(database) = self.databases.iter().find(|database| database.trusts_tag(name)) {
+            return Some(KeptBecause::Database(database.name.clone()));
+        }
+
+        // Only these tags can be used by an unknown firewall. The others contain a time or a
+        // number.
+        if spec.is_named_by_tag(name) {
+            return self.firewalls.is_none().then_some(KeptBecause::FirewallsUnknown);
+        }
+
+        let has_unknown_owner = self.is_prefix_shared && tag.droplets == 0;
+        if is_elsewhere(tag, observation) || has_unknown_owner {
+            return Some(KeptBecause::Shared);
+        }
+        None
     }
 }
