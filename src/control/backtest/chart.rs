@@ -30,23 +30,36 @@ pub fn columns(
     serving: &[Option<usize>],
     count: usize,
 ) -> Vec<Option<ChartColumn>> {
-    let ticks: Vec<Option<(f64, f64)>> = traffic
+    let ticks: Vec<Option<ChartColumn>> = traffic
         .rates
         .iter()
         .zip(serving)
-        .map(|(rate, serving)| Some(((*rate)? / capacity, (*serving)? as f64)))
+        .map(|(rate, serving)| column_of_tick(*rate, *serving, capacity))
         .collect();
-    let column = |index: usize| {
-        let part = &ticks[index * ticks.len() / count..(index + 1) * ticks.len() / count];
-        let known: Vec<(f64, f64)> = part.iter().flatten().copied().collect();
-        let total = known.len() as f64;
-        (!known.is_empty()).then(|| ChartColumn {
-            busy: known.iter().map(|(busy, _)| busy).sum::<f64>() / total,
-            serving: known.iter().map(|(_, serving)| serving).sum::<f64>() / total,
-            is_overloaded: known.iter().any(|(busy, serving)| *busy > OVERLOAD * serving),
-        })
-    };
-    (0..count).map(column).collect()
+
+    let first_tick = |column: usize| column * ticks.len() / count;
+    (0..count).map(|column| merge(&ticks[first_tick(column)..first_tick(column + 1)])).collect()
+}
+
+fn column_of_tick(rate: Option<f64>, serving: Option<usize>, capacity: f64) -> Option<ChartColumn> {
+    let busy = rate? / capacity;
+    let serving = serving? as f64;
+    Some(ChartColumn { busy, serving, is_overloaded: busy > OVERLOAD * serving })
+}
+
+/// Merges ticks into one column, unless all of them are unknown.
+fn merge(ticks: &[Option<ChartColumn>]) -> Option<ChartColumn> {
+    let known: Vec<&ChartColumn> = ticks.iter().flatten().collect();
+    if known.is_empty() {
+        return None;
+    }
+
+    let count = known.len() as f64;
+    Some(ChartColumn {
+        busy: known.iter().map(|tick| tick.busy).sum::<f64>() / count,
+        serving: known.iter().map(|tick| tick.serving).sum::<f64>() / count,
+        is_overloaded: known.iter().any(|tick| tick.is_overloaded),
+    })
 }
 
 /// Draws columns, with a scale in droplets and times in UTC. Each line is at most 79 characters
@@ -63,24 +76,19 @@ pub fn draw(
         .map(|column| column.serving.max(column.busy))
         .fold(1.0, f64::max)
         .ceil();
-    // The number of droplets in a row.
-    let unit = match highest {
+    let droplets_per_row = match highest {
         ..=2.0 => 0.25,
         ..=5.0 => 0.5,
         _ => (highest / MAX_ROWS).ceil(),
     };
-    let side = if ascii { '|' } else { '│' };
+
     let mut text = String::new();
-    let mut top = (highest / unit).ceil() * unit;
+    let mut top = (highest / droplets_per_row).ceil() * droplets_per_row;
     while top > 0.0 {
-        let label = if top.fract() == 0.0 { format!("{top}") } else { String::new() };
-        let cells: String = columns
-            .iter()
-            .map(|column| column.map_or(' ', |column| cell(column, top - unit, unit, ascii)))
-            .collect();
-        let _ = writeln!(text, "{}", format!("{label:>5} {side}{cells}").trim_end());
-        top -= unit;
+        let _ = writeln!(text, "{}", row(columns, top, droplets_per_row, ascii).trim_end());
+        top -= droplets_per_row;
     }
+
     let overloaded: String = columns
         .iter()
         .map(|column| if column.is_some_and(|column| column.is_overloaded) { '!' } else { ' ' })
@@ -93,27 +101,39 @@ pub fn draw(
     text
 }
 
+/// Draws the row whose upper edge is at `top` droplets.
+fn row(columns: &[Option<ChartColumn>], top: f64, droplets_per_row: f64, ascii: bool) -> String {
+    let label = if top.fract() == 0.0 { format!("{top}") } else { String::new() };
+    let axis = if ascii { '|' } else { '│' };
+    let bottom = top - droplets_per_row;
+
+    let mut line = format!("{label:>5} {axis}");
+    for column in columns {
+        match column {
+            Some(column) => line.push(cell(*column, bottom, droplets_per_row, ascii)),
+            None => line.push(' '),
+        }
+    }
+    line
+}
+
 /// Explains the characters of the chart.
 pub fn legend(ascii: bool) -> &'static str {
     if ascii { "# busy  . spare  ! overloaded" } else { "█ busy  ░ spare  ! overloaded" }
 }
 
-fn cell(column: ChartColumn, bottom: f64, unit: f64, ascii: bool) -> char {
+fn cell(column: ChartColumn, bottom: f64, droplets_per_row: f64, ascii: bool) -> char {
     const EIGHTHS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
-    let filled = ((column.busy - bottom) / unit).clamp(0.0, 1.0);
+    let filled = ((column.busy - bottom) / droplets_per_row).clamp(0.0, 1.0);
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "at most 8")]
     let eighths = (filled * 8.0).round() as usize;
-    let is_spare = column.serving > bottom + unit / 2.0;
+    let is_spare = column.serving > bottom + droplets_per_row / 2.0;
+
     match eighths {
         4.. if ascii => '#',
         1.. if !ascii => EIGHTHS[eighths - 1],
-        _ if is_spare => {
-            if ascii {
-                '.'
-            } else {
-                '░'
-            }
-        }
+        _ if is_spare && ascii => '.',
+        _ if is_spare => '░',
         _ => ' ',
     }
 }
@@ -123,26 +143,26 @@ fn time_labels(start: Timestamp, end: Timestamp, width: usize) -> String {
     const HOUR: i64 = 3600;
     const DAY: i64 = 24 * HOUR;
     const LABEL_WIDTH: i64 = 8;
+
     let width = i64::try_from(width).unwrap_or(i64::MAX);
-    let (start, seconds) = (start.as_second(), (end.as_second() - start.as_second()).max(1));
+    let start_s = start.as_second();
+    let total_s = (end.as_second() - start_s).max(1);
+    let to_columns = |seconds: i64| seconds * width / total_s;
+
     let steps = [HOUR, 3 * HOUR, 6 * HOUR, 12 * HOUR, DAY, 2 * DAY, 7 * DAY, 14 * DAY];
-    let step =
-        steps.into_iter().find(|step| step * width / seconds >= LABEL_WIDTH).unwrap_or(30 * DAY);
+    let step = steps.into_iter().find(|step| to_columns(*step) >= LABEL_WIDTH).unwrap_or(30 * DAY);
     let format = if step < DAY { "%H:%M" } else { "%b %-d" };
+
     let mut line = String::new();
-    let mut at = (start + step - 1).div_euclid(step) * step;
+    // The first label is at the start, rounded up to a whole step.
+    let mut at = (start_s + step - 1).div_euclid(step) * step;
     while let Ok(time) = Timestamp::from_second(at) {
-        let column = (at - start) * width / seconds;
+        let column = to_columns(at - start_s);
         if column + LABEL_WIDTH > width {
             break;
         }
-        let column = usize::try_from(column).unwrap_or_default();
-        let _ = write!(
-            line,
-            "{}{}",
-            " ".repeat(column.saturating_sub(line.len())),
-            time.strftime(format)
-        );
+        let padding = usize::try_from(column).unwrap_or_default().saturating_sub(line.len());
+        let _ = write!(line, "{}{}", " ".repeat(padding), time.strftime(format));
         at += step;
     }
     line

@@ -6,11 +6,13 @@ use serde::Serialize;
 
 use super::replay::{Count, Droplets};
 use super::traffic::{TICK, Traffic, duration};
+use crate::model::cluster::Price;
 
 /// Droplets that are busier than this count as overloaded.
 pub const OVERLOAD: f64 = 0.9;
 
 const HOURS_PER_MONTH: f64 = 730.0;
+const SECONDS_PER_HOUR: f64 = 3600.0;
 
 /// The result of a replay. Times without known traffic are left out.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -44,37 +46,47 @@ impl ReplayOutcome {
         ticks: &[Count],
         changes: Option<usize>,
     ) -> Self {
-        let known =
-            || traffic.rates.iter().zip(ticks).filter_map(|(rate, count)| Some(((*rate)?, count)));
-        let is_overloaded = |(rate, count): &(f64, &Count)| {
-            *rate > OVERLOAD * droplets.capacity * count.serving as f64
-        };
-        let hours = |ticks: usize| ticks as f64 * TICK.as_secs_f64() / 3600.0;
-        // How long the first droplet existed, the second, and so on. Each costs at most its monthly
-        // price.
-        let most = known().map(|(_, count)| count.billed).max().unwrap_or_default();
-        let existed = (1..=most).map(|n| known().filter(|(_, count)| count.billed >= n).count());
-        let total = known().count().max(1) as f64;
-        let monthly_cost = droplets.price.map(|price| {
-            let cost = |ticks: usize| {
-                (ticks as f64 / total * HOURS_PER_MONTH * price.hourly).min(price.monthly)
+        let mut serving = Vec::new();
+        let mut billed = Vec::new();
+        let mut overloaded = 0;
+        let mut overloaded_at_maximum = 0;
+        for (rate, count) in traffic.rates.iter().zip(ticks) {
+            let Some(rate) = *rate else {
+                serving.push(None);
+                continue;
             };
-            existed.map(cost).sum()
-        });
+            serving.push(Some(count.serving));
+            billed.push(count.billed);
+            if rate > OVERLOAD * droplets.capacity * count.serving as f64 {
+                overloaded += 1;
+                if count.is_at_maximum {
+                    overloaded_at_maximum += 1;
+                }
+            }
+        }
+
+        let droplet_ticks: usize = billed.iter().sum();
         Self {
-            overloaded: duration(known().filter(is_overloaded).count()),
-            overloaded_at_maximum: duration(
-                known().filter(is_overloaded).filter(|(_, c)| c.is_at_maximum).count(),
-            ),
-            droplet_hours: hours(known().map(|(_, count)| count.billed).sum()),
-            monthly_cost,
+            overloaded: duration(overloaded),
+            overloaded_at_maximum: duration(overloaded_at_maximum),
+            droplet_hours: droplet_ticks as f64 * TICK.as_secs_f64() / SECONDS_PER_HOUR,
+            monthly_cost: droplets.price.map(|price| monthly_cost(&billed, price)),
             changes,
-            serving: traffic
-                .rates
-                .iter()
-                .zip(ticks)
-                .map(|(rate, count)| rate.map(|_| count.serving))
-                .collect(),
+            serving,
         }
     }
+}
+
+/// Returns the cost of a month with this many droplets in each tick.
+fn monthly_cost(billed: &[usize], price: Price) -> f64 {
+    let most = billed.iter().copied().max().unwrap_or_default();
+    (1..=most).map(|nth| monthly_cost_of_nth(nth, billed, price)).sum()
+}
+
+/// The nth droplet exists whenever there are at least that many. It costs at most its monthly
+/// price.
+fn monthly_cost_of_nth(nth: usize, billed: &[usize], price: Price) -> f64 {
+    let ticks = billed.iter().filter(|count| **count >= nth).count();
+    let share_of_time = ticks as f64 / billed.len() as f64;
+    (share_of_time * HOURS_PER_MONTH * price.hourly).min(price.monthly)
 }

@@ -4,7 +4,7 @@
 //! droplet is fully busy, and the requests beyond that are lost. Nothing fails. The constants below
 //! are the rest of the model.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,8 +13,8 @@ use jiff::Timestamp;
 use super::traffic::{TICK, Traffic, duration};
 use super::{ReplayOutcome, cluster};
 use crate::model::cluster::{
-    CloneSpec, ClusterSpec, Estimate, LoadSample, Marker, Member, Metric, Observation, Price,
-    Reading, Sample, Scope, Series,
+    CloneSpec, ClusterSpec, Estimate, LoadSample, Marker, Metric, Observation, Price, Sample,
+    Scope, Series,
 };
 use crate::model::policy::{ForecastMode, Policy, ScalingAction, ScalingMode, Thresholds, decide};
 
@@ -55,33 +55,38 @@ pub struct Droplets {
 /// Returns the part of a policy that can be replayed, or `None` if there is none. It acts where the
 /// configured one only advises.
 pub fn replayable(policy: &Policy) -> Option<Policy> {
-    let has_targets = !policy.targets.is_empty();
-    let known = |thresholds: &Thresholds| -> Thresholds {
-        thresholds
-            .iter()
-            .filter(|(metric, _)| METRICS.contains(metric))
-            .map(|(metric, value)| (*metric, *value))
-            .collect()
-    };
-    let policy = Policy {
-        scale_up: if has_targets { Thresholds::new() } else { known(&policy.scale_up) },
-        scale_down: if has_targets { Thresholds::new() } else { known(&policy.scale_down) },
-        targets: known(&policy.targets),
+    let mut replayed = Policy {
+        scale_up: only_modelled(&policy.scale_up),
+        scale_down: only_modelled(&policy.scale_down),
+        targets: only_modelled(&policy.targets),
         own_metrics: [].into(),
         fast_path: false,
-        mode: if policy.mode == ScalingMode::Advise { ScalingMode::Auto } else { policy.mode },
-        forecast: if policy.forecast == ForecastMode::Advise {
-            ForecastMode::Off
-        } else {
-            policy.forecast
-        },
         // The configured cluster may be a simulation with a faster clock.
         metrics_step: METRICS_STEP,
         stale_after: policy.stale_after.max(METRICS_STEP * 5),
         ..policy.clone()
     };
-    let has_metrics = policy.metrics().next().is_some();
-    has_metrics.then_some(policy)
+
+    // Targets take precedence over thresholds.
+    if !policy.targets.is_empty() {
+        replayed.scale_up.clear();
+        replayed.scale_down.clear();
+    }
+    if policy.mode == ScalingMode::Advise {
+        replayed.mode = ScalingMode::Auto;
+    }
+    if policy.forecast == ForecastMode::Advise {
+        replayed.forecast = ForecastMode::Off;
+    }
+
+    let has_metrics = replayed.metrics().next().is_some();
+    has_metrics.then_some(replayed)
+}
+
+fn only_modelled(thresholds: &Thresholds) -> Thresholds {
+    let mut modelled = thresholds.clone();
+    modelled.retain(|metric, _| METRICS.contains(metric));
+    modelled
 }
 
 /// Lets a policy scale a cluster through this traffic. Forecasts also use the `earlier` requests
@@ -93,22 +98,26 @@ pub fn replay(
     spec: &ClusterSpec,
     policy: &Policy,
 ) -> ReplayOutcome {
-    let first = traffic.rates.iter().flatten().next().copied();
-    let warm_up = std::iter::repeat_n(first, WARM_UP_TICKS);
     let mut replay = Replay::new(traffic, droplets, spec, policy);
     if policy.forecast != ForecastMode::Off {
         let start = replay.observation.at;
         let earlier = earlier.iter().take_while(|sample| sample.at <= start);
         replay.observation.requests = Arc::new(Series::new(earlier.copied()));
     }
+
+    let first_rate = traffic.rates.iter().flatten().next().copied();
+    for _ in 0..WARM_UP_TICKS {
+        replay.advance(first_rate);
+    }
+
     let mut ticks = Vec::with_capacity(traffic.rates.len());
     let mut changes = 0;
-    for (tick, rate) in warm_up.chain(traffic.rates.iter().copied()).enumerate() {
-        let is_changed = replay.advance(rate);
-        if tick >= WARM_UP_TICKS {
-            changes += usize::from(is_changed);
-            ticks.push(replay.count());
+    for rate in &traffic.rates {
+        let has_scaled = replay.advance(*rate);
+        if has_scaled {
+            changes += 1;
         }
+        ticks.push(replay.count());
     }
     ReplayOutcome::new(traffic, droplets, &ticks, Some(changes))
 }
@@ -163,8 +172,10 @@ impl<'a> Replay<'a> {
             ..spec.clone()
         };
         let start = traffic.start.checked_sub(duration(WARM_UP_TICKS)).unwrap_or(traffic.start);
-        let first = traffic.rates.iter().flatten().next().copied().unwrap_or_default();
-        let count = busy_droplets(first, droplets).clamp(policy.min, policy.max.max(policy.min));
+        let first_rate = traffic.rates.iter().flatten().next().copied().unwrap_or_default();
+        let count =
+            busy_droplets(first_rate, droplets).clamp(policy.min, policy.max.max(policy.min));
+
         Self {
             droplets,
             policy,
@@ -187,15 +198,18 @@ impl<'a> Replay<'a> {
             self.observation.history.extend(self.delayed.pop_front());
             self.record_readings();
         }
+
         let is_due = self.operation.is_none() && self.next_decision <= now;
-        let is_changed = is_due && self.decide(now);
+        let has_scaled = is_due && self.decide(now);
+
         let end = now + TICK;
         self.step.add(rate, self.observation.members.len(), self.droplets.capacity);
         if self.step.ticks == TICKS_PER_STEP {
-            self.delayed.extend(std::mem::take(&mut self.step).sample(end));
+            let completed = std::mem::take(&mut self.step);
+            self.delayed.extend(completed.sample(end));
         }
         self.observation.at = end;
-        is_changed
+        has_scaled
     }
 
     fn count(&self) -> Count {
@@ -211,15 +225,15 @@ impl<'a> Replay<'a> {
     fn continue_operation(&mut self, now: Timestamp) {
         match self.operation {
             Some(ReplayedOperation::Start { count, until }) if until <= now => {
-                let first = self.observation.members.len() as u64;
-                let new = (first..)
-                    .take(count)
-                    .map(|id| cluster::member(&self.spec, id, now, self.droplets.price));
-                self.observation.members.extend(new);
+                for _ in 0..count {
+                    let id = self.observation.members.len() as u64;
+                    let clone = cluster::member(&self.spec, id, now, self.droplets.price);
+                    self.observation.members.push(clone);
+                }
                 self.operation = None;
             }
             Some(ReplayedOperation::Remove { left, until }) if until <= now => {
-                self.remove(left, now)
+                self.remove(left, now);
             }
             _ => {}
         }
@@ -227,19 +241,25 @@ impl<'a> Replay<'a> {
 
     /// Starts to remove the newest droplet, if any are left to remove.
     fn remove(&mut self, count: usize, now: Timestamp) {
-        self.operation = count.checked_sub(1).map(|left| {
-            self.observation.members.pop();
-            ReplayedOperation::Remove { left, until: now + REMOVAL_TIME }
-        });
+        if count == 0 {
+            self.operation = None;
+            return;
+        }
+        self.observation.members.pop();
+        self.operation =
+            Some(ReplayedOperation::Remove { left: count - 1, until: now + REMOVAL_TIME });
     }
 
+    /// Returns true if scaling started.
     fn decide(&mut self, now: Timestamp) -> bool {
         self.next_decision = now + DECISION_INTERVAL;
         let policy = self.policy.in_force(&self.observation);
-        self.is_at_maximum = policy.room(&self.observation, &self.spec).0 == 0;
+        let (room, _) = policy.room(&self.observation, &self.spec);
+        self.is_at_maximum = room == 0;
         if policy.targets.is_empty() {
             self.update_readings(&policy);
         }
+
         let decision = decide(&self.observation, &self.spec, &policy);
         match decision.action {
             ScalingAction::NoChange => return false,
@@ -257,14 +277,13 @@ impl<'a> Replay<'a> {
 
     fn record_readings(&mut self) {
         let Some(sample) = self.observation.history.last() else { return };
-        if let Some(requests) = sample
-            .values
-            .get(&Metric::Requests)
-            .filter(|_| self.policy.forecast != ForecastMode::Off)
+        if self.policy.forecast != ForecastMode::Off
+            && let Some(requests) = sample.values.get(&Metric::Requests)
         {
             let total = Sample { at: sample.at, value: requests.value * sample.serving };
             Arc::make_mut(&mut self.observation.requests).merge([total]);
         }
+
         for (metric, series) in METRICS.iter().zip(&mut self.series) {
             let value = sample.values.get(metric).map(|estimate| estimate.value);
             series.merge(value.map(|value| Sample { at: sample.at, value }));
@@ -276,18 +295,25 @@ impl<'a> Replay<'a> {
     fn update_readings(&mut self, policy: &Policy) {
         let window = self.spec.timing.metrics_window.max(METRICS_STEP * 2);
         let since = self.observation.last_scaled_at().unwrap_or_default();
-        let readings = METRICS
-            .iter()
-            .zip(&self.series)
-            .filter(|(metric, _)| policy.metrics().any(|m| m == **metric));
-        let readings: Vec<(Metric, Reading)> = readings
-            .filter_map(|(metric, series)| Some((*metric, series.recent_mean(since, window)?)))
-            .collect();
-        let (of_balancer, of_droplets): (Vec<_>, Vec<_>) =
-            readings.into_iter().partition(|(metric, _)| metric.scope() == Scope::LoadBalancer);
-        self.observation.cluster_readings = of_balancer.into_iter().collect();
-        let set = |member: &mut Member| member.readings = of_droplets.iter().copied().collect();
-        self.observation.members.iter_mut().for_each(set);
+
+        let mut of_balancer = BTreeMap::new();
+        let mut of_droplets = BTreeMap::new();
+        for (metric, series) in METRICS.into_iter().zip(&self.series) {
+            if !policy.metrics().any(|used| used == metric) {
+                continue;
+            }
+            let Some(reading) = series.recent_mean(since, window) else { continue };
+            if metric.scope() == Scope::LoadBalancer {
+                of_balancer.insert(metric, reading);
+            } else {
+                of_droplets.insert(metric, reading);
+            }
+        }
+
+        self.observation.cluster_readings = of_balancer;
+        for member in &mut self.observation.members {
+            member.readings.clone_from(&of_droplets);
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::chart::columns;
+use super::chart::{ChartColumn, columns};
 use super::replay::{self, Count, Droplets, replay, replayable};
 use super::{ReplayOutcome, Traffic};
 use crate::io::trace::TraceUnit;
@@ -74,32 +74,22 @@ impl Report {
     /// Replays the traffic with each of these CPU targets, and with the configured policy.
     pub fn new(input: BacktestInput, targets: &[f64], spec: &ClusterSpec, policy: &Policy) -> Self {
         let ignored = policy.metrics().filter(|metric| !replay::METRICS.contains(metric)).collect();
-        // Nothing can be added within a spending limit while the price is unknown.
-        let max_monthly_cost = policy.max_monthly_cost.filter(|_| input.droplets.price.is_some());
-        let policy = Policy { max_monthly_cost, ..policy.clone() };
+        let mut policy = policy.clone();
+        if input.droplets.price.is_none() {
+            // Nothing could be added within a spending limit while the price is unknown.
+            policy.max_monthly_cost = None;
+        }
+
         let configured = replayable(&policy);
-        let with_target = |target: &f64| Policy {
-            targets: [(Metric::Cpu, *target)].into(),
-            scale_up: Thresholds::new(),
-            scale_down: Thresholds::new(),
-            ..policy.clone()
-        };
-        let mut policies: Vec<Policy> =
-            targets.iter().filter_map(|target| replayable(&with_target(target))).collect();
-        policies.extend(configured.clone().filter(|configured| !policies.contains(configured)));
-        let tracked = configured.iter().chain(&policies).find(|policy| !policy.targets.is_empty());
-        let with_forecast =
-            tracked.map(|policy| Policy { forecast: ForecastMode::Full, ..policy.clone() });
-        policies.extend(
-            with_forecast.filter(|policy| input.can_forecast() && !policies.contains(policy)),
-        );
-        let row = |policy: Policy| ReportRow {
-            title: title(&policy),
-            is_configured: configured.as_ref() == Some(&policy),
-            outcome: replay(&input.traffic, &input.earlier, input.droplets, spec, &policy),
-            policy,
-        };
-        let rows = policies.into_iter().map(row).collect();
+        let mut rows = Vec::new();
+        for compared in policies_to_compare(&policy, targets, input.can_forecast()) {
+            rows.push(ReportRow {
+                title: title(&compared),
+                is_configured: configured.as_ref() == Some(&compared),
+                outcome: replay(&input.traffic, &input.earlier, input.droplets, spec, &compared),
+                policy: compared,
+            });
+        }
         Self { cluster: spec.name.clone(), actual: input.actual(), input, rows, ignored }
     }
 
@@ -119,29 +109,10 @@ impl Report {
             CapacityOrigin::Measured(cpu) => ("measured", Some(round(*cpu))),
             CapacityOrigin::Assumed => ("assumed", None),
         };
-        let hours = usize::try_from(traffic.duration().as_secs().div_ceil(3600)).unwrap_or(1);
-        let hourly =
-            |outcome: &ReplayOutcome| columns(traffic, droplets.capacity, &outcome.serving, hours);
-        let outcome = |outcome: &ReplayOutcome| {
-            let mut document = json!(outcome);
-            document["hourly_droplets"] =
-                hourly(outcome).iter().map(|hour| hour.map(|hour| round(hour.serving))).collect();
-            document
-        };
-        let row = |row: &ReportRow| {
-            json!({
-                "name": row.title,
-                "is_configured": row.is_configured,
-                "targets": row.policy.targets,
-                "forecast": row.policy.forecast,
-                "scale_up": row.policy.scale_up,
-                "scale_down": row.policy.scale_down,
-                "outcome": outcome(&row.outcome),
-            })
-        };
-        let busy = |row: &ReportRow| -> Value {
-            hourly(&row.outcome).iter().map(|hour| hour.map(|hour| round(hour.busy))).collect()
-        };
+        let results: Vec<Value> = self.rows.iter().map(|row| self.row_to_json(row)).collect();
+        let actual = self.actual.as_ref().map(|outcome| self.outcome_to_json(outcome));
+        let busy = self.rows.first().map(|row| self.hourly(&row.outcome, |hour| hour.busy));
+
         json!({
             "cluster": self.cluster,
             "from": traffic.start,
@@ -155,9 +126,9 @@ impl Report {
                 "measured_at_cpu": measured_at,
             },
             "price": droplets.price,
-            "results": self.rows.iter().map(row).collect::<Vec<_>>(),
-            "actual": self.actual.as_ref().map(outcome),
-            "hourly_busy_droplets": self.rows.first().map(busy),
+            "results": results,
+            "actual": actual,
+            "hourly_busy_droplets": busy,
             "ignored_metrics": self.ignored,
             "model": {
                 "start_s": replay::START_TIME.as_secs(),
@@ -167,6 +138,64 @@ impl Report {
                 "decision_interval_s": replay::DECISION_INTERVAL.as_secs(),
             },
         })
+    }
+
+    fn row_to_json(&self, row: &ReportRow) -> Value {
+        json!({
+            "name": row.title,
+            "is_configured": row.is_configured,
+            "targets": row.policy.targets,
+            "forecast": row.policy.forecast,
+            "scale_up": row.policy.scale_up,
+            "scale_down": row.policy.scale_down,
+            "outcome": self.outcome_to_json(&row.outcome),
+        })
+    }
+
+    fn outcome_to_json(&self, outcome: &ReplayOutcome) -> Value {
+        let mut document = json!(outcome);
+        document["hourly_droplets"] = self.hourly(outcome, |hour| hour.serving);
+        document
+    }
+
+    /// Returns one value for each hour, or null where the traffic is unknown.
+    fn hourly(&self, outcome: &ReplayOutcome, value: fn(ChartColumn) -> f64) -> Value {
+        let BacktestInput { traffic, droplets, .. } = &self.input;
+        let count = usize::try_from(traffic.duration().as_secs().div_ceil(3600)).unwrap_or(1);
+        let hours = columns(traffic, droplets.capacity, &outcome.serving, count);
+        hours.into_iter().map(|hour| hour.map(value).map(round)).collect()
+    }
+}
+
+/// Returns a policy for each CPU target, the configured one, and one with forecasts.
+fn policies_to_compare(policy: &Policy, targets: &[f64], can_forecast: bool) -> Vec<Policy> {
+    let mut policies: Vec<Policy> =
+        targets.iter().filter_map(|target| replayable(&with_cpu_target(policy, *target))).collect();
+
+    let configured = replayable(policy);
+    if let Some(configured) = &configured
+        && !policies.contains(configured)
+    {
+        policies.push(configured.clone());
+    }
+
+    // Forecasts need a target. Those of the configured policy come first.
+    let with_targets = configured.iter().chain(&policies).find(|policy| !policy.targets.is_empty());
+    if can_forecast && let Some(policy) = with_targets {
+        let with_forecast = Policy { forecast: ForecastMode::Full, ..policy.clone() };
+        if !policies.contains(&with_forecast) {
+            policies.push(with_forecast);
+        }
+    }
+    policies
+}
+
+fn with_cpu_target(policy: &Policy, target: f64) -> Policy {
+    Policy {
+        targets: [(Metric::Cpu, target)].into(),
+        scale_up: Thresholds::new(),
+        scale_down: Thresholds::new(),
+        ..policy.clone()
     }
 }
 
@@ -182,17 +211,19 @@ impl BacktestInput {
     fn actual(&self) -> Option<ReplayOutcome> {
         let samples = self.healthy.samples();
         let first = samples.first()?;
-        #[expect(
-            clippy::cast_possible_truncation,
-            clippy::cast_sign_loss,
-            reason = "a count of droplets"
-        )]
-        let count = |tick: usize| {
-            let end = samples.partition_point(|sample| sample.at <= self.traffic.time(tick));
-            let serving = samples.get(end.saturating_sub(1)).unwrap_or(first).value as usize;
-            Count { serving, billed: serving, is_at_maximum: false }
-        };
-        let counts: Vec<Count> = (0..self.traffic.rates.len()).map(count).collect();
+
+        let mut counts = Vec::new();
+        for tick in 0..self.traffic.rates.len() {
+            let past = samples.partition_point(|sample| sample.at <= self.traffic.time(tick));
+            let newest = samples[..past].last().unwrap_or(first);
+            #[expect(
+                clippy::cast_possible_truncation,
+                clippy::cast_sign_loss,
+                reason = "a count of droplets"
+            )]
+            let serving = newest.value as usize;
+            counts.push(Count { serving, billed: serving, is_at_maximum: false });
+        }
         Some(ReplayOutcome::new(&self.traffic, self.droplets, &counts, None))
     }
 }

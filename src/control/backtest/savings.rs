@@ -56,22 +56,25 @@ pub fn assumed_policy(observation: &Observation) -> Policy {
 
 /// Returns the mean price of the serving droplets, if all are known.
 pub fn mean_price(observation: &Observation) -> Option<Price> {
-    let (cost, count) = (
-        Cost::sum(observation.serving().map(|it| it.droplet.size.price)),
-        observation.serving().count() as f64,
-    );
-    (cost.unknown == 0 && count > 0.0)
-        .then(|| Price { hourly: cost.hourly / count, monthly: cost.monthly / count })
+    let cost = Cost::sum(observation.serving().map(|member| member.droplet.size.price));
+    let count = observation.serving().count();
+    if cost.unknown > 0 || count == 0 {
+        return None;
+    }
+    Some(Price { hourly: cost.hourly / count as f64, monthly: cost.monthly / count as f64 })
 }
 
 impl Savings {
     /// Replays the traffic of a group.
     pub fn estimate(observation: &Observation, past: PastTraffic) -> Result<Self, NoEstimate> {
-        let traffic = Traffic::new(past.requests.samples())
-            .filter(|it| it.known() >= MIN_KNOWN && it.peak() > 0.0);
-        let traffic = traffic.ok_or(NoEstimate::TooShort)?;
-        let (capacity, known) = (past.capacity.ok_or(NoEstimate::NoCapacity)?, traffic.known());
+        let traffic = Traffic::new(past.requests.samples()).ok_or(NoEstimate::TooShort)?;
+        let known = traffic.known();
+        if known < MIN_KNOWN || traffic.peak() <= 0.0 {
+            return Err(NoEstimate::TooShort);
+        }
+        let capacity = past.capacity.ok_or(NoEstimate::NoCapacity)?;
         let price = mean_price(observation).ok_or(NoEstimate::NoPrice)?;
+
         let input = BacktestInput {
             traffic,
             earlier: Vec::new(),
@@ -80,13 +83,11 @@ impl Savings {
             capacity_origin: CapacityOrigin::Measured(capacity.measured_at),
             healthy: past.healthy,
         };
-        let mut report = Report::new(
-            input,
-            &[],
-            &ClusterSpec::watched("", Timing::default()),
-            &assumed_policy(observation),
-        );
+        let spec = ClusterSpec::watched("", Timing::default());
+        // Without further targets, the assumed policy is the only row.
+        let mut report = Report::new(input, &[], &spec, &assumed_policy(observation));
         let outcome = report.rows.pop().ok_or(NoEstimate::NoCapacity)?.outcome;
+
         let current = price.monthly * observation.serving().count() as f64;
         let actual_monthly =
             report.actual.and_then(|actual| actual.monthly_cost).unwrap_or(current);
@@ -100,7 +101,9 @@ impl Savings {
 
     /// Returns the period in words: `7d`.
     pub fn period(&self) -> String {
-        format_duration(Duration::from_secs((self.known.as_secs() + 43_200) / 86_400 * 86_400))
+        const DAY_S: u64 = 86_400;
+        let rounded_days = (self.known.as_secs() + DAY_S / 2) / DAY_S;
+        format_duration(Duration::from_secs(rounded_days * DAY_S))
     }
 }
 
@@ -112,12 +115,15 @@ impl fmt::Display for Savings {
             (least, most) if least == most => format!("{most} droplets"),
             (least, most) => format!("{least} to {most} droplets"),
         };
-        let (monthly, actual) = (self.monthly.round(), self.actual_monthly.round());
+
+        let monthly = self.monthly.round();
+        let actual = self.actual_monthly.round();
         let saved = if monthly < actual {
             format!("about {}/mo", dollars(actual - monthly))
         } else {
             "nothing".to_owned()
         };
+
         write!(
             f,
             "Autoscaling would have saved {saved}: {droplets} at {TARGET_PERCENT}% CPU, for {} \

@@ -27,35 +27,24 @@ impl Traffic {
     /// Converts samples, oldest first, with any time between them. A sample is the mean since the
     /// previous one. Returns `None` if there are fewer than two.
     pub fn new(samples: &[Sample]) -> Option<Self> {
-        let step = i64::try_from(usual_step(samples)?.as_millis()).ok()?;
-        // After a gap, a sample only covers its own step.
-        let covered = |pair: &[Sample]| match ms(pair[1].at) - ms(pair[0].at) {
-            time if time * 2 <= step * 3 => time,
-            _ => step,
-        };
-        let start = (ms(samples[0].at) - step).div_euclid(TICK_MS);
-        let end = (ms(samples.last()?.at) + TICK_MS - 1).div_euclid(TICK_MS);
-        let mut ticks = vec![(0.0, 0); usize::try_from(end - start).ok()?];
-        let first = std::iter::once((samples[0], step));
-        for (sample, covered) in
-            first.chain(samples.windows(2).map(|pair| (pair[1], covered(pair))))
-        {
-            let end = ms(sample.at);
-            let mut from = end - covered;
-            while from < end {
-                let tick = from.div_euclid(TICK_MS);
-                let until = end.min((tick + 1) * TICK_MS);
-                let (sum, known) = &mut ticks[usize::try_from(tick - start).ok()?];
-                *sum += sample.value * float(until - from);
-                *known += until - from;
-                from = until;
-            }
+        let step_ms = i64::try_from(usual_step(samples)?.as_millis()).ok()?;
+        let start_ms = ms(samples.first()?.at) - step_ms;
+        let mut ticks = Ticks::covering(start_ms, ms(samples.last()?.at))?;
+
+        let mut previous_ms = start_ms;
+        for sample in samples {
+            let end_ms = ms(sample.at);
+            // After a gap of more than one and a half steps, a sample only covers its own step.
+            let follows_gap = (end_ms - previous_ms) * 2 > step_ms * 3;
+            let from_ms = if follows_gap { end_ms - step_ms } else { previous_ms };
+            ticks.add(sample.value, from_ms, end_ms)?;
+            previous_ms = end_ms;
         }
-        let rate = |(sum, known): (f64, i64)| (known * 2 >= TICK_MS).then(|| sum / float(known));
+
         Some(Self {
-            start: Timestamp::from_millisecond(start * TICK_MS).ok()?,
-            rates: ticks.into_iter().map(rate).collect(),
-            resolution: Duration::from_millis(step.unsigned_abs()),
+            start: Timestamp::from_millisecond(ticks.first * TICK_MS).ok()?,
+            rates: ticks.sums.iter().map(TickSum::mean).collect(),
+            resolution: Duration::from_millis(step_ms.unsigned_abs()),
         })
     }
 
@@ -88,6 +77,52 @@ impl Traffic {
     /// Returns the highest rate.
     pub fn peak(&self) -> f64 {
         self.rates.iter().flatten().copied().fold(0.0, f64::max)
+    }
+}
+
+/// Consecutive ticks that collect samples.
+struct Ticks {
+    /// The number of the first tick, counted from the Unix epoch.
+    first: i64,
+    sums: Vec<TickSum>,
+}
+
+impl Ticks {
+    fn covering(start_ms: i64, end_ms: i64) -> Option<Self> {
+        let first = start_ms.div_euclid(TICK_MS);
+        let end = (end_ms + TICK_MS - 1).div_euclid(TICK_MS);
+        let count = usize::try_from(end - first).ok()?;
+        Some(Self { first, sums: vec![TickSum::default(); count] })
+    }
+
+    /// Adds a rate to each tick of a period. Returns `None` if that starts before the first tick.
+    fn add(&mut self, rate: f64, mut from_ms: i64, end_ms: i64) -> Option<()> {
+        while from_ms < end_ms {
+            let tick = from_ms.div_euclid(TICK_MS);
+            let until_ms = end_ms.min((tick + 1) * TICK_MS);
+            let sum = &mut self.sums[usize::try_from(tick - self.first).ok()?];
+            sum.weighted_rates += rate * float(until_ms - from_ms);
+            sum.known_ms += until_ms - from_ms;
+            from_ms = until_ms;
+        }
+        Some(())
+    }
+}
+
+#[derive(Clone, Default)]
+struct TickSum {
+    /// The sum of each rate times its milliseconds.
+    weighted_rates: f64,
+    known_ms: i64,
+}
+
+impl TickSum {
+    /// Returns the mean rate, if at least half of the tick is known.
+    fn mean(&self) -> Option<f64> {
+        if self.known_ms * 2 < TICK_MS {
+            return None;
+        }
+        Some(self.weighted_rates / float(self.known_ms))
     }
 }
 
