@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::find::{DropletChoice, refreshes};
-use super::text::{TextTable, plain};
+use super::text::{Cell, TextTable, plain};
 use crate::app::program::console::{Console, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::lookup::Lookup;
@@ -53,7 +53,9 @@ pub async fn run(args: &TopArgs, subject: Subject<'_>, console: Console) -> Resu
     if args.watch {
         return watch(sampler, observation, subject, console).await;
     }
-    let (mut timeline, mut finished) = (Timeline::default(), BTreeMap::<DropletId, TopRow>::new());
+
+    let mut timeline = Timeline::default();
+    let mut finished = BTreeMap::<DropletId, TopRow>::new();
     let outliers = Outliers::of(&observation, subject.policy().stale_after);
     console.progress("Connecting …");
     // In a large cluster, each finished droplet makes room for another one.
@@ -68,8 +70,10 @@ pub async fn run(args: &TopArgs, subject: Subject<'_>, console: Console) -> Resu
             }
         }
     }
+
     let rows: Vec<TopRow> = finished.into_values().collect();
     console.show(|| document(&rows, timeline.second), || table(&rows, console.style))?;
+    // A droplet that is too new for a login is no failure.
     let is_read = |row: &TopRow| matches!(row.sample, Ok(_) | Err(Silence::Failed(SshError::New)));
     Ok(if rows.iter().all(is_read) { Exit::Done } else { Exit::Failed })
 }
@@ -88,8 +92,9 @@ async fn watch(
         observation = subject.observe_symptoms().await?;
     }
     let outliers = Outliers::of(&observation, subject.policy().stale_after);
-    let (mut timeline, mut later) =
-        (Timeline::default(), pin!(refreshes(subject, &observation, console)));
+
+    let mut timeline = Timeline::default();
+    let mut later = pin!(refreshes(subject, &observation, console));
     loop {
         sampler.set_members(&observation.members, &[], &outliers);
         tokio::select! {
@@ -113,69 +118,86 @@ fn rows<'a>(
 ) -> Vec<TopRow<'a>> {
     let anomalies =
         find_anomalies(timeline, subject.spec().timing.boot, subject.policy().warn_disk);
-    let row = |member: &'a Member| TopRow {
-        member,
-        sample: timeline.sample(&member.droplet).cloned(),
-        anomalies: anomalies
-            .iter()
-            .filter(|(id, _)| *id == member.droplet.id)
-            .map(|(_, it)| it.clone())
-            .collect(),
-    };
-    observation.members.iter().map(row).collect()
+
+    let mut rows = Vec::new();
+    for member in &observation.members {
+        let of_droplet = anomalies.iter().filter(|(id, _)| *id == member.droplet.id);
+        rows.push(TopRow {
+            member,
+            sample: timeline.sample(&member.droplet).cloned(),
+            anomalies: of_droplet.map(|(_, anomaly)| anomaly.clone()).collect(),
+        });
+    }
+    rows
 }
 
 fn document(rows: &[TopRow], second: i64) -> Value {
-    let round = |value: f64| (value * 100.0).round() / 100.0;
-    let program = |program: &ProgramUsage| {
-        json!({
-            "name": *program.name,
-            "cpu_percent": round(program.cpu_percent),
-            "memory_bytes": u64::from(program.memory_kib) * 1024,
-            "processes": program.processes,
-            "pid": (program.processes > 0).then_some(program.pid),
-        })
-    };
-    let droplet = |row: &TopRow| {
-        let (droplet, sample) = (&row.member.droplet, row.sample.as_ref().ok());
-        let mut document = json!({
-            "name": droplet.name,
-            "id": droplet.id,
-            "at": sample.and_then(|sample| Timestamp::from_second(sample.second).ok()),
-            "error": row.sample.as_ref().err().map(Silence::to_string),
-            "odd": row.anomalies.iter().map(Anomaly::to_string).collect::<Vec<_>>(),
-        });
-        for (gauge, key) in Gauge::ALL {
-            document[key] = json!(sample.and_then(|sample| sample.get(gauge)).map(round));
+    let droplets: Vec<Value> = rows.iter().map(droplet_document).collect();
+    json!({ "at": Timestamp::from_second(second).ok(), "droplets": droplets })
+}
+
+fn droplet_document(row: &TopRow) -> Value {
+    let droplet = &row.member.droplet;
+    let sample = row.sample.as_ref().ok();
+    let mut document = json!({
+        "name": droplet.name,
+        "id": droplet.id,
+        "at": sample.and_then(|sample| Timestamp::from_second(sample.second).ok()),
+        "error": row.sample.as_ref().err().map(Silence::to_string),
+        "odd": row.anomalies.iter().map(Anomaly::to_string).collect::<Vec<_>>(),
+    });
+
+    for (gauge, key) in Gauge::ALL {
+        document[key] = json!(sample.and_then(|sample| sample.get(gauge)).map(two_decimals));
+    }
+    document["disks"] = json!(sample.map(|sample| &*sample.disks));
+    document["programs"] = match sample {
+        Some(sample) if sample.scan.is_some() => {
+            sample.programs().take(MAX_PROGRAMS).map(program_document).collect()
         }
-        document["disks"] = json!(sample.map(|sample| &*sample.disks));
-        let scanned = sample.filter(|sample| sample.scan.is_some());
-        document["programs"] = json!(
-            scanned.map(|it| it.programs().take(MAX_PROGRAMS).map(program).collect::<Vec<_>>())
-        );
-        document
+        _ => Value::Null,
     };
-    json!({ "at": Timestamp::from_second(second).ok(), "droplets": rows.iter().map(droplet).collect::<Vec<_>>() })
+    document
+}
+
+fn program_document(program: &ProgramUsage) -> Value {
+    json!({
+        "name": *program.name,
+        "cpu_percent": two_decimals(program.cpu_percent),
+        "memory_bytes": u64::from(program.memory_kib) * 1024,
+        "processes": program.processes,
+        "pid": (program.processes > 0).then_some(program.pid),
+    })
+}
+
+fn two_decimals(value: f64) -> f64 {
+    (value * 100.0).round() / 100.0
 }
 
 fn table(rows: &[TopRow], style: Style) -> String {
     let mut table = TextTable::new(&["DROPLET", "CPU", "MEM", "DISK", "OUT", "BUSIEST", "NOTE"]);
     for row in rows {
-        let sample = row.sample.as_ref().ok();
-        let values = [Gauge::Cpu, Gauge::Memory, Gauge::Disk, Gauge::Outbound]
-            .map(|it| Some(it.format(sample?.get(it)?)));
-        let busiest = sample.and_then(|sample| sample.programs().next()).map(ProgramUsage::summary);
-        let note = row
-            .sample
-            .as_ref()
-            .err()
-            .map(Silence::to_string)
-            .or(row.anomalies.first().map(Anomaly::to_string));
-        let cells = [Some(row.member.droplet.name.clone())]
-            .into_iter()
-            .chain(values)
-            .chain([busiest, note.or(Some(String::new()))]);
-        table.row(cells.map(|text| plain(safe(text.as_deref().unwrap_or("?"), style))).collect());
+        table.row(cells(row, style));
     }
     table.render(style)
+}
+
+fn cells(row: &TopRow, style: Style) -> Vec<Cell> {
+    let measurement = |text: Option<String>| plain(safe(text.as_deref().unwrap_or("?"), style));
+    let sample = row.sample.as_ref().ok();
+
+    let mut cells = vec![plain(safe(&row.member.droplet.name, style))];
+    for gauge in [Gauge::Cpu, Gauge::Memory, Gauge::Disk, Gauge::Outbound] {
+        let value = sample.and_then(|sample| sample.get(gauge));
+        cells.push(measurement(value.map(|value| gauge.format(value))));
+    }
+    let busiest = sample.and_then(|sample| sample.programs().next());
+    cells.push(measurement(busiest.map(ProgramUsage::summary)));
+
+    let note = match &row.sample {
+        Ok(_) => row.anomalies.first().map(Anomaly::to_string).unwrap_or_default(),
+        Err(silence) => silence.to_string(),
+    };
+    cells.push(plain(safe(&note, style)));
+    cells
 }

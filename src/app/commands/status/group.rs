@@ -49,19 +49,32 @@ pub async fn status(
     style: Style,
 ) -> Result<StatusOutput, CloudError> {
     let observation = watched.read(Some(&METRICS)).await?;
-    let (mut document, mut text) =
+    let Description { mut document, mut text } =
         describe(&watched.group, &observation, watched, certificates, style).await;
-    let init = watched.init_command().await.filter(|_| watched.group.manager.is_none());
-    document["init"] = json!(init);
-    if watched.is_account() {
-        (document["groups"], text) =
-            describe_account(&observation, watched, certificates, style).await;
-    } else {
-        let advice =
-            init.map(|command| format!(" To autoscale it, run `{command}`.")).unwrap_or_default();
-        let _ = writeln!(text, "It is only watched here.{}", safe(&advice, style));
+
+    let mut init_command = watched.init_command().await;
+    if watched.group.manager.is_some() {
+        init_command = None;
     }
-    Ok((document, text, Arc::new(observation)))
+    document["init"] = json!(init_command);
+
+    if watched.is_account() {
+        let account = describe_account(&observation, watched, certificates, style).await;
+        document["groups"] = account.document;
+        text = account.text;
+    } else {
+        text += "It is only watched here.";
+        if let Some(command) = init_command {
+            text += &safe(&format!(" To autoscale it, run `{command}`."), style);
+        }
+        text.push('\n');
+    }
+    Ok(StatusOutput { document, text, observation: Arc::new(observation) })
+}
+
+struct Description {
+    document: Value,
+    text: String,
 }
 
 /// Describes each group, and then the sum.
@@ -70,22 +83,24 @@ async fn describe_account(
     watched: &WatchedGroup,
     certificates: &mut Certificates,
     style: Style,
-) -> (Value, String) {
+) -> Description {
     let mut documents = Vec::new();
     let mut text = String::new();
     for (group, observation) in watched.parts().await {
-        let (document, part) = describe(&group, &observation, watched, certificates, style).await;
-        documents.push(document);
-        let _ = writeln!(text, "{}\n", part.trim_end());
+        let part = describe(&group, &observation, watched, certificates, style).await;
+        documents.push(part.document);
+        let _ = writeln!(text, "{}\n", part.text.trim_end());
     }
 
-    let (count, cost) = (plural(all.count(), "droplet"), text::cost(all.cost()));
+    let count = plural(all.count(), "droplet");
+    let cost = text::cost(all.cost());
     let advice = if watched.account.hides_clusters {
         ""
     } else {
         " No cluster is configured: `dropscale init` sets one up."
     };
     let _ = writeln!(text, "The account has {count}, {cost}.{advice}");
+
     let unread = all.members.iter().filter(|member| !member.is_sampled && !member.is_off()).count();
     if unread > 0 && !watched.is_yielding().await {
         let _ = writeln!(
@@ -94,7 +109,7 @@ async fn describe_account(
             plural(unread, "droplet")
         );
     }
-    (documents.into(), text)
+    Description { document: documents.into(), text }
 }
 
 async fn describe(
@@ -103,7 +118,7 @@ async fn describe(
     watched: &WatchedGroup,
     certificates: &mut Certificates,
     style: Style,
-) -> (Value, String) {
+) -> Description {
     let spec = Subject::Group(watched).spec();
     let findings = watched_findings(observation, spec, &Policy::watched(group, &spec.timing));
     let certificates = certificates.check(&watched.account.client, observation).await;
@@ -118,33 +133,47 @@ async fn describe(
         "findings": all_findings,
         "at": observation.at,
     });
-    let (count, cost) = (plural(observation.count(), "droplet"), text::cost(observation.cost()));
-    let (name, kind) =
-        (style.paint(Ink::Strong, &safe(&group.name, style)), safe(&group.describe(), style));
+
+    let mut text = overview(group, observation, style);
+    for problem in &certificates {
+        text += &text::finding_line(problem.level, &problem.text(), style);
+    }
+    for finding in group_findings(&findings) {
+        text += &text::finding_line(finding.level(), &finding.text(), style);
+    }
+    Description { document, text }
+}
+
+/// Returns the headline of a group, and the table of its droplets.
+fn overview(group: &Group, observation: &Observation, style: Style) -> String {
+    let name = style.paint(Ink::Strong, &safe(&group.name, style));
+    let count = plural(observation.count(), "droplet");
+    let cost = text::cost(observation.cost());
+    let kind = safe(&group.describe(), style);
     let mut text = format!("{name}  {count}, {cost}, {kind}\n\n");
+
     if !observation.members.is_empty() {
-        let _ = writeln!(
-            text,
-            "{}",
-            text::members(observation, &[], style).without("ROLE").render(style)
-        );
+        let table = text::members(observation, &[], style).without("ROLE");
+        let _ = writeln!(text, "{}", table.render(style));
     }
-    let groups = group_findings(&findings).into_iter().map(|group| (group.level(), group.text()));
-    for (level, found) in
-        certificates.iter().map(|problem| (problem.level, problem.text())).chain(groups)
-    {
-        let (word, ink) = text::level(level);
-        let _ = writeln!(text, "{}: {}", style.paint(ink, word), safe(&found, style));
-    }
-    (document, text)
+    text
 }
 
 fn droplet_document(member: &Member) -> Value {
-    let readings = member.readings.iter();
-    let metrics: Map<String, Value> = readings
-        .map(|(metric, it)| (metric.key().to_owned(), json!({ "value": it.value, "at": it.at })))
-        .collect();
-    let (droplet, monthly) =
-        (&member.droplet, member.droplet.size.price.map(|price| price.monthly));
-    json!({ "name": droplet.name, "id": droplet.id, "status": droplet.status, "health": member.health_now(), "monthly": monthly, "metrics": metrics })
+    let mut metrics = Map::new();
+    for (metric, reading) in &member.readings {
+        let document = json!({ "value": reading.value, "at": reading.at });
+        metrics.insert(metric.key().to_owned(), document);
+    }
+
+    let droplet = &member.droplet;
+    let monthly = member.droplet.size.price.map(|price| price.monthly);
+    json!({
+        "name": droplet.name,
+        "id": droplet.id,
+        "status": droplet.status,
+        "health": member.health_now(),
+        "monthly": monthly,
+        "metrics": metrics,
+    })
 }

@@ -10,7 +10,7 @@ use serde_json::Value;
 use tokio::time::sleep;
 
 use super::text;
-use crate::app::program::console::Console;
+use crate::app::program::console::{Console, Style};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::json;
 use crate::app::program::json::StatusValues;
@@ -18,7 +18,7 @@ use crate::app::program::options::OutputFormat;
 use crate::app::program::session::Session;
 use crate::app::program::subject::Subject;
 use crate::control::observe::CertificateWatch;
-use crate::control::worker::{Evaluation, Outage};
+use crate::control::worker::{ClusterController, Evaluation, Outage};
 use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{Observation, Problem};
 
@@ -39,33 +39,43 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     match subject {
         Subject::Cluster(session) => {
-            let (mut controller, mut certificates) =
-                (session.status_controller(), CertificateWatch::default());
+            let mut controller = session.status_controller();
+            let mut certificates = CertificateWatch::default();
             let read = async || {
-                let evaluation = controller.evaluate().await?;
-                let certificates =
-                    &certificates.check(&session.client, &evaluation.observation).await;
-                let status = StatusValues { certificates, ..status(&evaluation, session) };
-                Ok((
-                    json::status(status),
-                    text::status(status, console.style),
-                    Arc::clone(&evaluation.observation),
-                ))
+                cluster_status(session, &mut controller, &mut certificates, console.style).await
             };
             show(args, subject, console, read).await
         }
         Subject::Group(watched) => {
             let mut certificates = group::Certificates::default();
-            show(args, subject, console, async || {
-                group::status(watched, &mut certificates, console.style).await
-            })
-            .await
+            let read = async || group::status(watched, &mut certificates, console.style).await;
+            show(args, subject, console, read).await
         }
     }
 }
 
 /// A document, a text, and what they describe.
-type StatusOutput = (Value, String, Arc<Observation>);
+struct StatusOutput {
+    document: Value,
+    text: String,
+    observation: Arc<Observation>,
+}
+
+async fn cluster_status(
+    session: &Session,
+    controller: &mut ClusterController,
+    certificates: &mut CertificateWatch,
+    style: Style,
+) -> Result<StatusOutput, CloudError> {
+    let evaluation = controller.evaluate().await?;
+    let problems = certificates.check(&session.client, &evaluation.observation).await;
+    let values = StatusValues { certificates: &problems, ..status(&evaluation, session) };
+    Ok(StatusOutput {
+        document: json::status(values),
+        text: text::status(values, style),
+        observation: Arc::clone(&evaluation.observation),
+    })
+}
 
 /// Shows the status once, or at each refresh. Then it keeps retrying while the API fails.
 async fn show(
@@ -75,15 +85,17 @@ async fn show(
     mut read: impl AsyncFnMut() -> Result<StatusOutput, CloudError>,
 ) -> Result<Exit, Failure> {
     if !args.watch {
-        let (document, text, observation) = read().await?;
+        let StatusOutput { document, text, observation } = read().await?;
         console.show(|| document, || text)?;
         return Ok(exit_code(&observation));
     }
-    let (interval, client, mut outage) =
-        (subject.spec().timing.poll, subject.client(), Outage::default());
+
+    let interval = subject.spec().timing.poll;
+    let client = subject.client();
+    let mut outage = Outage::default();
     loop {
         let delay = match read().await {
-            Ok((document, text, observation)) => {
+            Ok(StatusOutput { document, text, observation }) => {
                 outage = Outage::default();
                 match console.format {
                     OutputFormat::Json => console.document_line(&document)?,

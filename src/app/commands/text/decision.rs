@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use super::{Cell, TextTable, age, plain};
+use super::{Cell, TextTable, age, colored, or_unknown, plain};
 use crate::app::program::console::{Ink, Style, safe};
-use crate::model::cluster::{Observation, Scope, format_duration};
+use crate::model::cluster::{Metric, Observation, Scope, format_duration};
 use crate::model::policy::{Decision, Rule, ScalingAction, Vote};
 
 /// Returns one line, and a second one if something prevents the change.
@@ -14,42 +14,38 @@ pub fn sentence(decision: &Decision, observation: &Observation, style: Style) ->
         ScalingAction::Down => Ink::Good,
         ScalingAction::NoChange => Ink::Strong,
     };
-    let (explanation, line) = (decision.explain(Some(observation)), |text: &str| safe(text, style));
-    match decision.explain_refusals() {
-        Some(refusals) => {
-            format!(
-                "{}\nwould {}: {}\n",
-                style.paint(ink, &line(&refusals)),
-                decision.wanted,
-                line(&explanation.cause)
-            )
-        }
-        None => format!("{}\n", style.paint(ink, &line(&decision.sentence(&explanation)))),
+    let explanation = decision.explain(Some(observation));
+
+    if let Some(refusals) = decision.explain_refusals() {
+        let refusals = style.paint(ink, &safe(&refusals, style));
+        let cause = safe(&explanation.cause, style);
+        return format!("{refusals}\nwould {}: {cause}\n", decision.wanted);
     }
+    format!("{}\n", style.paint(ink, &safe(&decision.sentence(&explanation), style)))
 }
 
 /// Says why the values of the droplets do not add up to those of the decision, if they don't.
 pub fn note_on_values(decision: &Decision, window: Duration, style: Style) -> String {
-    let mut rules = decision.rules.iter().filter(|rule| rule.metric.scope() == Scope::Droplet);
-    let differs = |rule: &Rule| {
-        rule.need
-            .zip(rule.value)
-            .is_some_and(|(need, mean)| rule.metric.format(need.value) != rule.metric.format(mean))
-    };
-    let note = match rules.clone().find(|rule| rule.serving < decision.serving) {
-        Some(rule) => format!(
+    let rules = || decision.rules.iter().filter(|rule| rule.metric.scope() == Scope::Droplet);
+    let note = if let Some(rule) = rules().find(|rule| rule.serving < decision.serving) {
+        format!(
             "Metrics are read from a sample of {} of {} droplets.",
             rule.serving, decision.serving
-        ),
-        None if rules.any(differs) => {
-            format!(
-                "Droplets show their mean over {}. The decision uses a single sample.",
-                format_duration(window)
-            )
-        }
-        None => return String::new(),
+        )
+    } else if rules().any(sample_differs_from_mean) {
+        let window = format_duration(window);
+        format!("Droplets show their mean over {window}. The decision uses a single sample.")
+    } else {
+        return String::new();
     };
     format!("{}\n", style.paint(Ink::Faint, &note))
+}
+
+/// A difference only counts if it shows after rounding.
+fn sample_differs_from_mean(rule: &Rule) -> bool {
+    let Some(need) = rule.need else { return false };
+    let Some(mean) = rule.value else { return false };
+    rule.metric.format(need.value) != rule.metric.format(mean)
 }
 
 pub fn rules(decision: &Decision, style: Style) -> String {
@@ -59,37 +55,23 @@ pub fn rules(decision: &Decision, style: Style) -> String {
     if decision.rules.iter().any(|rule| rule.target.is_some()) {
         return targets(decision, style);
     }
-    let mut table = TextTable::new(&[
-        "METRIC",
-        "VALUE",
-        "SCALE UP",
-        "SCALE DOWN",
-        "WITH ONE LESS",
-        "RESULT",
-        "AGE",
-    ])
-    .fitted("RESULT", &["WITH ONE LESS", "AGE"]);
+    thresholds(decision, style)
+}
+
+fn thresholds(decision: &Decision, style: Style) -> String {
+    let titles = ["METRIC", "VALUE", "SCALE UP", "SCALE DOWN", "WITH ONE LESS", "RESULT", "AGE"];
+    let mut table = TextTable::new(&titles).fitted("RESULT", &["WITH ONE LESS", "AGE"]);
+
     for rule in &decision.rules {
         let metric = rule.metric;
-        let threshold = |threshold: Option<f64>, is_up: bool| {
-            let sign = if metric.is_busier(1.0, 0.0) == is_up { ">" } else { "<" };
-            plain(threshold.map_or_else(
-                || "off".to_owned(),
-                |value| format!("{sign} {}", metric.format(value)),
-            ))
-        };
-        let projected =
-            rule.projected.map_or_else(String::new, |projected| metric.format(projected.value));
-        let is_too_busy = rule.projected.is_some_and(|projected| projected.too_busy);
+        let higher_is_busier = metric.is_busier(1.0, 0.0);
+        let (up_sign, down_sign) = if higher_is_busier { ('>', '<') } else { ('<', '>') };
         table.row(vec![
             plain(metric.title()),
-            plain(rule.value.map_or_else(
-                || "unknown".to_owned(),
-                |value| metric.format_mean(value, rule.margin),
-            )),
-            threshold(rule.up, true),
-            threshold(rule.down, false),
-            (projected, is_too_busy.then_some(Ink::Warning)),
+            or_unknown(rule.value.map(|value| metric.format_mean(value, rule.margin))),
+            threshold(metric, up_sign, rule.up),
+            threshold(metric, down_sign, rule.down),
+            projection(rule),
             vote(rule),
             plain(rule.at.map_or_else(String::new, |at| age(at, decision.at))),
         ]);
@@ -97,15 +79,28 @@ pub fn rules(decision: &Decision, style: Style) -> String {
     table.render(style)
 }
 
+fn threshold(metric: Metric, sign: char, value: Option<f64>) -> Cell {
+    match value {
+        Some(value) => plain(format!("{sign} {}", metric.format(value))),
+        None => plain("off"),
+    }
+}
+
+/// Returns the value that is expected with one droplet less.
+fn projection(rule: &Rule) -> Cell {
+    let Some(projected) = rule.projected else { return plain("") };
+    let value = rule.metric.format(projected.value);
+    if projected.too_busy { colored(value, Ink::Warning) } else { plain(value) }
+}
+
 fn targets(decision: &Decision, style: Style) -> String {
     let mut table = TextTable::new(&["METRIC", "VALUE", "TARGET", "RESULT", "AGE"]);
     for rule in &decision.rules {
-        let known = |text: Option<String>| plain(text.unwrap_or_else(|| "unknown".to_owned()));
         let at = rule.need.map(|need| need.at).or(rule.at);
         table.row(vec![
             plain(rule.metric.title()),
-            known(decision.format_value(rule)),
-            known(rule.target.map(|target| rule.metric.format(target))),
+            or_unknown(decision.format_value(rule)),
+            or_unknown(rule.target.map(|target| rule.metric.format(target))),
             vote(rule),
             plain(at.map_or_else(String::new, |at| age(at, decision.at))),
         ]);
@@ -115,16 +110,16 @@ fn targets(decision: &Decision, style: Style) -> String {
 
 fn vote(rule: &Rule) -> Cell {
     match rule.vote {
-        Vote::Up => ("scale up".to_owned(), Some(Ink::Warning)),
-        Vote::Down => ("scale down".to_owned(), Some(Ink::Good)),
+        Vote::Up => colored("scale up", Ink::Warning),
+        Vote::Down => colored("scale down", Ink::Good),
         Vote::NoChange => plain("no change"),
         Vote::Unknown => match rule.explain_unknown() {
-            Some(cause) => (format!("unknown ({cause})"), Some(Ink::Bad)),
+            Some(cause) => colored(format!("unknown ({cause})"), Ink::Bad),
             None => {
-                (format!("unknown (data from {} of {})", rule.known, rule.serving), Some(Ink::Bad))
+                colored(format!("unknown (data from {} of {})", rule.known, rule.serving), Ink::Bad)
             }
         },
-        Vote::Ignored => ("ignored: out of reach for this size".to_owned(), Some(Ink::Faint)),
+        Vote::Ignored => colored("ignored: out of reach for this size", Ink::Faint),
     }
 }
 
@@ -134,7 +129,7 @@ mod tests {
 
     use super::*;
     use crate::control::scaling::tests::spec;
-    use crate::model::cluster::{Droplet, Estimate, LoadSample, Member, Metric, Reading, Role};
+    use crate::model::cluster::{Droplet, Estimate, LoadSample, Member, Reading, Role};
     use crate::model::policy::{Policy, decide};
 
     /// Returns the table and the note for two droplets whose mean is 69%, after a sample of 51%

@@ -182,6 +182,21 @@ pub fn plain(text: impl Into<String>) -> Cell {
     (text.into(), None)
 }
 
+pub fn colored(text: impl Into<String>, ink: Ink) -> Cell {
+    (text.into(), Some(ink))
+}
+
+/// A cell for a value that may be missing.
+pub fn or_unknown(text: Option<String>) -> Cell {
+    plain(text.unwrap_or_else(|| "unknown".to_owned()))
+}
+
+/// Returns a line that starts with the word for its level, such as "warning".
+pub fn finding_line(importance: Level, text: &str, style: Style) -> String {
+    let (word, ink) = level(importance);
+    format!("{}: {}\n", style.paint(ink, word), safe(text, style))
+}
+
 /// Formats the price of a droplet.
 pub fn price(price: Option<Price>) -> String {
     price.map_or_else(|| "unknown".to_owned(), |price| format!("${:.2}/mo", price.monthly))
