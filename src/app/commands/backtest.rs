@@ -9,7 +9,7 @@ use std::time::Duration;
 use clap::Args;
 use jiff::Timestamp;
 
-use super::text::{TextTable, plain};
+use super::text::{Cell, TextTable, colored, or_unknown, plain};
 use crate::app::program::console::{Console, Ink, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::lookup::{Lookup, Opened};
@@ -31,10 +31,12 @@ use crate::model::policy::{ForecastMode, Policy, Refusal, capped_cpu_targets};
 #[derive(Debug, Clone, Args)]
 pub struct BacktestArgs {
     /// How many days of traffic to use
-    #[arg(long, value_name = "NUMBER", default_value_t = 7, value_parser = clap::value_parser!(u32).range(1..=90))]
+    #[arg(long, value_name = "NUMBER", default_value_t = 7)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=90))]
     pub days: u32,
     /// CPU targets to compare, in percent
-    #[arg(long, value_name = "PERCENT", default_value = "50,60,70", value_delimiter = ',', value_parser = percent)]
+    #[arg(long, value_name = "PERCENT", default_value = "50,60,70", value_delimiter = ',')]
+    #[arg(value_parser = percent)]
     pub targets: Vec<f64>,
     /// File with past requests to use instead of the cluster's own traffic: CSV, JSON or an access
     /// log
@@ -49,15 +51,17 @@ pub struct BacktestArgs {
 }
 
 pub fn percent(text: &str) -> Result<f64, String> {
-    positive(text)
-        .ok()
-        .filter(|value| (1.0..=100.0).contains(value))
-        .ok_or_else(|| "expected a number from 1 to 100".to_owned())
+    match positive(text) {
+        Ok(value) if (1.0..=100.0).contains(&value) => Ok(value),
+        _ => Err("expected a number from 1 to 100".to_owned()),
+    }
 }
 
 pub fn positive(text: &str) -> Result<f64, String> {
-    let value = text.trim().parse().ok().filter(|value: &f64| value.is_finite() && *value >= 0.01);
-    value.ok_or_else(|| "expected a positive number".to_owned())
+    match text.trim().parse::<f64>() {
+        Ok(value) if value.is_finite() && value >= 0.01 => Ok(value),
+        _ => Err("expected a positive number".to_owned()),
+    }
 }
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -74,17 +78,11 @@ pub async fn run(
     environment: &Environment,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let report = match &args.trace {
-        Some(file) => replay_file(file, args, global, environment, console).await?,
-        None => {
-            replay_cluster(
-                args,
-                Box::pin(Opened::find(Lookup::Cluster, global, environment, console))
-                    .await?
-                    .subject(),
-            )
-            .await?
-        }
+    let report = if let Some(file) = &args.trace {
+        replay_file(file, args, global, environment, console).await?
+    } else {
+        let opened = Box::pin(Opened::find(Lookup::Cluster, global, environment, console)).await?;
+        replay_cluster(args, opened.subject()).await?
     };
     console.show(|| report.to_json(), || text(&report, console.style))?;
     Ok(Exit::Done)
@@ -98,6 +96,7 @@ async fn replay_cluster(args: &BacktestArgs, subject: Subject<'_>) -> Result<Rep
         LEARNING_PERIOD
     };
     let (observation, past) = observe(subject, DAY * args.days + learning).await?;
+
     let (policy, price) = match subject {
         Subject::Cluster(session) => (Policy::clone(session.policy()), price(&observation)),
         Subject::Group(watched) if observation.load_balancer.is_none() => {
@@ -113,22 +112,26 @@ async fn replay_cluster(args: &BacktestArgs, subject: Subject<'_>) -> Result<Rep
             mean_price(&observation),
         ),
     };
-    let balancer = observation.require_load_balancer(subject.spec());
-    balancer.map_err(|problem| Failure::from(Refusal::Incomplete { problem }))?;
+    if let Err(problem) = observation.require_load_balancer(subject.spec()) {
+        return Err(Refusal::Incomplete { problem }.into());
+    }
+
     let (earlier, traffic) = split(past.requests.samples(), args.days);
-    let known = traffic.as_ref().map_or(Duration::ZERO, Traffic::known);
-    let traffic =
-        traffic.filter(|traffic| known >= MIN_KNOWN && traffic.peak() > 0.0).ok_or_else(|| {
-            let found =
-                if known < MIN_KNOWN { format_duration(known) } else { "0 requests".to_owned() };
-            let text = "The history of the load balancer is too short";
-            Failure::new(
-                Exit::Failed,
-                format!("{text} ({found}). Try again later, or use --trace FILE"),
-            )
-        })?;
+    let traffic = require_enough_traffic(traffic)?;
     let input = BacktestInput { earlier, ..input(args, traffic, None, past, price, &policy) };
     Ok(Report::new(input, &args.targets, subject.spec(), &policy))
+}
+
+fn require_enough_traffic(traffic: Option<Traffic>) -> Result<Traffic, Failure> {
+    let found = match traffic {
+        None => format_duration(Duration::ZERO),
+        Some(traffic) if traffic.known() < MIN_KNOWN => format_duration(traffic.known()),
+        Some(traffic) if traffic.peak() > 0.0 => return Ok(traffic),
+        Some(_) => "0 requests".to_owned(),
+    };
+    let problem = "The history of the load balancer is too short";
+    let text = format!("{problem} ({found}). Try again later, or use --trace FILE");
+    Err(Failure::new(Exit::Failed, text))
 }
 
 /// Replays a file. Configuration and cluster are used if there are any.
@@ -144,32 +147,42 @@ async fn replay_file(
     if trace.is_unit_assumed {
         console.note("The file names no unit, so that one is assumed. --unit chooses another");
     }
+
     let (earlier, traffic) = split(&trace.samples, args.days);
-    let traffic = traffic.filter(|traffic| traffic.peak() > 0.0).ok_or_else(|| {
+    let Some(traffic) = traffic.filter(|traffic| traffic.peak() > 0.0) else {
         let days = plural(args.days as usize, "day");
-        Failure::new(
-            Exit::Usage,
-            format!("{}: there are no requests in the last {days}", file.display()),
-        )
-    })?;
-    let has_file = environment.default_config_path().is_some_and(|path| path.exists());
-    let has_config =
-        has_file || global.flags.config.is_some() || environment.variable("CLUSTER_TAG").is_some();
-    let (config, (price, past)) = if has_config {
-        let config = config::load_ignoring_hooks(&global.flags, environment)?;
-        (config, read_droplets(Session::open(global, environment, console), console).await)
+        let text = format!("{}: there are no requests in the last {days}", file.display());
+        return Err(Failure::new(Exit::Usage, text));
+    };
+
+    let has_config = has_config(global, environment);
+    let config = if has_config {
+        config::load_ignoring_hooks(&global.flags, environment)?
     } else {
         console.note(
             "No configuration found: using the default settings and the recommended CPU target",
         );
-        (config::parse_str(&config::example_file(), "config.toml")?, (None, PastTraffic::default()))
+        config::parse_str(&config::example_file(), "config.toml")?
     };
     let cluster = config.cluster();
-    let forecast = if has_config { cluster.policy.forecast } else { ForecastMode::Off };
-    let policy = Policy { forecast, ..Policy::clone(&cluster.policy) };
+    let mut policy = Policy::clone(&cluster.policy);
+    if !has_config {
+        policy.forecast = ForecastMode::Off;
+    }
+
+    let (price, past) = if has_config {
+        read_droplets(Session::open(global, environment, console), console).await
+    } else {
+        (None, PastTraffic::default())
+    };
     let input =
         BacktestInput { earlier, ..input(args, traffic, Some(trace.unit), past, price, &policy) };
     Ok(Report::new(input, &args.targets, &cluster.spec, &policy))
+}
+
+fn has_config(global: &Global, environment: &Environment) -> bool {
+    let has_file = environment.default_config_path().is_some_and(|path| path.exists());
+    has_file || global.flags.config.is_some() || environment.variable("CLUSTER_TAG").is_some()
 }
 
 fn read_file(file: &Path, options: &TraceOptions) -> Result<Trace, Failure> {
@@ -182,12 +195,16 @@ fn read_file(file: &Path, options: &TraceOptions) -> Result<Trace, Failure> {
 
 /// Separates the last days from the requests before them that forecasts use.
 fn split(samples: &[Sample], days: u32) -> (Vec<Sample>, Option<Traffic>) {
-    let before = |time: Duration| samples.last().and_then(|last| last.at.checked_sub(time).ok());
-    let index =
-        |start: Option<Timestamp>| samples.partition_point(|sample| Some(sample.at) <= start);
-    let (first, start) =
-        (index(before(DAY * (days + 1) + LEARNING_PERIOD)), index(before(DAY * days)));
-    (samples[first..start].to_vec(), Traffic::new(&samples[start..]))
+    let learning_start = start_of_last(DAY * (days + 1) + LEARNING_PERIOD, samples);
+    let replay_start = start_of_last(DAY * days, samples);
+    (samples[learning_start..replay_start].to_vec(), Traffic::new(&samples[replay_start..]))
+}
+
+/// Returns the index of the first sample that is less than `period` older than the newest one.
+fn start_of_last(period: Duration, samples: &[Sample]) -> usize {
+    let Some(newest) = samples.last() else { return 0 };
+    let Ok(start) = newest.at.checked_sub(period) else { return 0 };
+    samples.partition_point(|sample| sample.at <= start)
 }
 
 /// Reads the cluster and its past traffic.
@@ -195,7 +212,8 @@ async fn observe(
     subject: Subject<'_>,
     range: Duration,
 ) -> Result<(Observation, PastTraffic), Failure> {
-    let observation = subject.read(false).await?;
+    let with_health = false;
+    let observation = subject.read(with_health).await?;
     let past = read_traffic(subject.client(), &observation, subject.spec(), range).await?;
     Ok((observation, past))
 }
@@ -241,10 +259,9 @@ fn input(
         }
         (None, None) => (assumed_capacity(&traffic, policy), CapacityOrigin::Assumed),
     };
-    let earlier = Vec::new();
     BacktestInput {
         traffic,
-        earlier,
+        earlier: Vec::new(),
         unit,
         droplets: Droplets { capacity, price },
         capacity_origin,
@@ -254,37 +271,18 @@ fn input(
 
 fn text(report: &Report, style: Style) -> String {
     let traffic = &report.input.traffic;
-    let time = |at: jiff::Timestamp| at.strftime("%Y-%m-%d %H:%M").to_string();
+    let time = |at: Timestamp| at.strftime("%Y-%m-%d %H:%M").to_string();
     let cluster = style.paint(Ink::Strong, &safe(&report.cluster, style));
     let mut text = format!("{cluster}  {} to {} UTC\n\n", time(traffic.start), time(traffic.end()));
+
     text += &table(report, style);
     if let Some(advice) = futile_targets(report) {
         let _ = writeln!(text, "\n{advice}");
     }
     if let Some(row) = report.main_row() {
-        let columns = chart::columns(
-            traffic,
-            report.input.droplets.capacity,
-            &row.outcome.serving,
-            chart::WIDTH,
-        );
-        let (title, legend) = (style.paint(Ink::Strong, &row.title), chart::legend(style.ascii));
-        let _ = writeln!(text, "\n{title}   {}", style.paint(Ink::Faint, legend));
-        text += &chart::draw(&columns, traffic.start, traffic.end(), style.ascii);
-        let at_maximum = row.outcome.overloaded_at_maximum;
-        if !at_maximum.is_zero() {
-            let limit = if row.policy.max_monthly_cost.is_some() {
-                "`max` or `max_monthly_cost`"
-            } else {
-                "`max`"
-            };
-            let _ = writeln!(
-                text,
-                "\n{limit} prevented more droplets for {}.",
-                format_duration(at_maximum)
-            );
-        }
+        text += &chart_section(row, &report.input, style);
     }
+
     for (title, notes) in [("Measured", measured(report)), ("Estimated", estimated(report))] {
         let _ = writeln!(text, "\n{}", style.paint(Ink::Strong, title));
         text.extend(notes.into_iter().map(|note| format!("  {}\n", safe(&note, style))));
@@ -292,42 +290,60 @@ fn text(report: &Report, style: Style) -> String {
     text
 }
 
+/// Draws the chart of one replay, and says for how long a limit has held it back.
+fn chart_section(row: &ReportRow, input: &BacktestInput, style: Style) -> String {
+    let title = style.paint(Ink::Strong, &row.title);
+    let legend = style.paint(Ink::Faint, chart::legend(style.ascii));
+    let mut text = format!("\n{title}   {legend}\n");
+
+    let BacktestInput { traffic, droplets, .. } = input;
+    let columns = chart::columns(traffic, droplets.capacity, &row.outcome.serving, chart::WIDTH);
+    text += &chart::draw(&columns, traffic.start, traffic.end(), style.ascii);
+
+    let at_maximum = row.outcome.overloaded_at_maximum;
+    if !at_maximum.is_zero() {
+        let has_budget = row.policy.max_monthly_cost.is_some();
+        let limit = if has_budget { "`max` or `max_monthly_cost`" } else { "`max`" };
+        let time = format_duration(at_maximum);
+        let _ = writeln!(text, "\n{limit} prevented more droplets for {time}.");
+    }
+    text
+}
+
 fn table(report: &Report, style: Style) -> String {
     let mut table = TextTable::new(&["", "OVERLOADED", "DROPLET-HOURS", "COST", "CHANGES", ""]);
-    let mut add = |title: &str, outcome: &ReplayOutcome, note: &str| {
-        let time = outcome.overloaded;
-        let overloaded = if time.is_zero() { "never".to_owned() } else { format_duration(time) };
-        table.row(vec![
-            plain(title),
-            (overloaded, (!time.is_zero()).then_some(Ink::Warning)),
-            plain(format!("{:.0}", outcome.droplet_hours)),
-            plain(
-                outcome
-                    .monthly_cost
-                    .map_or_else(|| "unknown".to_owned(), |cost| format!("${cost:.2}/mo")),
-            ),
-            plain(
-                outcome.changes.map_or_else(|| "unknown".to_owned(), |changes| changes.to_string()),
-            ),
-            plain(note),
-        ]);
-    };
     for row in &report.rows {
-        add(&row.title, &row.outcome, if row.is_configured { "configured" } else { "" });
+        let note = if row.is_configured { "configured" } else { "" };
+        table.row(table_row(&row.title, &row.outcome, note));
     }
     if let Some(actual) = &report.actual {
-        add("Actual droplets", actual, "");
+        table.row(table_row("Actual droplets", actual, ""));
     }
     table.render(style)
 }
 
+fn table_row(title: &str, outcome: &ReplayOutcome, note: &str) -> Vec<Cell> {
+    let overloaded = if outcome.overloaded.is_zero() {
+        plain("never")
+    } else {
+        colored(format_duration(outcome.overloaded), Ink::Warning)
+    };
+    vec![
+        plain(title),
+        overloaded,
+        plain(format!("{:.0}", outcome.droplet_hours)),
+        or_unknown(outcome.monthly_cost.map(|cost| format!("${cost:.2}/mo"))),
+        or_unknown(outcome.changes.map(|changes| changes.to_string())),
+        plain(note),
+    ]
+}
+
 /// Says if a higher CPU target would save nothing, because the table invites to try one.
 fn futile_targets(report: &Report) -> Option<String> {
-    let cpu = |row: &ReportRow| {
-        row.policy.targets.get(&Metric::Cpu).copied().filter(|_| row.policy.targets.len() == 1)
-    };
     let main = report.main_row()?;
-    let (target, capped) = (cpu(main)?, capped_cpu_targets());
+    let target = sole_cpu_target(main)?;
+
+    let capped = capped_cpu_targets();
     if main.policy.forecast == ForecastMode::Full && capped.contains(&target) {
         let (from, to) = capped.into_inner();
         return Some(format!(
@@ -335,11 +351,23 @@ fn futile_targets(report: &Report) -> Option<String> {
              target in this range changes almost nothing."
         ));
     }
-    let is_higher =
-        |row: &&ReportRow| cpu(row) > Some(target) && row.policy.forecast == main.policy.forecast;
-    let mut higher = report.rows.iter().filter(is_higher).peekable();
-    (higher.peek().is_some() && higher.all(|row| row.outcome == main.outcome))
-        .then(|| format!("With this traffic, the targets above {target}% change nothing."))
+
+    let higher: Vec<&ReportRow> = report
+        .rows
+        .iter()
+        .filter(|row| row.policy.forecast == main.policy.forecast)
+        .filter(|row| sole_cpu_target(row).is_some_and(|other| other > target))
+        .collect();
+    if !higher.is_empty() && higher.iter().all(|row| row.outcome == main.outcome) {
+        return Some(format!("With this traffic, the targets above {target}% change nothing."));
+    }
+    None
+}
+
+/// Returns the CPU target of a row that has no other target.
+fn sole_cpu_target(row: &ReportRow) -> Option<f64> {
+    let targets = &row.policy.targets;
+    if targets.len() == 1 { targets.get(&Metric::Cpu).copied() } else { None }
 }
 
 fn measured(report: &Report) -> Vec<String> {
@@ -351,6 +379,7 @@ fn measured(report: &Report) -> Vec<String> {
         }
         Some(unit) => format!("Requests {unit} in the file, every {every}."),
     }];
+
     if traffic.missing() > traffic.resolution {
         notes.push(format!(
             "Periods without data are left out: {}.",
@@ -388,14 +417,14 @@ fn estimated(report: &Report) -> Vec<String> {
             replay::DECISION_INTERVAL.as_secs()
         ),
     ];
+
     if report.actual.as_ref().is_some_and(|actual| !actual.overloaded.is_zero()) {
         notes.push(
             "While the cluster was overloaded, the real demand may have been higher.".to_owned(),
         );
     }
-    if !report.input.can_forecast()
-        && report.rows.iter().any(|row| row.policy.forecast != ForecastMode::Off)
-    {
+    let uses_forecast = report.rows.iter().any(|row| row.policy.forecast != ForecastMode::Off);
+    if uses_forecast && !report.input.can_forecast() {
         notes.push(
             "The forecast does nothing here: it needs two more weeks of earlier traffic."
                 .to_owned(),
