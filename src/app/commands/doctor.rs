@@ -4,6 +4,7 @@
 use std::cmp::Reverse;
 use std::fmt::Write;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{Args, ValueHint};
@@ -27,9 +28,9 @@ use crate::control::doctor::{
 use crate::control::next::Goal;
 use crate::control::observe::read_unneeded_snapshots;
 use crate::control::scaling::{OperationState, expired_tags};
-use crate::control::worker::Evaluation;
+use crate::control::worker::{ClusterController, Evaluation};
 use crate::io::cloud::digitalocean::ScopeCheck;
-use crate::io::cloud::{CloudErrorKind, DynCloud};
+use crate::io::cloud::{CloudError, CloudErrorKind, DynCloud};
 use crate::io::hook::{Hooks, is_executable, program_name};
 use crate::model::cluster::{Metric, Observation, plural};
 use crate::model::findings::Level;
@@ -66,21 +67,17 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
     if args.rehearse {
         return Box::pin(rehearse::run(args.yes, None, session, console)).await;
     }
+
     let mut controller = session.controller();
     // Only the metrics of the policy matter here, and those that can be a problem.
     controller.show(&[&Metric::WATCHED[..], &[Metric::Cpu]].concat(), Duration::ZERO);
     let evaluation = match controller.evaluate().await {
         Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => {
-            let missing = session.client.missing_read_scopes().await;
-            if missing.is_empty() {
-                return Err(error.into());
-            }
-            let found = [MissingScopes(missing).explain()];
-            console.show(|| document(&found, &[]), || report(&found, session, console.style))?;
-            return Ok(Exit::Unauthorized);
+            return report_missing_scopes(error, session, console).await;
         }
         evaluation => evaluation?,
     };
+
     let observation = &evaluation.observation;
     let mut found = check(session, &evaluation).await;
     if args.notify {
@@ -91,41 +88,76 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
     }
     found.stable_sort_by_key(|diagnosis| Reverse(diagnosis.level));
 
-    let is_half_done =
-        observation.members.iter().any(|it| it.stage().needs_operation() || it.is_rolling());
-    if let Some(lock) = observation.lock().filter(|_| args.fix && is_half_done) {
+    if args.fix
+        && has_half_done_work(observation)
+        && let Some(lock) = observation.lock()
+    {
         return Err(Refusal::in_flight(lock, observation.at).into());
     }
-    let has_expired_tags = !expired_tags(observation, session.spec(), session.policy()).is_empty();
-    let has_work = is_half_done
-        || observation.finishing().next().is_some()
-        || !observation.lost.restorable.is_empty();
-    if !args.fix || session.dry_run || !(has_work || has_expired_tags) {
-        return report_without_login(found, observation, session, console);
+    if args.fix && !session.dry_run && needs_repair(observation, session) {
+        return repair(args.yes, &found, observation, controller, session, console).await;
     }
+    report_without_login(found, observation, session, console)
+}
+
+/// Lists all scopes that the token lacks for reading, since `error` only names the first.
+async fn report_missing_scopes(
+    error: CloudError,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let missing = session.client.missing_read_scopes().await;
+    if missing.is_empty() {
+        return Err(error.into());
+    }
+
+    let found = [MissingScopes(missing).explain()];
+    console.show(|| document(&found, &[]), || report(&found, session, console.style))?;
+    Ok(Exit::Unauthorized)
+}
+
+fn has_half_done_work(observation: &Observation) -> bool {
+    observation.members.iter().any(|member| member.stage().needs_operation() || member.is_rolling())
+}
+
+fn needs_repair(observation: &Observation, session: &Session) -> bool {
+    has_half_done_work(observation)
+        || observation.finishing().next().is_some()
+        || !observation.lost.restorable.is_empty()
+        || !expired_tags(observation, session.spec(), session.policy()).is_empty()
+}
+
+/// Shows what was found, repairs the cluster after confirmation, and checks it again.
+async fn repair(
+    yes: bool,
+    found: &[Diagnosis],
+    observation: &Arc<Observation>,
+    controller: ClusterController,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
     if session.config.read_only {
         return Err(Refusal::ReadOnly.into());
     }
     if console.format == OutputFormat::Text {
-        console.print(&report(&found, session, console.style))?;
+        console.print(&report(found, session, console.style))?;
     }
-    confirm(args.yes, "Finish interrupted operations, and delete expired tags?", console)?;
+    confirm(yes, "Finish interrupted operations, and delete expired tags?", console)?;
+
     let mut operator = Operator::new(controller, session, console)?;
     operator.controller.clean_up(observation).await;
     let stopped = "exited before the repair was complete. Run the command again";
     let operations = operator.pursue(&Goal::Repair, Some(observation), stopped).await?;
-    let found = check(session, &operator.controller.evaluate().await?).await;
-    let text = || {
-        let results: String =
-            operations.iter().map(|operation| result(operation, console.style)).collect();
-        format!(
-            "\n{}Now:\n{}",
-            session.command_flags.complete(&results),
-            report(&found, session, console.style)
-        )
-    };
-    console.show(|| document(&found, &operations), text)?;
-    Ok(exit_code(&found))
+
+    let remaining = check(session, &operator.controller.evaluate().await?).await;
+    let results: String =
+        operations.iter().map(|operation| result(operation, console.style)).collect();
+    let results = session.command_flags.complete(&results);
+    console.show(
+        || document(&remaining, &operations),
+        || format!("\n{results}Now:\n{}", report(&remaining, session, console.style)),
+    )?;
+    Ok(exit_code(&remaining))
 }
 
 async fn send_notifications(
@@ -162,7 +194,8 @@ fn report_without_login(
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
-    // Scripts expect no `checks` from a healthy cluster, so this gap is not among them.
+    // Scripts expect no `checks` from a healthy cluster, so the note on the skipped survey is not
+    // among them.
     let mut document = document(&found, &[]);
     if let Some(base) = observation.base_member() {
         let remedy =
@@ -201,7 +234,7 @@ async fn log_in_and_report(
     }
     match console.format {
         OutputFormat::Text => {
-            console.print(&report_with_surveys(&found, &surveys, session, console.style))?
+            console.print(&report_with_surveys(&found, &surveys, session, console.style))?;
         }
         OutputFormat::Json => {
             found.extend(surveys.iter().flat_map(Survey::notes));
@@ -215,48 +248,19 @@ async fn log_in_and_report(
 
 /// Makes all checks. The scopes for changes only matter if changes are allowed.
 async fn check(session: &Session, evaluation: &Evaluation) -> Vec<Diagnosis> {
-    let (client, cluster) = (&*session.client, session.config.cluster());
-    let is_chosen =
-        |key: &str, origin: &Origin| key.starts_with("scale_") && *origin != Origin::Default;
-    let is_read_only = session.config.read_only;
-    let scopes =
-        if is_read_only { ScopeCheck::default() } else { client.check_write_scopes().await };
-    let mut missing_scopes = scopes.missing;
+    let client = &*session.client;
+    let cluster = session.config.cluster();
+    let scopes = if session.config.read_only {
+        ScopeCheck::default()
+    } else {
+        client.check_write_scopes().await
+    };
     let mut unchecked = Vec::new();
     if let Some(error) = scopes.failure {
         unchecked.push(Unchecked { part: AccountPart::Scopes, error });
     }
 
-    let mut ssh_keys = None;
-    if !cluster.spec.clone.ssh_keys.is_empty() {
-        match client.ssh_keys().await {
-            Ok(keys) => ssh_keys = Some(keys),
-            Err(error) => match error.kind {
-                // Only clones with SSH keys need this scope.
-                CloudErrorKind::MissingScope { scope } if !is_read_only => {
-                    missing_scopes.push(scope)
-                }
-                _ => unchecked.push(Unchecked { part: AccountPart::SshKeys, error }),
-            },
-        }
-    }
-
-    let is_local = session.hooks.of_cluster(&cluster.spec.name).remote_drain.is_none();
-    let drain = &cluster.spec.clone.drain;
-    let program = Program {
-        missing_scopes,
-        ssh_keys,
-        missing_drain: drain
-            .first()
-            .filter(|program| is_local && !is_executable(program))
-            .map(|_| program_name(drain)),
-        clock_offset: client.clock().offset(),
-        usage: client.usage(),
-        has_default_thresholds: !cluster
-            .settings
-            .iter()
-            .any(|setting| is_chosen(&setting.key, &setting.origin)),
-    };
+    let program = read_program_facts(session, scopes.missing, &mut unchecked).await;
     let Evaluation { observation, findings, .. } = evaluation;
     let (facts, gaps) = Facts::read_with_gaps(
         client,
@@ -276,10 +280,56 @@ async fn check(session: &Session, evaluation: &Evaluation) -> Vec<Diagnosis> {
     found.extend(scopes.refusal.as_ref().map(Diagnosis::of_refused_change));
     found.extend(Box::pin(check_account(session, observation, &mut unchecked)).await);
     found.extend(Unchecked::notes(&unchecked));
+
     for diagnosis in &mut found {
         diagnosis.solution = session.command_flags.complete(&diagnosis.solution);
     }
     found
+}
+
+/// Collects the facts about the token, the configuration and this machine.
+async fn read_program_facts(
+    session: &Session,
+    mut missing_scopes: Vec<&'static str>,
+    unchecked: &mut Vec<Unchecked>,
+) -> Program {
+    let client = &*session.client;
+    let cluster = session.config.cluster();
+
+    let mut ssh_keys = None;
+    if !cluster.spec.clone.ssh_keys.is_empty() {
+        match client.ssh_keys().await {
+            Ok(keys) => ssh_keys = Some(keys),
+            Err(error) => match error.kind {
+                // Only clones with SSH keys need this scope.
+                CloudErrorKind::MissingScope { scope } if !session.config.read_only => {
+                    missing_scopes.push(scope);
+                }
+                _ => unchecked.push(Unchecked { part: AccountPart::SshKeys, error }),
+            },
+        }
+    }
+
+    let has_chosen_thresholds = cluster
+        .settings
+        .iter()
+        .any(|setting| setting.key.starts_with("scale_") && setting.origin != Origin::Default);
+    Program {
+        missing_scopes,
+        ssh_keys,
+        missing_drain: missing_drain(session),
+        clock_offset: client.clock().offset(),
+        usage: client.usage(),
+        has_default_thresholds: !has_chosen_thresholds,
+    }
+}
+
+/// Returns the name of the drain program if it should run on this machine, but cannot.
+fn missing_drain(session: &Session) -> Option<String> {
+    let spec = &session.config.cluster().spec;
+    let is_local = session.hooks.of_cluster(&spec.name).remote_drain.is_none();
+    let program = spec.clone.drain.first()?;
+    if is_local && !is_executable(program) { Some(program_name(&spec.clone.drain)) } else { None }
 }
 
 /// Checks the resources around the cluster, which need requests and scopes of their own.
@@ -288,8 +338,9 @@ async fn check_account(
     observation: &Observation,
     unchecked: &mut Vec<Unchecked>,
 ) -> Vec<Diagnosis> {
-    let (client, spec, retention) =
-        (&*session.client, session.spec(), session.snapshot_retention());
+    let client = &*session.client;
+    let spec = session.spec();
+    let retention = session.snapshot_retention();
     let mut found = Vec::new();
     match client.account_status().await {
         Ok(status) => found.extend(Diagnosis::of_account_status(&status)),
@@ -299,7 +350,7 @@ async fn check_account(
     if let Some(base) = observation.base_member().map(|base| &base.droplet) {
         let clones = CloneIdentity::of_cluster(base, observation, spec);
         let observed_firewalls: Vec<&str> =
-            observation.firewalls.iter().map(|it| it.id.as_str()).collect();
+            observation.firewalls.iter().map(|firewall| firewall.id.as_str()).collect();
         let access = check_access(client, base, &clones, &observed_firewalls).await;
         found.extend(access.findings());
         unchecked.extend(access.unchecked());
@@ -311,8 +362,8 @@ async fn check_account(
     found.extend(check_certificates(client, observation).await);
     let unneeded = read_unneeded_snapshots(client, observation, spec, &retention).await;
     found.extend(check_unneeded_snapshots(unneeded, &retention));
-    if retention.keep.is_some() && !session.config.read_only && !client.may_delete_snapshots().await
-    {
+    let deletes_snapshots = retention.keep.is_some() && !session.config.read_only;
+    if deletes_snapshots && !client.may_delete_snapshots().await {
         found.push(Diagnosis::of_missing_deletion_scopes());
     }
     found
@@ -343,21 +394,22 @@ fn waste(found: &[Diagnosis]) -> (f64, usize) {
 
 fn document(found: &[Diagnosis], operations: &[OperationState]) -> Value {
     let (monthly, unpriced) = waste(found);
-    let check = |diagnosis: &Diagnosis| {
-        let mut check = json!(diagnosis);
-        // Scripts for earlier versions read these keys.
-        check["text"] = diagnosis.problem.as_str().into();
-        check["is_wasted"] = (diagnosis.monthly.is_some() || diagnosis.unpriced > 0).into();
-        check
-    };
     json!({
         "success": exit_code(found) == Exit::Done,
-        "checks": found.iter().map(check).collect::<Vec<_>>(),
+        "checks": found.iter().map(check_document).collect::<Vec<_>>(),
         "monthly": monthly,
         "unpriced": unpriced,
         "operation": operations.last().map(progress),
         "operations": operations.iter().map(progress).collect::<Vec<_>>(),
     })
+}
+
+fn check_document(diagnosis: &Diagnosis) -> Value {
+    let mut check = json!(diagnosis);
+    // Scripts for earlier versions read these keys.
+    check["text"] = diagnosis.problem.as_str().into();
+    check["is_wasted"] = (diagnosis.monthly.is_some() || diagnosis.unpriced > 0).into();
+    check
 }
 
 fn report(found: &[Diagnosis], session: &Session, style: Style) -> String {
@@ -395,8 +447,7 @@ fn report_with_surveys(
 fn list(found: &[Diagnosis], style: Style) -> String {
     let mut text = String::new();
     for diagnosis in found {
-        let (word, ink) = text::level(diagnosis.level);
-        let _ = writeln!(text, "{}: {}", style.paint(ink, word), safe(&diagnosis.problem, style));
+        text += &text::finding_line(diagnosis.level, &diagnosis.problem, style);
         let details = [&diagnosis.consequence, &diagnosis.solution];
         for line in details.into_iter().filter(|line| !line.is_empty()) {
             let _ = writeln!(text, "  {}", safe(line, style));
@@ -407,19 +458,16 @@ fn list(found: &[Diagnosis], style: Style) -> String {
 
 fn summary(found: &[Diagnosis], cluster: &str, style: Style) -> String {
     let problems = found.iter().filter(|diagnosis| diagnosis.level >= Level::Warning).count();
-    let mut text = match problems {
-        0 if found.is_empty() => {
-            format!("No problems found in cluster {}.\n", safe(cluster, style))
-        }
-        0 => format!(
-            "No problems found in cluster {}, apart from {}.\n",
-            safe(cluster, style),
-            plural(found.len(), "note")
-        ),
-        _ => {
-            format!("{} found in cluster {}.\n", plural(problems, "problem"), safe(cluster, style))
-        }
+    let cluster = safe(cluster, style);
+    let mut text = if problems > 0 {
+        format!("{} found in cluster {cluster}.\n", plural(problems, "problem"))
+    } else if found.is_empty() {
+        format!("No problems found in cluster {cluster}.\n")
+    } else {
+        let notes = plural(found.len(), "note");
+        format!("No problems found in cluster {cluster}, apart from {notes}.\n")
     };
+
     let (monthly, unpriced) = waste(found);
     if monthly > 0.0 {
         let _ = writeln!(text, "Droplets without traffic cost ${monthly:.2}/mo.");

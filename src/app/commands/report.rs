@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::text::{TextTable, plain};
+use super::text::{TextTable, colored, plain};
 use super::{DoctorArgs, Global, rehearse};
 use crate::app::program::console::{Console, Ink, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
@@ -30,27 +30,17 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     check_path(path)?;
     if !args.rehearse {
-        let report = read(
-            &Unconfigured::ignoring_clusters(global, environment, console)?.client,
-            path,
-            console,
-        )
-        .await?;
-        console.show(
-            || json!(report),
-            || {
-                format!(
-                    "{}\n{}\n",
-                    table(&report, console.style),
-                    summary(&report, path, console.style)
-                )
-            },
-        )?;
+        let account = Unconfigured::ignoring_clusters(global, environment, console)?;
+        let report = read_and_save(&account.client, path, console).await?;
+        let table = table(&report, console.style);
+        let summary = summary(&report, path, console.style);
+        console.show(|| json!(report), || format!("{table}\n{summary}\n"))?;
         return Ok(Exit::Done);
     }
+
     let session = Session::open(global, environment, console)?;
-    // It is written now, so that a wrong path costs no rehearsal.
-    let mut report = read(&session.client, path, console).await?;
+    // The report is written now, so that a wrong path costs no rehearsal.
+    let mut report = read_and_save(&session.client, path, console).await?;
     let exit = Box::pin(rehearse::run(args.yes, Some(&mut report), &session, console)).await;
     settle(&session.cloud, session.spec(), console).await;
     write(&report, path)?;
@@ -58,10 +48,15 @@ pub async fn run(
     exit
 }
 
-async fn read(client: &Client, path: &Path, console: Console) -> Result<ApiReport, Failure> {
+async fn read_and_save(
+    client: &Client,
+    path: &Path,
+    console: Console,
+) -> Result<ApiReport, Failure> {
     console.progress("Reading the account");
     let report = Box::pin(ApiReport::read(client)).await?;
-    write(&report, path).map(|()| report)
+    write(&report, path)?;
+    Ok(report)
 }
 
 /// Refuses to overwrite anything but an earlier report, such as the configuration or the token.
@@ -72,19 +67,21 @@ fn check_path(path: &Path) -> Result<(), Failure> {
             "--report needs a file. With `-o json`, the report is also printed",
         ));
     }
+
     let has_content = fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() > 0);
-    let mut start = [0; START.len()];
-    if has_content
-        && !File::open(path)
-            .and_then(|mut file| file.read_exact(&mut start))
-            .is_ok_and(|()| start == START)
-    {
+    if has_content && !is_report(path) {
         return Err(Failure::new(
             Exit::Usage,
             format!("{} exists and is not a report. Choose another file", path.display()),
         ));
     }
     Ok(())
+}
+
+fn is_report(path: &Path) -> bool {
+    let Ok(mut file) = File::open(path) else { return false };
+    let mut start = [0; START.len()];
+    file.read_exact(&mut start).is_ok() && start == START
 }
 
 fn write(report: &ApiReport, path: &Path) -> Result<(), Failure> {
@@ -101,23 +98,28 @@ fn table(report: &ApiReport, style: Style) -> String {
             Assumption::FAILS => Ink::Bad,
             _ => Ink::Faint,
         };
-        table.row(vec![((*result).to_owned(), Some(ink)), plain(*id), plain(*text)]);
+        table.row(vec![colored(*result, ink), plain(*id), plain(*text)]);
     }
     table.render(style)
 }
 
 fn summary(report: &ApiReport, path: &Path, style: Style) -> String {
-    let count = |result| {
-        format!("{result}: {}", report.assumptions.iter().filter(|it| it.result == result).count())
+    let counts = [Assumption::HOLDS, Assumption::FAILS, Assumption::NOT_SEEN].map(|result| {
+        let matching = report.assumptions.iter().filter(|assumption| assumption.result == result);
+        format!("{result}: {}", matching.count())
+    });
+    let counts = counts.join(", ");
+
+    let missing: Vec<&str> = report.missing_scopes.iter().copied().collect();
+    let advice = if missing.is_empty() {
+        String::new()
+    } else {
+        format!("The report is more complete with a token that also has: {}\n", missing.join(" "))
     };
-    let counts = [Assumption::HOLDS, Assumption::FAILS, Assumption::NOT_SEEN].map(count).join(", ");
-    let scopes = match report.missing_scopes.iter().copied().collect::<Vec<_>>().join(" ") {
-        scopes if scopes.is_empty() => scopes,
-        scopes => format!("The report is more complete with a token that also has: {scopes}\n"),
-    };
+
     let path = safe(&path.to_string_lossy(), style);
     format!(
-        "{scopes}Wrote {path} ({counts}).\nIt has no names, addresses, IDs or tags, and was not \
+        "{advice}Wrote {path} ({counts}).\nIt has no names, addresses, IDs or tags, and was not \
          uploaded."
     )
 }

@@ -45,16 +45,19 @@ struct Checklist {
 impl Checklist {
     /// Findings of one kind share their consequence and their remedy.
     fn add_findings(&mut self, topic: Topic, findings: &[&Finding]) {
+        let kinds = findings.chunk_by(|previous, next| {
+            previous.consequence == next.consequence && previous.remedy == next.remedy
+        });
+
+        // Only the first row has the topic's label.
         let mut label = topic.label();
-        for alike in
-            findings.chunk_by(|a, b| a.consequence == b.consequence && a.remedy == b.remedy)
-        {
-            for finding in alike {
+        for kind in kinds {
+            for finding in kind {
                 self.add_row("✗", Ink::Bad, label, &finding.evidence);
                 label = "";
             }
-            self.add_detail(&alike[0].consequence);
-            self.add_detail(&format!("{}.", alike[0].remedy));
+            self.add_detail(&kind[0].consequence);
+            self.add_detail(&format!("{}.", kind[0].remedy));
         }
     }
 
