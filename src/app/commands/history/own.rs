@@ -29,21 +29,13 @@ impl Identity {
         folder: &Path,
         config: Option<&Config>,
     ) -> Self {
-        let (account, is_offline) =
-            (cloud.account.clone(), cloud.droplets.is_none() && cloud.account.is_none());
-        let in_journal = records
-            .iter()
-            .filter_map(|record| record.account.as_ref())
-            .collect::<BTreeSet<_>>()
-            .len();
-        let in_recording =
-            config.map_or(0, |config| count_accounts(&folders(folder), key(config, None)));
-        let own_records =
-            records.iter().filter(|record| account.is_some() && record.account == account);
-        let droplets = (cloud.droplets.iter().flatten().map(|(id, _)| id.0))
-            .chain(cloud.actions.iter().filter_map(|action| Some(action.droplet?.0)))
-            .chain(own_records.filter_map(|record| record.droplet));
-        let is_only_one = is_offline && in_journal.max(in_recording) <= 1;
+        let is_offline = cloud.droplets.is_none() && cloud.account.is_none();
+        let known_accounts = count_known_accounts(records, folder, config);
+        let droplets = if is_offline && known_accounts <= 1 {
+            None
+        } else {
+            Some(droplets_of_account(cloud, records))
+        };
 
         let mut seen = BTreeSet::new();
         let mut droplet_records = Vec::new();
@@ -52,12 +44,7 @@ impl Identity {
                 droplet_records.push(record.clone());
             }
         }
-        Self {
-            droplets: (!is_only_one).then(|| droplets.collect()),
-            account,
-            is_offline,
-            droplet_records,
-        }
+        Self { account: cloud.account.clone(), droplets, is_offline, droplet_records }
     }
 
     /// Reads this user's recording from a second on, and that of the service if it may be read.
@@ -83,11 +70,22 @@ impl Identity {
             }
             None => {}
         }
-        // Each folder can identify files of the other one. No line is read twice.
+
+        // Each folder can identify files of the other one, so both get a second pass. No line is
+        // read twice.
         for folder in folders(folder).repeat(2) {
             // The journal in the same folder has reported why it cannot be read.
             let _ = recording.read(folder, key(config, self.account.as_deref()), [start, i64::MAX]);
         }
+
+        self.warn_about_omissions(&recording, console);
+        if let Some(droplets) = &mut self.droplets {
+            droplets.extend(recording.droplets.keys());
+        }
+        recording
+    }
+
+    fn warn_about_omissions(&self, recording: &RecordedPeriod, console: Console) {
         let hidden = recording.count_hidden_final_logs();
         if hidden > 0 {
             let droplets = plural(hidden, "droplet");
@@ -101,32 +99,58 @@ impl Identity {
                  account{cause}"
             ));
         }
+
         for file in &recording.oversized {
             console.warn(&format!(
                 "skipping {}, which is too long and must be damaged",
                 file.display()
             ));
         }
-        self.droplets.iter_mut().for_each(|droplets| droplets.extend(recording.droplets.keys()));
-        recording
     }
 
-    /// Old records have no account, and are shown. The output of a hook needs more than that.
+    /// Old records have no account, and are shown. The output of a hook must be known to be from
+    /// the reader's account or droplets.
     pub fn may_show(&self, record: &Record) -> bool {
-        let Some(droplets) = self.droplets.as_ref().filter(|_| record.has_output()) else {
-            return self
-                .account
-                .as_ref()
-                .zip(record.account.as_ref())
-                .is_none_or(|(own, other)| own == other);
-        };
-        (record.account == self.account && !self.is_offline)
-            || record.droplet.is_some_and(|id| droplets.contains(&id))
+        if record.has_output()
+            && let Some(droplets) = &self.droplets
+        {
+            let is_of_account = !self.is_offline && record.account == self.account;
+            let is_of_known_droplet = record.droplet.is_some_and(|id| droplets.contains(&id));
+            return is_of_account || is_of_known_droplet;
+        }
+
+        match (&self.account, &record.account) {
+            (Some(reader), Some(writer)) => reader == writer,
+            _ => true,
+        }
     }
 }
 
-fn folders(own: &Path) -> [&Path; 2] {
-    [own, Path::new(SERVICE_FOLDER)]
+/// Counts the accounts in which this machine has seen a cluster of this name.
+fn count_known_accounts(records: &[Record], folder: &Path, config: Option<&Config>) -> usize {
+    let in_journal: BTreeSet<_> =
+        records.iter().filter_map(|record| record.account.as_ref()).collect();
+    let in_recording =
+        config.map_or(0, |config| count_accounts(&folders(folder), key(config, None)));
+    in_journal.len().max(in_recording)
+}
+
+/// Returns the droplets that are known to belong to the reader's account.
+fn droplets_of_account(cloud: &CloudHistory, records: &[Record]) -> BTreeSet<u64> {
+    let mut droplets = BTreeSet::new();
+    if let Some(existing) = &cloud.droplets {
+        droplets.extend(existing.keys().map(|id| id.0));
+    }
+    droplets.extend(cloud.actions.iter().filter_map(|action| action.droplet).map(|id| id.0));
+    if cloud.account.is_some() {
+        let of_account = records.iter().filter(|record| record.account == cloud.account);
+        droplets.extend(of_account.filter_map(|record| record.droplet));
+    }
+    droplets
+}
+
+fn folders(user_folder: &Path) -> [&Path; 2] {
+    [user_folder, Path::new(SERVICE_FOLDER)]
 }
 
 fn key(config: &Config, account: Option<&str>) -> RecordingKey {

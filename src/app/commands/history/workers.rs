@@ -1,5 +1,5 @@
-//! A worker is removed in two operations: one marks it, and a later one deletes it after its last
-//! job. That is one scale-down.
+//! A queue worker is removed in two operations: one marks it, and a later one deletes it after its
+//! last job. That is one scale-down.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,8 +8,8 @@ use serde_json::json;
 use crate::control::journal::{Record, RecordKind};
 use crate::control::scaling::{OperationKind, Phase};
 
-/// Finds the operations that only delete workers. It remembers those that have not ended, for the
-/// next records.
+/// Finds the operations that only delete queue workers. It remembers those that have not ended, for
+/// the next records.
 #[derive(Default)]
 pub struct LaterDeletions {
     /// The droplets that a scale-down has marked.
@@ -19,34 +19,42 @@ pub struct LaterDeletions {
 }
 
 impl LaterDeletions {
-    /// Gives their records the kind of a recovery, as in 0.2.0, so that each scale-down is counted
-    /// once.
+    /// Gives the records of later deletions the kind of a recovery, as in 0.2.0, so that each
+    /// scale-down is counted once.
     pub fn rename(&mut self, records: &mut [Record]) {
-        let mut found = BTreeSet::new();
-        for record in
-            records.iter().filter(|record| record.kind.as_deref() == Some(OperationKind::DOWN.key))
-        {
+        let mut later_deletions = BTreeSet::new();
+        for record in &*records {
             let Some(id) = &record.operation else { continue };
-            match record.droplet {
-                Some(droplet) if is_phase(record, Phase::Mark) => {
-                    self.marked.insert(droplet);
-                    self.running.insert(id.clone(), false);
-                }
-                Some(droplet) if is_phase(record, Phase::Delete) => {
-                    *self.running.entry(id.clone()).or_insert(true) &=
-                        self.marked.contains(&droplet);
-                }
-                _ => {}
+            if record.kind.as_deref() != Some(OperationKind::DOWN.key) {
+                continue;
             }
-            if record.event == RecordKind::Ended && self.running.remove(id) == Some(true) {
-                found.insert(id.clone());
+            self.track(id, record);
+            if record.event == RecordKind::Ended {
+                let has_only_continued = self.running.remove(id).unwrap_or(false);
+                if has_only_continued {
+                    later_deletions.insert(id.clone());
+                }
             }
         }
-        for record in records
-            .iter_mut()
-            .filter(|it| it.operation.as_ref().is_some_and(|id| found.contains(id)))
-        {
-            record.kind = Some(OperationKind::RECOVER.key.to_owned());
+
+        for record in records {
+            if record.operation.as_ref().is_some_and(|id| later_deletions.contains(id)) {
+                record.kind = Some(OperationKind::RECOVER.key.to_owned());
+            }
+        }
+    }
+
+    /// Notes whether a step of a scale-down starts a removal or continues an earlier one.
+    fn track(&mut self, operation: &str, record: &Record) {
+        let Some(droplet) = record.droplet else { return };
+        if is_phase(record, Phase::Mark) {
+            self.marked.insert(droplet);
+            self.running.insert(operation.to_owned(), false);
+        } else if is_phase(record, Phase::Delete) {
+            let has_only_continued = self.running.entry(operation.to_owned()).or_insert(true);
+            if !self.marked.contains(&droplet) {
+                *has_only_continued = false;
+            }
         }
     }
 }
