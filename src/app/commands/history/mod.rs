@@ -1,24 +1,24 @@
 //! `history`: shows past operations, from the journals of this machine, the scaling records, and
 //! DigitalOcean's list of recent actions.
 
+mod cloud;
 mod own;
 mod rows;
 mod summary;
 mod workers;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use futures::future;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use shell_words::quote;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
+use self::cloud::CloudHistory;
 use self::own::Identity;
 use self::workers::LaterDeletions;
 use super::find::find_start;
@@ -28,15 +28,12 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::options::{Global, OutputFormat};
 use crate::config::{self, Config, Environment, When};
 use crate::control::journal::{self, Record, RecordKind, SERVICE_FOLDER, Tail};
-use crate::control::observe::{ClusterObserver, MetricSelection};
 use crate::control::recording::{
     Incident, LastWords, Playback, RecordedEvent, RecordedPeriod, STORY_BEFORE_S, find_incidents,
 };
 use crate::control::worker::PastMetrics;
-use crate::io::cloud::digitalocean::{Client, ClientOptions};
-use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, DynCloud};
-use crate::io::hook::Processes;
-use crate::model::cluster::{DropletId, ReleaseRecord, ScalingRecord, format_duration, plural};
+use crate::io::cloud::DropletAction;
+use crate::model::cluster::{DropletId, ScalingRecord, plural};
 use crate::model::findings::Level;
 use crate::model::release::PastRelease;
 use crate::util::sort::Sort;
@@ -57,25 +54,10 @@ pub struct HistoryArgs {
     pub follow: bool,
 }
 
-/// The timeout for each part that is read from the cloud.
-const CLOUD_TIMEOUT: Duration = Duration::from_secs(15);
-
 const USUAL_WIDTH: usize = 140;
 
 /// How often `--follow` reads the journal.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
-
-/// The part of the history that DigitalOcean keeps.
-#[derive(Default)]
-struct CloudHistory {
-    /// The id of the account, if the token may read it.
-    account: Option<String>,
-    /// The names of the cluster's droplets, if they could be read.
-    droplets: Option<HashMap<DropletId, String>>,
-    actions: Vec<DropletAction>,
-    scalings: Vec<ScalingRecord>,
-    releases: Vec<PastRelease>,
-}
 
 enum HistoryEntry {
     /// A line of the journal.
@@ -88,7 +70,7 @@ enum HistoryEntry {
     /// A problem that was recorded, and the name of its droplet.
     Problem(RecordedEvent, String),
     Incident(Box<Incident>),
-    LastWords(LastWords),
+    FinalLogs(LastWords),
 }
 
 pub async fn run(
@@ -97,84 +79,131 @@ pub async fn run(
     environment: &Environment,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let flags = global.flags.clone();
-    let config = config::load_ignoring_hooks(&flags, environment).inspect_err(|errors| {
-        console.warn(&format!(
-            "showing only the history file, because the configuration is invalid: {errors}"
-        ));
-    });
-    let cluster =
-        config.as_ref().map(|config| config.cluster().spec.name.clone()).ok().or(flags.cluster);
-    let folder = environment.state_folder().ok_or_else(|| {
-        Failure::new(
-            Exit::Usage,
-            "there is no folder for the history file: set HOME or XDG_STATE_HOME",
-        )
-    })?;
-    let is_wanted =
-        |record: &Record| cluster.as_ref().is_none_or(|cluster| record.cluster == *cluster);
+    let config = load_config(global, environment, console);
+    let config = config.as_ref();
+    let cluster = match config {
+        Some(config) => Some(config.cluster().spec.name.as_str()),
+        None => global.flags.cluster.as_deref(),
+    };
+    let Some(folder) = environment.state_folder() else {
+        let text = "there is no folder for the history file: set HOME or XDG_STATE_HOME";
+        return Err(Failure::new(Exit::Usage, text));
+    };
+
     let mut records = read_journal(&folder, console)?;
-    records.extend(read_service_journal(&folder, config.as_ref().ok(), console));
+    records.extend(read_service_journal(&folder, config, console));
     records.stable_sort_by_key(|record| record.at);
-    let mut tail = Tail::new(&folder);
-    records.retain(is_wanted);
-    let cloud = match &config {
-        Ok(config) => or_nothing(
-            Box::pin(read_cloud(config, global, environment, console)).await,
-            "only the history file",
-            console,
-        ),
-        Err(_) => CloudHistory::default(),
+    let tail = Tail::new(&folder);
+    records.retain(|record| is_of_cluster(record, cluster));
+
+    let cloud = match config {
+        Some(config) => cloud::read(config, global, environment, console).await,
+        None => CloudHistory::default(),
     };
-    let schedule =
-        config.as_ref().map(|config| config.cluster().policy.schedule.clone()).unwrap_or_default();
-    let start = args
-        .since
-        .as_ref()
-        .map(|since| find_start(since, Timestamp::now(), &schedule, console))
-        .transpose()?;
-    let mut identity = Identity::new(&cloud, &records, &folder, config.as_ref().ok());
-    let read_from = start.map_or(0, |start| start.as_second() - STORY_BEFORE_S);
-    let recorded = config.as_ref().ok().filter(|_| args.details);
-    let recorded = recorded.map(|it| identity.read_recording(&folder, it, read_from, console));
-    let incidents = recorded.as_ref().zip(config.as_ref().ok()).map(|(recording, config)| {
-        let playback = Playback::new(recording, &PastMetrics::default(), "");
-        find_incidents(recording, &playback, &config.cluster().policy, Timestamp::now())
-    });
-    let mut later_deletions = LaterDeletions::default();
-    let mut select = |mut records: Vec<Record>| {
-        records.retain(|it| {
-            is_wanted(it) && identity.may_show(it) && (args.details || !it.has_output())
-        });
-        later_deletions.rename(&mut records);
-        records
+
+    let start = period_start(args, config, console)?;
+    let mut identity = Identity::new(&cloud, &records, &folder, config);
+    let mut recording = RecordedPeriod::default();
+    let mut incidents = Vec::new();
+    if args.details
+        && let Some(config) = config
+    {
+        let read_from = start.map_or(0, |start| start.as_second() - STORY_BEFORE_S);
+        recording = identity.read_recording(&folder, config, read_from, console);
+        incidents = incidents_in(&recording, config);
+    }
+
+    let mut filter = RecordFilter {
+        cluster,
+        identity,
+        shows_output: args.details,
+        later_deletions: LaterDeletions::default(),
     };
-    let mut printer = HistoryPrinter {
-        table: TextTable::new(&["TIME", "WHAT", "DROPLET", "RESULT", "REASON", "BY"])
-            .wrapped("REASON", &["BY"]),
-        is_detailed: args.details || args.follow,
-        existing: cloud.droplets.as_ref().map(|droplets| droplets.keys().map(|id| id.0).collect()),
-        console,
-    };
-    let mut entries =
-        merge(select(records), recorded.unwrap_or_default(), incidents.unwrap_or_default(), cloud);
-    entries.retain(|entry| Some(entry.at()) >= start);
+    let mut printer = HistoryPrinter::new(args, &cloud, console);
+    let mut entries = merge(filter.select(records), recording, incidents, cloud);
+    if let Some(start) = start {
+        entries.retain(|entry| entry.at() >= start);
+    }
+
     if entries.is_empty() && !args.follow && console.format == OutputFormat::Text {
         console.print("No history yet.\n")?;
         return Ok(Exit::Done);
     }
     printer.print(&entries, args.limit)?;
-    if !args.follow {
-        return Ok(Exit::Done);
+    if args.follow {
+        return follow(tail, &folder, filter, printer).await;
     }
+    Ok(Exit::Done)
+}
+
+/// An invalid configuration is only a warning, since the history file can be read without one.
+fn load_config(global: &Global, environment: &Environment, console: Console) -> Option<Config> {
+    let config = config::load_ignoring_hooks(&global.flags, environment);
+    if let Err(errors) = &config {
+        console.warn(&format!(
+            "showing only the history file, because the configuration is invalid: {errors}"
+        ));
+    }
+    config.ok()
+}
+
+/// Returns the time that `--since` means in the cluster's time zone.
+fn period_start(
+    args: &HistoryArgs,
+    config: Option<&Config>,
+    console: Console,
+) -> Result<Option<Timestamp>, Failure> {
+    let Some(since) = &args.since else { return Ok(None) };
+    let schedule =
+        config.map(|config| config.cluster().policy.schedule.clone()).unwrap_or_default();
+    find_start(since, Timestamp::now(), &schedule, console).map(Some)
+}
+
+fn incidents_in(recording: &RecordedPeriod, config: &Config) -> Vec<Incident> {
+    let playback = Playback::new(recording, &PastMetrics::default(), "");
+    find_incidents(recording, &playback, &config.cluster().policy, Timestamp::now())
+}
+
+/// Prints new steps until the program is stopped.
+async fn follow(
+    mut tail: Tail,
+    folder: &Path,
+    mut filter: RecordFilter<'_>,
+    mut printer: HistoryPrinter,
+) -> Result<Exit, Failure> {
     loop {
         sleep(FOLLOW_INTERVAL).await;
-        let records = select(tail.read().map_err(|error| cannot_read(&folder, &error))?);
-        printer.print(
-            &records.into_iter().map(Box::new).map(HistoryEntry::Step).collect::<Vec<_>>(),
-            None,
-        )?;
+        let records = tail.read().map_err(|error| cannot_read(folder, &error))?;
+        let steps: Vec<HistoryEntry> =
+            filter.select(records).into_iter().map(Box::new).map(HistoryEntry::Step).collect();
+        printer.print(&steps, None)?;
     }
+}
+
+/// Chooses the records of the journal that are shown.
+struct RecordFilter<'a> {
+    /// `None` for all clusters.
+    cluster: Option<&'a str>,
+    identity: Identity,
+    /// Whether the output of hooks is shown.
+    shows_output: bool,
+    later_deletions: LaterDeletions,
+}
+
+impl RecordFilter<'_> {
+    fn select(&mut self, mut records: Vec<Record>) -> Vec<Record> {
+        records
+            .retain(|record| is_of_cluster(record, self.cluster) && self.identity.may_show(record));
+        if !self.shows_output {
+            records.retain(|record| !record.has_output());
+        }
+        self.later_deletions.rename(&mut records);
+        records
+    }
+}
+
+fn is_of_cluster(record: &Record, cluster: Option<&str>) -> bool {
+    cluster.is_none_or(|cluster| record.cluster == cluster)
 }
 
 struct HistoryPrinter {
@@ -186,14 +215,27 @@ struct HistoryPrinter {
 }
 
 impl HistoryPrinter {
+    fn new(args: &HistoryArgs, cloud: &CloudHistory, console: Console) -> Self {
+        let table = TextTable::new(&["TIME", "WHAT", "DROPLET", "RESULT", "REASON", "BY"]);
+        Self {
+            table: table.wrapped("REASON", &["BY"]),
+            is_detailed: args.details || args.follow,
+            existing: cloud.droplets.as_ref().map(|names| names.keys().map(|id| id.0).collect()),
+            console,
+        }
+    }
+
     /// Prints the last entries. Text continues the table that was printed before.
     fn print(&mut self, entries: &[HistoryEntry], limit: Option<usize>) -> Result<(), Failure> {
-        let (console, style) = (self.console, self.console.style);
+        let console = self.console;
+        let style = self.console.style;
         if console.format == OutputFormat::Json {
-            return last(entries, limit)
-                .iter()
-                .try_for_each(|entry| console.document_line(&entry.document()));
+            for entry in last(entries, limit) {
+                console.document_line(&entry.document())?;
+            }
+            return Ok(());
         }
+
         let existing = self.existing.as_ref();
         let rows = if self.is_detailed {
             rows::steps(entries, style)
@@ -203,13 +245,16 @@ impl HistoryPrinter {
         for row in last(&rows, limit) {
             self.table.row(row.clone());
         }
-        // A pipe has no width, but whoever reads it has.
+
+        // A pipe has no width, but its output is still read in a terminal.
         let style = Style { width: style.width.or(Some(USUAL_WIDTH)), ..style };
-        let since = last(entries, limit).first().map(HistoryEntry::at).filter(|_| limit.is_some());
-        let shown = entries.iter().filter(|entry| Some(entry.at()) >= since && limit != Some(0));
-        console.print_next(
-            &(self.table.render_new(style) + &summary::incidents_and_logs(shown, style)),
-        )
+        let mut text = self.table.render_new(style);
+        if let Some(oldest_shown) = last(entries, limit).first() {
+            let shown =
+                entries.iter().filter(|entry| limit.is_none() || entry.at() >= oldest_shown.at());
+            text += &summary::incidents_and_logs(shown, style);
+        }
+        console.print_next(&text)
     }
 }
 
@@ -235,14 +280,15 @@ fn read_service_journal(folder: &Path, config: Option<&Config>, console: Console
     if folder == service {
         return Vec::new();
     }
+
     match journal::read(service) {
         Ok(journal) => journal.records,
         Err(error) => {
             if error.kind() == io::ErrorKind::PermissionDenied {
-                let file = config.and_then(|config| config.file.as_ref());
-                let flag = file.map_or_else(String::new, |file| {
-                    format!(" --config {}", quote(&file.to_string_lossy()))
-                });
+                let flag = match config.and_then(|config| config.file.as_ref()) {
+                    Some(file) => format!(" --config {}", quote(&file.to_string_lossy())),
+                    None => String::new(),
+                };
                 console.note(&format!(
                     "For the steps of the service, run `sudo dropscale history{flag}`"
                 ));
@@ -258,79 +304,6 @@ fn cannot_read(folder: &Path, error: &io::Error) -> Failure {
     Failure::new(Exit::Failed, text)
 }
 
-/// Reads the history that DigitalOcean keeps. The number of requests does not depend on the number
-/// of droplets.
-async fn read_cloud(
-    config: &Config,
-    global: &Global,
-    environment: &Environment,
-    console: Console,
-) -> Result<CloudHistory, Failure> {
-    config.warnings.iter().for_each(|warning| console.warn(warning));
-    let token = config::token(&global.flags, environment)?;
-    token.warnings.iter().for_each(|warning| console.warn(warning));
-    let client = Arc::new(Client::new(ClientOptions::new(config.api_url.clone(), token.secret))?);
-    let spec = &config.cluster().spec;
-    let actions = async {
-        match client.recent_actions().await {
-            // Nothing else needs this scope.
-            Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => {
-                Ok(Vec::new())
-            }
-            actions => actions,
-        }
-    };
-    let (droplets, account, actions, tags) = future::join4(
-        in_time(client.droplets(&spec.tag)),
-        in_time(client.account()),
-        in_time(actions),
-        in_time(client.tags()),
-    )
-    .await;
-    let tags = if droplets.is_err() {
-        tags?
-    } else {
-        or_nothing(tags, "no scalings of other machines", console)
-    };
-    let mut releases = Ok(Vec::new());
-    if tags.iter().any(|tag| ReleaseRecord::parse(&spec.clone_prefix, &tag.name).is_some()) {
-        let mut observer = ClusterObserver::new(
-            client,
-            Arc::new(Processes),
-            Arc::clone(spec),
-            MetricSelection::default(),
-        );
-        releases = in_time(observer.read()).await.map(|observation| PastRelease::all(&observation));
-    }
-    Ok(CloudHistory {
-        account: account.ok().and_then(|account| account.id),
-        droplets: or_nothing(droplets.map(Some), "no current droplets", console).map(|droplets| {
-            droplets.into_iter().map(|droplet| (droplet.id, droplet.name)).collect()
-        }),
-        actions: or_nothing(actions, "no actions on droplets", console),
-        scalings: ScalingRecord::parse_all(
-            &spec.clone_prefix,
-            tags.iter().map(|tag| tag.name.as_str()),
-        ),
-        releases: or_nothing(releases, "no releases", console),
-    })
-}
-
-async fn in_time<T>(read: impl Future<Output = Result<T, CloudError>>) -> Result<T, Failure> {
-    let late = |_| {
-        Failure::new(Exit::Failed, format!("no response within {}", format_duration(CLOUD_TIMEOUT)))
-    };
-    Ok(timeout(CLOUD_TIMEOUT, read).await.map_err(late)??)
-}
-
-/// A part that cannot be read is left out with a warning.
-fn or_nothing<T: Default>(part: Result<T, Failure>, shown: &str, console: Console) -> T {
-    part.map_err(|failure| {
-        console.warn(&format!("showing {shown}: {}", failure.message.unwrap_or_default()))
-    })
-    .unwrap_or_default()
-}
-
 /// Merges records and the actions on the cluster's droplets, oldest first.
 fn merge(
     records: Vec<Record>,
@@ -339,42 +312,54 @@ fn merge(
     cloud: CloudHistory,
 ) -> Vec<HistoryEntry> {
     let mut names = cloud.droplets.unwrap_or_default();
-    // The journal also knows droplets that were deleted.
-    names.extend(
-        records.iter().filter_map(|r| Some((DropletId(r.droplet?), r.droplet_name.clone()?))),
-    );
-    names.extend(
-        recording.droplets.values().map(|droplet| (DropletId(droplet.id), droplet.name.clone())),
-    );
-    let action = |action: DropletAction| {
-        let name = names.get(&action.droplet?)?.clone();
-        Some(HistoryEntry::Action(action, name))
-    };
-    let mut entries: Vec<HistoryEntry> = cloud.actions.into_iter().filter_map(action).collect();
-    let is_recorded = |entry: &ScalingRecord| {
-        let started = records.iter().rfind(|record| record.at.as_second() <= entry.at.as_second());
-        // An operation can end in the second of its start.
-        let is_running = |record: &Record| {
-            record.event != RecordKind::Ended || record.at.as_second() == entry.at.as_second()
-        };
-        started.is_some_and(|record| record.operation.is_some() && is_running(record))
-    };
-    entries.extend(
-        cloud.scalings.into_iter().filter(|entry| !is_recorded(entry)).map(HistoryEntry::Scaling),
-    );
-    entries.extend(records.into_iter().map(|record| HistoryEntry::Step(Box::new(record))));
+    // The journal and the recording also know droplets that were deleted.
+    for record in &records {
+        if let Some(id) = record.droplet
+            && let Some(name) = &record.droplet_name
+        {
+            names.insert(DropletId(id), name.clone());
+        }
+    }
+    for droplet in recording.droplets.values() {
+        names.insert(DropletId(droplet.id), droplet.name.clone());
+    }
+
+    let mut entries = Vec::new();
+    for action in cloud.actions {
+        if let Some(name) = action.droplet.and_then(|id| names.get(&id)) {
+            entries.push(HistoryEntry::Action(action, name.clone()));
+        }
+    }
+    for scaling in cloud.scalings {
+        if !is_in_journal(&scaling, &records) {
+            entries.push(HistoryEntry::Scaling(scaling));
+        }
+    }
+    entries.extend(records.into_iter().map(Box::new).map(HistoryEntry::Step));
     entries.extend(cloud.releases.into_iter().map(Box::new).map(HistoryEntry::Release));
-    for event in
-        recording.events_without("").into_iter().filter(|event| event.level >= Level::Warning)
-    {
-        let name =
-            event.droplet.and_then(|id| names.get(&DropletId(id))).cloned().unwrap_or_default();
-        entries.push(HistoryEntry::Problem(event, name));
+
+    for event in recording.events_without("") {
+        if event.level >= Level::Warning {
+            let name = event.droplet.and_then(|id| names.get(&DropletId(id)));
+            entries.push(HistoryEntry::Problem(event, name.cloned().unwrap_or_default()));
+        }
     }
     entries.extend(incidents.into_iter().map(Box::new).map(HistoryEntry::Incident));
-    entries.extend(recording.last_words.into_iter().map(HistoryEntry::LastWords));
+    entries.extend(recording.last_words.into_iter().map(HistoryEntry::FinalLogs));
+
     entries.stable_sort_by_key(HistoryEntry::at);
     entries
+}
+
+/// Returns true if an operation of the journal was running at the time of a scaling.
+fn is_in_journal(scaling: &ScalingRecord, records: &[Record]) -> bool {
+    let second = scaling.at.as_second();
+    let Some(previous) = records.iter().rfind(|record| record.at.as_second() <= second) else {
+        return false;
+    };
+    // An operation can end in the second of its start.
+    let is_running = previous.event != RecordKind::Ended || previous.at.as_second() == second;
+    previous.operation.is_some() && is_running
 }
 
 impl HistoryEntry {
@@ -385,7 +370,7 @@ impl HistoryEntry {
             Self::Scaling(entry) => entry.at,
             Self::Release(release) => release.record.at,
             Self::Incident(incident) => incident.at,
-            Self::Problem(RecordedEvent { at, .. }, _) | Self::LastWords(LastWords { at, .. }) => {
+            Self::Problem(RecordedEvent { at, .. }, _) | Self::FinalLogs(LastWords { at, .. }) => {
                 Timestamp::from_second(*at).unwrap_or_default()
             }
         }
@@ -399,10 +384,10 @@ impl HistoryEntry {
         match self {
             Self::Step(record) => {
                 let mut document = json!({ "source": "journal" });
-                if let (Value::Object(all), Ok(Value::Object(own))) =
-                    (&mut document, serde_json::to_value(record))
+                if let Value::Object(fields) = &mut document
+                    && let Ok(Value::Object(record_fields)) = serde_json::to_value(record)
                 {
-                    all.extend(own);
+                    fields.extend(record_fields);
                 }
                 document
             }
@@ -414,14 +399,30 @@ impl HistoryEntry {
                 "action": action,
             }),
             Self::Problem(RecordedEvent { level, text, droplet, .. }, name) => {
-                json!({ "source": "recording", "at": self.at(), "droplet": droplet, "droplet_name": name, "level": level, "text": text })
+                json!({
+                    "source": "recording",
+                    "at": self.at(),
+                    "droplet": droplet,
+                    "droplet_name": name,
+                    "level": level,
+                    "text": text,
+                })
             }
-            Self::LastWords(words) => json!({
-                "source": "recording", "at": self.at(), "droplet": words.droplet, "droplet_name": words.name, "text": words.summary(),
-                "log": words.log, "cloud_init": words.cloud_init,
+            Self::FinalLogs(logs) => json!({
+                "source": "recording",
+                "at": self.at(),
+                "droplet": logs.droplet,
+                "droplet_name": logs.name,
+                "text": logs.summary(),
+                "log": logs.log,
+                "cloud_init": logs.cloud_init,
             }),
             Self::Incident(incident) => json!({
-                "source": "incident", "at": incident.at, "level": incident.level, "text": incident.headline(), "droplets": incident.droplets,
+                "source": "incident",
+                "at": incident.at,
+                "level": incident.level,
+                "text": incident.headline(),
+                "droplets": incident.droplets,
                 "is_ongoing": incident.is_ongoing,
             }),
             Self::Scaling(entry) => json!({ "source": "log", "at": entry.at, "scaling": entry }),

@@ -8,18 +8,21 @@ use serde_json::json;
 
 use super::HistoryEntry;
 use super::workers::is_phase;
-use crate::app::commands::text::{Cell, plain};
+use crate::app::commands::text::{Cell, colored, plain};
 use crate::app::program::console::{Ink, Style, safe};
 use crate::control::journal::{Record, RecordKind};
 use crate::control::scaling::{OperationKind, Phase};
 use crate::io::cloud::{ActionStatus, DropletAction};
-use crate::model::cluster::{DropletId, ScalingRecord, elapsed, format_duration};
+use crate::model::cluster::{ScalingRecord, elapsed, format_duration};
 use crate::model::release::PastRelease;
 use crate::util::sort::Sort;
 use crate::util::text::fit_name;
 
 /// One scale-up can add dozens of droplets.
 const MAX_NAMES_WIDTH: usize = 24;
+
+const RESULT_COLUMN: usize = 3;
+const REASON_COLUMN: usize = 4;
 
 struct RecordedOperation<'a> {
     first: &'a Record,
@@ -30,7 +33,7 @@ struct RecordedOperation<'a> {
     deleted: BTreeSet<u64>,
     /// The end of its last part.
     ended_at: Timestamp,
-    /// How many workers it has left to finish their jobs, as far as the journal knows.
+    /// How many queue workers it has left to finish their jobs, as far as the journal knows.
     draining: usize,
 }
 
@@ -39,11 +42,16 @@ impl RecordedOperation<'_> {
     fn left_to_drain(&self) -> Vec<u64> {
         let kind = self.last.kind.as_deref().and_then(OperationKind::find);
         let is_removal = kind == Some(OperationKind::DOWN) && self.last.event == RecordKind::Ended;
-        self.phases
-            .keys()
-            .copied()
-            .filter(|id| is_removal && json!(Phase::Mark) == self.phases[id])
-            .collect()
+        if !is_removal {
+            return Vec::new();
+        }
+        self.phases.keys().copied().filter(|id| json!(Phase::Mark) == self.phases[id]).collect()
+    }
+
+    /// Returns true if the action started on one of the operation's droplets while it ran.
+    fn includes(&self, action: &DropletAction) -> bool {
+        let has_droplet = action.droplet.is_some_and(|id| self.phases.contains_key(&id.0));
+        has_droplet && (self.first.at..=self.ended_at).contains(&action.started_at)
     }
 
     fn is_done(&self) -> bool {
@@ -53,71 +61,92 @@ impl RecordedOperation<'_> {
     /// The row of a release stands for all of its steps that went well, and for the one that only
     /// gave its verdict.
     fn is_covered_by(&self, releases: &[&PastRelease]) -> bool {
-        let is_step = self
-            .last
-            .kind
-            .as_deref()
-            .and_then(OperationKind::find)
-            .is_some_and(OperationKind::is_of_release);
+        let kind = self.last.kind.as_deref().and_then(OperationKind::find);
+        if !kind.is_some_and(OperationKind::is_of_release) {
+            return false;
+        }
         let mut earlier = releases.iter().take_while(|release| release.record.at <= self.last.at);
+        earlier.any(|release| self.is_done() || self.only_gives_verdict_on(release))
+    }
+
+    fn only_gives_verdict_on(&self, release: &PastRelease) -> bool {
         let text = self.last.text.as_deref().unwrap_or_default();
-        let gives_verdict = |release: &PastRelease| {
-            self.phases.is_empty()
-                && release.record.has_failed()
-                && text.contains(&release.reason())
-        };
-        is_step && earlier.any(|release| self.is_done() || gives_verdict(release))
+        self.phases.is_empty() && release.record.has_failed() && text.contains(&release.reason())
     }
 }
 
 /// Returns the operations of the journal, oldest first.
 fn operations(entries: &[HistoryEntry]) -> Vec<RecordedOperation<'_>> {
-    let mut operations = BTreeMap::new();
+    let mut by_id = BTreeMap::new();
     for entry in entries {
         let HistoryEntry::Step(record) = entry else { continue };
         let Some(id) = &record.operation else { continue };
-        let new = RecordedOperation {
+        let operation = by_id.entry(id).or_insert_with(|| RecordedOperation {
             first: record,
             last: record,
             phases: BTreeMap::new(),
             deleted: BTreeSet::new(),
             ended_at: record.at,
             draining: 0,
-        };
-        let operation = operations.entry(id).or_insert(new);
-        (operation.last, operation.ended_at) = (record, record.at);
-        operation.phases.extend(record.droplet.zip(record.phase.as_deref()));
-        operation.deleted.extend(record.droplet.filter(|_| is_phase(record, Phase::Delete)));
+        });
+        operation.last = record;
+        operation.ended_at = record.at;
+
+        let Some(droplet) = record.droplet else { continue };
+        if let Some(phase) = &record.phase {
+            operation.phases.insert(droplet, phase);
+        }
+        if is_phase(record, Phase::Delete) {
+            operation.deleted.insert(droplet);
+        }
     }
-    let mut operations: Vec<RecordedOperation> = operations.into_values().collect();
+
+    let mut operations: Vec<RecordedOperation> = by_id.into_values().collect();
     operations.stable_sort_by_key(|operation| operation.first.at);
     operations
 }
 
-/// Joins the deletion of workers after their last jobs to the scale-down that started it. Another
-/// machine may have deleted them.
+/// Joins the deletion of queue workers after their last jobs to the scale-down that started it.
+/// Another machine may have deleted them.
 fn join_removals<'a>(
     operations: Vec<RecordedOperation<'a>>,
     existing: Option<&BTreeSet<u64>>,
 ) -> Vec<RecordedOperation<'a>> {
-    let (mut joined, mut started_by) =
-        (Vec::<RecordedOperation>::new(), BTreeMap::<u64, usize>::new());
+    let mut joined: Vec<RecordedOperation> = Vec::new();
+    // For each draining droplet, the index in `joined` of the scale-down that marked it.
+    let mut draining: BTreeMap<u64, usize> = BTreeMap::new();
     for operation in operations {
+        let mut finished_scale_downs = Vec::new();
+        if operation.is_done() {
+            for id in &operation.deleted {
+                if let Some(scale_down) = draining.remove(id) {
+                    finished_scale_downs.push(scale_down);
+                }
+            }
+        }
+
         let is_recovery = operation.last.kind.as_deref() == Some(OperationKind::RECOVER.key);
-        let deleted = operation.deleted.iter().filter(|_| operation.is_done());
-        let starts: Vec<usize> = deleted.filter_map(|id| started_by.remove(id)).collect();
-        for start in starts.iter().filter(|_| is_recovery) {
-            joined[*start].ended_at = operation.ended_at;
+        if is_recovery && !finished_scale_downs.is_empty() {
+            for &scale_down in &finished_scale_downs {
+                joined[scale_down].ended_at = operation.ended_at;
+            }
+            let did_nothing_else = finished_scale_downs.len() >= operation.phases.len();
+            if did_nothing_else {
+                continue;
+            }
         }
-        if !is_recovery || starts.is_empty() || starts.len() < operation.phases.len() {
-            started_by.extend(operation.left_to_drain().into_iter().map(|id| (id, joined.len())));
-            joined.push(operation);
+
+        for id in operation.left_to_drain() {
+            draining.insert(id, joined.len());
         }
+        joined.push(operation);
     }
-    for (_, start) in
-        started_by.iter().filter(|(id, _)| existing.is_none_or(|existing| existing.contains(id)))
-    {
-        joined[*start].draining += 1;
+
+    for (id, scale_down) in draining {
+        let may_exist = existing.is_none_or(|existing| existing.contains(&id));
+        if may_exist {
+            joined[scale_down].draining += 1;
+        }
     }
     joined
 }
@@ -130,64 +159,62 @@ pub fn summary(
     style: Style,
 ) -> Vec<Vec<Cell>> {
     let operations = join_removals(operations(entries), existing);
-    let is_part = |action: &DropletAction| {
-        let is_part = |operation: &RecordedOperation| {
-            let is_about = |droplet: DropletId| operation.phases.contains_key(&droplet.0);
-            action.droplet.is_some_and(is_about)
-                && (operation.first.at..=operation.ended_at).contains(&action.started_at)
-        };
-        operations.iter().any(is_part)
-    };
     let releases: Vec<&PastRelease> = entries.iter().filter_map(HistoryEntry::release).collect();
-    let is_shown = |operation: &&RecordedOperation| !operation.is_covered_by(&releases);
-    let mut rows: Vec<(Timestamp, Vec<Cell>)> = operations
-        .iter()
-        .filter(is_shown)
-        .map(|it| (it.first.at, operation_row(it, style)))
-        .collect();
-    for entry in entries {
-        match entry {
-            HistoryEntry::Action(action, name) if !is_part(action) => {
-                rows.push((action.started_at, action_row(action, name, style)));
-            }
-            HistoryEntry::Scaling(entry) => rows.push((entry.at, scaling_row(entry, style))),
-            HistoryEntry::Release(release) => {
-                rows.push((release.record.at, release_row(release, style)))
-            }
-            _ => {}
+
+    let mut rows = Vec::new();
+    for operation in &operations {
+        if !operation.is_covered_by(&releases) {
+            rows.push((operation.first.at, operation_row(operation, style)));
         }
     }
+    for entry in entries {
+        let row = match entry {
+            HistoryEntry::Action(action, name) => {
+                if operations.iter().any(|operation| operation.includes(action)) {
+                    continue;
+                }
+                action_row(action, name, style)
+            }
+            HistoryEntry::Scaling(scaling) => scaling_row(scaling, style),
+            HistoryEntry::Release(release) => release_row(release, style),
+            _ => continue,
+        };
+        rows.push((entry.at(), row));
+    }
+
     rows.stable_sort_by_key(|(at, _)| *at);
     rows.into_iter().map(|(_, row)| row).collect()
 }
 
 /// One row per step and action. The end of a phase is the start of the next one.
 pub fn steps(entries: &[HistoryEntry], style: Style) -> Vec<Vec<Cell>> {
-    let rows = |entry: &HistoryEntry| match entry {
-        HistoryEntry::Step(record) if record.event == RecordKind::PhaseEnded => Vec::new(),
+    let mut rows = Vec::new();
+    for entry in entries {
+        match entry {
+            HistoryEntry::Step(record) => rows.extend(step_rows(record, style)),
+            HistoryEntry::Action(action, name) => rows.push(action_row(action, name, style)),
+            HistoryEntry::Scaling(scaling) => rows.push(scaling_row(scaling, style)),
+            HistoryEntry::Release(release) => rows.push(release_row(release, style)),
+            HistoryEntry::Problem(event, name) => {
+                rows.push(plain_row(entry.at(), ["problem", name, "", &event.text, ""], style));
+            }
+            HistoryEntry::Incident(_) | HistoryEntry::FinalLogs(_) => {}
+        }
+    }
+    rows
+}
+
+fn step_rows(record: &Record, style: Style) -> Vec<Vec<Cell>> {
+    match (&record.event, &record.text) {
+        (RecordKind::PhaseEnded, _) => Vec::new(),
         // The output of a hook has many lines.
-        HistoryEntry::Step(record) if record.event == RecordKind::Note && record.text.is_some() => {
-            let lines = record
-                .text
-                .iter()
-                .flat_map(|text| text.lines())
-                .filter(|line| !line.trim().is_empty());
-            lines
-                .map(|line| {
-                    step(&Record { text: Some(line.to_owned()), ..Record::clone(record) }, style)
-                })
-                .collect()
-        }
-        HistoryEntry::Step(record) => vec![step(record, style)],
-        HistoryEntry::Action(action, name) => vec![action_row(action, name, style)],
-        HistoryEntry::Scaling(entry) => vec![scaling_row(entry, style)],
-        HistoryEntry::Release(release) => vec![release_row(release, style)],
-        HistoryEntry::Problem(event, name) => {
-            vec![recorded_row(entry.at(), ["problem", name, &event.text], style)]
-        }
-        HistoryEntry::Incident(_) | HistoryEntry::LastWords(_) => Vec::new(),
-    };
-    entries.iter().flat_map(rows).collect()
+        (RecordKind::Note, Some(text)) => text
+            .lines()
+            .filter(|line| !line.trim().is_empty())
+            .map(|line| step(&Record { text: Some(line.to_owned()), ..record.clone() }, style))
+            .collect(),
+        _ => vec![step(record, style)],
+    }
 }
 
 pub fn format_time(at: Timestamp) -> String {
@@ -202,12 +229,13 @@ fn operation_row(operation: &RecordedOperation, style: Style) -> Vec<Cell> {
     let RecordedOperation { first, last, ended_at, draining, .. } = *operation;
     let seconds = last.seconds.map(|seconds| seconds + elapsed(last.at, ended_at).as_secs_f64());
     let mut row = step(&Record { at: first.at, seconds, ..last.clone() }, style);
+
     if last.event != RecordKind::Ended {
         let phase = last.phase.as_deref().unwrap_or("unknown phase");
-        row[3] = (safe(&format!("unfinished: {phase}"), style), Some(Ink::Warning));
-        row[4] = plain(safe(last.reason.as_deref().unwrap_or_default(), style));
+        row[RESULT_COLUMN] = colored(safe(&format!("unfinished: {phase}"), style), Ink::Warning);
+        row[REASON_COLUMN] = plain(safe(last.reason.as_deref().unwrap_or_default(), style));
     } else if draining > 0 && operation.is_done() {
-        row[3] = plain("left to drain");
+        row[RESULT_COLUMN] = plain("left to drain");
     }
     row
 }
@@ -215,72 +243,75 @@ fn operation_row(operation: &RecordedOperation, style: Style) -> Vec<Cell> {
 /// The result is a word or two. Whatever explains it goes into the column of the reason, which can
 /// take several lines.
 fn step(record: &Record, style: Style) -> Vec<Cell> {
-    let text = |text: &Option<String>| text.clone().unwrap_or_default();
-    let (own, reason) = (text(&record.text), text(&record.reason));
-    let (result, ink, reason) = match record.event {
-        RecordKind::Evaluation => ("decided".to_owned(), Some(Ink::Strong), own),
-        RecordKind::PhaseBegun | RecordKind::PhaseEnded => {
-            (text(&record.phase), None, String::new())
-        }
-        RecordKind::Note => (text(&record.phase), Some(Ink::Warning), own),
-        RecordKind::Ended => {
-            let length = |seconds: f64| {
-                Duration::try_from_secs_f64(seconds.max(1.0)).ok().map(format_duration)
-            };
-            let time = record
-                .seconds
-                .and_then(length)
-                .map(|time| format!(" after {time}"))
-                .unwrap_or_default();
-            let both = if reason.is_empty() { own } else { format!("{own} ({reason})") };
-            match record.outcome.as_deref() {
-                Some("done") => (format!("done{time}"), Some(Ink::Good), reason),
-                Some("refused") => ("refused".to_owned(), Some(Ink::Warning), both),
-                _ => (format!("failed{time}"), Some(Ink::Bad), both),
-            }
-        }
-        RecordKind::Unknown => {
-            (String::new(), Some(Ink::Faint), "written by a newer version".to_owned())
-        }
+    let text = record.text.clone().unwrap_or_default();
+    let phase = safe(record.phase.as_deref().unwrap_or_default(), style);
+    let (result, reason) = match record.event {
+        RecordKind::Evaluation => (colored("decided", Ink::Strong), text),
+        RecordKind::PhaseBegun | RecordKind::PhaseEnded => (plain(phase), String::new()),
+        RecordKind::Note => (colored(phase, Ink::Warning), text),
+        RecordKind::Ended => (end_result(record), end_reason(record)),
+        RecordKind::Unknown => (colored("", Ink::Faint), "written by a newer version".to_owned()),
     };
+
+    let mut names = record.droplet_name.clone().unwrap_or_default();
+    if names.len() > MAX_NAMES_WIDTH {
+        names = fit_name(&names, MAX_NAMES_WIDTH);
+    }
+
     let cell = |text: &str| plain(safe(text, style));
-    let names = text(&record.droplet_name);
-    let names =
-        if names.len() > MAX_NAMES_WIDTH { fit_name(&names, MAX_NAMES_WIDTH) } else { names };
     vec![
         time(record.at),
-        cell(&text(&record.kind)),
+        cell(record.kind.as_deref().unwrap_or_default()),
         cell(&names),
-        (safe(&result, style), ink),
+        result,
         cell(&reason),
         cell(&record.who.to_string()),
     ]
 }
 
-fn recorded_row(at: Timestamp, [what, droplet, text]: [&str; 3], style: Style) -> Vec<Cell> {
-    [time(at)]
-        .into_iter()
-        .chain([what, droplet, "", text, ""].map(|text| plain(safe(text, style))))
-        .collect()
+fn end_result(record: &Record) -> Cell {
+    let after = if let Some(seconds) = record.seconds
+        && let Ok(duration) = Duration::try_from_secs_f64(seconds.max(1.0))
+    {
+        format!(" after {}", format_duration(duration))
+    } else {
+        String::new()
+    };
+    match record.outcome.as_deref() {
+        Some("done") => colored(format!("done{after}"), Ink::Good),
+        Some("refused") => colored("refused", Ink::Warning),
+        _ => colored(format!("failed{after}"), Ink::Bad),
+    }
+}
+
+/// Says why an operation was started. If it did not succeed, the problem comes first.
+fn end_reason(record: &Record) -> String {
+    let reason = record.reason.clone().unwrap_or_default();
+    if record.outcome.as_deref() == Some("done") {
+        return reason;
+    }
+    let problem = record.text.clone().unwrap_or_default();
+    if reason.is_empty() { problem } else { format!("{problem} ({reason})") }
+}
+
+/// Returns a row without colours. `texts` are the columns WHAT, DROPLET, RESULT, REASON and BY.
+fn plain_row(at: Timestamp, texts: [&str; 5], style: Style) -> Vec<Cell> {
+    let mut row = vec![time(at)];
+    row.extend(texts.map(|text| plain(safe(text, style))));
+    row
 }
 
 fn scaling_row(entry: &ScalingRecord, style: Style) -> Vec<Cell> {
     let kind = if entry.to > entry.from { "up" } else { "down" };
-    let (counts, reason) = (format!("{} → {}", entry.from, entry.to), entry.reason.to_string());
-    let cells = [kind, "", &counts, &reason, &entry.host].map(|text| plain(safe(text, style)));
-    [time(entry.at)].into_iter().chain(cells).collect()
+    let counts = format!("{} → {}", entry.from, entry.to);
+    let reason = entry.reason.to_string();
+    plain_row(entry.at, [kind, "", &counts, &reason, &entry.host], style)
 }
 
 fn release_row(release: &PastRelease, style: Style) -> Vec<Cell> {
-    let (PastRelease { record, snapshot, .. }, result) = (release, release.outcome());
-    let cells = [
-        record.kind.word(),
-        "",
-        result,
-        &format!("{snapshot}: {}", release.reason()),
-        &record.host,
-    ];
-    [time(record.at)].into_iter().chain(cells.map(|text| plain(safe(text, style)))).collect()
+    let PastRelease { record, snapshot, .. } = release;
+    let reason = format!("{snapshot}: {}", release.reason());
+    plain_row(record.at, [record.kind.word(), "", release.outcome(), &reason, &record.host], style)
 }
 
 fn action_row(action: &DropletAction, name: &str, style: Style) -> Vec<Cell> {
@@ -292,7 +323,5 @@ fn action_row(action: &DropletAction, name: &str, style: Style) -> Vec<Cell> {
             format!("done after {}", format_duration(elapsed(action.started_at, end)))
         }
     };
-    let cells =
-        [&action.kind, name, &result, "", "DigitalOcean"].map(|text| plain(safe(text, style)));
-    [time(action.started_at)].into_iter().chain(cells).collect()
+    plain_row(action.started_at, [&action.kind, name, &result, "", "DigitalOcean"], style)
 }

@@ -12,23 +12,24 @@ pub fn incidents_and_logs<'a>(
     entries: impl Iterator<Item = &'a HistoryEntry>,
     style: Style,
 ) -> String {
-    let (mut incidents, mut logs) = (String::new(), String::new());
+    let mut incidents = String::new();
+    let mut logs = String::new();
     let title = |entry: &HistoryEntry, text: &str| {
         format!("\n{}  {}\n", format_time(entry.at()), style.paint(Ink::Strong, &safe(text, style)))
     };
+    let story_width = style.width.unwrap_or(usize::MAX).saturating_sub(2);
+
     for entry in entries {
         match entry {
             HistoryEntry::Incident(incident) => {
                 incidents += &title(entry, &incident.title);
-                for line in
-                    wrap_words(&incident.story, style.width.unwrap_or(usize::MAX).saturating_sub(2))
-                {
+                for line in wrap_words(&incident.story, story_width) {
                     let _ = writeln!(incidents, "  {}", safe(&line, style));
                 }
             }
-            HistoryEntry::LastWords(words) => {
-                logs += &title(entry, &words.summary());
-                for line in words.lines() {
+            HistoryEntry::FinalLogs(final_logs) => {
+                logs += &title(entry, &final_logs.summary());
+                for line in final_logs.lines() {
                     let _ = writeln!(logs, "  {}", safe(line, style));
                 }
             }

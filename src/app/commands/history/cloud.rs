@@ -1,0 +1,139 @@
+//! Reads the history that DigitalOcean keeps: actions on droplets, scalings and releases.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future;
+use tokio::time::timeout;
+
+use crate::app::program::console::Console;
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::options::Global;
+use crate::config::{self, Config, Environment};
+use crate::control::observe::{ClusterObserver, MetricSelection};
+use crate::io::cloud::digitalocean::{Client, ClientOptions};
+use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, DynCloud};
+use crate::io::hook::Processes;
+use crate::model::cluster::{
+    ClusterSpec, DropletId, ReleaseRecord, ScalingRecord, format_duration,
+};
+use crate::model::release::PastRelease;
+
+/// The timeout for each part that is read from the cloud.
+const CLOUD_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The part of the history that DigitalOcean keeps.
+#[derive(Default)]
+pub struct CloudHistory {
+    /// The id of the account, if the token may read it.
+    pub account: Option<String>,
+    /// The names of the cluster's droplets, if they could be read.
+    pub droplets: Option<HashMap<DropletId, String>>,
+    pub actions: Vec<DropletAction>,
+    pub scalings: Vec<ScalingRecord>,
+    pub releases: Vec<PastRelease>,
+}
+
+/// Returns what can be read, and warns about the rest.
+pub async fn read(
+    config: &Config,
+    global: &Global,
+    environment: &Environment,
+    console: Console,
+) -> CloudHistory {
+    let history = Box::pin(read_parts(config, global, environment, console)).await;
+    or_nothing(history, "only the history file", console)
+}
+
+/// Reads the history that DigitalOcean keeps. The number of requests does not depend on the number
+/// of droplets.
+async fn read_parts(
+    config: &Config,
+    global: &Global,
+    environment: &Environment,
+    console: Console,
+) -> Result<CloudHistory, Failure> {
+    let client = connect(config, global, environment, console)?;
+    let spec = &config.cluster().spec;
+    let (droplets, account, actions, tags) = future::join4(
+        in_time(client.droplets(&spec.tag)),
+        in_time(client.account()),
+        in_time(read_actions(&client)),
+        in_time(client.tags()),
+    )
+    .await;
+
+    let tags = match tags {
+        // If neither can be read, one warning about the whole cloud is enough.
+        Err(failure) if droplets.is_err() => return Err(failure),
+        tags => or_nothing(tags, "no scalings of other machines", console),
+    };
+    let has_releases =
+        tags.iter().any(|tag| ReleaseRecord::parse(&spec.clone_prefix, &tag.name).is_some());
+    let releases = if has_releases { read_releases(client, spec).await } else { Ok(Vec::new()) };
+
+    let droplet_names = droplets
+        .map(|droplets| droplets.into_iter().map(|droplet| (droplet.id, droplet.name)).collect());
+    let tag_names = tags.iter().map(|tag| tag.name.as_str());
+    Ok(CloudHistory {
+        account: account.ok().and_then(|account| account.id),
+        droplets: or_nothing(droplet_names.map(Some), "no current droplets", console),
+        actions: or_nothing(actions, "no actions on droplets", console),
+        scalings: ScalingRecord::parse_all(&spec.clone_prefix, tag_names),
+        releases: or_nothing(releases, "no releases", console),
+    })
+}
+
+fn connect(
+    config: &Config,
+    global: &Global,
+    environment: &Environment,
+    console: Console,
+) -> Result<Arc<Client>, Failure> {
+    for warning in &config.warnings {
+        console.warn(warning);
+    }
+    let token = config::token(&global.flags, environment)?;
+    for warning in &token.warnings {
+        console.warn(warning);
+    }
+    Ok(Arc::new(Client::new(ClientOptions::new(config.api_url.clone(), token.secret))?))
+}
+
+async fn read_actions(client: &Client) -> Result<Vec<DropletAction>, CloudError> {
+    match client.recent_actions().await {
+        // Nothing else needs this scope, so a token without it gets no warning.
+        Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => Ok(Vec::new()),
+        actions => actions,
+    }
+}
+
+async fn read_releases(
+    client: Arc<Client>,
+    spec: &Arc<ClusterSpec>,
+) -> Result<Vec<PastRelease>, Failure> {
+    let metrics = MetricSelection::default();
+    let mut observer = ClusterObserver::new(client, Arc::new(Processes), Arc::clone(spec), metrics);
+    let observation = in_time(observer.read()).await?;
+    Ok(PastRelease::all(&observation))
+}
+
+async fn in_time<T>(read: impl Future<Output = Result<T, CloudError>>) -> Result<T, Failure> {
+    let Ok(result) = timeout(CLOUD_TIMEOUT, read).await else {
+        let text = format!("no response within {}", format_duration(CLOUD_TIMEOUT));
+        return Err(Failure::new(Exit::Failed, text));
+    };
+    Ok(result?)
+}
+
+/// A part that cannot be read is left out with a warning.
+fn or_nothing<T: Default>(part: Result<T, Failure>, shown: &str, console: Console) -> T {
+    match part {
+        Ok(part) => part,
+        Err(failure) => {
+            console.warn(&format!("showing {shown}: {}", failure.message.unwrap_or_default()));
+            T::default()
+        }
+    }
+}
