@@ -39,15 +39,17 @@ impl AutoRun {
             let result = AutoResult::plan(&evaluation, session.spec(), refusal);
             return Ok(Self { evaluation, result });
         }
+
         let mut operator = Operator::new(controller, session, console)?;
         operator.controller.start_round(&evaluation.observation).await;
         let stopped = "exited before the run was complete. The next one continues";
-        let operation = operator
-            .pursue(&evaluation.goal(), Some(&evaluation.observation), stopped)
-            .await?
-            .pop();
-        let result = operation
-            .map_or(AutoResult::NoChange, |operation| AutoResult::Operation(Box::new(operation)));
+        let mut operations =
+            operator.pursue(&evaluation.goal(), Some(&evaluation.observation), stopped).await?;
+
+        let result = match operations.pop() {
+            Some(operation) => AutoResult::Operation(Box::new(operation)),
+            None => AutoResult::NoChange,
+        };
         Ok(Self { evaluation, result })
     }
 

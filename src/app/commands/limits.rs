@@ -23,10 +23,12 @@ use crate::model::policy::Limits;
 #[derive(Debug, Clone, Default, Args)]
 pub struct LimitsArgs {
     /// The minimum number of healthy droplets [default: as before]
-    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=1000), requires = "until")]
+    #[arg(long, value_name = "NUMBER", requires = "until")]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub min: Option<u16>,
     /// The maximum number of droplets [default: as before]
-    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=1000), requires = "until")]
+    #[arg(long, value_name = "NUMBER", requires = "until")]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub max: Option<u16>,
     /// When they end: a time such as "tomorrow 6am", or a duration such as 12h
     #[arg(long, value_name = "TIME", value_parser = When::until)]
@@ -38,37 +40,27 @@ pub struct LimitsArgs {
 
 pub async fn run(args: &LimitsArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     let observation = session.observer().read().await?;
-    let limits = match &args.until {
-        _ if args.end && observation.limits.is_empty() && observation.lost.limits.is_empty() => {
+    let limits = if args.end {
+        if observation.limits.is_empty() && observation.lost.limits.is_empty() {
             return report("There are no temporary limits", console);
         }
-        _ if args.end => None,
-        Some(until) => {
-            note_meaning(until, console);
-            let policy = session.policy().in_force(&observation);
-            let at = session.client.clock().now();
-            let until = until
-                .resolve(at, &policy.schedule.time_zone)
-                .filter(|until| TemporaryLimits::allows(at, *until));
-            let until = until.ok_or_else(|| Failure::new(Exit::Usage, TemporaryLimits::PERIOD))?;
-            let (min, max) = match observation.temporary_limits() {
-                Some(earlier) => (earlier.min, earlier.max),
-                // Older versions can read limits that leave nothing open.
-                None if session.policy().schedule.entries.is_empty() => (policy.min, policy.max),
-                None => (TemporaryLimits::OPEN, TemporaryLimits::OPEN),
-            };
-            let (min, max) = (args.min.map_or(min, usize::from), args.max.map_or(max, usize::from));
-            Some(TemporaryLimits { at, until, min, max })
-        }
-        None => return show(&observation, session, console),
+        None
+    } else if let Some(until) = &args.until {
+        note_meaning(until, console);
+        Some(requested_limits(args, until, &observation, session)?)
+    } else {
+        return show(&observation, session, console);
     };
+
     let change = Change::Limit(limits);
     let policy = session.policy().in_force(&observation);
     let plan = change.plan(&observation, session.spec(), &policy, CONFIRMED)?;
-    // Like `pause`, it asks nothing: the options say everything.
-    if !Preview::new(&plan, console.style).confirm(true, "", Stream::Err, session, console)? {
+    // Like `pause`, this command asks nothing: the options say everything.
+    let yes = true;
+    if !Preview::new(&plan, console.style).confirm(yes, "", Stream::Err, session, console)? {
         return Ok(Exit::Done);
     }
+
     let mut operator = Operator::new(session.scaling_controller(), session, console)?;
     let state = operator.run(Operation::requested(change), &observation.into()).await?;
     console.show(
@@ -78,21 +70,51 @@ pub async fn run(args: &LimitsArgs, session: &Session, console: Console) -> Resu
     Ok(exit_code(&state))
 }
 
+/// Returns the limits that the arguments ask for. A limit that they do not name stays as it is.
+fn requested_limits(
+    args: &LimitsArgs,
+    until: &When,
+    observation: &Observation,
+    session: &Session,
+) -> Result<TemporaryLimits, Failure> {
+    let policy = session.policy().in_force(observation);
+    let now = session.client.clock().now();
+    let until = match until.resolve(now, &policy.schedule.time_zone) {
+        Some(until) if TemporaryLimits::allows(now, until) => until,
+        _ => return Err(Failure::new(Exit::Usage, TemporaryLimits::PERIOD)),
+    };
+
+    let (current_min, current_max) = match observation.temporary_limits() {
+        Some(earlier) => (earlier.min, earlier.max),
+        // Without a schedule, both limits are written out, so that older versions can read them.
+        None if session.policy().schedule.entries.is_empty() => (policy.min, policy.max),
+        None => (TemporaryLimits::OPEN, TemporaryLimits::OPEN),
+    };
+    Ok(TemporaryLimits {
+        at: now,
+        until,
+        min: args.min.map_or(current_min, usize::from),
+        max: args.max.map_or(current_max, usize::from),
+    })
+}
+
 fn show(observation: &Observation, session: &Session, console: Console) -> Result<Exit, Failure> {
-    let (configured, policy) = (session.policy(), session.policy().in_force(observation));
+    let configured = session.policy();
+    let policy = session.policy().in_force(observation);
     let limits = Limits { min: policy.min, max: policy.max };
     let until = observation.temporary_limits().map(|limits| limits.until);
-    let text = || {
-        let mut text = format!("{limits}\n");
-        if let Some(next) = next_limits(configured, observation) {
-            let _ = writeln!(text, "Next: {next}");
-        }
-        text
-    };
-    let next = json::next_limits(configured, observation);
-    console.show(
-        || json!({ "min": limits.min, "max": limits.max, "until": until, "nextLimits": next }),
-        text,
-    )?;
+
+    let mut text = format!("{limits}\n");
+    if let Some(next) = next_limits(configured, observation) {
+        let _ = writeln!(text, "Next: {next}");
+    }
+
+    let document = json!({
+        "min": limits.min,
+        "max": limits.max,
+        "until": until,
+        "nextLimits": json::next_limits(configured, observation),
+    });
+    console.show(|| document, || text)?;
     Ok(Exit::Done)
 }

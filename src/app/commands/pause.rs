@@ -44,23 +44,21 @@ pub async fn pause(
 ) -> Result<Exit, Failure> {
     note_meaning(time, console);
     let observation = session.observer().read().await?;
-    let (now, schedule) = (session.client.clock().now(), &session.policy().schedule);
-    let until = time
-        .resolve(now, &schedule.time_zone)
-        .filter(|until| *until > now && elapsed(now, *until) <= Pause::LONGEST);
-    let pause = Pause {
-        until: until.ok_or_else(|| {
-            Failure::new(Exit::Usage, "the pause must end within the next 30 days")
-        })?,
+    let now = session.client.clock().now();
+    let schedule = &session.policy().schedule;
+    let pause = match time.resolve(now, &schedule.time_zone) {
+        Some(until) if until > now && elapsed(now, until) <= Pause::LONGEST => Pause { until },
+        _ => return Err(Failure::new(Exit::Usage, "the pause must end within the next 30 days")),
     };
+
     let name = &session.spec().name;
-    let time = match time.duration() {
-        Some(time) => format!("for {}", format_duration(time)),
+    let period = match time.duration() {
+        Some(duration) => format!("for {}", format_duration(duration)),
         None => format!("until {}", schedule.format(pause.until)),
     };
     let resume = session.command_flags.command("resume");
     let mut message = format!(
-        "Autoscaling of {name} is paused {time} on every machine. `{resume}` ends the pause"
+        "Autoscaling of {name} is paused {period} on every machine. `{resume}` ends the pause"
     );
     if observation.lock().is_some() {
         message += ". The operation that is running now will finish";
@@ -90,14 +88,17 @@ async fn run(
         Change::Pause(pause).plan(&observation, session.spec(), session.policy(), CONFIRMED)?;
     if show_dry_run(plan.requests.clone(), session, console)? {
         return Ok(Exit::Done);
-    } else if plan.requests.is_empty() {
+    }
+    if plan.requests.is_empty() {
         return report(message, console);
     }
+
     let mut operator = Operator::new(session.controller(), session, console)?.without_progress();
     let state = operator.run(Operation::requested(plan.change), &observation.into()).await?;
     let exit = match exit_code(&state) {
         Exit::Done => return report(message, console),
-        // The result of an operation is only a text.
+        // The result of an operation is only a text, so the client has to tell whether the token
+        // was the cause.
         Exit::Failed
             if !operator.signals.was_received && session.client.was_last_write_denied() =>
         {
@@ -115,8 +116,12 @@ pub(super) fn show_dry_run(
     console: Console,
 ) -> Result<bool, Failure> {
     if !session.dry_run {
-        return if session.config.read_only { Err(Refusal::ReadOnly.into()) } else { Ok(false) };
+        if session.config.read_only {
+            return Err(Refusal::ReadOnly.into());
+        }
+        return Ok(false);
     }
+
     let requests: Vec<ApiRequest> = requests.into_iter().collect();
     let text = || text::requests(&requests, console.style);
     console.show(|| planned(&json!({ "requests": requests })), text)?;

@@ -21,7 +21,7 @@ use crate::control::scaling::{
 };
 use crate::control::worker::{ClusterController, Evaluation};
 use crate::io::cloud::ApiRequest;
-use crate::model::cluster::{Role, plural};
+use crate::model::cluster::{Observation, Role, plural};
 use crate::model::policy::{Policy, Refusal};
 
 #[derive(Debug, Clone, Default, Args)]
@@ -92,12 +92,14 @@ impl DropletCount {
             Self::More(count) => (current + count > policy.max, false),
             Self::Fewer(count) => (false, current < policy.min + count),
         };
+
         let request = match self {
             Self::Exactly(count) => format!("scale to {count}"),
             Self::More(count) => format!("add {count}"),
             Self::Fewer(count) => format!("remove {count}"),
         };
         let consequence = format!("so a cluster of {current} cannot {request}");
+
         if is_too_many {
             return Some(format!(
                 "the maximum is {}, {consequence}",
@@ -118,15 +120,20 @@ impl FromStr for DropletCount {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
+        const EXPECTED: &str = "expected a number such as 4, +1 or -1";
+
         let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
-        let count =
-            digits.parse::<u16>().ok().filter(|_| digits.bytes().all(|byte| byte.is_ascii_digit()));
-        match count.map(usize::from) {
-            Some(count) if digits == text => Ok(Self::Exactly(count)),
-            Some(count @ 1..) => {
-                Ok(if text.starts_with('+') { Self::More(count) } else { Self::Fewer(count) })
-            }
-            _ => Err("expected a number such as 4, +1 or -1"),
+        // `parse` alone would accept a second sign.
+        if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+            return Err(EXPECTED);
+        }
+        let count = usize::from(digits.parse::<u16>().map_err(|_| EXPECTED)?);
+
+        match text.chars().next() {
+            Some('+' | '-') if count == 0 => Err(EXPECTED),
+            Some('+') => Ok(Self::More(count)),
+            Some('-') => Ok(Self::Fewer(count)),
+            _ => Ok(Self::Exactly(count)),
         }
     }
 }
@@ -152,10 +159,14 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
     let evaluation = controller.evaluate().await?;
-    let droplet =
-        name.map(|name| find_member(&evaluation.observation, name, Role::Clone)).transpose()?;
-    let change = Change::of_key(kind.key, droplet.map(|member| member.droplet.id));
-    let change = change.ok_or_else(|| Failure::new(Exit::Usage, "name a droplet"))?;
+
+    let droplet = match name {
+        Some(name) => Some(find_member(&evaluation.observation, name, Role::Clone)?.droplet.id),
+        None => None,
+    };
+    let Some(change) = Change::of_key(kind.key, droplet) else {
+        return Err(Failure::new(Exit::Usage, "name a droplet"));
+    };
     scale(&change, yes, &evaluation, controller, session, console).await
 }
 
@@ -163,17 +174,13 @@ pub async fn run(
 pub async fn attach_all(yes: bool, session: &Session, console: Console) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
     let evaluation = controller.evaluate().await?;
-    match Change::AttachAll.plan(
-        &evaluation.observation,
-        session.spec(),
-        &evaluation.policy,
-        CONFIRMED,
-    ) {
-        Err(nothing @ Refusal::NothingToAttach) => {
-            super::pause::report(&nothing.to_string(), console)
-        }
-        _ => scale(&Change::AttachAll, yes, &evaluation, controller, session, console).await,
+
+    let change = Change::AttachAll;
+    let plan = change.plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED);
+    if let Err(refusal @ Refusal::NothingToAttach) = plan {
+        return super::pause::report(&refusal.to_string(), console);
     }
+    scale(&change, yes, &evaluation, controller, session, console).await
 }
 
 /// Adds or removes clones until this many droplets serve.
@@ -184,37 +191,47 @@ pub async fn set_count(
 ) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
     let evaluation = controller.evaluate().await?;
-    let (policy, current) = (&evaluation.policy, evaluation.observation.count());
-    let (wanted, change) = match args.droplets {
-        DropletCount::Exactly(wanted) => {
-            (wanted, change_to_count(&evaluation.observation, session.spec(), wanted))
-        }
-        DropletCount::More(count) => (current + count, Some(Change::Up(count))),
-        DropletCount::Fewer(count) => {
-            (current.saturating_sub(count), Some(Change::Down(Selection::Count(count))))
-        }
+    let observation = &evaluation.observation;
+    check_limits(args.droplets, &evaluation)?;
+
+    let change = match args.droplets {
+        DropletCount::More(count) => Change::Up(count),
+        DropletCount::Fewer(count) => Change::Down(Selection::Count(count)),
+        DropletCount::Exactly(wanted) => match change_to_count(observation, session.spec(), wanted)
+        {
+            Some(change) => change,
+            None => return report_no_change(wanted, observation, console),
+        },
     };
-    if current == policy.max && matches!(args.droplets, DropletCount::More(_)) {
-        // This also names the workers that take up room while they leave.
-        return Err(refuse(Refusal::AtMaximum { max: policy.max, off: 0 }, &evaluation));
+    scale(&change, args.yes, &evaluation, controller, session, console).await
+}
+
+fn check_limits(wanted: DropletCount, evaluation: &Evaluation) -> Result<(), Failure> {
+    let policy = &evaluation.policy;
+    let current = evaluation.observation.count();
+    if current == policy.max && matches!(wanted, DropletCount::More(_)) {
+        // This refusal also names the queue workers that take up room while they leave.
+        return Err(refuse(Refusal::AtMaximum { max: policy.max, off: 0 }, evaluation));
     }
-    if let Some(text) = args.droplets.broken_limit(current, policy) {
-        return Err(Failure::new(
-            Exit::Refused,
-            format!("{text}. `dropscale limits` changes the limits for a while"),
-        ));
+    if let Some(problem) = wanted.broken_limit(current, policy) {
+        let text = format!("{problem}. `dropscale limits` changes the limits for a while");
+        return Err(Failure::new(Exit::Refused, text));
     }
-    if let Some(change) = change {
-        return scale(&change, args.yes, &evaluation, controller, session, console).await;
-    }
-    if has_unfinished(&evaluation.observation) {
-        let droplets =
-            evaluation.observation.unfinished().map(|member| member.droplet.name.clone()).collect();
+    Ok(())
+}
+
+/// Says that the cluster has the wanted size, unless an operation is unfinished.
+fn report_no_change(
+    wanted: usize,
+    observation: &Observation,
+    console: Console,
+) -> Result<Exit, Failure> {
+    if has_unfinished(observation) {
+        let droplets = observation.unfinished().map(|member| member.droplet.name.clone()).collect();
         return Err(Refusal::Unfinished { droplets }.into());
     }
     let text = format!("the cluster has {} already", plural(wanted, "droplet"));
-    console.show(|| serde_json::json!({ "success": true, "msg": text }), || format!("{text}\n"))?;
-    Ok(Exit::Done)
+    super::pause::report(&text, console)
 }
 
 /// Shows what a change would do, asks for confirmation, and makes it.
@@ -246,13 +263,21 @@ pub fn ask(
 ) -> Result<Option<Plan>, Failure> {
     let plan = change.plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED);
     let mut plan = plan.map_err(|refusal| refuse(refusal, evaluation))?;
-    for text in plan.warnings.iter_mut().chain([&mut plan.text]) {
-        *text = session.command_flags.complete(text);
-    }
-    let question = change.kind().questions[usize::from(plan.droplet_count() > 1)];
+    add_command_flags(&mut plan, session);
+
+    let [about_one, about_several] = change.kind().questions;
+    let question = if plan.droplet_count() > 1 { about_several } else { about_one };
     let is_confirmed =
         Preview::new(&plan, console.style).confirm(yes, question, Stream::Out, session, console)?;
     Ok(is_confirmed.then_some(plan))
+}
+
+/// Makes the commands that a plan suggests reach the session's cluster.
+pub(super) fn add_command_flags(plan: &mut Plan, session: &Session) {
+    plan.text = session.command_flags.complete(&plan.text);
+    for warning in &mut plan.warnings {
+        *warning = session.command_flags.complete(warning);
+    }
 }
 
 /// Returns the failure for a refusal, with the droplets that are its cause.
@@ -274,6 +299,7 @@ pub async fn execute(
         Operation { shortfall: shortfall.clone(), ..Operation::requested(plan.change.clone()) };
     let mut state =
         Operator::new(controller, session, console)?.scale(operation, evaluation).await?;
+
     state.outcome = state.outcome.map(|outcome| outcome.short_of(shortfall.as_deref()));
     if let Some(Outcome::Done(text) | Outcome::Refused(text) | Outcome::Failed(text)) =
         &mut state.outcome
@@ -287,8 +313,12 @@ pub async fn execute(
 impl Preview {
     /// Describes the effect of a plan.
     pub fn new(plan: &Plan, style: Style) -> Self {
-        let (requests, warnings) = (plan.requests.clone(), plan.warnings.clone());
-        Self { text: text::plan(plan, style), document: json::planned(plan), requests, warnings }
+        Self {
+            text: text::plan(plan, style),
+            document: json::planned(plan),
+            requests: plan.requests.clone(),
+            warnings: plan.warnings.clone(),
+        }
     }
 
     /// Shows on this stream what would be done, and asks for confirmation. Returns false in a dry
@@ -309,10 +339,13 @@ impl Preview {
         if session.config.read_only {
             return Err(Refusal::ReadOnly.into());
         }
+
         match console.format {
             OutputFormat::Text => console.print_to(stream, &self.text)?,
             OutputFormat::Json => {
-                self.warnings.iter().for_each(|warning| console.warn(&safe(warning, console.style)))
+                for warning in &self.warnings {
+                    console.warn(&safe(warning, console.style));
+                }
             }
         }
         confirm(yes, question, console)?;
@@ -334,27 +367,29 @@ pub fn confirm(yes: bool, question: &str, console: Console) -> Result<(), Failur
 
 /// Prints each phase to standard error.
 pub fn reporter(console: Console) -> Reporter {
-    let printed = Mutex::new(BTreeMap::new());
+    let last_printed = Mutex::new(BTreeMap::new());
     Arc::new(move |state: &OperationState| {
-        let mut printed = printed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last_printed = last_printed.lock().unwrap_or_else(PoisonError::into_inner);
         for (index, clone) in state.clones.iter().enumerate() {
-            // A note says why it waits.
-            let is_shown =
-                |phase: &&PhaseState| phase.note.is_some() || !is_bookkeeping(state, clone);
-            let Some(phase) = clone.current().filter(is_shown) else { continue };
-            let progress = (phase.phase, phase.note.clone());
-            if printed.get(&index) == Some(&progress) {
+            let Some(phase) = clone.current() else { continue };
+            // A phase with a note is always shown, because the note says why it waits.
+            if phase.note.is_none() && is_bookkeeping(state, clone) {
                 continue;
             }
-            printed.insert(index, progress);
-            let name = clone.name.as_ref().map_or_else(String::new, |name| format!("{name}: "));
-            let note = phase.note.as_ref().map_or_else(String::new, |note| format!(" ({note})"));
-            console.progress(&safe(
-                &format!("{name}{}{note}", state.describe(phase.phase)),
-                console.style,
-            ));
+
+            let progress = (phase.phase, phase.note.clone());
+            if last_printed.get(&index) != Some(&progress) {
+                last_printed.insert(index, progress);
+                console.progress(&safe(&describe_phase(state, clone, phase), console.style));
+            }
         }
     })
+}
+
+fn describe_phase(state: &OperationState, clone: &CloneProgress, phase: &PhaseState) -> String {
+    let name = clone.name.as_ref().map(|name| format!("{name}: ")).unwrap_or_default();
+    let note = phase.note.as_ref().map(|note| format!(" ({note})")).unwrap_or_default();
+    format!("{name}{}{note}", state.describe(phase.phase))
 }
 
 /// A release and a rolling command take many operations, each of which locks the cluster and writes

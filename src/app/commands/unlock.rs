@@ -31,16 +31,19 @@ pub async fn run(
     environment: &Environment,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let (observation, name) = (session.observer().read().await?, &session.spec().name);
+    let observation = session.observer().read().await?;
+    let name = &session.spec().name;
     observation.require_known_tags().map_err(Refusal::from)?;
     let Some(lock) = observation.lock() else {
         return report(&format!("{name} is not locked"), console);
     };
+
     let tags: Vec<String> =
         observation.locks.iter().map(|lock| lock.tag(&session.spec().clone_prefix)).collect();
     if show_dry_run(tags.iter().map(|tag| ApiRequest::delete_tag(tag)), session, console)? {
         return Ok(Exit::Done);
     }
+
     let text = format!("{name} is locked by {}", describe(lock, &observation, environment));
     let remaining = LOCK_USABLE_FOR.saturating_sub(elapsed(lock.at, observation.at));
     if args.yes && !remaining.is_zero() {
@@ -54,13 +57,16 @@ pub async fn run(
         console.print(&format!("{}.\n", safe(&text, console.style)))?;
     }
     confirm(args.yes, "Release the lock?", console)?;
-    if session.observer().read().await?.lock().is_some_and(|current| current != lock) {
+
+    let after_confirmation = session.observer().read().await?;
+    if after_confirmation.lock().is_some_and(|current| current != lock) {
         return Err(Failure::new(
             Exit::Refused,
             "the operation is still running: it has just renewed its lock",
         ));
     }
     delete_each_tag(&*session.cloud, &tags).await?;
+
     let finish = session.command_flags.command("doctor --fix");
     report(
         &format!("Released the lock on {name}. `{finish}` finishes the interrupted operation"),
@@ -82,11 +88,13 @@ fn describe(lock: &Lock, observation: &Observation, environment: &Environment) -
         }
         None => format!("an operation on {}", lock.host.as_deref().unwrap_or("an unknown machine")),
     };
+
     let work: Vec<String> = observation
         .unfinished()
         .map(|member| format!("{} is {}", member.droplet.name, member.stage_word()))
         .collect();
     let work = if work.is_empty() { String::new() } else { format!(" ({})", work.join(", ")) };
+
     let renewed = age(lock.at);
     if elapsed(lock.at, observation.at) < LOCK_USABLE_FOR {
         return format!(

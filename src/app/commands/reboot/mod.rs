@@ -59,15 +59,16 @@ impl RebootArgs {
         session: &Session,
         console: Console,
     ) -> Result<(), Failure> {
-        match change.question_about_jobs(session.spec()).filter(|_| !self.interrupt_jobs) {
-            Some(_) if self.yes => {
-                let text = "the queue worker may have jobs. Pass --interrupt-jobs to reboot it \
-                            all the same";
-                Err(Failure::new(Exit::Refused, text))
-            }
-            Some(question) => console.confirm(question),
-            None => Ok(()),
+        let Some(question) = change.question_about_jobs(session.spec()) else { return Ok(()) };
+        if self.interrupt_jobs {
+            return Ok(());
         }
+        if self.yes {
+            let text =
+                "the queue worker may have jobs. Pass --interrupt-jobs to reboot it all the same";
+            return Err(Failure::new(Exit::Refused, text));
+        }
+        console.confirm(question)
     }
 }
 
@@ -77,6 +78,7 @@ pub async fn run(args: &RebootArgs, session: &Session, console: Console) -> Resu
     let [name] = &args.names[..] else {
         return Box::pin(series::run(args, &evaluation, controller, session, console)).await;
     };
+
     let id = find_member(&evaluation.observation, name, Role::Clone)?.droplet.id;
     let change = Change::Reboot(id, args.method());
     let Some(plan) = scale::ask(&change, args.yes, &evaluation, session, console)? else {

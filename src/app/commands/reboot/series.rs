@@ -26,13 +26,8 @@ pub async fn run(
     let mut series = choose(args, &evaluation.observation)?;
     let plan = plan(&series, args, evaluation, session)?;
     let question = format!("Reboot {}?", plural(series.waiting.len(), "droplet"));
-    if !Preview::new(&plan, console.style).confirm(
-        args.yes,
-        &question,
-        Stream::Out,
-        session,
-        console,
-    )? {
+    let preview = Preview::new(&plan, console.style);
+    if !preview.confirm(args.yes, &question, Stream::Out, session, console)? {
         return Ok(Exit::Done);
     }
     args.confirm_interruption(&plan.change, session, console)?;
@@ -40,11 +35,10 @@ pub async fn run(
     let mut operator = Operator::new(controller, session, console)?;
     let reboot =
         async |driver: &mut Driver<'_>| driver.reboot_series(&mut series, args.method()).await;
-    let failure = operator
-        .drive(None, "interrupted", reboot)
-        .await
-        .err()
-        .or_else(|| failed_operation(&series));
+    let failure = match operator.drive(None, "interrupted", reboot).await {
+        Ok(()) => failed_operation(&series),
+        Err(failure) => Some(failure),
+    };
 
     let observation = operator.observation();
     let observation = observation.as_ref().unwrap_or(&evaluation.observation);
@@ -90,18 +84,17 @@ fn plan(
         plans.push(plan.map_err(|refusal| scale::refuse(refusal, evaluation))?);
     }
     let Some(mut plan) = plans.into_iter().reduce(Plan::followed_by) else {
-        let text = ["there is no droplet to reboot".to_owned()]
-            .into_iter()
-            .chain(describe_skipped(series));
-        return Err(Failure::new(Exit::Refused, text.collect::<Vec<_>>().join(". ")));
+        let mut sentences = vec!["there is no droplet to reboot".to_owned()];
+        sentences.extend(describe_skipped(series));
+        return Err(Failure::new(Exit::Refused, sentences.join(". ")));
     };
 
     let is_checked = spec.has_load_balancer() || spec.has_own_checks();
     let promise = if is_checked { ", each healthy again before the next" } else { "" };
     plan.text = format!("One at a time{promise}:\n{}", plan.text);
-    plan.warnings.extend(
-        series.skipped.iter().map(|it| format!("{} is skipped: it {}", it.name, it.reason)),
-    );
+    for droplet in &series.skipped {
+        plan.warnings.push(format!("{} is skipped: it {}", droplet.name, droplet.reason));
+    }
     Ok(plan)
 }
 
@@ -117,9 +110,12 @@ fn failed_operation(series: &RebootSeries) -> Option<Failure> {
 }
 
 fn describe_skipped(series: &RebootSeries) -> Option<String> {
-    let skipped: Vec<String> =
-        series.skipped.iter().map(|it| format!("{} {}", it.name, it.reason)).collect();
-    (!skipped.is_empty()).then(|| format!("Skipped: {}", skipped.join(", ")))
+    let skipped: Vec<String> = series
+        .skipped
+        .iter()
+        .map(|droplet| format!("{} {}", droplet.name, droplet.reason))
+        .collect();
+    if skipped.is_empty() { None } else { Some(format!("Skipped: {}", skipped.join(", "))) }
 }
 
 fn report(
@@ -130,7 +126,11 @@ fn report(
     console: Console,
 ) -> Result<Exit, Failure> {
     let exit = failure.as_ref().map_or(Exit::Done, |failure| failure.exit);
-    let mut lines: Vec<String> = failure.and_then(|failure| failure.message).into_iter().collect();
+
+    let mut lines = Vec::new();
+    if let Some(message) = failure.and_then(|failure| failure.message) {
+        lines.push(message);
+    }
     if !series.rebooted.is_empty() {
         lines.push(format!("Rebooted: {}", series.rebooted.join(", ")));
     } else if series.operations.is_empty() {
