@@ -18,27 +18,34 @@ const NONE_READ: &str = "no log lines were kept, because this command has remove
 
 /// Prints the errors among the final logs, and says whether those were kept.
 pub fn report(are_expected: bool, session: &Session, console: Console) {
-    let all = session.final_logs.take();
-    if all.is_empty() && are_expected {
+    let all_logs = session.final_logs.take();
+    if all_logs.is_empty() && are_expected {
         console.warn(NONE_READ);
     }
-    let problem = session.recorder.as_ref().map_or(
-        Some("`journal = false` turns the recording off".to_owned()),
-        |recorder| {
-            recorder.flush(FLUSH_TIMEOUT);
-            recorder.problem()
-        },
-    );
-    for words in all {
-        let summary = match problem.as_ref().filter(|_| words.lines().next().is_some()) {
-            Some(why) => format!("The final logs of {} cannot be kept: {why}", words.name),
-            None => words.summary(),
+
+    let problem = flush_recording(session);
+    for logs in all_logs {
+        let has_lines = logs.lines().next().is_some();
+        let summary = match &problem {
+            Some(why) if has_lines => {
+                format!("The final logs of {} cannot be kept: {why}", logs.name)
+            }
+            _ => logs.summary(),
         };
+
         let errors: Vec<&str> =
-            words.lines().filter(|line| Severity::of_text(line) == Severity::Error).collect();
-        let lines = last(&errors, MAX_ERROR_LINES)
-            .iter()
-            .map(|line| format!("\n  {}", safe(line, console.style)));
-        console.warn(&(safe(&summary, console.style) + &lines.collect::<String>()));
+            logs.lines().filter(|line| Severity::of_text(line) == Severity::Error).collect();
+        let mut lines = vec![safe(&summary, console.style)];
+        lines.extend(last(&errors, MAX_ERROR_LINES).iter().map(|line| safe(line, console.style)));
+        console.warn(&lines.join("\n  "));
     }
+}
+
+/// Writes the recording to disk. Returns the problem if that is impossible.
+fn flush_recording(session: &Session) -> Option<String> {
+    let Some(recorder) = &session.recorder else {
+        return Some("`journal = false` turns the recording off".to_owned());
+    };
+    recorder.flush(FLUSH_TIMEOUT);
+    recorder.problem()
 }

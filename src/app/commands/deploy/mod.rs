@@ -7,7 +7,7 @@ mod old_snapshots;
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::scale::{CONFIRMED, Preview, reporter};
+use super::scale::{CONFIRMED, Preview, add_command_flags, reporter};
 use crate::app::program::Stream;
 use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
@@ -36,7 +36,8 @@ pub struct DeployArgs {
     #[arg(long)]
     pub extra: bool,
     /// If the base droplet runs another version, let a clone take its place
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "true")]
     pub retire_base: Option<bool>,
     /// Refuse a version whose responses cannot be checked
     #[arg(long)]
@@ -75,31 +76,47 @@ impl DeployArgs {
         Ok(Self { undo: true, ..self.clone() })
     }
 
-    /// Returns what the arguments ask for, or `None` if there is nothing to undo. `image` is the
-    /// snapshot that they name.
+    /// Returns what the arguments ask for, or `None` if there is nothing to roll back. `image` is
+    /// the snapshot that they name.
     pub(super) fn deployment(
         &self,
         image: Option<&Image>,
         observation: &Observation,
         spec: &ClusterSpec,
     ) -> Result<Option<Deployment>, Refusal> {
-        let size = self.size.as_deref();
-        let running = Deployment::resume(observation)
-            .filter(|running| size.is_none_or(|size| size == running.version().size));
-        let deployment = match (image, running) {
-            _ if self.undo => Deployment::undo(observation),
-            (Some(image), _) => Some(Deployment::of(image, size, observation, spec)?),
-            (None, Some(running)) => Some(running),
-            (None, None) if self.renew => {
-                Some(Deployment::of(observation.require_snapshot(spec)?, size, observation, spec)?)
-            }
-            (None, None) => Some(Deployment::of_new_snapshot(size, observation, spec)?),
+        let mut deployment = if self.undo {
+            let Some(rollback) = Deployment::undo(observation) else { return Ok(None) };
+            rollback
+        } else {
+            self.choose_version(image, observation, spec)?
         };
-        Ok(deployment.map(|deployment| {
-            let deployment = if self.renew { deployment.renewing() } else { deployment };
-            Deployment { is_strict: self.strict, ..deployment }
-                .with_options(self.extra, self.retire_base)
-        }))
+
+        if self.renew {
+            deployment = deployment.renewing();
+        }
+        deployment.is_strict = self.strict;
+        Ok(Some(deployment.with_options(self.extra, self.retire_base)))
+    }
+
+    fn choose_version(
+        &self,
+        image: Option<&Image>,
+        observation: &Observation,
+        spec: &ClusterSpec,
+    ) -> Result<Deployment, Refusal> {
+        let size = self.size.as_deref();
+        let deployment = if let Some(image) = image {
+            Deployment::of(image, size, observation, spec)?
+        } else if let Some(running) = Deployment::resume(observation)
+            && size.is_none_or(|size| size == running.version().size)
+        {
+            running
+        } else if self.renew {
+            Deployment::of(observation.require_snapshot(spec)?, size, observation, spec)?
+        } else {
+            Deployment::of_new_snapshot(size, observation, spec)?
+        };
+        Ok(deployment)
     }
 }
 
@@ -114,14 +131,12 @@ pub async fn run(args: &DeployArgs, session: &Session, console: Console) -> Resu
     }
     let mut command = DeployCommand { args, session, console, signals: None };
     let mut controller = session.scaling_controller();
-    let result = loop {
-        if let Some(result) = Box::pin(command.release(&mut controller)).await.transpose() {
-            break result;
-        }
-    };
+    let result = command.release_all(&mut controller).await;
+
     if args.keep_logs {
+        // Bad clones are removed by a rollback that succeeds, and by a release that fails.
         let has_removed_bad_clones =
-            result == Ok(if args.undo { Exit::Done } else { Exit::Failed });
+            if args.undo { result == Ok(Exit::Done) } else { result == Ok(Exit::Failed) };
         kept_logs::report(has_removed_bad_clones && !session.dry_run, session, console);
     }
     result
@@ -131,11 +146,20 @@ struct DeployCommand<'a> {
     args: &'a DeployArgs,
     session: &'a Session,
     console: Console,
-    /// From the confirmation on.
+    /// Signals are only handled once the user has confirmed a release.
     signals: Option<Signals>,
 }
 
 impl DeployCommand<'_> {
+    /// Makes the requested release. A renewal first finishes a release that was interrupted.
+    async fn release_all(&mut self, controller: &mut ClusterController) -> Result<Exit, Failure> {
+        loop {
+            if let Some(exit) = Box::pin(self.release(controller)).await? {
+                return Ok(exit);
+            }
+        }
+    }
+
     /// Makes one release. Returns `None` if that was an interrupted one, and the renewal is still
     /// to come.
     async fn release(
@@ -144,92 +168,145 @@ impl DeployCommand<'_> {
     ) -> Result<Option<Exit>, Failure> {
         let Self { session, console, .. } = *self;
         let observation = controller.read_for_release().await?;
-        let mut deployment =
-            self.offer_retirement(self.read_request(&observation).await?, &observation);
+        let requested = self.read_request(&observation).await?;
+        let mut deployment = self.offer_retirement(requested, &observation);
         let base = &observation.require_base(session.spec()).map_err(Refusal::from)?.droplet;
+
         let mut plan = match self.plan(&deployment, &observation) {
-            Err(Refusal::NotReleased(nothing @ NotReleased::InUse { .. })) => {
+            Ok(plan) => plan,
+            Err(Refusal::NotReleased(reason @ NotReleased::InUse { .. })) => {
                 old_snapshots::advise(&observation, session, console).await;
-                return self.report_nothing(&nothing, &deployment, &observation).map(Some);
+                return self.report_nothing(&reason, &deployment, &observation).map(Some);
             }
-            plan => plan?,
+            Err(refusal) => return Err(refusal.into()),
         };
-        let running = Rollout::running(&observation, session.spec(), session.policy());
-        let continued = running.filter(|it| self.args.renew && deployment.is_part_of(it));
-        let renews_later = continued.as_ref().is_some_and(|it| !it.is_renewal());
-        if renews_later {
-            plan.text.push_str(
-                " Then renew all clones, since some of them are older than this command.",
-            );
-        } else if continued.is_some() {
-            plan.warnings.push(ONLY_CONTINUED.to_owned());
-        }
-        // Nobody is asked about the renewal that follows an interrupted release.
-        let is_unasked = self.signals.is_some() && !self.args.yes;
-        let deleted = if is_unasked {
-            Vec::new()
-        } else {
-            old_snapshots::add_to_plan(&mut plan, &deployment, &observation, session).await
-        };
+        let renews_later = self.plan_renewal(&mut plan, &deployment, &observation);
+        let deleted = self.plan_snapshot_deletion(&mut plan, &deployment, &observation).await;
         if !self.confirm(plan, &deployment, &deleted)? {
             return Ok(Some(Exit::Done));
         }
-        let mut signals = self.signals.take().map_or_else(Signals::listen, Ok)?;
+
+        let mut signals = match self.signals.take() {
+            Some(signals) => signals,
+            None => Signals::listen()?,
+        };
         if deployment.lacks_snapshot() {
-            deployment.release.other.image =
-                self.take_snapshot(base, &deployment, &mut signals).await?.id;
+            let snapshot = self.take_snapshot(base, &deployment, &mut signals).await?;
+            deployment.release.other.image = snapshot.id;
         }
-        let stop = async {
-            signals.receive().await;
-            console.note("Stopping");
-        };
-        let say = |text: &str| print_note(text, session, console);
-        let confirmed = ConfirmedRelease {
-            deployment: deployment.clone(),
-            approved_snapshots: UnneededSnapshot::proofs(&deleted),
-        };
-        let end = cancelled_by(stop, |stop| {
-            controller.release(&confirmed, &say, reporter(console), stop)
-        })
-        .await;
-        session.flush_journal(console);
-        let report = async {
-            // A last step that was interrupted may have deleted some.
-            if end.result.is_ok() || end.observation.as_ref().is_some_and(has_ended_well) {
-                old_snapshots::report_deletion(&deleted, end.result.is_ok(), session, console)
-                    .await;
-            }
-            if let (Ok(()) | Err(ReleaseError::NotInUse), Some(seen), false) =
-                (&end.result, &end.observation, renews_later)
-            {
-                old_snapshots::advise(seen, session, console).await;
-            }
-        };
+        let end = self.roll_out(controller, &deployment, &deleted, &mut signals).await;
         tokio::select! {
-            () = report => {}
+            () = self.report_snapshots(&end, &deleted, renews_later) => {}
             () = signals.receive() => {}
         }
         self.signals = Some(signals);
-        match (&end.result, &end.observation) {
-            (Ok(()), Some(seen)) if renews_later => {
-                say(&capitalize(&describe_end(seen, session.spec())));
+
+        if renews_later {
+            if end.result.is_ok()
+                && let Some(after) = &end.observation
+            {
+                print_note(&capitalize(&describe_end(after, session.spec())), session, console);
                 return Ok(None);
             }
-            _ if renews_later => console.warn("no clone was renewed. Run the command again"),
-            _ => {}
+            console.warn("no clone was renewed. Run the command again");
         }
         self.conclude(end, &deployment).map(Some)
     }
 
-    async fn read_request(&self, observation: &Observation) -> Result<Deployment, Failure> {
-        let image = match &self.args.snapshot {
-            Some(name) => Some(
-                find_image(&*self.session.client, name)
-                    .await?
-                    .map_err(|_| no_snapshot(name, observation))?,
-            ),
-            None => None,
+    /// Adds to the plan what `--renew` does about a running release. Returns true if that release
+    /// has to finish before the renewal starts.
+    fn plan_renewal(
+        &self,
+        plan: &mut Plan,
+        deployment: &Deployment,
+        observation: &Observation,
+    ) -> bool {
+        let running = Rollout::running(observation, self.session.spec(), self.session.policy());
+        let Some(running) = running else { return false };
+        if !self.args.renew || !deployment.is_part_of(&running) {
+            return false;
+        }
+
+        if running.is_renewal() {
+            plan.warnings.push(ONLY_CONTINUED.to_owned());
+            return false;
+        }
+        plan.text += " Then renew all clones, since some of them are older than this command.";
+        true
+    }
+
+    async fn plan_snapshot_deletion(
+        &self,
+        plan: &mut Plan,
+        deployment: &Deployment,
+        observation: &Observation,
+    ) -> Vec<UnneededSnapshot> {
+        // Nobody is asked about the renewal that follows an interrupted release, so it only deletes
+        // snapshots with --yes.
+        let follows_release = self.signals.is_some();
+        if follows_release && !self.args.yes {
+            return Vec::new();
+        }
+        old_snapshots::add_to_plan(plan, deployment, observation, self.session).await
+    }
+
+    /// Runs a confirmed release until it ends or a signal stops it.
+    async fn roll_out(
+        &self,
+        controller: &mut ClusterController,
+        deployment: &Deployment,
+        deleted: &[UnneededSnapshot],
+        signals: &mut Signals,
+    ) -> ReleaseEnd {
+        let Self { session, console, .. } = *self;
+        let confirmed = ConfirmedRelease {
+            deployment: deployment.clone(),
+            approved_snapshots: UnneededSnapshot::proofs(deleted),
         };
+        let say = |text: &str| print_note(text, session, console);
+        let interruption = async {
+            signals.receive().await;
+            console.note("Stopping");
+        };
+
+        let end = cancelled_by(interruption, |stop| {
+            controller.release(&confirmed, &say, reporter(console), stop)
+        })
+        .await;
+        session.flush_journal(console);
+        end
+    }
+
+    /// Says which older snapshots were deleted, and which others could be.
+    async fn report_snapshots(
+        &self,
+        end: &ReleaseEnd,
+        planned: &[UnneededSnapshot],
+        renews_later: bool,
+    ) {
+        let Self { session, console, .. } = *self;
+        let has_succeeded = end.result.is_ok();
+        // Even an interrupted last step may have deleted snapshots.
+        if has_succeeded || end.observation.as_ref().is_some_and(has_ended_well) {
+            old_snapshots::report_deletion(planned, has_succeeded, session, console).await;
+        }
+
+        let has_ended = matches!(end.result, Ok(()) | Err(ReleaseError::NotInUse));
+        if has_ended
+            && !renews_later
+            && let Some(observation) = &end.observation
+        {
+            old_snapshots::advise(observation, session, console).await;
+        }
+    }
+
+    async fn read_request(&self, observation: &Observation) -> Result<Deployment, Failure> {
+        let mut image = None;
+        if let Some(name) = &self.args.snapshot {
+            let found = find_image(&*self.session.client, name).await?;
+            image = Some(found.map_err(|_| no_snapshot(name, observation))?);
+        }
+
         let nothing =
             "there is no release to roll back. `dropscale deploy NAME` releases any snapshot";
         let deployment = self.args.deployment(image.as_ref(), observation, self.session.spec())?;
@@ -254,13 +331,20 @@ impl DeployCommand<'_> {
             && !self.is_confirmed()
             && !session.dry_run
             && !session.config.read_only;
+        if !may_ask {
+            return deployment;
+        }
         let policy = session.policy().in_force(observation);
+        let Some(retiring) = deployment.with_retirement(observation, session.spec(), &policy)
+        else {
+            return deployment;
+        };
+
         let is_bad = deployment.leaves_rejected_base(observation, session.spec(), &policy);
         let version = if is_bad { "the version that is rolled back" } else { "another version" };
         let question =
             &format!("The base droplet would go on serving {version}. Let a clone take its place?");
-        let retiring = deployment.with_retirement(observation, session.spec(), &policy);
-        retiring.filter(|_| may_ask && console.confirm(question).is_ok()).unwrap_or(deployment)
+        if console.confirm(question).is_ok() { retiring } else { deployment }
     }
 
     fn is_confirmed(&self) -> bool {
@@ -282,9 +366,8 @@ impl DeployCommand<'_> {
 
     fn preview(&self, mut plan: Plan, deployment: &Deployment) -> Preview {
         let name = &deployment.snapshot;
-        for text in plan.warnings.iter_mut().chain([&mut plan.text]) {
-            *text = self.session.command_flags.complete(text);
-        }
+        add_command_flags(&mut plan, self.session);
+
         let mut preview = Preview::new(&plan, self.console.style);
         preview.document["plan"]["text"] = json!(plan.text);
         preview.document["plan"]["version"] =
@@ -303,10 +386,12 @@ impl DeployCommand<'_> {
         let say = |text: &str| print_note(text, session, console);
         let cloud = self.session.cloud.strict();
         let taker = SnapshotTaker { cloud: &cloud, report: &say };
+        let power_off = false;
         let result = tokio::select! {
-            result = taker.take(base, &deployment.snapshot, false) => result,
+            result = taker.take(base, &deployment.snapshot, power_off) => result,
             () = signals.receive() => Err(SetupError::Stopped),
         };
+
         result.map_err(|error| match error {
             SetupError::Cloud(error) if !error.is_transient() => error.into(),
             error => Failure::new(
@@ -322,36 +407,50 @@ impl DeployCommand<'_> {
         ReleaseEnd { result, observation }: ReleaseEnd,
         deployment: &Deployment,
     ) -> Result<Exit, Failure> {
-        let (spec, policy) = (self.session.spec(), self.session.policy());
-        let running = observation
-            .as_ref()
-            .and_then(|observation| Rollout::running(observation, spec, policy));
+        let spec = self.session.spec();
         let (exit, why) = match (result, &observation) {
-            (Ok(()), Some(seen)) => {
-                return self.report(Exit::Done, &describe_end(seen, spec), seen);
+            (Ok(()), Some(observation)) => {
+                return self.report(Exit::Done, &describe_end(observation, spec), observation);
             }
-            (Err(ReleaseError::NotInUse), Some(seen)) => {
-                return self.report(Exit::Failed, &deployment.describe_failure(seen, spec), seen);
+            (Err(ReleaseError::NotInUse), Some(observation)) => {
+                return self.report(
+                    Exit::Failed,
+                    &deployment.describe_failure(observation, spec),
+                    observation,
+                );
             }
             (Err(ReleaseError::Refused(refusal)), _) => return Err(refusal.into()),
             (Err(ReleaseError::Blocked(why)), _) => (Exit::Failed, format!("giving up: {why}")),
             (Err(ReleaseError::Unauthorized(error)), _) => (Exit::Unauthorized, error.explain()),
             _ => (Exit::Failed, "stopped".to_owned()),
         };
-        let rest = running.filter(|running| deployment.is_part_of(running)).map_or_else(
-            || "the release has not started".to_owned(),
-            |running| {
-                let back = if running.is_judged() {
-                    ". To roll back, run `dropscale deploy --undo`"
-                } else {
-                    ""
-                };
-                let logs =
-                    if self.args.keep_logs { ". To keep logs, pass --keep-logs again" } else { "" };
-                format!("the release has not ended: {}{logs}{back}", running.continuation())
-            },
-        );
-        Err(Failure::new(exit, safe(&format!("{why}. {}", capitalize(&rest)), self.console.style)))
+
+        let remainder = self.describe_remainder(deployment, observation.as_ref());
+        let text = format!("{why}. {remainder}");
+        Err(Failure::new(exit, safe(&text, self.console.style)))
+    }
+
+    /// Says how a release continues that this command has not finished.
+    fn describe_remainder(
+        &self,
+        deployment: &Deployment,
+        observation: Option<&Observation>,
+    ) -> String {
+        let session = self.session;
+        if let Some(observation) = observation
+            && let Some(running) = Rollout::running(observation, session.spec(), session.policy())
+            && deployment.is_part_of(&running)
+        {
+            let mut text = format!("The release has not ended: {}", running.continuation());
+            if self.args.keep_logs {
+                text += ". To keep logs, pass --keep-logs again";
+            }
+            if running.is_judged() {
+                text += ". To roll back, run `dropscale deploy --undo`";
+            }
+            return text;
+        }
+        "The release has not started".to_owned()
     }
 
     /// Says that there is nothing to do. A dry run has a plan all the same.
@@ -366,22 +465,22 @@ impl DeployCommand<'_> {
         } else {
             why.to_string()
         };
-        let plan = Plan {
+        let message = self.session.command_flags.complete(&text);
+        if !self.session.dry_run {
+            return self.report(Exit::Done, &message, observation);
+        }
+
+        let empty_plan = Plan {
             change: Change::Deploy(deployment.clone()),
-            text: self.session.command_flags.complete(&text),
+            text,
             droplets: PlannedDroplets::Existing { clones: Vec::new() },
             count_after: observation.count(),
             warnings: Vec::new(),
             requests: Vec::new(),
             limit: None,
         };
-        let (text, preview) = (plan.text.clone(), self.preview(Plan { text, ..plan }, deployment));
-        self.report_with(
-            if self.session.dry_run { preview.document } else { json!({}) },
-            Exit::Done,
-            &text,
-            observation,
-        )
+        let preview = self.preview(empty_plan, deployment);
+        self.report_with(preview.document, Exit::Done, &message, observation)
     }
 
     fn report(&self, exit: Exit, text: &str, observation: &Observation) -> Result<Exit, Failure> {
@@ -398,8 +497,11 @@ impl DeployCommand<'_> {
         let spec = self.session.spec();
         let progress =
             ReleaseProgress::new(observation, spec, &self.session.policy().in_force(observation));
-        (document["success"], document["msg"]) = (json!(exit == Exit::Done), json!(text));
-        (document["release"], document["progress"]) = (json!(observation.release), json!(progress));
+        document["success"] = json!(exit == Exit::Done);
+        document["msg"] = json!(text);
+        document["release"] = json!(observation.release);
+        document["progress"] = json!(progress);
+
         let line = |text: &str| {
             safe(&self.session.command_flags.complete(text), self.console.style) + "\n"
         };

@@ -1,7 +1,7 @@
 //! What `deploy` says about older snapshots: those that it will delete, and afterwards those that
 //! are left.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::print_note;
 use crate::app::commands::scale::Preview;
@@ -20,18 +20,22 @@ pub async fn add_to_plan(
     observation: &Observation,
     session: &Session,
 ) -> Vec<UnneededSnapshot> {
-    let (retention, policy) =
-        (session.snapshot_retention(), session.policy().in_force(observation));
+    let retention = session.snapshot_retention();
+    let policy = session.policy().in_force(observation);
     if retention.keep.is_none() || deployment.is_undo() {
         return Vec::new();
     }
+
     let uses = read_snapshot_uses(&*session.cloud).await;
     plan.add_deleted_snapshots(&uses, &retention, observation, (session.spec(), &policy))
 }
 
 pub fn add_to_preview(preview: &mut Preview, deleted: &[UnneededSnapshot]) {
-    let describe = |it: &UnneededSnapshot| json!({ "id": it.image.id, "name": it.image.name, "monthly": it.monthly });
-    preview.document["plan"]["deleted_snapshots"] = deleted.iter().map(describe).collect();
+    preview.document["plan"]["deleted_snapshots"] = deleted.iter().map(document).collect();
+}
+
+fn document(snapshot: &UnneededSnapshot) -> Value {
+    json!({ "id": snapshot.image.id, "name": snapshot.image.name, "monthly": snapshot.monthly })
 }
 
 /// Says what has become of the snapshots in the plan. Another machine may have made the last step,
@@ -48,27 +52,25 @@ pub async fn report_deletion(
     let listed = match session.cloud.snapshots().await {
         Ok(listed) => listed,
         Err(error) => {
-            return console
-                .warn(&format!("cannot tell whether the older snapshots are deleted: {error}"));
+            console.warn(&format!("cannot tell whether the older snapshots are deleted: {error}"));
+            return;
         }
     };
-    let (left, gone): (Vec<_>, Vec<_>) =
-        planned.iter().partition(|it| listed.iter().any(|image| image.id == it.image.id));
-    if !gone.is_empty() {
-        print_note(
-            &format!("Deleted older snapshots: {}", UnneededSnapshot::names(gone)),
-            session,
-            console,
-        );
+
+    let (remaining, deleted): (Vec<_>, Vec<_>) = planned
+        .iter()
+        .partition(|snapshot| listed.iter().any(|image| image.id == snapshot.image.id));
+    if !deleted.is_empty() {
+        let names = UnneededSnapshot::names(deleted);
+        print_note(&format!("Deleted older snapshots: {names}"), session, console);
     }
-    if has_ended && !left.is_empty() {
-        let (names, why) = (UnneededSnapshot::names(left), find_obstacle(session).await);
-        console.warn(&safe(
-            &format!(
-                "these snapshots still exist, and the next release tries again: {names}. {why}"
-            ),
-            console.style,
-        ));
+    if has_ended && !remaining.is_empty() {
+        let names = UnneededSnapshot::names(remaining);
+        let why = find_obstacle(session).await;
+        let text = format!(
+            "these snapshots still exist, and the next release tries again: {names}. {why}"
+        );
+        console.warn(&safe(&text, console.style));
     }
 }
 
@@ -76,28 +78,32 @@ async fn find_obstacle(session: &Session) -> String {
     if !session.client.may_delete_snapshots().await {
         return "The token needs the scopes snapshot:delete and image:delete".to_owned();
     }
+    if let Err(error) = read_snapshot_uses(&*session.cloud).await {
+        return error.to_string();
+    }
+
     let advice = "If the machine that ended the release has `release.keep_snapshots`, its log or \
                   `dropscale history --details` says why";
-    read_snapshot_uses(&*session.cloud)
-        .await
-        .map_or_else(|error| error.to_string(), |_| session.command_flags.complete(advice))
+    session.command_flags.complete(advice)
 }
 
 /// Names the released snapshots that nothing uses, unless the configuration decides about them.
 pub async fn advise(observation: &Observation, session: &Session, console: Console) {
-    let (retention, unused) =
-        (session.snapshot_retention(), unused_snapshots(observation, session.spec()));
+    let retention = session.snapshot_retention();
+    let unused = unused_snapshots(observation, session.spec());
     if retention.keep.is_some() || unused.is_empty() {
         return;
     }
+
     // Without knowing what else uses them, there is no advice to give.
     let unneeded =
         read_unneeded_snapshots(&*session.cloud, observation, session.spec(), &retention).await;
     let mut unneeded = unneeded.unwrap_or_default();
-    unneeded.retain(|it| unused.iter().any(|image| image.id == it.image.id));
+    unneeded.retain(|snapshot| unused.iter().any(|image| image.id == snapshot.image.id));
+
     if !unneeded.is_empty() {
-        let (names, command) =
-            (UnneededSnapshot::names(&unneeded), UnneededSnapshot::delete_command(&unneeded));
+        let names = UnneededSnapshot::names(&unneeded);
+        let command = UnneededSnapshot::delete_command(&unneeded);
         let text = format!(
             "This cluster no longer needs these snapshots: {names}. To delete them, run \
              `{command}`"
