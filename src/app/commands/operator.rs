@@ -21,12 +21,17 @@ const STOPPED_CREATION: &str = "exited while DigitalOcean was still creating the
 const STOPPED_REMOVAL: &str =
     "exited before the removal was complete. `dropscale doctor --fix` continues it";
 
+pub struct CreatedClone {
+    pub id: DropletId,
+    pub name: String,
+}
+
 /// Pursues the goals of a command.
 pub struct Operator<'a> {
     pub controller: ClusterController,
     pub signals: Signals,
-    /// The first clone that was created, with its name.
-    pub created: watch::Sender<Option<(DropletId, String)>>,
+    /// The first clone that was created.
+    pub created: watch::Sender<Option<CreatedClone>>,
     /// The cluster as it was last known.
     observation: Option<Arc<Observation>>,
     prints_phases: bool,
@@ -41,11 +46,10 @@ impl<'a> Operator<'a> {
         session: &'a Session,
         console: Console,
     ) -> Result<Self, Failure> {
-        let (signals, created) = (Signals::listen()?, watch::Sender::new(None));
         Ok(Self {
             controller,
-            signals,
-            created,
+            signals: Signals::listen()?,
+            created: watch::Sender::new(None),
             observation: None,
             prints_phases: true,
             session,
@@ -70,31 +74,53 @@ impl<'a> Operator<'a> {
         if self.signals.was_received {
             return Ok(state);
         }
-        let created: Vec<DropletId> = state.left_to_cloud().collect();
-        if !created.is_empty() {
-            let advice = "You can press Ctrl-C: autoscaling or the next command will continue";
-            if exit_code(&state) == Exit::Done
-                && !self.finish(&mut state, created, advice, STOPPED_CREATION).await?
-            {
-                state.outcome =
-                    Some(Outcome::Done("another dropscale has finished the addition".to_owned()));
-            }
+
+        let being_created: Vec<DropletId> = state.left_to_cloud().collect();
+        if !being_created.is_empty() {
+            self.finish_creation(&mut state, being_created).await?;
         } else if state.left_finishing().next().is_some() {
-            let (workers, first) = (state.droplets().collect(), state.outcome.clone());
-            let advice = "After Ctrl-C, autoscaling or `dropscale doctor --fix` continues";
-            let has_continued = self.finish(&mut state, workers, advice, STOPPED_REMOVAL).await?;
-            if let Some(observation) = &self.observation
-                && !(has_continued && exit_code(&state) == Exit::Failed)
-            {
-                if self.signals.was_received
-                    && state.clones.iter().any(|clone| exists(clone, observation))
-                {
-                    return Err(Failure::new(Exit::Failed, STOPPED_REMOVAL));
-                }
-                state.outcome = Some(sum_up_removal(first, &state, observation));
-            }
+            self.finish_removal(&mut state).await?;
         }
         Ok(state)
+    }
+
+    /// Waits for the clones that DigitalOcean is still creating after a successful operation.
+    async fn finish_creation(
+        &mut self,
+        state: &mut OperationState,
+        clones: Vec<DropletId>,
+    ) -> Result<(), Failure> {
+        if exit_code(state) != Exit::Done {
+            return Ok(());
+        }
+
+        let advice = "You can press Ctrl-C: autoscaling or the next command will continue";
+        let has_continued_here = self.finish(state, clones, advice, STOPPED_CREATION).await?;
+        if !has_continued_here {
+            let text = "another dropscale has finished the addition";
+            state.outcome = Some(Outcome::Done(text.to_owned()));
+        }
+        Ok(())
+    }
+
+    /// Waits until queue workers have finished their jobs and are deleted.
+    async fn finish_removal(&mut self, state: &mut OperationState) -> Result<(), Failure> {
+        let has_started_well = state.outcome.as_ref().is_some_and(Outcome::is_done);
+        let queue_workers = state.droplets().collect();
+        let advice = "After Ctrl-C, autoscaling or `dropscale doctor --fix` continues";
+        let has_continued_here = self.finish(state, queue_workers, advice, STOPPED_REMOVAL).await?;
+        if has_continued_here && exit_code(state) == Exit::Failed {
+            // The outcome already describes that failure.
+            return Ok(());
+        }
+
+        let Some(observation) = &self.observation else { return Ok(()) };
+        let is_any_left = state.clones.iter().any(|clone| exists(clone, observation));
+        if self.signals.was_received && is_any_left {
+            return Err(Failure::new(Exit::Failed, STOPPED_REMOVAL));
+        }
+        state.outcome = Some(sum_up_removal(has_started_well, state, observation));
+        Ok(())
     }
 
     /// Runs a confirmed operation on a cluster that has just been read.
@@ -104,12 +130,16 @@ impl<'a> Operator<'a> {
         observation: &Arc<Observation>,
     ) -> Result<OperationState, Failure> {
         let stopped = "exited before the operation started";
-        match self.pursue(&Goal::Request(operation), Some(observation), stopped).await?.pop() {
+        let mut operations =
+            self.pursue(&Goal::Request(operation), Some(observation), stopped).await?;
+
+        // The requested operation is the last one, unless the driver only got as far as a recovery.
+        match operations.pop() {
             Some(state) if !state.kind.is_recovery() => Ok(state),
             Some(recovery) if !allows_next(&recovery) => {
-                let text = outcome(&recovery);
+                let why = outcome(&recovery);
                 let text = format!(
-                    "cannot finish an earlier operation, so nothing else was started: {text}"
+                    "cannot finish an earlier operation, so nothing else was started: {why}"
                 );
                 Err(Failure::new(exit_code(&recovery), text))
             }
@@ -119,17 +149,19 @@ impl<'a> Operator<'a> {
 
     /// Makes one attempt to finish what the last operation has left, and says its result.
     pub async fn recover_once(&mut self) -> Result<(), Failure> {
-        let (goal, known) =
-            (Goal::Request(Operation::requested(Change::Recover)), self.observation.clone());
+        let goal = Goal::Request(Operation::requested(Change::Recover));
+        let known = self.observation.clone();
         let recovery = self.pursue(&goal, known.as_ref(), ABANDONED).await?.pop();
-        if let Some(recovery) = recovery.filter(|it| !it.was_refused_at_start()) {
+        if let Some(recovery) = recovery
+            && !recovery.was_refused_at_start()
+        {
             self.say(outcome(&recovery));
         }
         Ok(())
     }
 
-    /// Waits for droplets that an operation has left to later ones, and adds those to it. Returns
-    /// false if there were none here.
+    /// Waits for the droplets that an operation has left unfinished, and adds the later operations
+    /// to its state. Returns false if this process has run none.
     async fn finish(
         &mut self,
         state: &mut OperationState,
@@ -140,6 +172,7 @@ impl<'a> Operator<'a> {
         self.say(&format!("{}. {advice}", outcome(state)));
         let mut later = self.pursue(&Goal::Finish(droplets), None, stopped).await?;
         later.retain(|operation| !operation.was_refused_at_start());
+
         let has_continued = !later.is_empty();
         for operation in later {
             append(state, operation);
@@ -169,37 +202,25 @@ impl<'a> Operator<'a> {
         stopped: &str,
         work: impl AsyncFnOnce(&mut Driver<'_>) -> Result<T, DriverError>,
     ) -> Result<T, Failure> {
-        let (stop, report, session, console) =
-            (CancellationToken::new(), self.reporter(), self.session, self.console);
+        let stop = CancellationToken::new();
+        let report = self.reporter();
+        let session = self.session;
+        let console = self.console;
         let flags = &session.command_flags;
         let say = |text: &str| console.note(&safe(&flags.complete(text), console.style));
+
         let mut driver = Driver::new(&mut self.controller, &say, report, stop.clone())
             .with_observation(known.cloned());
         let ended = self.signals.guard(Box::pin(work(&mut driver)), &stop, console).await;
         self.observation = driver.observation.take();
         drop(driver);
+
         session.flush_journal(console);
-        // Other machines only see that they have failed.
-        self.controller.drain_errors().for_each(|error| console.warn(&safe(error, console.style)));
-        match ended? {
-            Ok(result) => Ok(result),
-            Err(DriverError::Stopped | DriverError::Interrupted) => {
-                Err(Failure::new(Exit::Failed, stopped))
-            }
-            Err(DriverError::Abandoned) => Err(Failure::new(Exit::Failed, ABANDONED)),
-            Err(DriverError::Blocked(reason)) => Err(match *reason {
-                BlockReason::Refused(_, refusal) => refusal.into(),
-                other => Failure::new(Exit::Failed, other.to_string()),
-            }),
-            Err(DriverError::GaveUp(why)) => Err(Failure::new(
-                Exit::Failed,
-                format!("giving up: {why}. Later, run `dropscale doctor --fix`"),
-            )),
-            Err(DriverError::Unauthorized(error)) => Err(Failure::new(
-                Exit::Unauthorized,
-                format!("{}. Then run `dropscale doctor --fix`", error.explain()),
-            )),
+        // Other machines only see that a drain has failed, so its error is shown here.
+        for error in self.controller.drain_errors() {
+            console.warn(&safe(error, console.style));
         }
+        ended?.map_err(|error| driver_failure(error, stopped))
     }
 
     /// Returns the cluster as the last goal has left it.
@@ -213,24 +234,53 @@ impl<'a> Operator<'a> {
     }
 
     fn reporter(&self) -> Reporter {
-        let (print, created) = (reporter(self.console), self.created.clone());
+        let print = reporter(self.console);
+        let created = self.created.clone();
         let prints_phases = self.prints_phases;
         Arc::new(move |state| {
-            // A note says why it waits.
+            // A phase with a note is always shown, because the note says why it waits.
             if prints_phases || state.current().is_some_and(|phase| phase.note.is_some()) {
                 print(state);
             }
-            let clone =
-                state.clones.iter().find_map(|clone| Some((clone.droplet?, clone.name.clone()?)));
-            created.send_if_modified(|created| {
-                let is_new =
-                    created.is_none() && state.kind == OperationKind::UP && clone.is_some();
-                if is_new {
-                    *created = clone;
-                }
-                is_new
-            });
+
+            if state.kind == OperationKind::UP
+                && let Some(clone) = first_created_clone(state)
+            {
+                created.send_if_modified(|created| {
+                    let is_first = created.is_none();
+                    if is_first {
+                        *created = Some(clone);
+                    }
+                    is_first
+                });
+            }
         })
+    }
+}
+
+fn first_created_clone(state: &OperationState) -> Option<CreatedClone> {
+    state
+        .clones
+        .iter()
+        .find_map(|clone| Some(CreatedClone { id: clone.droplet?, name: clone.name.clone()? }))
+}
+
+fn driver_failure(error: DriverError, stopped: &str) -> Failure {
+    match error {
+        DriverError::Stopped | DriverError::Interrupted => Failure::new(Exit::Failed, stopped),
+        DriverError::Abandoned => Failure::new(Exit::Failed, ABANDONED),
+        DriverError::Blocked(reason) => match *reason {
+            BlockReason::Refused(_, refusal) => refusal.into(),
+            other => Failure::new(Exit::Failed, other.to_string()),
+        },
+        DriverError::GaveUp(why) => Failure::new(
+            Exit::Failed,
+            format!("giving up: {why}. Later, run `dropscale doctor --fix`"),
+        ),
+        DriverError::Unauthorized(error) => Failure::new(
+            Exit::Unauthorized,
+            format!("{}. Then run `dropscale doctor --fix`", error.explain()),
+        ),
     }
 }
 
@@ -242,7 +292,8 @@ fn append(state: &mut OperationState, rest: OperationState) {
             clone.outcome.clone_from(&continued.outcome);
         }
     }
-    (state.outcome, state.ended_at) = (rest.outcome, rest.ended_at);
+    state.outcome = rest.outcome;
+    state.ended_at = rest.ended_at;
 }
 
 /// Returns false for a deleted clone. After a signal, the observation can be older than the
@@ -255,21 +306,32 @@ fn exists(clone: &CloneProgress, observation: &Observation) -> bool {
 
 /// Sums up a removal that several operations have shared, also those of other machines.
 fn sum_up_removal(
-    first: Option<Outcome>,
+    has_started_well: bool,
     state: &OperationState,
     observation: &Observation,
 ) -> Outcome {
-    let describe = |is_there: bool, verb: &str| {
-        let clones = state.clones.iter().filter(|clone| exists(clone, observation) == is_there);
-        let names: Vec<&str> = clones.filter_map(|clone| clone.name.as_deref()).collect();
-        (!names.is_empty()).then(|| {
-            format!("{} {} {verb}", names.join(", "), if names.len() == 1 { "was" } else { "were" })
-        })
-    };
-    let (removed, kept) = (describe(false, "removed"), describe(true, "kept"));
-    let is_complete = kept.is_none() && first.is_some_and(|first| first.is_done());
-    let text = removed.into_iter().chain(kept).collect::<Vec<_>>().join("; ");
-    if is_complete {
+    let mut removed = Vec::new();
+    let mut kept = Vec::new();
+    for clone in &state.clones {
+        let Some(name) = clone.name.as_deref() else { continue };
+        if exists(clone, observation) {
+            kept.push(name);
+        } else {
+            removed.push(name);
+        }
+    }
+
+    let mut clauses = Vec::new();
+    for (names, verb) in [(&removed, "removed"), (&kept, "kept")] {
+        match names.as_slice() {
+            [] => {}
+            [name] => clauses.push(format!("{name} was {verb}")),
+            names => clauses.push(format!("{} were {verb}", names.join(", "))),
+        }
+    }
+    let text = clauses.join("; ");
+
+    if has_started_well && kept.is_empty() {
         Outcome::Done(text)
     } else {
         Outcome::Refused(format!("{text}. That is less than requested"))

@@ -8,11 +8,10 @@ use std::fmt::Write;
 use std::future::pending;
 use std::time::Duration;
 
-use futures::future::OptionFuture;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use super::operator::Operator;
+use super::operator::{CreatedClone, Operator};
 use super::scale::{CONFIRMED, Preview, exit_code, outcome};
 use super::text::{TextTable, plain};
 use crate::app::program::Stream;
@@ -20,7 +19,7 @@ use crate::app::program::console::{Console, Style};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::{Session, random_nonces};
 use crate::control::doctor::rehearse::{
-    Durations, Step, Timeout, compare, measure_droplet, measure_phases, measure_tag,
+    Durations, Timeout, compare, measure_droplet, measure_phases, measure_tag,
 };
 use crate::control::doctor::report::{ApiReport, LagMeter};
 use crate::control::next::Goal;
@@ -29,14 +28,14 @@ use crate::control::scaling::{
 };
 use crate::control::worker::Evaluation;
 use crate::io::cloud::{DropletAction, DynCloud};
-use crate::model::cluster::{DropletId, Price, format_duration};
+use crate::model::cluster::{DropletId, format_duration};
 use crate::util::advice;
 
 /// For how many refreshes a new clone that was never seen may still appear.
 const REFRESHES_FOR_MISSING: u32 = 5;
 
 /// The clone that was created, with its name.
-type Created = watch::Receiver<Option<(DropletId, String)>>;
+type Created = watch::Receiver<Option<CreatedClone>>;
 
 /// What was done to the clone.
 struct Rehearsal {
@@ -70,47 +69,49 @@ pub async fn run(
     if !preview.confirm(yes, "Add it and remove it again?", Stream::Err, session, console)? {
         return Ok(Exit::Done);
     }
+
     let mut operator = Operator::new(controller, session, console)?;
-    let (created, measured) = (operator.created.subscribe(), RefCell::default());
-    let (meter, balancer) = (LagMeter::default(), evaluation.observation.load_balancer.as_ref());
-    let wanted_meter = api_report.is_some().then_some(&meter);
-    let writes = session.client.subscribe_to_writes();
-    let rehearsal = tokio::select! {
+    let created = operator.created.subscribe();
+    let measured = RefCell::default();
+    let meter = if api_report.is_some() { Some(LagMeter::default()) } else { None };
+    // The measurements never end by themselves. They run for as long as the rehearsal does.
+    let read_lag = measure_read_lag(meter.as_ref(), &evaluation, session);
+    let result = tokio::select! {
         biased;
-        rehearsal = rehearse(&mut operator, &evaluation, wanted_meter, session, console) => rehearsal,
-        never = meter.follow(&session.client, writes, balancer), if wanted_meter.is_some() => match never {},
+        result = rehearse(&mut operator, &evaluation, meter.as_ref(), session, console) => result,
+        never = read_lag => match never {},
         never = measure(created.clone(), &evaluation, session, &measured) => match never {},
     };
-    let rehearsal = rehearsal.map_err(|failure| add_remains(failure, &created))?;
-    let failed = rehearsal.failed_operation();
+    let rehearsal = result.map_err(|failure| add_remains(failure, &created))?;
+
     let mut durations =
         measure_phases(rehearsal.operations.iter().flat_map(phases), rehearsal.creation.as_ref());
     durations.extend(measured.into_inner());
-    // A clone that has failed was deleted while it was being read.
-    if let Some(api_report) =
-        api_report.filter(|_| rehearsal.operations.first().map(exit_code) == Some(Exit::Done))
+    // A failed clone was deleted while it was being read, which spoils the measurements.
+    if rehearsal.has_added_clone()
+        && let Some(api_report) = api_report
+        && let Some(meter) = &meter
     {
-        api_report.add_rehearsal(&meter, &durations);
+        api_report.add_rehearsal(meter, &durations);
     }
-    let report = RehearsalReport {
-        is_done: failed.is_none(),
-        failed_in: failed.filter(|failed| exit_code(failed) != Exit::Done).and_then(last_phase),
-        snapshot_gib: evaluation
-            .observation
-            .snapshot
-            .as_ref()
-            .map_or(0, |snapshot| snapshot.min_disk_gib),
-        timeouts: compare(&durations, &session.spec().timing),
-        durations,
-    };
+
+    let report = RehearsalReport::new(&rehearsal, durations, &evaluation, session);
     console.show(|| report.document(), || report.text(console.style))?;
-    let Some(failed) = failed else { return Ok(Exit::Done) };
-    let failure = Failure::new(Exit::Failed, outcome(failed));
-    let failure = if rehearsal.is_removed { failure } else { add_remains(failure, &created) };
-    // Not as a document, which would follow the report.
+    Ok(conclude(&rehearsal, &created, session, console))
+}
+
+/// Returns the exit code. A failure is printed as text, because a second document must not follow
+/// the report.
+fn conclude(rehearsal: &Rehearsal, created: &Created, session: &Session, console: Console) -> Exit {
+    let Some(failed) = rehearsal.failed_operation() else { return Exit::Done };
+    let mut failure = Failure::new(Exit::Failed, outcome(failed));
+    if !rehearsal.is_removed {
+        failure = add_remains(failure, created);
+    }
+
     let text = failure.message.unwrap_or_default();
     console.error(&format!("error: {}", session.command_flags.complete(&text)));
-    Ok(failure.exit)
+    failure.exit
 }
 
 /// Describes the rehearsal, or refuses like `up`.
@@ -120,26 +121,25 @@ fn preview(
     session: &Session,
     style: Style,
 ) -> Result<Preview, Failure> {
-    let (observation, spec) = (&evaluation.observation, session.spec());
+    let observation = &evaluation.observation;
+    let spec = session.spec();
     let plan = Change::Up(1).plan(observation, spec, &evaluation.policy, CONFIRMED);
     let mut plan = plan.map_err(|refusal| super::scale::refuse(refusal, evaluation))?;
-    plan.requests.extend(
-        observation
-            .require_intake(spec)
-            .into_iter()
-            .flat_map(|intake| removal_requests("<clone>", intake)),
-    );
-    let price = |price: Price| {
-        format!("That costs about ${:.2} an hour, billed by the second.", price.hourly.max(0.01))
+    if let Ok(intake) = observation.require_intake(spec) {
+        plan.requests.extend(removal_requests("<clone>", intake));
+    }
+
+    let price = match observation.clone_price(spec) {
+        Some(price) => {
+            let hourly = price.hourly.max(0.01);
+            format!("That costs about ${hourly:.2} an hour, billed by the second.")
+        }
+        None => "Its price is unknown.".to_owned(),
     };
-    let price =
-        observation.clone_price(spec).map_or_else(|| "Its price is unknown.".to_owned(), price);
-    let preview = Preview::new(&plan, style);
     let when = if measures_reads { "Up to two minutes after" } else { "As soon as" };
-    Ok(Preview {
-        text: format!("{}{when} it is healthy, it is removed again. {price}\n", preview.text),
-        ..preview
-    })
+    let mut preview = Preview::new(&plan, style);
+    let _ = writeln!(preview.text, "{when} it is healthy, it is removed again. {price}");
+    Ok(preview)
 }
 
 /// Adds a clone and removes exactly this one, even if its addition fails. Fails if no clone was
@@ -155,40 +155,47 @@ async fn rehearse(
     let Some(id) = added.droplet() else {
         return Err(Failure::new(exit_code(&added), outcome(&added)));
     };
-    let meter = meter.filter(|_| exit_code(&added) == Exit::Done);
-    if let Some(meter) = meter {
+    let was_added = exit_code(&added) == Exit::Done;
+
+    if was_added && let Some(meter) = meter {
         console.progress("Measuring how stale reads can be");
         unless_interrupted(operator, meter.measure_tag(&session.client, id)).await;
         LagMeter::clean_up(&session.client).await;
     }
     let actions = session.cloud.actions(id).await.unwrap_or_default();
     let creation = actions.into_iter().find(|action| action.kind == "create");
-    let was_seen =
-        exit_code(&added) == Exit::Done || phases(&added).any(|phase| phase.phase == Phase::Delete);
+
+    let was_seen = was_added || phases(&added).any(|phase| phase.phase == Phase::Delete);
     let mut operations = vec![added];
     if !operator.signals.was_received {
-        let patience = if was_seen {
-            Duration::ZERO
-        } else {
-            session.spec().timing.poll * REFRESHES_FOR_MISSING
-        };
-        let goal = Goal::Discard(id, session.cloud.clock().now() + patience);
-        operations
-            .extend(operator.pursue(&goal, None, "exited before the clone was removed").await?);
+        operations.extend(remove_clone(operator, id, was_seen, session).await?);
     }
     if operator.signals.was_received {
         return Err(Failure::new(Exit::Failed, operations.last().map_or("", outcome)));
     }
+
+    // A clone that was never seen may only be missing because it has not appeared yet.
     let is_missing = session.cloud.droplet(id).await.is_err_and(|error| error.is_not_found());
-    let rehearsal = Rehearsal {
-        is_removed: is_missing && (was_seen || operations.len() > 1),
-        operations,
-        creation,
-    };
-    if let Some(meter) = meter {
+    let has_run_removal = operations.len() > 1;
+    let is_removed = is_missing && (was_seen || has_run_removal);
+
+    if was_added && let Some(meter) = meter {
         unless_interrupted(operator, meter.finish()).await;
     }
-    Ok(rehearsal)
+    Ok(Rehearsal { operations, creation, is_removed })
+}
+
+/// Removes the clone. One that was never seen gets some time to appear.
+async fn remove_clone(
+    operator: &mut Operator<'_>,
+    id: DropletId,
+    was_seen: bool,
+    session: &Session,
+) -> Result<Vec<OperationState>, Failure> {
+    let patience =
+        if was_seen { Duration::ZERO } else { session.spec().timing.poll * REFRESHES_FOR_MISSING };
+    let goal = Goal::Discard(id, session.cloud.clock().now() + patience);
+    operator.pursue(&goal, None, "exited before the clone was removed").await
 }
 
 async fn unless_interrupted(operator: &mut Operator<'_>, work: impl Future<Output = ()>) {
@@ -200,6 +207,22 @@ async fn unless_interrupted(operator: &mut Operator<'_>, work: impl Future<Outpu
     }
 }
 
+/// Measures how long each write from now on takes to show in reads, if there is a meter.
+fn measure_read_lag(
+    meter: Option<&LagMeter>,
+    evaluation: &Evaluation,
+    session: &Session,
+) -> impl Future<Output = Infallible> {
+    let writes = session.client.subscribe_to_writes();
+    let balancer = evaluation.observation.load_balancer.as_ref();
+    async move {
+        match meter {
+            Some(meter) => meter.follow(&session.client, writes, balancer).await,
+            None => pending().await,
+        }
+    }
+}
+
 /// Measures what the operations do not show, while they run.
 async fn measure(
     mut created: Created,
@@ -207,22 +230,33 @@ async fn measure(
     session: &Session,
     durations: &RefCell<Durations>,
 ) -> Infallible {
-    let (cloud, spec) = (&*session.client, session.spec());
-    let measure_tag = |base| measure_tag(cloud, spec, base, random_nonces()(), durations);
-    let tag = OptionFuture::from(evaluation.observation.base.map(measure_tag));
+    let cloud = &*session.client;
+    let spec = session.spec();
+
+    let tag = async {
+        if let Some(base) = evaluation.observation.base {
+            let next_nonce = random_nonces();
+            measure_tag(cloud, spec, base, next_nonce(), durations).await;
+        }
+    };
     let droplet = async {
-        let created =
-            created.wait_for(Option::is_some).await.ok().and_then(|created| created.clone());
-        OptionFuture::from(created.map(|(id, _)| measure_droplet(cloud, spec, id, durations))).await
+        if let Some(id) = wait_for_clone(&mut created).await {
+            measure_droplet(cloud, spec, id, durations).await;
+        }
     };
     futures::join!(tag, droplet);
     pending().await
 }
 
+async fn wait_for_clone(created: &mut Created) -> Option<DropletId> {
+    let clone = created.wait_for(Option::is_some).await.ok()?;
+    clone.as_ref().map(|clone| clone.id)
+}
+
 /// Says how to remove the clone that a failed rehearsal may leave.
 fn add_remains(failure: Failure, created: &Created) -> Failure {
     let created = created.borrow();
-    let Some((id, name)) = &*created else { return failure };
+    let Some(CreatedClone { id, name }) = &*created else { return failure };
     let text = failure.message.unwrap_or_default();
     let command = advice::command(["down", &advice::name_or_id(name, id)]);
     Failure::new(failure.exit, format!("{text}. To remove the clone after that, run `{command}`"))
@@ -241,68 +275,110 @@ fn last_phase(operation: &OperationState) -> Option<Phase> {
 impl Rehearsal {
     /// Returns the operation that failed. A removal only counts if the clone still exists.
     fn failed_operation(&self) -> Option<&OperationState> {
-        let added = self.operations.first().filter(|added| exit_code(added) != Exit::Done);
-        added.or_else(|| self.operations.last().filter(|_| !self.is_removed))
+        if !self.has_added_clone() {
+            return self.operations.first();
+        }
+        if self.is_removed { None } else { self.operations.last() }
+    }
+
+    fn has_added_clone(&self) -> bool {
+        self.operations.first().is_some_and(|addition| exit_code(addition) == Exit::Done)
     }
 }
 
 impl RehearsalReport {
-    fn document(&self) -> Value {
-        let seconds = |duration: Duration| (duration.as_secs_f64() * 1000.0).round() / 1000.0;
-        let timeout = |timeout: &Timeout| {
-            json!({
-                "setting": timeout.setting,
-                "configured": seconds(timeout.configured),
-                "needed": seconds(timeout.needed),
-                "proposed": timeout.proposed.map(format_duration),
-            })
+    fn new(
+        rehearsal: &Rehearsal,
+        durations: Durations,
+        evaluation: &Evaluation,
+        session: &Session,
+    ) -> Self {
+        let failed = rehearsal.failed_operation();
+        let failed_in = match failed {
+            Some(operation) if exit_code(operation) != Exit::Done => last_phase(operation),
+            _ => None,
         };
-        let step = |(step, duration): (&Step, &Duration)| json!({ "step": step, "seconds": seconds(*duration) });
+        let snapshot = evaluation.observation.snapshot.as_ref();
+        Self {
+            is_done: failed.is_none(),
+            failed_in,
+            snapshot_gib: snapshot.map_or(0, |snapshot| snapshot.min_disk_gib),
+            timeouts: compare(&durations, &session.spec().timing),
+            durations,
+        }
+    }
+
+    fn document(&self) -> Value {
+        let steps: Vec<Value> = self
+            .durations
+            .iter()
+            .map(|(step, duration)| json!({ "step": step, "seconds": seconds(*duration) }))
+            .collect();
         json!({
             "success": self.is_done,
             "version": env!("CARGO_PKG_VERSION"),
             "failed_in": self.failed_in,
             "snapshot_gib": self.snapshot_gib,
-            "steps": self.durations.iter().map(step).collect::<Vec<_>>(),
-            "timeouts": self.timeouts.iter().map(timeout).collect::<Vec<_>>(),
+            "steps": steps,
+            "timeouts": self.timeouts.iter().map(timeout_document).collect::<Vec<_>>(),
         })
     }
 
     fn text(&self, style: Style) -> String {
-        let result = match self.failed_in {
-            _ if self.is_done => "added a clone and removed it again".to_owned(),
-            Some(phase) => {
-                format!("failed to add a clone and remove it again ({})", phase.describe())
-            }
-            None => "failed to add a clone and remove it again".to_owned(),
+        let version = env!("CARGO_PKG_VERSION");
+        let result = if self.is_done {
+            "added a clone and removed it again".to_owned()
+        } else if let Some(phase) = self.failed_in {
+            format!("failed to add a clone and remove it again ({})", phase.describe())
+        } else {
+            "failed to add a clone and remove it again".to_owned()
         };
+        let headline = format!(
+            "dropscale {version} {result}. The snapshot needs a disk of {} GiB.\n",
+            self.snapshot_gib
+        );
+
         let mut steps = TextTable::new(&["STEP", "TIME"]);
         for (step, duration) in &self.durations {
             steps.row(vec![plain(step.describe()), plain(format_duration(*duration))]);
         }
+
         let mut timeouts = TextTable::new(&["TIMEOUT", "CONFIGURED", "NEEDED"]);
-        let mut proposals = String::new();
-        for Timeout { setting, configured, needed, proposed } in &self.timeouts {
-            timeouts.row(
-                [(*setting).to_owned(), format_duration(*configured), format_duration(*needed)]
-                    .map(plain)
-                    .into(),
-            );
+        for timeout in &self.timeouts {
+            timeouts.row(vec![
+                plain(timeout.setting),
+                plain(format_duration(timeout.configured)),
+                plain(format_duration(timeout.needed)),
+            ]);
+        }
+
+        [headline, steps.render(style), timeouts.render(style), self.proposals()].join("\n")
+    }
+
+    fn proposals(&self) -> String {
+        let mut settings = String::new();
+        for Timeout { setting, proposed, .. } in &self.timeouts {
             if let Some(proposed) = proposed {
-                let _ = writeln!(proposals, "{setting} = \"{}\"", format_duration(*proposed));
+                let _ = writeln!(settings, "{setting} = \"{}\"", format_duration(*proposed));
             }
         }
-        let proposals = match &*proposals {
-            "" => "The configured timeouts fit this account.\n".to_owned(),
-            proposals => {
-                format!("Better timeouts for the section [clusters.NAME.timing]:\n{proposals}")
-            }
-        };
-        let (version, snapshot_gib) = (env!("CARGO_PKG_VERSION"), self.snapshot_gib);
-        let (steps, timeouts) = (steps.render(style), timeouts.render(style));
-        format!(
-            "dropscale {version} {result}. The snapshot needs a disk of {snapshot_gib} \
-             GiB.\n\n{steps}\n{timeouts}\n{proposals}"
-        )
+        if settings.is_empty() {
+            return "The configured timeouts fit this account.\n".to_owned();
+        }
+        format!("Better timeouts for the section [clusters.NAME.timing]:\n{settings}")
     }
+}
+
+fn timeout_document(timeout: &Timeout) -> Value {
+    json!({
+        "setting": timeout.setting,
+        "configured": seconds(timeout.configured),
+        "needed": seconds(timeout.needed),
+        "proposed": timeout.proposed.map(format_duration),
+    })
+}
+
+/// Returns a duration in seconds, rounded to milliseconds.
+fn seconds(duration: Duration) -> f64 {
+    (duration.as_secs_f64() * 1000.0).round() / 1000.0
 }
