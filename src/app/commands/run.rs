@@ -72,6 +72,12 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// The largest group is only counted if it has more droplets than this.
 const MAX_NAMES: usize = 3;
 
+/// What the command did on one droplet.
+struct DropletResult<'a> {
+    droplet: &'a Droplet,
+    result: RemoteResult,
+}
+
 pub async fn run(
     args: &RunArgs,
     subject: Subject<'_>,
@@ -91,100 +97,118 @@ pub async fn run(
     if subject.config().read_only && !is_dry_run {
         return Err(Refusal::ReadOnly.into());
     }
+
     let observation = DropletChoice::read_cluster(&args.on, subject).await?;
-    let choice = DropletChoice::new(&args.on, &observation, subject)?;
-    let choice =
-        if session.is_some() { choice.without_unmanaged(&observation, console) } else { choice };
-    let droplets: Vec<&Droplet> =
-        observation.members.iter().filter(|m| choice.contains(m)).map(|m| &m.droplet).collect();
-    let command = match &args.command[..] {
-        [line] => line.clone(),
-        words => join_for_any_shell(words),
-    };
-    let input = if args.stdin {
-        read_input()?
-    } else {
-        check_unused_input(console).map(|()| Vec::new())?
-    };
-    let remote = RemoteCommand { line: command.clone(), input: input.into(), limit: args.timeout };
-    let rolling = session
-        .filter(|_| args.rolling)
-        .map(|session| RollingCommand::new(&droplets, args.batch.get(), &remote, session, console));
-    if let Some(rolling) = &rolling {
-        rolling.check().await?;
+    let droplets = choose_droplets(&args.on, &observation, subject, console)?;
+    let remote = remote_command(args, console)?;
+    let mut rolling = None;
+    if args.rolling
+        && let Some(session) = session
+    {
+        let command = RollingCommand::new(&droplets, args.batch.get(), &remote, session, console);
+        command.check().await?;
+        rolling = Some(command);
     }
+
     if is_dry_run {
-        let planned: Vec<Value> = droplets
-            .iter()
-            .map(|droplet| json!({ "id": droplet.id, "name": droplet.name }))
-            .collect();
-        let text = || format!("Would run `{}` on {}\n", escape(&command), names(&droplets));
-        console.show(
-            || json!({ "success": true, "dryRun": true, "command": command, "droplets": planned }),
-            text,
-        )?;
-        return Ok(Exit::Done);
+        return show_dry_run(&remote.line, &droplets, console);
     }
     if session.is_none() && !droplets.is_empty() {
-        confirm(
-            args.yes,
-            &format!("Run `{}` on {}?", escape(&command), names(&droplets)),
-            console,
-        )?;
+        let question = format!("Run `{}` on {}?", escape(&remote.line), names(&droplets));
+        confirm(args.yes, &question, console)?;
     }
+
     let ssh = &subject.config().ssh;
     let (results, failure) = match rolling {
         Some(rolling) => roll(&rolling, &droplets, args.timeout, ssh, console).await?,
         None => (run_on_all(ssh, &droplets, &remote, console).await?, None),
     };
     let exit = report(&droplets, &results, failure, session, console)?;
+
     // Nothing tells whether a command has changed a droplet, but these flags are made for commands
     // that do.
-    if let Some(session) = session.filter(|_| args.rolling || args.stdin) {
+    let may_have_changed_files = args.rolling || args.stdin;
+    if may_have_changed_files && let Some(session) = session {
         note_new_clones(&results, &observation, session, console);
     }
     Ok(exit)
 }
 
+fn choose_droplets<'a>(
+    names: &[String],
+    observation: &'a Observation,
+    subject: Subject<'_>,
+    console: Console,
+) -> Result<Vec<&'a Droplet>, Failure> {
+    let mut choice = DropletChoice::new(names, observation, subject)?;
+    if matches!(subject, Subject::Cluster(_)) {
+        choice = choice.without_unmanaged(observation, console);
+    }
+    let chosen = observation.members.iter().filter(|member| choice.contains(member));
+    Ok(chosen.map(|member| &member.droplet).collect())
+}
+
+fn remote_command(args: &RunArgs, console: Console) -> Result<RemoteCommand, Failure> {
+    let line = match &args.command[..] {
+        [line] => line.clone(),
+        words => join_for_any_shell(words),
+    };
+    let input = if args.stdin {
+        read_input()?
+    } else {
+        check_unused_input(console)?;
+        Vec::new()
+    };
+    Ok(RemoteCommand { line, input: input.into(), limit: args.timeout })
+}
+
+fn show_dry_run(command: &str, droplets: &[&Droplet], console: Console) -> Result<Exit, Failure> {
+    let planned: Vec<Value> =
+        droplets.iter().map(|droplet| json!({ "id": droplet.id, "name": droplet.name })).collect();
+    console.show(
+        || json!({ "success": true, "dryRun": true, "command": command, "droplets": planned }),
+        || format!("Would run `{}` on {}\n", escape(command), names(droplets)),
+    )?;
+    Ok(Exit::Done)
+}
+
 fn note_new_clones(
-    results: &[(&Droplet, RemoteResult)],
-    seen: &Observation,
+    results: &[DropletResult<'_>],
+    observation: &Observation,
     session: &Session,
     console: Console,
 ) {
-    let ran: Vec<_> = results
-        .iter()
-        .filter(|(_, result)| result.exit.is_ok())
-        .map(|(droplet, _)| droplet.id)
-        .collect();
-    let first = if seen.base.is_some_and(|base| ran.contains(&base)) {
-        ""
-    } else {
-        "make them on the base droplet and "
-    };
-    if !ran.is_empty() {
-        let text = format!(
-            "New clones will not have changes to files. To keep them, {first}run `dropscale \
-             deploy`"
-        );
-        console.note(&session.command_flags.complete(&text));
+    let reached: Vec<_> =
+        results.iter().filter(|run| run.result.exit.is_ok()).map(|run| run.droplet.id).collect();
+    if reached.is_empty() {
+        return;
     }
+
+    let ran_on_base = observation.base.is_some_and(|base| reached.contains(&base));
+    let remedy = if ran_on_base {
+        "run `dropscale deploy`"
+    } else {
+        "make them on the base droplet and run `dropscale deploy`"
+    };
+    let text = format!("New clones will not have changes to files. To keep them, {remedy}");
+    console.note(&session.command_flags.complete(&text));
 }
 
 /// Prints the results. `failure` says why a rolling command has stopped early.
 fn report(
     droplets: &[&Droplet],
-    results: &[(&Droplet, RemoteResult)],
+    results: &[DropletResult<'_>],
     failure: Option<String>,
     session: Option<&Session>,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let success = failure.is_none() && results.iter().all(|(_, result)| result.exit == Ok(0));
+    let success = failure.is_none() && results.iter().all(|run| run.result.exit == Ok(0));
     let skipped: Vec<&Droplet> = droplets
         .iter()
         .copied()
-        .filter(|d| results.iter().all(|(other, _)| other.id != d.id))
+        .filter(|droplet| results.iter().all(|run| run.droplet.id != droplet.id))
         .collect();
+
     let mut document =
         json!({ "success": success, "droplets": results.iter().map(to_json).collect::<Vec<_>>() });
     let mut text = describe(results, console.style);
@@ -192,11 +216,14 @@ fn report(
         document["not_run"] = skipped.iter().map(|droplet| json!(escape(&droplet.name))).collect();
         let _ = writeln!(text, "{}: not run", names(&skipped));
     }
-    if let Some((why, session)) = failure.zip(session) {
+    if let Some(why) = failure
+        && let Some(session) = session
+    {
         let why = session.command_flags.complete(&escape(&why));
         let _ = writeln!(text, "stopped: {why}");
         document["error"] = why.into();
     }
+
     console.show(|| document, || text)?;
     Ok(if success { Exit::Done } else { Exit::Failed })
 }
@@ -208,29 +235,40 @@ async fn roll<'a>(
     limit: Duration,
     ssh: &Ssh,
     console: Console,
-) -> Result<(Vec<(&'a Droplet, RemoteResult)>, Option<String>), Failure> {
+) -> Result<(Vec<DropletResult<'a>>, Option<String>), Failure> {
+    check_logins(droplets, limit, ssh, console).await?;
+    let end = Box::pin(rolling.run()).await;
+
+    let mut results = Vec::new();
+    for droplet in droplets {
+        if let Some(result) = rolling.result(droplet.id) {
+            results.push(DropletResult { droplet, result });
+        }
+    }
+    match end {
+        Ok(()) => Ok((results, None)),
+        Err(failure) if results.is_empty() => Err(failure),
+        Err(failure) => Ok((results, failure.message)),
+    }
+}
+
+/// Fails unless a login works on each droplet.
+async fn check_logins(
+    droplets: &[&Droplet],
+    limit: Duration,
+    ssh: &Ssh,
+    console: Console,
+) -> Result<(), Failure> {
     let login = RemoteCommand { line: "true".to_owned(), input: Arc::default(), limit };
     let mut unreachable = run_on_all(ssh, droplets, &login, console).await?;
-    unreachable.retain(|(_, result)| result.exit != Ok(0));
-    if !unreachable.is_empty() {
-        let list = describe(&unreachable, console.style);
-        return Err(Failure::new(
-            Exit::Failed,
-            format!(
-                "nothing was run, because a login failed. --on chooses droplets\n{}",
-                list.trim_end()
-            ),
-        ));
+    unreachable.retain(|run| run.result.exit != Ok(0));
+    if unreachable.is_empty() {
+        return Ok(());
     }
-    let end = Box::pin(rolling.run()).await;
-    let results: Vec<_> = droplets
-        .iter()
-        .filter_map(|droplet| Some((*droplet, rolling.result(droplet.id)?)))
-        .collect();
-    match end {
-        Err(failure) if results.is_empty() => Err(failure),
-        end => Ok((results, end.err().and_then(|failure| failure.message))),
-    }
+
+    let problem = "nothing was run, because a login failed. --on chooses droplets";
+    let list = describe(&unreachable, console.style);
+    Err(Failure::new(Exit::Failed, format!("{problem}\n{}", list.trim_end())))
 }
 
 /// Returns a result for each droplet, also after Ctrl-C.
@@ -239,29 +277,37 @@ async fn run_on_all<'a>(
     droplets: &[&'a Droplet],
     command: &RemoteCommand,
     console: Console,
-) -> Result<Vec<(&'a Droplet, RemoteResult)>, Failure> {
+) -> Result<Vec<DropletResult<'a>>, Failure> {
     let mut signals = Signals::listen()?;
     let stop = signals.receive().shared();
     let commands = droplets.iter().map(|droplet| {
         ssh.run_until(droplet, command, stop.clone()).map(|result| (droplet.id, result))
     });
     let mut running = stream::iter(commands).buffer_unordered(PARALLEL_COMMANDS);
+
     let mut results = BTreeMap::new();
     while results.len() < droplets.len() {
         tokio::select! {
             biased;
             result = running.next() => results.extend(result),
             () = sleep(PROGRESS_INTERVAL) => {
-                let pending: Vec<_> = droplets.iter().filter(|droplet| !results.contains_key(&droplet.id)).collect();
-                console.progress(&format!("Waiting for {}", short_list(&pending, |droplet| escape(&droplet.name))));
+                let mut pending = droplets.to_vec();
+                pending.retain(|droplet| !results.contains_key(&droplet.id));
+                let names = short_list(&pending, |droplet| escape(&droplet.name));
+                console.progress(&format!("Waiting for {names}"));
             }
         }
     }
-    let mut result = |id| results.remove(&id).unwrap_or_else(|| SshError::Interrupted.into());
-    Ok(droplets.iter().map(|droplet| (*droplet, result(droplet.id))).collect())
+
+    let mut in_order = Vec::new();
+    for droplet in droplets {
+        let result = results.remove(&droplet.id).unwrap_or_else(|| SshError::Interrupted.into());
+        in_order.push(DropletResult { droplet, result });
+    }
+    Ok(in_order)
 }
 
-fn to_json((droplet, result): &(&Droplet, RemoteResult)) -> Value {
+fn to_json(DropletResult { droplet, result }: &DropletResult<'_>) -> Value {
     json!({
         "id": droplet.id,
         "name": escape(&droplet.name),
@@ -274,30 +320,41 @@ fn to_json((droplet, result): &(&Droplet, RemoteResult)) -> Value {
 }
 
 /// Lists the most common result first, and failures last.
-fn describe(results: &[(&Droplet, RemoteResult)], style: Style) -> String {
+fn describe(results: &[DropletResult<'_>], style: Style) -> String {
     if results.is_empty() {
         return "No droplet matches, so nothing was run\n".to_owned();
     }
-    let mut groups: Vec<(&RemoteResult, Vec<&Droplet>)> = Vec::new();
-    for (droplet, result) in results {
-        match groups.iter_mut().find(|(other, _)| *other == result) {
-            Some((_, droplets)) => droplets.push(droplet),
-            None => groups.push((result, vec![droplet])),
-        }
-    }
-    groups.stable_sort_by_key(|(result, droplets)| (result.exit != Ok(0), Reverse(droplets.len())));
+
+    let mut groups = group_equal_results(results);
+    groups.stable_sort_by_key(|group| {
+        let has_failed = group.result.exit != Ok(0);
+        (has_failed, Reverse(group.droplets.len()))
+    });
+
     let mut text = String::new();
-    for (index, (result, droplets)) in groups.iter().enumerate() {
-        let is_counted = index == 0 && droplets.len() > MAX_NAMES && !style.wide;
-        let label = if is_counted { plural(droplets.len(), "droplet") } else { names(droplets) };
-        let _ = writeln!(
-            text,
-            "{}:{}",
-            style.paint(Ink::Strong, &label),
-            describe_result(result, style)
-        );
+    for (index, ResultGroup { result, droplets }) in groups.iter().enumerate() {
+        let omits_names = index == 0 && droplets.len() > MAX_NAMES && !style.wide;
+        let label = if omits_names { plural(droplets.len(), "droplet") } else { names(droplets) };
+        let label = style.paint(Ink::Strong, &label);
+        let _ = writeln!(text, "{label}:{}", describe_result(result, style));
     }
     text
+}
+
+struct ResultGroup<'a> {
+    result: &'a RemoteResult,
+    droplets: Vec<&'a Droplet>,
+}
+
+fn group_equal_results<'a>(results: &'a [DropletResult<'_>]) -> Vec<ResultGroup<'a>> {
+    let mut groups: Vec<ResultGroup> = Vec::new();
+    for DropletResult { droplet, result } in results {
+        match groups.iter_mut().find(|group| group.result == result) {
+            Some(group) => group.droplets.push(droplet),
+            None => groups.push(ResultGroup { result, droplets: vec![droplet] }),
+        }
+    }
+    groups
 }
 
 /// Returns what follows the names: one line of output beside them, or several below.
@@ -309,6 +366,7 @@ fn describe_result(result: &RemoteResult, style: Style) -> String {
             style.paint(Ink::Warning, &format!("… skipped {}", plural(skipped, "more byte"))),
         );
     }
+
     let failure = match &result.exit {
         Ok(0) => None,
         Ok(code) => Some(format!(" exit code {code}")),
@@ -319,7 +377,11 @@ fn describe_result(result: &RemoteResult, style: Style) -> String {
         (None, [line]) => format!(" {line}"),
         (Some(failure), [line]) => format!("{failure}: {line}"),
         (failure, lines) => {
-            lines.iter().fold(failure.unwrap_or_default(), |text, line| text + "\n  " + line)
+            let mut text = failure.unwrap_or_default();
+            for line in lines {
+                let _ = write!(text, "\n  {line}");
+            }
+            text
         }
     }
 }

@@ -25,11 +25,15 @@ pub async fn run(
     is_dry_run: bool,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let named = if args.name.is_some() { subject.read(false).await?.members.pop() } else { None };
-    let droplet = match named {
-        Some(member) => member.droplet,
-        None => choose_least_healthy(subject, console).await?,
+    let with_health = false;
+    let droplet = if args.name.is_some()
+        && let Some(member) = subject.read(with_health).await?.members.pop()
+    {
+        member.droplet
+    } else {
+        choose_least_healthy(subject, console).await?
     };
+
     let failure =
         |error: SshError| Failure::new(Exit::Failed, format!("{}: {error}", escape(&droplet.name)));
     let mut command = subject.config().ssh.shell(&droplet).map_err(failure)?;
@@ -44,7 +48,10 @@ pub async fn run(
         )?;
         return Ok(Exit::Done);
     }
-    Err(failure(SshError::Start(command.exec().to_string())))
+
+    // `exec` only returns if it fails.
+    let error = command.exec();
+    Err(failure(SshError::Start(error.to_string())))
 }
 
 async fn choose_least_healthy(subject: Subject<'_>, console: Console) -> Result<Droplet, Failure> {
@@ -55,6 +62,7 @@ async fn choose_least_healthy(subject: Subject<'_>, console: Console) -> Result<
     let member = member.ok_or_else(|| {
         Failure::new(Exit::Failed, "no droplet is running. See `dropscale status`")
     })?;
+
     let name = escape(&member.droplet.name);
     console.note(&match outliers.symptom(member) {
         Some(symptom) => format!("Connecting to {name}, the least healthy droplet: {symptom}"),

@@ -11,15 +11,17 @@ use crate::util::input::LimitedReader;
 
 const MAX_INPUT_MIB: usize = 16;
 
-/// Reads all of it before any command starts.
+/// Reads the whole input before any command starts.
 pub fn read_input() -> Result<Vec<u8>, Failure> {
-    let mut input = Vec::new();
     if rustix::termios::isatty(stdin()) {
         return Err(Failure::new(Exit::Usage, "--stdin needs a file or a pipe"));
     }
-    let read = LimitedReader::new(stdin(), MAX_INPUT_MIB, MAX_INPUT_MIB).read_to_end(&mut input);
-    read.map(|_| input)
-        .map_err(|error| Failure::new(Exit::Usage, format!("cannot read the input: {error}")))
+
+    let mut input = Vec::new();
+    LimitedReader::new(stdin(), MAX_INPUT_MIB, MAX_INPUT_MIB)
+        .read_to_end(&mut input)
+        .map_err(|error| Failure::new(Exit::Usage, format!("cannot read the input: {error}")))?;
+    Ok(input)
 }
 
 /// Refuses a file that nothing has read from. Other input may be meant for a script around the
