@@ -18,7 +18,7 @@ use crate::app::program::session::Session;
 use crate::control::scaling::{AdoptError, adopt, check_adoptable, operation_tags};
 use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{
-    ClusterSpec, Droplet, Member, Observation, Role, clone_number, elapsed, format_duration, plural,
+    ClusterSpec, Droplet, Observation, Role, clone_number, elapsed, format_duration, plural,
 };
 use crate::model::policy::Refusal;
 
@@ -33,7 +33,10 @@ pub struct AdoptArgs {
 }
 
 /// A droplet, and whether it was adopted.
-type Adoption<'a> = (&'a Droplet, Result<(), Failure>);
+struct Adoption<'a> {
+    droplet: &'a Droplet,
+    result: Result<(), Failure>,
+}
 
 impl From<AdoptError> for Failure {
     fn from(error: AdoptError) -> Self {
@@ -46,10 +49,12 @@ impl From<AdoptError> for Failure {
 
 /// Shows the droplets, asks for confirmation, and adopts them.
 pub async fn run(args: &AdoptArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
-    let (spec, cloud) = (session.spec(), &session.cloud.strict());
+    let spec = session.spec();
+    let cloud = &session.cloud.strict();
     let mut observer = session.observer();
     let observation = observer.read().await?;
     check_idle(&observation, spec)?;
+
     let droplets = select(&observation, spec, &args.names)?;
     if droplets.is_empty() {
         let text =
@@ -61,50 +66,67 @@ pub async fn run(args: &AdoptArgs, session: &Session, console: Console) -> Resul
         return Ok(Exit::Done);
     }
     if session.dry_run {
-        let requests = requests(&droplets, spec);
-        let text = || {
-            table(&droplets, &observation, console.style)
-                + &text::requests(&requests, console.style)
-        };
-        console.show(
-            || planned(&json!({ "droplets": documents(&droplets), "requests": requests })),
-            text,
-        )?;
-        return Ok(Exit::Done);
+        return show_dry_run(&droplets, &observation, spec, console);
     }
     if session.config.read_only {
         return Err(Refusal::ReadOnly.into());
     }
-    let surplus = surplus(&droplets, &observation, session.policy().max);
+
+    show_plan(&droplets, &observation, session.policy().max, console)?;
+    confirm(args.yes, &format!("Adopt {}?", plural(droplets.len(), "droplet")), console)?;
+
+    // An operation may have started while the question was open.
+    let observation = observer.read().await?;
+    check_idle(&observation, spec)?;
+
+    cloud.create_tag(&spec.ownership_tag()).await?;
+    let mut adoptions = Vec::new();
+    for droplet in droplets {
+        let result = adopt(cloud, spec, &observation, droplet.id).await.map_err(Failure::from);
+        adoptions.push(Adoption { droplet, result });
+    }
+    report(&adoptions, console)
+}
+
+fn show_dry_run(
+    droplets: &[&Droplet],
+    observation: &Observation,
+    spec: &ClusterSpec,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let requests = requests(droplets, spec);
+    console.show(
+        || planned(&json!({ "droplets": documents(droplets), "requests": requests })),
+        || table(droplets, observation, console.style) + &text::requests(&requests, console.style),
+    )?;
+    Ok(Exit::Done)
+}
+
+/// Lists the droplets, and warns about the consequences of adopting them.
+fn show_plan(
+    droplets: &[&Droplet],
+    observation: &Observation,
+    max: usize,
+    console: Console,
+) -> Result<(), Failure> {
     if console.format == OutputFormat::Text {
-        console.print(&table(&droplets, &observation, console.style))?;
+        console.print(&table(droplets, observation, console.style))?;
+        let surplus = surplus(droplets, observation, max);
         if surplus > 0 {
-            let surplus = plural(surplus, "droplet");
             console.warn(&format!(
-                "the cluster will be {surplus} above its maximum, so dropscale will remove that \
-                 many"
+                "the cluster will be {} above its maximum, so dropscale will remove that many",
+                plural(surplus, "droplet")
             ));
         }
     }
+
     for droplet in droplets.iter().filter(|droplet| droplet.finishing().is_some()) {
         console.warn(&format!(
             "`clone.drain` may have stopped the workers on {}. Start them again",
             droplet.name
         ));
     }
-    confirm(args.yes, &format!("Adopt {}?", plural(droplets.len(), "droplet")), console)?;
-    // An operation may have started while the question was open.
-    let observation = observer.read().await?;
-    check_idle(&observation, spec)?;
-    cloud.create_tag(&spec.ownership_tag()).await?;
-    let mut adoptions = Vec::new();
-    for droplet in droplets {
-        adoptions.push((
-            droplet,
-            adopt(cloud, spec, &observation, droplet.id).await.map_err(Failure::from),
-        ));
-    }
-    report(&adoptions, console)
+    Ok(())
 }
 
 /// Refuses while an operation runs. Without a base droplet that is unknown, and any droplet could
@@ -112,7 +134,10 @@ pub async fn run(args: &AdoptArgs, session: &Session, console: Console) -> Resul
 fn check_idle(observation: &Observation, spec: &ClusterSpec) -> Result<(), Refusal> {
     observation.require_base(spec)?;
     observation.require_known_tags()?;
-    observation.lock().map_or(Ok(()), |lock| Err(Refusal::in_flight(lock, observation.at)))
+    if let Some(lock) = observation.lock() {
+        return Err(Refusal::in_flight(lock, observation.at));
+    }
+    Ok(())
 }
 
 /// Returns the droplets with these names or ids; without any, those that look like clones.
@@ -121,30 +146,31 @@ fn select<'a>(
     spec: &ClusterSpec,
     names: &[String],
 ) -> Result<Vec<&'a Droplet>, Failure> {
+    let all = observation.members.iter().map(|member| &member.droplet);
+    if names.is_empty() {
+        return Ok(all.filter(|droplet| looks_like_clone(droplet, observation, spec)).collect());
+    }
+
     let mut selected = BTreeSet::new();
     for name in names {
         let droplet = &find_member(observation, name, Role::Guest)?.droplet;
-        let refuse = |reason| {
-            Failure::new(Exit::Refused, format!("cannot adopt {}: {reason}", droplet.name))
-        };
-        check_adoptable(droplet, observation.base, spec).map_err(refuse)?;
+        if let Err(reason) = check_adoptable(droplet, observation.base, spec) {
+            let text = format!("cannot adopt {}: {reason}", droplet.name);
+            return Err(Failure::new(Exit::Refused, text));
+        }
         selected.insert(droplet.id);
     }
-    let is_selected = |droplet: &&Droplet| match names {
-        [] => looks_like_clone(droplet, observation, spec),
-        _ => selected.contains(&droplet.id),
-    };
-    Ok(observation.members.iter().map(|m| &m.droplet).filter(is_selected).collect())
+    Ok(all.filter(|droplet| selected.contains(&droplet.id)).collect())
 }
 
 /// Returns by how many droplets the cluster will exceed `max` after adopting these.
 fn surplus(adopted: &[&Droplet], observation: &Observation, max: usize) -> usize {
-    let is_adopted =
-        |member: &Member| adopted.iter().any(|droplet| droplet.id == member.droplet.id);
-    let is_managed = |m: &&Member| {
-        m.role == Role::Base || (m.is_in_rotation() && (m.role == Role::Clone || is_adopted(m)))
-    };
-    observation.members.iter().filter(is_managed).count().saturating_sub(max)
+    let managed = observation.members.iter().filter(|member| {
+        let is_adopted = adopted.iter().any(|droplet| droplet.id == member.droplet.id);
+        let will_be_clone = member.role == Role::Clone || is_adopted;
+        member.role == Role::Base || (will_be_clone && member.is_in_rotation())
+    });
+    managed.count().saturating_sub(max)
 }
 
 fn looks_like_clone(droplet: &Droplet, observation: &Observation, spec: &ClusterSpec) -> bool {
@@ -196,39 +222,40 @@ fn table(droplets: &[&Droplet], observation: &Observation, style: Style) -> Stri
             plain(text::price(droplet.size.price)),
         ]);
     }
+
     let meaning = "dropscale manages adopted droplets like clones that it created: it may delete \
                    them when it scales down.";
     format!("{}\n{meaning}\n", table.render(style))
 }
 
 fn report(adoptions: &[Adoption<'_>], console: Console) -> Result<Exit, Failure> {
-    let failures =
-        || adoptions.iter().filter_map(|(droplet, result)| Some((droplet, result.as_ref().err()?)));
-    let exit = failures().next().map_or(Exit::Done, |(_, failure)| failure.exit);
-    let message = format!(
-        "Adopted {} of {}",
-        adoptions.len() - failures().count(),
-        plural(adoptions.len(), "droplet")
-    );
-    let document = || {
-        let of_droplet = |(droplet, result): &Adoption<'_>| {
-            let error = result.as_ref().err().and_then(|failure| failure.message.as_ref());
-            json!({ "id": droplet.id, "name": droplet.name, "adopted": result.is_ok(), "error": error })
-        };
-        let droplets: Vec<Value> = adoptions.iter().map(of_droplet).collect();
-        json!({ "success": exit == Exit::Done, "msg": message, "droplets": droplets })
-    };
-    let text = || {
-        let mut text = format!("{message}\n");
-        for (droplet, failure) in failures() {
-            let reason = failure.message.as_deref().unwrap_or_default();
-            let line = safe(&format!("{} ({}): {reason}", droplet.name, droplet.id), console.style);
-            let _ = writeln!(text, "{}: {line}", console.style.paint(Ink::Bad, "failed"));
-        }
-        text
-    };
-    console.show(document, text)?;
+    let first_failure = adoptions.iter().find_map(|adoption| adoption.result.as_ref().err());
+    let exit = first_failure.map_or(Exit::Done, |failure| failure.exit);
+    let adopted = adoptions.iter().filter(|adoption| adoption.result.is_ok()).count();
+    let message = format!("Adopted {adopted} of {}", plural(adoptions.len(), "droplet"));
+
+    let droplets: Vec<Value> = adoptions.iter().map(adoption_document).collect();
+    console.show(
+        || json!({ "success": exit == Exit::Done, "msg": message, "droplets": droplets }),
+        || format!("{message}\n{}", list_failures(adoptions, console.style)),
+    )?;
     Ok(exit)
+}
+
+fn adoption_document(Adoption { droplet, result }: &Adoption<'_>) -> Value {
+    let error = result.as_ref().err().and_then(|failure| failure.message.as_ref());
+    json!({ "id": droplet.id, "name": droplet.name, "adopted": result.is_ok(), "error": error })
+}
+
+fn list_failures(adoptions: &[Adoption<'_>], style: Style) -> String {
+    let mut text = String::new();
+    for Adoption { droplet, result } in adoptions {
+        let Err(failure) = result else { continue };
+        let reason = failure.message.as_deref().unwrap_or_default();
+        let line = safe(&format!("{} ({}): {reason}", droplet.name, droplet.id), style);
+        let _ = writeln!(text, "{}: {line}", style.paint(Ink::Bad, "failed"));
+    }
+    text
 }
 
 #[cfg(test)]
@@ -237,16 +264,15 @@ mod tests {
 
     use super::*;
     use crate::control::scaling::tests::spec;
-    use crate::model::cluster::{DropletId, Image, PROTECT_TAG, ownership_tag};
+    use crate::model::cluster::{DropletId, Image, Member, PROTECT_TAG, ownership_tag};
 
     fn image(id: u64) -> Image {
-        let (name, regions) = (format!("image {id}"), Vec::new());
         Image {
             id,
-            name,
+            name: format!("image {id}"),
             distribution: None,
             created_at: None,
-            regions,
+            regions: Vec::new(),
             min_disk_gib: 0,
             droplet: None,
         }

@@ -38,6 +38,7 @@ impl DropletChoice {
     ) -> Result<Observation, Failure> {
         let needs_health = words.iter().any(|word| word == UNHEALTHY);
         let observation = subject.read(needs_health).await?;
+
         if observation.members.is_empty() {
             let text = match subject {
                 Subject::Cluster(session) => {
@@ -63,16 +64,26 @@ impl DropletChoice {
         observation: &Observation,
         subject: Subject<'_>,
     ) -> Result<Self, Failure> {
-        let is_all = words == ["all"]
-            && observation.members.iter().all(|member| member.droplet.name != "all");
-        let words = if is_all { &[] } else { words };
-        let wanted = words.iter().filter(|word| *word != UNHEALTHY);
-        let ids = wanted.map(|name| {
-            Ok(find_member_in(subject.place(), observation, name.trim(), Role::Clone)?.droplet.id)
-        });
-        let named = Some(ids.collect::<Result<_, Failure>>()?).filter(|_| !words.is_empty());
-        let unhealthy = words.iter().any(|word| word == UNHEALTHY).then(BTreeSet::new);
-        let mut choice = Self { named, unhealthy, skips_unmanaged: false };
+        let has_droplet_named_all =
+            observation.members.iter().any(|member| member.droplet.name == "all");
+        let selects_all = words.is_empty() || (words == ["all"] && !has_droplet_named_all);
+        if selects_all {
+            return Ok(Self { named: None, unhealthy: None, skips_unmanaged: false });
+        }
+
+        let mut named = BTreeSet::new();
+        let mut unhealthy = None;
+        for word in words {
+            if word == UNHEALTHY {
+                unhealthy = Some(BTreeSet::new());
+            } else {
+                let member =
+                    find_member_in(subject.place(), observation, word.trim(), Role::Clone)?;
+                named.insert(member.droplet.id);
+            }
+        }
+
+        let mut choice = Self { named: Some(named), unhealthy, skips_unmanaged: false };
         choice.add_unhealthy(observation);
         Ok(choice)
     }
@@ -80,23 +91,23 @@ impl DropletChoice {
     /// Adds the droplets that are unhealthy now, if they are wanted. They stay selected after they
     /// recover.
     pub fn add_unhealthy(&mut self, observation: &Observation) {
-        if let Some(ids) = &mut self.unhealthy {
-            ids.extend(
-                observation
-                    .members
-                    .iter()
-                    .filter(|m| m.health == Health::Unhealthy)
-                    .map(|m| m.droplet.id),
-            );
+        let Some(ids) = &mut self.unhealthy else { return };
+        for member in &observation.members {
+            if member.health == Health::Unhealthy {
+                ids.insert(member.droplet.id);
+            }
         }
     }
 
     /// Leaves out the guests that are not named, and says so.
     pub fn without_unmanaged(mut self, observation: &Observation, console: Console) -> Self {
-        let mut skipped: Vec<&Member> =
-            observation.members.iter().filter(|member| self.contains(member)).collect();
+        let skipped: Vec<&Member> = observation
+            .members
+            .iter()
+            .filter(|member| self.contains(member) && self.is_unnamed_guest(member))
+            .collect();
         self.skips_unmanaged = true;
-        skipped.retain(|member| !self.contains(member));
+
         if !skipped.is_empty() {
             let names = short_list(&skipped, |member| escape(&member.droplet.name));
             console.note(&format!(
@@ -107,11 +118,17 @@ impl DropletChoice {
     }
 
     pub fn contains(&self, member: &Member) -> bool {
-        let is_in = |ids: &Option<BTreeSet<DropletId>>| {
-            ids.as_ref().is_some_and(|ids| ids.contains(&member.droplet.id))
-        };
-        let is_skipped = self.skips_unmanaged && member.role == Role::Guest;
-        is_in(&self.named) || !is_skipped && (self.named.is_none() || is_in(&self.unhealthy))
+        if self.skips_unmanaged && self.is_unnamed_guest(member) {
+            return false;
+        }
+        let Some(named) = &self.named else { return true };
+        let id = &member.droplet.id;
+        named.contains(id) || self.unhealthy.as_ref().is_some_and(|ids| ids.contains(id))
+    }
+
+    fn is_unnamed_guest(&self, member: &Member) -> bool {
+        let is_named = self.named.as_ref().is_some_and(|ids| ids.contains(&member.droplet.id));
+        member.role == Role::Guest && !is_named
     }
 }
 
@@ -123,26 +140,26 @@ pub fn refreshes<'a>(
     console: Console,
 ) -> impl Stream<Item = Observation> + use<'a> {
     let interval = first.refresh_interval(subject.spec().timing.poll);
+    let with_health = true;
     let observer =
         if let Subject::Cluster(session) = subject { Some(session.observer()) } else { None };
+
     stream::unfold(observer, move |mut observer| async move {
-        let (mut delay, mut outage) = (interval, Outage::default());
+        let mut delay = interval;
+        let mut outage = Outage::default();
         loop {
             sleep(delay).await;
             let result = match &mut observer {
                 Some(observer) => observer.observe().await,
-                None => Box::pin(subject.read(true)).await,
+                None => Box::pin(subject.read(with_health)).await,
             };
             let error = match result {
                 Ok(observation) => return Some((observation, observer)),
                 Err(error) => error,
             };
-            let retry = outage.fail(
-                &error,
-                subject.client().clock().now(),
-                subject.client().usage(),
-                interval,
-            );
+
+            let client = subject.client();
+            let retry = outage.fail(&error, client.clock().now(), client.usage(), interval);
             if retry.is_new {
                 console.warn(&format!(
                     "{}. New droplets join when the API works again",
@@ -164,6 +181,7 @@ pub fn find_start(
     let start = since
         .resolve_past(now, &schedule.time_zone)
         .map_err(|why| Failure::new(Exit::Usage, why))?;
+
     note_meaning(since, console);
     if since.duration().is_none() {
         console.note(&format!("Since {}", schedule.format(start)));
@@ -194,18 +212,18 @@ fn find_member_in<'a>(
     wanted: &str,
     role: Role,
 ) -> Result<&'a Member, Failure> {
-    let found = choose_droplet(observation.members.iter().map(|member| &member.droplet), wanted)?;
-    found.and_then(|droplet| observation.member(droplet.id)).ok_or_else(|| {
-        let similar =
-            observation.members.iter().filter(|m| m.role == role).map(|m| m.droplet.name.as_str());
-        let suggestion = did_you_mean(wanted, similar);
-        Failure::new(
-            Exit::Usage,
-            format!(
-                "{wanted:?} is not in {place} (`dropscale status` lists its droplets){suggestion}"
-            ),
-        )
-    })
+    let droplets = observation.members.iter().map(|member| &member.droplet);
+    if let Some(droplet) = choose_droplet(droplets, wanted)?
+        && let Some(member) = observation.member(droplet.id)
+    {
+        return Ok(member);
+    }
+
+    let candidates = observation.members.iter().filter(|member| member.role == role);
+    let suggestion = did_you_mean(wanted, candidates.map(|member| member.droplet.name.as_str()));
+    let text =
+        format!("{wanted:?} is not in {place} (`dropscale status` lists its droplets){suggestion}");
+    Err(Failure::new(Exit::Usage, text))
 }
 
 #[cfg(test)]

@@ -20,8 +20,8 @@ use crate::control::next::{Attempts, Goal, Next, Situation, awaited_clones, next
 use crate::control::worker::{Driver, DriverError};
 use crate::io::ssh::{Routes, Ssh, SshError};
 use crate::model::cluster::{
-    Droplet, Group, GroupId, Manager, Member, Observation, Problem, Resources, Role, Stage, Tag,
-    TagValue, is_unknown_tag, owning_cluster, short_list,
+    Droplet, GroupId, Manager, Member, Observation, Problem, Resources, Role, Stage, Tag, TagValue,
+    is_unknown_tag, owning_cluster, short_list,
 };
 use crate::model::policy::Refusal;
 use crate::util::text::escape;
@@ -70,8 +70,10 @@ pub async fn run(
     console: Console,
 ) -> Result<Exit, Failure> {
     let observation = read(args.wait, subject, console).await?;
-    let (ssh, members) = (&subject.config().ssh, choose(&observation, subject).await?);
+    let ssh = &subject.config().ssh;
+    let members = choose(&observation, subject).await?;
     let hosts = describe(&members, ssh)?;
+
     let off: Vec<&&Member> = members.iter().filter(|member| member.is_off()).collect();
     if !off.is_empty() {
         console.warn(&format!(
@@ -79,10 +81,10 @@ pub async fn run(
             short_list(&off, |member| escape(&member.droplet.name))
         ));
     }
+
     let document =
         || json!({ "hosts": hosts.iter().map(|host| document(host, ssh)).collect::<Vec<_>>() });
-    let addresses =
-        || hosts.iter().fold(String::new(), |text, host| format!("{text}{}\n", host.address));
+    let addresses = || hosts.iter().map(|host| host.address.to_string() + "\n").collect::<String>();
     match args.format {
         None => console.show(document, addresses),
         Some(HostsFormat::Addresses) => console.print(&addresses()),
@@ -99,11 +101,13 @@ async fn read(
     subject: Subject<'_>,
     console: Console,
 ) -> Result<Arc<Observation>, Failure> {
+    let with_health = false;
     let observation = match subject {
         Subject::Cluster(session) if waits => wait_for_cluster(session, console).await?,
-        Subject::Cluster(_) => subject.read(false).await?.into(),
+        Subject::Cluster(_) => subject.read(with_health).await?.into(),
         Subject::Group(_) => read_group(waits, subject, console).await?.into(),
     };
+
     if let Some(lock) = observation.lock() {
         console.warn(&format!(
             "{}. Pass --wait to wait for it",
@@ -117,12 +121,14 @@ async fn wait_for_cluster(
     session: &Session,
     console: Console,
 ) -> Result<Arc<Observation>, Failure> {
-    let (first, mut controller) =
-        (Arc::new(session.observer().read().await?), session.controller());
+    let first = Arc::new(session.observer().read().await?);
+    let mut controller = session.controller();
     let say = |text: &str| console.note(&safe(text, console.style));
     let driver = Driver::new(&mut controller, &say, Arc::new(|_| {}), CancellationToken::new());
     let mut driver = driver.with_observation(Some(Arc::clone(&first)));
-    driver.pursue(&Goal::Idle).await.0.map_err(|error| match error {
+
+    let (result, _operations) = driver.pursue(&Goal::Idle).await;
+    result.map_err(|error| match error {
         DriverError::Unauthorized(error) => error.into(),
         DriverError::GaveUp(why) => Failure::new(Exit::Failed, format!("giving up: {why}")),
         _ => Failure::new(Exit::Failed, "stopped"),
@@ -130,22 +136,30 @@ async fn wait_for_cluster(
     Ok(driver.observation.unwrap_or(first))
 }
 
-/// A group has no controller, which the driver needs. It waits for the same goal.
+/// Waits for the same goal as [`wait_for_cluster`], but without the driver, which needs a cluster's
+/// controller.
 async fn read_group(
     waits: bool,
     subject: Subject<'_>,
     console: Console,
 ) -> Result<Observation, Failure> {
-    let (spec, mut attempts, mut last) = (subject.spec(), Attempts::default(), None);
+    let spec = subject.spec();
+    let with_health = false;
+    let mut attempts = Attempts::default();
+    let mut reported_kind = None;
     loop {
-        let mut observation = subject.read(false).await?;
+        let mut observation = subject.read(with_health).await?;
         recognize_clusters(&mut observation);
         let situation = Situation { observation: &observation, spec, policy: subject.policy() };
         let answer = next(&Goal::Idle, situation, &attempts);
         let Next::Wait(delay) = &answer else { return Ok(observation) };
         if !waits {
             return Ok(observation);
-        } else if last.replace(discriminant(delay)) != Some(discriminant(delay)) {
+        }
+
+        let kind = discriminant(delay);
+        if reported_kind != Some(kind) {
+            reported_kind = Some(kind);
             console.note(&safe(&answer.describe(situation), console.style));
         }
         let interval = observation.refresh_interval(spec.timing.step_poll * 2);
@@ -161,12 +175,11 @@ fn recognize_clusters(observation: &mut Observation) {
         if member.droplet.tags.iter().any(|tag| owning_cluster(tag).is_some()) {
             member.role = Role::Clone;
         }
-        let values = member.droplet.tags.iter().filter_map(|tag| Some(Tag::parse(tag)?.value));
-        observation.locks.extend(
-            values.filter_map(
-                |value| if let TagValue::Lock(lock) = value { Some(lock) } else { None },
-            ),
-        );
+        for tag in member.droplet.tags.iter().filter_map(|tag| Tag::parse(tag)) {
+            if let TagValue::Lock(lock) = tag.value {
+                observation.locks.push(lock);
+            }
+        }
     }
 }
 
@@ -181,18 +194,21 @@ async fn choose<'a>(
         Subject::Group(watched) => return choose_in_group(observation, watched).await,
     };
     observation.require_base(session.spec()).map_err(Refusal::from)?;
+
     let is_listed = |member: &&Member| member.role != Role::Guest && !member.stage().is_going();
     let members: Vec<&Member> = observation.members.iter().filter(is_listed).collect();
-    // It could say that a clone is being removed.
+    // A tag of a newer version could say that a clone is being removed.
     if let Some(tag) =
         members.iter().flat_map(|member| &member.droplet.tags).find(|tag| is_unknown_tag(tag))
     {
         return Err(Refusal::from(Problem::UnknownTag { tag: tag.clone() }).into());
     }
+
     let pending: Vec<&&Member> = members.iter().filter(|member| member.is_pending()).collect();
     if pending.is_empty() {
         return Ok(members);
     }
+
     let names = short_list(&pending, |member| escape(&member.droplet.name));
     let is_under_way = observation.lock().is_some()
         || awaited_clones(observation).iter().any(|member| member.is_being_created(observation.at));
@@ -211,17 +227,19 @@ async fn choose_in_group<'a>(
     // A drain script asks for the address of the droplet that is being removed.
     let is_listed = |member: &&Member| watched.group.id.is_droplet() || !member.stage().is_going();
     let members: Vec<&Member> = observation.members.iter().filter(is_listed).collect();
-    let problem = match &watched.group {
-        _ if watched.may_lack_droplets => "may have droplets that cannot be read",
-        _ if observation.members.is_empty() => "has no droplets",
-        _ if members.is_empty() => "has only droplets that are being removed",
-        Group { manager: Some(Manager::Dropscale(_)), id, .. }
-            if !has_all_clones(id, &watched.resources().await) =>
-        {
-            "is a cluster of dropscale. Only its configuration tells which droplets a deploy has \
-             to reach"
-        }
-        _ => return Ok(members),
+
+    let is_cluster = matches!(watched.group.manager, Some(Manager::Dropscale(_)));
+    let problem = if watched.may_lack_droplets {
+        "may have droplets that cannot be read"
+    } else if observation.members.is_empty() {
+        "has no droplets"
+    } else if members.is_empty() {
+        "has only droplets that are being removed"
+    } else if is_cluster && !has_all_clones(&watched.group.id, &watched.resources().await) {
+        "is a cluster of dropscale. Only its configuration tells which droplets a deploy has to \
+         reach"
+    } else {
+        return Ok(members);
     };
     Err(Failure::new(Exit::Failed, format!("{} {problem}", escape(&watched.group.name))))
 }
@@ -230,17 +248,15 @@ async fn choose_in_group<'a>(
 /// balancer selects by that.
 fn has_all_clones(group: &GroupId, resources: &Resources) -> bool {
     let GroupId::Tag(tag) = group else { return group.is_droplet() };
-    let is_missing = |droplet: &Droplet| {
-        let is_clone = droplet
-            .tags
-            .iter()
-            .filter_map(|own| owning_cluster(own))
-            .any(|own| own.eq_ignore_ascii_case(tag));
-        is_clone
-            && !droplet.has_tag(tag)
-            && !Stage::of_operation(droplet).is_some_and(Stage::is_going)
-    };
-    !resources.droplets.values().any(is_missing)
+    !resources.droplets.values().any(|droplet| is_clone_without_tag(droplet, tag))
+}
+
+/// A clone that is being removed does not count.
+fn is_clone_without_tag(droplet: &Droplet, cluster_tag: &str) -> bool {
+    let mut owners = droplet.tags.iter().filter_map(|tag| owning_cluster(tag));
+    let is_clone = owners.any(|owner| owner.eq_ignore_ascii_case(cluster_tag));
+    let is_being_removed = Stage::of_operation(droplet).is_some_and(Stage::is_going);
+    is_clone && !droplet.has_tag(cluster_tag) && !is_being_removed
 }
 
 fn describe<'a>(members: &[&'a Member], ssh: &Ssh) -> Result<Vec<ListedHost<'a>>, Failure> {
@@ -248,22 +264,27 @@ fn describe<'a>(members: &[&'a Member], ssh: &Ssh) -> Result<Vec<ListedHost<'a>>
     for member in members {
         *counts.entry(member.droplet.name.to_lowercase()).or_default() += 1;
     }
-    let host = |member: &&'a Member| {
-        let (name, id) = (&member.droplet.name, member.droplet.id);
-        let is_safe = name.starts_with(|c: char| c.is_ascii_alphanumeric())
-            && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
-        let alias = match (is_safe, counts[&name.to_lowercase()]) {
-            (true, 1) => name.clone(),
-            (true, _) => format!("{name}-{id}"),
-            (false, _) => format!("droplet-{id}"),
+
+    let mut hosts = Vec::new();
+    for member in members {
+        let Droplet { name, id, .. } = &member.droplet;
+        let is_unique = counts[&name.to_lowercase()] == 1;
+        let alias = if !is_safe_alias(name) {
+            format!("droplet-{id}")
+        } else if is_unique {
+            name.clone()
+        } else {
+            format!("{name}-{id}")
         };
-        Ok(ListedHost {
-            member,
-            alias,
-            address: ssh.address_of(&member.droplet).map_err(|error| failure(member, &error))?,
-        })
-    };
-    members.iter().map(host).collect()
+        let address = ssh.address_of(&member.droplet).map_err(|error| failure(member, &error))?;
+        hosts.push(ListedHost { member, alias, address });
+    }
+    Ok(hosts)
+}
+
+fn is_safe_alias(name: &str) -> bool {
+    name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
 }
 
 fn failure(member: &Member, error: &SshError) -> Failure {
@@ -275,8 +296,14 @@ fn document(ListedHost { member, address, .. }: &ListedHost<'_>, ssh: &Ssh) -> V
     let private_ip =
         droplet.addresses.iter().find(|address| !address.public).map(|address| &address.ip);
     json!({
-        "name": droplet.name, "id": droplet.id, "address": address, "user": ssh.user, "public_ip": droplet.public_ip(),
-        "private_ip": private_ip, "role": member.role, "stage": member.stage_word(),
+        "name": droplet.name,
+        "id": droplet.id,
+        "address": address,
+        "user": ssh.user,
+        "public_ip": droplet.public_ip(),
+        "private_ip": private_ip,
+        "role": member.role,
+        "stage": member.stage_word(),
     })
 }
 
@@ -290,32 +317,38 @@ fn inventory(subject: Subject<'_>, hosts: &[ListedHost<'_>], ssh: &Ssh) -> Resul
     let name = &subject.spec().name;
     let group: String =
         name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();
+
     let mut variables = Map::new();
     for host in hosts {
-        let options: Vec<String> =
-            host_key_options(host, ssh)?.iter().map(|option| format!("-o {option}")).collect();
-        // `ansible_ssh_common_args` is left to the user, who may need it for a jump host.
-        let own = json!({
-            "ansible_host": host.address, "ansible_user": ssh.user, "droplet_id": host.member.droplet.id,
-            "ansible_ssh_extra_args": options.join(" "), "ansible_sftp_extra_args": options.join(" "),
-            "ansible_scp_extra_args": options.join(" "),
-        });
-        // Ansible would select this one host instead of the group. For a droplet that was asked for
-        // by name, that is the same, and its `host_vars` need the name.
-        let hides_group =
-            !is_one_droplet && [&group, "all", "ungrouped"].contains(&host.alias.as_str());
-        variables.insert(
-            if hides_group {
-                format!("{}-{}", host.alias, host.member.droplet.id)
-            } else {
-                host.alias.clone()
-            },
-            own,
-        );
+        // Ansible would select a host with a group's name instead of the group. That is harmless if
+        // only this droplet was asked for, and then its `host_vars` need the name.
+        let has_group_name = [&group, "all", "ungrouped"].contains(&host.alias.as_str());
+        let alias = if has_group_name && !is_one_droplet {
+            format!("{}-{}", host.alias, host.member.droplet.id)
+        } else {
+            host.alias.clone()
+        };
+        variables.insert(alias, ansible_variables(host, ssh)?);
     }
-    Ok(
-        json!({ group: { "hosts": variables.keys().collect::<Vec<_>>() }, "_meta": { "hostvars": variables } }),
-    )
+
+    let aliases: Vec<&String> = variables.keys().collect();
+    Ok(json!({ group: { "hosts": aliases }, "_meta": { "hostvars": variables } }))
+}
+
+fn ansible_variables(host: &ListedHost<'_>, ssh: &Ssh) -> Result<Value, Failure> {
+    let options: Vec<String> =
+        host_key_options(host, ssh)?.iter().map(|option| format!("-o {option}")).collect();
+    let extra_args = options.join(" ");
+
+    // `ansible_ssh_common_args` is left to the user, who may need it for a jump host.
+    Ok(json!({
+        "ansible_host": host.address,
+        "ansible_user": ssh.user,
+        "droplet_id": host.member.droplet.id,
+        "ansible_ssh_extra_args": extra_args,
+        "ansible_sftp_extra_args": extra_args,
+        "ansible_scp_extra_args": extra_args,
+    }))
 }
 
 fn ssh_config(hosts: &[ListedHost<'_>], ssh: &Ssh, console: Console) -> Result<String, Failure> {
@@ -325,6 +358,7 @@ fn ssh_config(hosts: &[ListedHost<'_>], ssh: &Ssh, console: Console) -> Result<S
             .add(ssh, &host.member.droplet, &host.alias)
             .map_err(|error| failure(host.member, &error))?;
     }
+
     if routes.is_incomplete {
         console.warn(
             "`ssh -G` failed, so your jump hosts, ports and keys are missing. `dropscale ssh` \

@@ -19,7 +19,7 @@ use crate::config::When;
 use crate::io::logs::{
     Collector, LogBatch, LogEnd, LogLine, LogNotice, LogQuery, MAX_DROPLETS, Severity,
 };
-use crate::model::cluster::{Droplet, DropletId, LogSource, Outliers};
+use crate::model::cluster::{Droplet, DropletId, LogSource, Observation, Outliers};
 use crate::model::policy::Refusal;
 
 #[derive(Debug, Clone, Args)]
@@ -28,7 +28,8 @@ pub struct LogsArgs {
     #[arg(short, long)]
     pub follow: bool,
     /// How far to go back, such as 2h, 18:00 or "yesterday 6pm"
-    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = When::since, allow_hyphen_values = true)]
+    #[arg(long, value_name = "TIME", default_value = "10m")]
+    #[arg(value_parser = When::since, allow_hyphen_values = true)]
     pub since: When,
     /// Only show lines with this text, in upper or lower case
     #[arg(long, value_name = "TEXT")]
@@ -68,30 +69,56 @@ pub async fn run(
     console: Console,
 ) -> Result<Exit, Failure> {
     // `--command` can change a droplet, so it is restricted like `run`.
-    if let Some(refusal) =
-        args.command.as_ref().and(Refusal::from_flags(subject.config().read_only, is_dry_run))
+    if args.command.is_some()
+        && let Some(refusal) = Refusal::from_flags(subject.config().read_only, is_dry_run)
     {
         return Err(refusal.into());
     }
+
     let mut observation = DropletChoice::read_cluster(&args.on, subject).await?;
     if observation.count() > MAX_DROPLETS && args.on.is_empty() {
         observation = subject.observe_symptoms().await?;
     }
-    let mut choice = DropletChoice::new(&args.on, &observation, subject)
-        .inspect_err(|_| console.note(REMOVED))?;
+    let choice = choose_droplets(args, &observation, subject, console)?;
+
+    let since = find_start(&args.since, observation.at, &subject.policy().schedule, console)?;
+    if args.on.is_empty() && observation.last_scaled_at().is_some_and(|at| at > since) {
+        console.note(&format!("The cluster was scaled in this period. {REMOVED}"));
+    }
+    print_logs(query(args, subject, since), choice, observation, subject, console).await
+}
+
+fn choose_droplets(
+    args: &LogsArgs,
+    observation: &Observation,
+    subject: Subject<'_>,
+    console: Console,
+) -> Result<DropletChoice, Failure> {
+    let choice = match DropletChoice::new(&args.on, observation, subject) {
+        Ok(choice) => choice,
+        Err(failure) => {
+            console.note(REMOVED);
+            return Err(failure);
+        }
+    };
+
     let is_one_droplet =
         matches!(subject, Subject::Group(watched) if watched.group.id.is_droplet());
     if args.command.is_some() && !is_one_droplet {
-        choice = choice.without_unmanaged(&observation, console);
+        return Ok(choice.without_unmanaged(observation, console));
     }
-    let query = query(
-        args,
-        subject,
-        find_start(&args.since, observation.at, &subject.policy().schedule, console)?,
-    );
-    if args.on.is_empty() && observation.last_scaled_at().is_some_and(|at| at > query.since) {
-        console.note(&format!("The cluster was scaled in this period. {REMOVED}"));
-    }
+    Ok(choice)
+}
+
+/// Prints lines until all logs have ended. With `--follow`, each refresh updates the droplets.
+async fn print_logs(
+    query: LogQuery,
+    mut choice: DropletChoice,
+    observation: Observation,
+    subject: Subject<'_>,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let max_refreshes = if matches!(query.end, LogEnd::Never) { usize::MAX } else { 0 };
     let outliers = Outliers::of(&observation, subject.policy().stale_after);
     let mut collector = Collector::new(Arc::new(subject.config().ssh.clone()), query);
     let mut printer = LogPrinter {
@@ -101,17 +128,18 @@ pub async fn run(
         left_out: 0,
         is_empty: true,
     };
-    let later =
-        refreshes(subject, &observation, console).take(if args.follow { usize::MAX } else { 0 });
+
+    let later = refreshes(subject, &observation, console).take(max_refreshes);
     let mut observations = pin!(stream::iter([observation]).chain(later).fuse());
     loop {
         tokio::select! {
             biased;
             Some(observation) = observations.next() => {
                 choice.add_unhealthy(&observation);
-                let members = outliers.sickest_first(&observation.members).into_iter();
-                let droplets: Vec<&Droplet> = members.filter(|m| choice.contains(m)).map(|m| &m.droplet).collect();
-                printer.name_width = droplets.iter().map(|droplet| droplet.name.len()).fold(printer.name_width, usize::max);
+                let mut members = outliers.sickest_first(&observation.members);
+                members.retain(|member| choice.contains(member));
+                let droplets: Vec<_> = members.iter().map(|member| &member.droplet).collect();
+                printer.make_room_for_names(&droplets);
                 collector.set_droplets(&droplets);
             }
             batch = collector.next() => match batch {
@@ -123,23 +151,21 @@ pub async fn run(
 }
 
 fn query(args: &LogsArgs, subject: Subject<'_>, since: Timestamp) -> LogQuery {
-    let source = match &args.command {
-        Some(command) => LogSource::Command(command.clone()),
-        None if !args.file.is_empty() => LogSource::Files(args.file.clone()),
-        None if !args.unit.is_empty() => LogSource::Journal(args.unit.clone()),
-        None => subject.spec().logs.clone(),
-    };
-    let (end, max_past_lines) = if args.follow {
-        (LogEnd::Never, MAX_PAST_LINES_WHEN_FOLLOWING)
+    let source = if let Some(command) = &args.command {
+        LogSource::Command(command.clone())
+    } else if !args.file.is_empty() {
+        LogSource::Files(args.file.clone())
+    } else if !args.unit.is_empty() {
+        LogSource::Journal(args.unit.clone())
     } else {
-        (LogEnd::Now, MAX_PAST_LINES)
+        subject.spec().logs.clone()
     };
     LogQuery {
         source,
         since,
-        end,
+        end: if args.follow { LogEnd::Never } else { LogEnd::Now },
         grep: args.grep.as_deref().unwrap_or_default().to_lowercase(),
-        max_past_lines,
+        max_past_lines: if args.follow { MAX_PAST_LINES_WHEN_FOLLOWING } else { MAX_PAST_LINES },
     }
 }
 
@@ -153,22 +179,38 @@ struct LogPrinter {
 }
 
 impl LogPrinter {
+    fn make_room_for_names(&mut self, droplets: &[&Droplet]) {
+        for droplet in droplets {
+            self.name_width = self.name_width.max(droplet.name.len());
+        }
+    }
+
     fn print(&mut self, batch: &LogBatch) -> Result<(), Failure> {
-        if std::mem::replace(&mut self.left_out, batch.left_out) == 0 && batch.left_out > 0 {
+        if self.left_out == 0 && batch.left_out > 0 {
             let all = MAX_DROPLETS + batch.left_out;
             self.console.warn(&format!(
                 "reading {MAX_DROPLETS} of {all} droplets, the least healthy first. Choose others \
                  with --on"
             ));
         }
-        self.is_empty &= batch.lines.is_empty();
-        batch.lines.iter().try_for_each(|line| self.print_line(line))?;
+        self.left_out = batch.left_out;
+
+        for line in &batch.lines {
+            self.is_empty = false;
+            self.print_line(line)?;
+        }
+
         for (origin, notice) in &batch.notices {
             let text = format!("{}: {notice}", origin.name);
             if notice.is_failure() {
                 self.failing.insert(origin.id);
                 self.console.error(&text);
-            } else if *notice != LogNotice::Connected || self.failing.remove(&origin.id) {
+            } else if *notice == LogNotice::Connected {
+                let has_recovered = self.failing.remove(&origin.id);
+                if has_recovered {
+                    self.console.note(&text);
+                }
+            } else {
                 self.console.note(&text);
             }
         }
@@ -176,14 +218,23 @@ impl LogPrinter {
     }
 
     fn print_line(&self, line: &LogLine) -> Result<(), Failure> {
-        let (LogLine { at, origin, source, severity, text }, style) = (line, self.console.style);
+        let LogLine { at, origin, source, severity, text } = line;
+        let style = self.console.style;
         if self.console.format == OutputFormat::Json {
-            return self.console.document_line(
-                &json!({ "at": at, "droplet": origin.name, "id": origin.id, "source": source, "level": severity, "text": text }),
-            );
+            return self.console.document_line(&json!({
+                "at": at,
+                "droplet": origin.name,
+                "id": origin.id,
+                "source": source,
+                "level": severity,
+                "text": text,
+            }));
         }
-        let time = style.paint(Ink::Faint, &format!("{at:.*}", if style.wide { 6 } else { 0 }));
-        let name = style.paint(Ink::Strong, &format!("{:1$}", origin.name, self.name_width));
+
+        let decimals = if style.wide { 6 } else { 0 };
+        let time = style.paint(Ink::Faint, &format!("{at:.decimals$}"));
+        let name_width = self.name_width;
+        let name = style.paint(Ink::Strong, &format!("{:name_width$}", origin.name));
         let source = if source.is_empty() {
             String::new()
         } else {
