@@ -6,10 +6,10 @@ use jiff::civil::Date;
 use serde_json::json;
 
 use super::{account_of, unattributed};
-use crate::app::program::console::{Console, Ink, safe};
+use crate::app::program::console::{Console, Ink, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::subject::Subject;
-use crate::model::cluster::{Bill, Observation};
+use crate::model::cluster::{Bill, BillPart, InvoiceItem, Observation};
 
 pub async fn show(
     month: Date,
@@ -17,62 +17,82 @@ pub async fn show(
     subject: Subject<'_>,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let name = month.strftime("%B %Y");
+    let month_name = month.strftime("%B %Y");
     let Some(invoice) = subject.client().invoice_of(month).await? else {
         let text = format!(
-            "there is no invoice for {name}. DigitalOcean issues it at the start of the next month"
+            "there is no invoice for {month_name}. DigitalOcean issues it at the start of the \
+             next month"
         );
         return Err(Failure::new(Exit::Failed, text));
     };
+
     let account = account_of(subject).await;
-    let balancers =
-        account.as_ref().map_or(observation.load_balancer.as_slice(), |account| &account.balancers);
-    let bill =
-        Bill::of_invoice(month, &invoice.items, observation, balancers, |item| match subject {
-            Subject::Cluster(session) => item.was_member(session.spec()),
-            Subject::Group(watched) => watched.is_account() && item.droplet.is_some(),
-        });
+    let balancers = match &account {
+        Some(account) => &account.balancers[..],
+        None => observation.load_balancer.as_slice(),
+    };
+    let mut bill = Bill::of_invoice(month, &invoice.items, observation, balancers, |item| {
+        belongs_to(item, subject)
+    });
     let unattributed = unattributed::find(&invoice.items, observation, subject).await;
-    // A base droplet that is not on the invoice may have had a predecessor that still exists.
-    let has_base = observation.base.is_some()
-        && invoice.items.iter().any(|item| item.droplet == observation.base);
-    let bill = match (subject, &account) {
-        (Subject::Cluster(_), _) => {
-            Bill { is_complete: bill.is_complete && has_base && unattributed.is_empty(), ..bill }
+    if !unattributed.is_empty() || !includes_base_droplet(&invoice.items, observation) {
+        bill.is_complete = false;
+    }
+    if let Subject::Group(watched) = subject {
+        bill.is_complete = false;
+        if !watched.is_account() {
+            // Nothing tells which group a deleted droplet was in.
+            bill.deleted_droplets = None;
         }
-        (_, Some(_)) => Bill { is_complete: false, ..bill },
-        // Nothing tells which group a deleted droplet was in.
-        (_, None) => Bill { deleted_droplets: None, is_complete: false, ..bill },
-    };
-    let text = || {
-        let title = console.style.paint(Ink::Strong, &safe(&subject.spec().name, console.style));
-        let at_least = if bill.is_complete { "" } else { "at least " };
-        let mut text =
-            format!("{title}, {name}\n  invoiced          {at_least}${:.2}\n", bill.so_far);
-        let droplets = [
-            ("droplets that exist", Some(bill.droplets)),
-            ("deleted droplets", bill.deleted_droplets),
-        ];
-        let balancer = if balancers.len() == 1 { "load balancer" } else { "load balancers" };
-        for (name, part) in
-            droplets.into_iter().chain(balancers.first().map(|_| (balancer, bill.load_balancer)))
-        {
-            let amount =
-                part.map_or_else(|| "unknown".to_owned(), |part| format!("${:.2}", part.so_far));
-            let _ = writeln!(text, "    {name:<24} {amount}");
-        }
-        text += &unattributed::describe(&unattributed, console.style);
-        if let Some(total) = invoice.total {
-            let _ = writeln!(text, "The whole invoice, with all other products, is ${total:.2}.");
-        }
-        text
-    };
-    let document = || {
-        let mut document = json!(bill);
-        (document["cluster"], document["invoice"]) =
-            (json!(subject.spec().name), json!(invoice.total));
-        document
-    };
-    console.show(document, text)?;
+    }
+
+    let name = &subject.spec().name;
+    let mut text = format!("{}, {month_name}\n", title(name, console.style));
+    text += &describe(&bill, balancers.len());
+    text += &unattributed::describe(&unattributed, console.style);
+    if let Some(total) = invoice.total {
+        let _ = writeln!(text, "The whole invoice, with all other products, is ${total:.2}.");
+    }
+
+    let mut document = json!(bill);
+    document["cluster"] = json!(name);
+    document["invoice"] = json!(invoice.total);
+    console.show(|| document, || text)?;
     Ok(Exit::Done)
+}
+
+fn belongs_to(item: &InvoiceItem, subject: Subject<'_>) -> bool {
+    match subject {
+        Subject::Cluster(session) => item.was_member(session.spec()),
+        Subject::Group(watched) => watched.is_account() && item.droplet.is_some(),
+    }
+}
+
+/// A base droplet that is not on the invoice may have had a predecessor that still exists.
+fn includes_base_droplet(invoice: &[InvoiceItem], observation: &Observation) -> bool {
+    observation.base.is_some() && invoice.iter().any(|item| item.droplet == observation.base)
+}
+
+fn title(name: &str, style: Style) -> String {
+    style.paint(Ink::Strong, &safe(name, style))
+}
+
+fn describe(bill: &Bill, balancer_count: usize) -> String {
+    let at_least = if bill.is_complete { "" } else { "at least " };
+    let mut text = format!("  invoiced          {at_least}${:.2}\n", bill.so_far);
+
+    text += &part_line("droplets that exist", Some(bill.droplets));
+    text += &part_line("deleted droplets", bill.deleted_droplets);
+    if balancer_count > 0 {
+        let label = if balancer_count == 1 { "load balancer" } else { "load balancers" };
+        text += &part_line(label, bill.load_balancer);
+    }
+    text
+}
+
+fn part_line(label: &str, part: Option<BillPart>) -> String {
+    match part {
+        Some(part) => format!("    {label:<24} ${:.2}\n", part.so_far),
+        None => format!("    {label:<24} unknown\n"),
+    }
 }

@@ -9,12 +9,12 @@ use clap::Args;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
-use crate::app::program::console::{Console, Ink, safe};
+use crate::app::program::console::{Console, Ink, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::subject::Subject;
 use crate::control::observe::read_unneeded_snapshots;
 use crate::io::cloud::{CloudErrorKind, DynCloud};
-use crate::model::cluster::{Bill, Observation, Resources, plural};
+use crate::model::cluster::{Bill, BillPart, InvoiceItem, Observation, Resources, plural};
 use crate::model::release::UnneededSnapshot;
 use crate::util::month::WantedMonth;
 
@@ -29,16 +29,21 @@ pub struct CostArgs {
 }
 
 pub async fn run(args: &CostArgs, subject: Subject<'_>, console: Console) -> Result<Exit, Failure> {
+    let with_health = false;
+    let observation = subject.read(with_health).await?;
+
     // Only the server's clock tells which month this is.
-    let observation = subject.read(false).await?;
     let current = observation.at.to_zoned_datetime(TimeZone::UTC).date().first_of_month();
-    match args.month.map(|month| month.resolve(current)).filter(|month| *month != current) {
-        Some(month) if month > current => Err(Failure::new(
-            Exit::Usage,
-            format!("{} has not started yet", month.strftime("%B %Y")),
-        )),
-        Some(month) => earlier::show(month, &observation, subject, console).await,
-        None => show_current(&observation, subject, console).await,
+    let month = args.month.map_or(current, |month| month.resolve(current));
+    if month > current {
+        let text = format!("{} has not started yet", month.strftime("%B %Y"));
+        return Err(Failure::new(Exit::Usage, text));
+    }
+
+    if month == current {
+        show_current(&observation, subject, console).await
+    } else {
+        earlier::show(month, &observation, subject, console).await
     }
 }
 
@@ -48,82 +53,132 @@ async fn show_current(
     console: Console,
 ) -> Result<Exit, Failure> {
     let invoice = subject.client().invoice().await;
-    let is_watched = matches!(subject, Subject::Group(_));
     let lacks_scope = invoice
         .as_ref()
         .is_err_and(|error| matches!(error.kind, CloudErrorKind::MissingScope { .. }));
-    if let (Err(error), false) = (&invoice, lacks_scope) {
+    if !lacks_scope && let Err(error) = &invoice {
         console.warn(&format!(
             "deleted droplets are missing, because the invoice cannot be read: {}",
             error.explain()
         ));
     }
-    let billing = |id: &_| subject.client().load_balancer_billing(id);
-    let (invoice, account) = (invoice.as_deref().ok(), account_of(subject).await);
-    let is_part = is_watched && account.is_none();
-    let mut bill = match &account {
-        Some(account) => Bill::of_account(observation, &account.balancers, invoice, billing),
-        // Nothing tells which group a deleted droplet was in.
-        None if is_part => {
-            let bill = Bill::calculate(observation, subject.spec(), invoice, billing);
-            Bill { deleted_droplets: None, is_complete: false, ..bill }
-        }
-        None => Bill::calculate(observation, subject.spec(), invoice, billing),
-    };
-    let unattributed = unattributed::find(invoice.unwrap_or_default(), observation, subject).await;
-    bill.is_complete &= unattributed.is_empty();
 
+    let items = invoice.as_deref().ok();
+    let account = account_of(subject).await;
+    let mut bill = calculate(observation, subject, account.as_ref(), items);
+    let unattributed = unattributed::find(items.unwrap_or_default(), observation, subject).await;
+    if !unattributed.is_empty() {
+        bill.is_complete = false;
+    }
     let unneeded = unneeded_snapshots(subject, observation, console).await;
-    let text = || {
-        let at_least = if bill.is_complete { "" } else { "at least " };
-        let month = bill.month.strftime("%B %Y");
-        let mut text = format!(
-            "{}, {month}\n",
-            console.style.paint(Ink::Strong, &safe(&subject.spec().name, console.style))
-        );
-        let _ = writeln!(text, "  so far            {at_least}${:.2}", bill.so_far);
-        let _ = writeln!(
-            text,
-            "  end of the month  {at_least}${:.2} if nothing changes",
-            bill.forecast
-        );
-        let balancer = match (&account, &observation.load_balancer) {
-            (Some(account), _) => {
-                account.balancers.first().map(|_| plural(account.balancers.len(), "load balancer"))
-            }
-            (None, None) if !subject.spec().has_load_balancer() => None,
-            (None, Some(balancer)) if balancer.is_global() => {
-                Some("global load balancer".to_owned())
-            }
-            (None, found) => Some(format!(
-                "load balancer, {}",
-                plural(found.as_ref().map_or(1, |it| it.nodes as usize), "node")
-            )),
+
+    let month =
+        CurrentMonth { subject, observation, account, bill, unattributed, unneeded, lacks_scope };
+    console.show(|| month.document(), || month.text(console.style))?;
+    Ok(Exit::Done)
+}
+
+fn calculate(
+    observation: &Observation,
+    subject: Subject<'_>,
+    account: Option<&Resources>,
+    invoice: Option<&[InvoiceItem]>,
+) -> Bill {
+    let billing = |id: &_| subject.client().load_balancer_billing(id);
+    if let Some(account) = account {
+        return Bill::of_account(observation, &account.balancers, invoice, billing);
+    }
+
+    let bill = Bill::calculate(observation, subject.spec(), invoice, billing);
+    match subject {
+        Subject::Cluster(_) => bill,
+        // Nothing tells which group a deleted droplet was in.
+        Subject::Group(_) => Bill { deleted_droplets: None, is_complete: false, ..bill },
+    }
+}
+
+/// What `cost` shows about this month.
+struct CurrentMonth<'a> {
+    subject: Subject<'a>,
+    observation: &'a Observation,
+    /// The resources of the account, if the subject is the whole account.
+    account: Option<Resources>,
+    bill: Bill,
+    /// The names of deleted droplets that may have belonged to the cluster.
+    unattributed: Vec<&'a str>,
+    unneeded: Option<Vec<UnneededSnapshot>>,
+    /// Whether the token may not read the invoice.
+    lacks_scope: bool,
+}
+
+impl CurrentMonth<'_> {
+    fn document(&self) -> Value {
+        let mut document = json!(self.bill);
+        document["cluster"] = json!(self.subject.spec().name);
+        document["unneeded_snapshots"] = match &self.unneeded {
+            Some(all) => json!({ "count": all.len(), "monthly": UnneededSnapshot::monthly(all) }),
+            None => Value::Null,
         };
-        let droplets = [
-            (plural(observation.members.len(), "droplet"), Some(bill.droplets)),
-            ("deleted droplets".to_owned(), bill.deleted_droplets),
-        ];
-        for (name, part) in
-            droplets.into_iter().chain(balancer.map(|name| (name, bill.load_balancer)))
-        {
-            let amounts = part.map(|part| {
-                format!("${:.2} so far, ${:.2} in the end", part.so_far, part.forecast)
-            });
-            let _ = writeln!(text, "    {name:<24} {}", amounts.as_deref().unwrap_or("unknown"));
+        document
+    }
+
+    fn text(&self, style: Style) -> String {
+        let bill = &self.bill;
+        let title = style.paint(Ink::Strong, &safe(&self.subject.spec().name, style));
+        let mut text = format!("{title}, {}\n", bill.month.strftime("%B %Y"));
+
+        let at_least = if bill.is_complete { "" } else { "at least " };
+        let Bill { so_far, forecast, .. } = bill;
+        let _ = writeln!(text, "  so far            {at_least}${so_far:.2}");
+        let _ = writeln!(text, "  end of the month  {at_least}${forecast:.2} if nothing changes");
+
+        text += &part_line(&plural(self.observation.members.len(), "droplet"), Some(bill.droplets));
+        text += &part_line("deleted droplets", bill.deleted_droplets);
+        if let Some(label) = self.balancer_label() {
+            text += &part_line(&label, bill.load_balancer);
         }
-        text += &unattributed::describe(&unattributed, console.style);
-        if account.is_some() {
+        text + &self.describe_omissions(style)
+    }
+
+    /// Returns `None` if there is no load balancer to pay for.
+    fn balancer_label(&self) -> Option<String> {
+        if let Some(account) = &self.account {
+            return match account.balancers.len() {
+                0 => None,
+                count => Some(plural(count, "load balancer")),
+            };
+        }
+
+        let nodes = match &self.observation.load_balancer {
+            Some(balancer) if balancer.is_global() => {
+                return Some("global load balancer".to_owned());
+            }
+            Some(balancer) => balancer.nodes as usize,
+            None if self.subject.spec().has_load_balancer() => 1,
+            None => return None,
+        };
+        Some(format!("load balancer, {}", plural(nodes, "node")))
+    }
+
+    /// Lists the costs that the bill does not include.
+    fn describe_omissions(&self, style: Style) -> String {
+        let mut text = unattributed::describe(&self.unattributed, style);
+        if self.account.is_some() {
             text +=
                 "Global load balancers, volumes, databases and other products are not included.\n";
         }
-        if lacks_scope && !is_part {
+
+        let is_one_group = matches!(self.subject, Subject::Group(_)) && self.account.is_none();
+        if self.lacks_scope && !is_one_group {
             text += "Droplets that no longer exist are missing. To include them, add the scope \
                      billing:read to the token.\n";
         }
-        if let Some(all @ [_, ..]) = unneeded.as_deref() {
-            let (cost, count) =
-                (UnneededSnapshot::describe_cost(all), plural(all.len(), "snapshot"));
+
+        if let Some(snapshots) = &self.unneeded
+            && !snapshots.is_empty()
+        {
+            let cost = UnneededSnapshot::describe_cost(snapshots);
+            let count = plural(snapshots.len(), "snapshot");
             let _ = writeln!(
                 text,
                 "You also pay {cost} for {count} that the cluster does not need. `dropscale \
@@ -131,18 +186,15 @@ async fn show_current(
             );
         }
         text
+    }
+}
+
+fn part_line(label: &str, part: Option<BillPart>) -> String {
+    let amounts = match part {
+        Some(part) => format!("${:.2} so far, ${:.2} in the end", part.so_far, part.forecast),
+        None => "unknown".to_owned(),
     };
-    let document = || {
-        let mut document = json!(bill);
-        document["cluster"] = Value::from(subject.spec().name.as_str());
-        document["unneeded_snapshots"] =
-            json!(unneeded.as_ref().map(
-                |all| json!({ "count": all.len(), "monthly": UnneededSnapshot::monthly(all) })
-            ));
-        document
-    };
-    console.show(document, text)?;
-    Ok(Exit::Done)
+    format!("    {label:<24} {amounts}\n")
 }
 
 async fn account_of(subject: Subject<'_>) -> Option<Resources> {
@@ -152,25 +204,20 @@ async fn account_of(subject: Subject<'_>) -> Option<Resources> {
     }
 }
 
-/// Returns `None` if that is unknown.
+/// Returns the snapshots that a cluster does not need, or `None` if they are unknown.
 async fn unneeded_snapshots(
     subject: Subject<'_>,
     observation: &Observation,
     console: Console,
 ) -> Option<Vec<UnneededSnapshot>> {
     let Subject::Cluster(session) = subject else { return None };
-    let unneeded = read_unneeded_snapshots(
-        subject.client(),
-        observation,
-        session.spec(),
-        &session.snapshot_retention(),
-    )
-    .await;
-    let warn = |error: &_| {
-        console.warn(&safe(
-            &format!("cannot tell which snapshots are still needed: {error}"),
-            console.style,
-        ));
-    };
-    unneeded.inspect_err(warn).ok()
+    let retention = session.snapshot_retention();
+    match read_unneeded_snapshots(subject.client(), observation, session.spec(), &retention).await {
+        Ok(unneeded) => Some(unneeded),
+        Err(error) => {
+            let text = format!("cannot tell which snapshots are still needed: {error}");
+            console.warn(&safe(&text, console.style));
+            None
+        }
+    }
 }

@@ -6,20 +6,21 @@ use crate::app::program::subject::Subject;
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{InvoiceItem, Observation, short_list};
 
-/// Returns their names. If the account cannot be listed, any droplet may be one.
+/// Returns the names of the deleted droplets on the invoice that no cluster accounts for. If the
+/// account cannot be listed, any droplet may have been deleted.
 pub async fn find<'a>(
     invoice: &'a [InvoiceItem],
     observation: &Observation,
     subject: Subject<'_>,
 ) -> Vec<&'a str> {
     let Subject::Cluster(session) = subject else { return Vec::new() };
-    let is_of_a_cluster =
-        |item: &InvoiceItem| session.config.clusters.iter().any(|it| item.was_member(&it.spec));
+    let clusters = &session.config.clusters;
 
-    let mut items: Vec<&InvoiceItem> = invoice.iter().collect();
-    items.retain(|item| {
-        item.droplet.is_some_and(|id| observation.member(id).is_none()) && !is_of_a_cluster(item)
-    });
+    let mut items: Vec<&InvoiceItem> = invoice
+        .iter()
+        .filter(|item| item.droplet.is_some_and(|id| observation.member(id).is_none()))
+        .filter(|item| !clusters.iter().any(|cluster| item.was_member(&cluster.spec)))
+        .collect();
     if items.is_empty() {
         return Vec::new();
     }
