@@ -66,7 +66,10 @@ pub struct InitArgs {
     pub print: bool,
     /// Remove the tags that dropscale keeps for the cluster. Droplets, snapshots and the load
     /// balancer stay
-    #[arg(long, conflicts_with_all = ["droplet", "load_balancer", "snapshot", "tag", "prefix", "max", "port", "health_path", "power_off", "from_env", "print"])]
+    #[arg(long, conflicts_with_all = [
+        "droplet", "load_balancer", "snapshot", "tag", "prefix", "max", "port", "health_path",
+        "power_off", "from_env", "print",
+    ])]
     pub undo: bool,
     /// With --undo: keep the clones as ordinary droplets
     #[arg(long, requires = "undo")]

@@ -22,13 +22,15 @@ impl NewFile {
     pub fn new(path: &Path, cluster: &NewCluster, existing: &Config) -> Result<Self, Failure> {
         let old = match fs::read_to_string(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-            old => Some(old.map_err(|error| failed(path, cluster, &error))?),
+            Err(error) => return Err(failed(path, cluster, &error)),
+            Ok(text) => Some(text),
         };
-        let only = match existing.clusters.as_slice() {
+        let default_cluster = match existing.clusters.as_slice() {
             [only] if !has_default(existing) => Some(only.spec.name.as_str()),
             _ => None,
         };
-        let text = cluster.add_to(old.as_deref().unwrap_or_default(), only);
+
+        let text = cluster.add_to(old.as_deref().unwrap_or_default(), default_cluster);
         ProgramConfig::parse(&text, &path.display().to_string())?;
         Ok(Self { text, replaces: old.is_some() })
     }
@@ -75,8 +77,9 @@ fn replace(path: &Path, text: &str) -> io::Result<()> {
     let path = fs::canonicalize(path)?;
     let old = fs::metadata(&path)?;
     let temporary = path.with_extension("toml.new");
-    // An interrupted run may have left one.
+    // An interrupted run may have left the temporary file.
     let _ = fs::remove_file(&temporary);
+
     let replaced = create_private(&temporary).and_then(|mut file| {
         file.write_all(text.as_bytes())?;
         fchown(&file, Some(old.uid()), Some(old.gid()))?;

@@ -16,48 +16,53 @@ pub fn check(
     args: &InitArgs,
     console: Console,
 ) -> Result<(), Failure> {
-    let wanted =
-        if let Wanted::Missing(new) = &proposal.load_balancer { Some(&new.name) } else { None };
-    let is_named = |balancer: &&LoadBalancer| {
-        wanted.is_some_and(|name| [&balancer.name, &balancer.id.0].contains(&name))
-    };
-    let has_base = |balancer: &&LoadBalancer| {
-        inventory.members(balancer).iter().any(|it| it.id == proposal.base.id)
-    };
-    let (base, region) = (&proposal.base.name, &proposal.base.region);
-    let problem = match (
-        global.iter().find(is_named).filter(|_| args.load_balancer.is_some()),
-        global.iter().find(has_base),
-    ) {
-        (Some(named), _) => {
-            format!(
-                "{:?} is a global load balancer, and dropscale only adds clones to a regional one",
-                named.name
-            )
-        }
-        (None, Some(direct)) if wanted.is_some() && args.load_balancer.is_none() => {
-            format!(
-                "{base} gets its requests from the global load balancer {:?}, which would send \
-                 none to its clones",
-                direct.name
-            )
-        }
-        (None, Some(direct)) => {
-            let text = format!(
-                "the global load balancer {:?} sends its requests straight to {base}, so clones \
-                 get none of them. In the control panel, connect it to the cluster's regional \
-                 load balancer instead of the droplets",
-                direct.name
-            );
-            console.warn(&safe(&text, console.style));
-            return Ok(());
-        }
-        (None, None) => return Ok(()),
-    };
+    let is_chosen_by_user = args.load_balancer.is_some();
+    if is_chosen_by_user
+        && let Wanted::Missing(wanted) = &proposal.load_balancer
+        && let Some(named) = global.iter().find(|balancer| is_called(balancer, &wanted.name))
+    {
+        let problem = format!(
+            "{:?} is a global load balancer, and dropscale only adds clones to a regional one",
+            named.name
+        );
+        return Err(refuse(&problem, proposal, console));
+    }
+
+    let base = &proposal.base;
+    let in_front_of_base = global
+        .iter()
+        .find(|balancer| inventory.members(balancer).iter().any(|member| member.id == base.id));
+    let Some(balancer) = in_front_of_base else { return Ok(()) };
+
+    if !is_chosen_by_user && matches!(proposal.load_balancer, Wanted::Missing(_)) {
+        let problem = format!(
+            "{} gets its requests from the global load balancer {:?}, which would send none to \
+             its clones",
+            base.name, balancer.name
+        );
+        return Err(refuse(&problem, proposal, console));
+    }
+
+    let text = format!(
+        "the global load balancer {:?} sends its requests straight to {}, so clones get none of \
+         them. In the control panel, connect it to the cluster's regional load balancer instead \
+         of the droplets",
+        balancer.name, base.name
+    );
+    console.warn(&safe(&text, console.style));
+    Ok(())
+}
+
+fn is_called(balancer: &LoadBalancer, name_or_id: &str) -> bool {
+    balancer.name == name_or_id || balancer.id.0 == name_or_id
+}
+
+fn refuse(problem: &str, proposal: &Proposal, console: Console) -> Failure {
+    let region = &proposal.base.region;
     let advice = format!(
         "The cluster needs a regional load balancer in {region} behind it. To create one for \
          $12/mo, pass --load-balancer with a new name. Then connect the global one to that \
          instead of the droplets, in the control panel"
     );
-    Err(Failure::new(Exit::Usage, safe(&format!("{problem}. {advice}"), console.style)))
+    Failure::new(Exit::Usage, safe(&format!("{problem}. {advice}"), console.style))
 }

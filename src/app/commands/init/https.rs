@@ -84,8 +84,8 @@ impl Init<'_> {
         }
 
         let domains = distinct(&self.args.domain);
-        let new = match &proposal.load_balancer {
-            Wanted::Missing(new) => new,
+        let planned = match &proposal.load_balancer {
+            Wanted::Missing(planned) => planned,
             Wanted::Found(balancer)
                 if self.args.asks_for_https() || proposal.has_new_load_balancer() =>
             {
@@ -93,7 +93,7 @@ impl Init<'_> {
             }
             Wanted::Found(_) => return Ok(Https::default()),
         };
-        if new.port == 443 {
+        if planned.port == 443 {
             self.warn(
                 "the load balancer sends plain HTTP to the droplets, which port 443 usually \
                  refuses. Use port 80",
@@ -133,7 +133,7 @@ impl Init<'_> {
             };
             match self.https_with_lets_encrypt(distinct(&domains), proposal).await {
                 Err(error @ CertificateError::DnsElsewhere(_)) => {
-                    self.console.note(&format!("{error}."))
+                    self.console.note(&format!("{error}."));
                 }
                 https => return Ok(https?),
             }
@@ -180,7 +180,8 @@ impl Init<'_> {
         Ok(Https { domains, certificate: Some(certificate) })
     }
 
-    /// Without this check, the order itself fails, which is still before anything is billed.
+    /// Fails if a domain's DNS is not at DigitalOcean. If the zones cannot be read, the order of
+    /// the certificate fails instead, which is still before anything is billed.
     async fn check_dns(&self, domains: &[String]) -> Result<(), CertificateError> {
         let zones = match self.client.dns_zones().await {
             Ok(zones) => zones,

@@ -109,6 +109,7 @@ impl SetupPlan {
             }
             None => None,
         };
+
         for step in self.steps() {
             match (step, certificate_id) {
                 (SetupStep::CreateLoadBalancer(new), Some(id)) => {
@@ -162,7 +163,8 @@ pub async fn run(
             "there is no home folder. Choose a path with --config",
         ));
     };
-    if *args == InitArgs::default() && !global.dry_run && !console.can_ask && !path.exists() {
+    let has_options = *args != InitArgs::default() || global.dry_run;
+    if !has_options && !console.can_ask && !path.exists() {
         return write_template(&path, console);
     }
 
@@ -180,6 +182,7 @@ pub async fn run(
         console.print(&text::found(&proposal, console.style))?;
     }
     check_power(&proposal.base)?;
+
     init.choices.ask_port(&mut proposal, console)?;
     let https = init.choose_https(&proposal).await?;
     init.choices.review_snapshot(&mut proposal, &inventory, init.client.clock().now(), console)?;
@@ -261,6 +264,7 @@ impl<'a> Init<'a> {
                 https::ADD_BY_HAND
             ));
         }
+
         let names: Vec<&str> =
             self.existing.clusters.iter().map(|cluster| cluster.spec.name.as_str()).collect();
         let clusters = format!("{} already configures {}", self.path.display(), names.join(", "));
@@ -393,7 +397,7 @@ fn check_power(base: &Droplet) -> Result<(), Failure> {
     if base.status == DropletStatus::Active {
         return Ok(());
     }
-    let (name, id, status) = (&base.name, base.id, base.status);
+    let Droplet { name, id, status, .. } = base;
     let text = format!(
         "{name} is {status}. Power it on first: `doctl compute droplet-action power-on {id}`"
     );
@@ -421,8 +425,8 @@ async fn check_scopes(client: &Client, steps: &[SetupStep<'_>]) -> Result<(), Fa
     Err(Failure::new(Exit::Unauthorized, format!("{problem}. {solution}")))
 }
 
-/// Creates what is missing. Only while a droplet is off, signals do not end the program
-/// immediately.
+/// Creates what is missing. With `power_off`, a signal stops the work instead of ending the
+/// program, so that the droplet is powered on again.
 async fn build(
     builder: &ClusterBuilder<'_>,
     proposal: &Proposal,
@@ -442,14 +446,13 @@ async fn build(
     if !power_off {
         return Ok(work.await?);
     }
-    let built = Signals::listen()?.guard(work, &stop, console).await.map_err(|_| {
-        let (name, id) = (&proposal.base.name, proposal.base.id);
+
+    let Ok(built) = Signals::listen()?.guard(work, &stop, console).await else {
+        let Droplet { name, id, .. } = &proposal.base;
         let power_on = format!("`doctl compute droplet-action power-on {id}`");
-        Failure::new(
-            Exit::Failed,
-            format!("{name} may be off. Run `dropscale init` again, or {power_on}"),
-        )
-    })?;
+        let text = format!("{name} may be off. Run `dropscale init` again, or {power_on}");
+        return Err(Failure::new(Exit::Failed, text));
+    };
     Ok(built?)
 }
 
@@ -468,13 +471,11 @@ fn find_token(
 }
 
 fn configured(existing: &Config) -> Configured {
-    let of_each = |value: fn(&config::ClusterConfig) -> &String| {
-        existing.clusters.iter().map(value).cloned().collect()
-    };
+    let specs = || existing.clusters.iter().map(|cluster| &cluster.spec);
     Configured {
-        names: of_each(|cluster| &cluster.spec.name),
-        tags: of_each(|cluster| &cluster.spec.tag),
-        prefixes: of_each(|cluster| &cluster.spec.clone_prefix),
+        names: specs().map(|spec| spec.name.clone()).collect(),
+        tags: specs().map(|spec| spec.tag.clone()).collect(),
+        prefixes: specs().map(|spec| spec.clone_prefix.clone()).collect(),
     }
 }
 
@@ -503,17 +504,22 @@ async fn has_metrics(client: &Client, droplet: &Droplet) -> Result<bool, CloudEr
 /// Returns how many GB are used on a droplet's disk. Volumes do not count, since snapshots do not
 /// contain them.
 async fn used_disk(client: &Client, droplet: &Droplet) -> Option<f64> {
-    let newest = async |series| {
-        let all = client.droplet_series(droplet.id, series, recently(client)).await.ok()?;
-        let root = all
-            .iter()
-            .find(|series| series.labels.get("mountpoint").is_some_and(|path| path == "/"))?;
-        Some(root.samples.last()?.value / f64::from(1 << 30))
-    };
-    Some(
-        newest(DropletSeries::FilesystemSize).await?
-            - newest(DropletSeries::FilesystemFree).await?,
-    )
+    let size = root_filesystem_gb(client, droplet, DropletSeries::FilesystemSize).await?;
+    let free = root_filesystem_gb(client, droplet, DropletSeries::FilesystemFree).await?;
+    Some(size - free)
+}
+
+/// Returns the newest value of a metric of the file system at `/`.
+async fn root_filesystem_gb(
+    client: &Client,
+    droplet: &Droplet,
+    metric: DropletSeries,
+) -> Option<f64> {
+    let all = client.droplet_series(droplet.id, metric, recently(client)).await.ok()?;
+    let root = all
+        .iter()
+        .find(|series| series.labels.get("mountpoint").is_some_and(|path| path == "/"))?;
+    Some(root.samples.last()?.value / f64::from(1 << 30))
 }
 
 fn recently(client: &Client) -> Window {

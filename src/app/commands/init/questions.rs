@@ -24,35 +24,40 @@ pub struct Choices {
     wishes: Wishes,
     max: Option<usize>,
     pub env_file: Option<Environment>,
-    /// The cluster that they configure.
+    /// The cluster that the `.env` file configures.
     from_env: Option<ClusterConfig>,
 }
 
 impl Choices {
     /// Returns the choices of the command line. Flags override the `.env` file.
     pub fn new(args: &InitArgs, global: &Global) -> Result<Self, Failure> {
-        let env_file = args.from_env.as_deref().map(Environment::from_env_file).transpose();
-        let env_file = env_file.map_err(|error| Failure::new(Exit::Usage, error))?;
+        let mut env_file = None;
+        if let Some(path) = &args.from_env {
+            let variables = Environment::from_env_file(path);
+            env_file = Some(variables.map_err(|error| Failure::new(Exit::Usage, error))?);
+        }
         let from_env = match &env_file {
             Some(variables) => {
                 config::load_ignoring_hooks(&Flags::default(), variables)?.clusters.pop()
             }
             None => None,
         };
+
         let spec = from_env.as_ref().map(|cluster| &cluster.spec);
-        let choose =
+        let flag_or =
             |flag: &Option<String>, value: Option<&String>| flag.as_ref().or(value).cloned();
         let wishes = Wishes {
             name: global.flags.cluster.clone(),
-            base: choose(&args.droplet, spec.map(|spec| &spec.base_droplet)),
-            tag: choose(&args.tag, spec.map(|spec| &spec.tag)),
-            snapshot: choose(&args.snapshot, spec.map(|spec| &spec.snapshot)),
-            clone_prefix: choose(&args.prefix, spec.map(|spec| &spec.clone_prefix)),
-            load_balancer: choose(&args.load_balancer, spec.map(|spec| &spec.load_balancer)),
+            base: flag_or(&args.droplet, spec.map(|spec| &spec.base_droplet)),
+            tag: flag_or(&args.tag, spec.map(|spec| &spec.tag)),
+            snapshot: flag_or(&args.snapshot, spec.map(|spec| &spec.snapshot)),
+            clone_prefix: flag_or(&args.prefix, spec.map(|spec| &spec.clone_prefix)),
+            load_balancer: flag_or(&args.load_balancer, spec.map(|spec| &spec.load_balancer)),
             is_without_load_balancer: args.no_load_balancer,
             port: args.port,
             health_path: args.health_path.clone(),
         };
+
         let max = args.max.map(usize::from).or(from_env.as_ref().map(|cluster| cluster.policy.max));
         Ok(Self { args: args.clone(), wishes, max, env_file, from_env })
     }
@@ -66,6 +71,7 @@ impl Choices {
         console: Console,
     ) -> Result<Option<Proposal>, Failure> {
         self.check_env_file(inventory)?;
+
         let mut proposal = propose(inventory, &self.wishes, configured);
         if let Err(ProposalError::SeveralDroplets(candidates)) = &proposal {
             if self.can_ask(console) {
@@ -75,6 +81,7 @@ impl Choices {
                 return Ok(None);
             }
         }
+
         match proposal {
             Err(ProposalError::AlreadyConfigured(_)) => Ok(None),
             proposal => Ok(Some(proposal?)),
@@ -85,39 +92,24 @@ impl Choices {
     /// complete cluster, so the name is a mistake, and nothing must be created with it.
     fn check_env_file(&self, inventory: &Inventory) -> Result<(), Failure> {
         let Some(ClusterConfig { spec, .. }) = &self.from_env else { return Ok(()) };
-        let (droplets, snapshots, balancers) =
-            (&inventory.droplets, &inventory.snapshots, &inventory.load_balancers);
-        let tags = droplets.iter().flat_map(|droplet| droplet.tags.clone()).collect();
-        let snapshots =
-            snapshots.iter().flat_map(|image| [image.name.clone(), image.id.to_string()]).collect();
-        let balancers = balancers
-            .iter()
-            .flat_map(|balancer| [balancer.name.clone(), balancer.id.to_string()])
-            .collect();
-        let checks: [(_, _, _, _, Vec<String>); 3] = [
-            (&self.args.tag, "CLUSTER_TAG", "tag", &spec.tag, tags),
-            (&self.args.snapshot, "SNAPSHOT", "snapshot", &spec.snapshot, snapshots),
-            (
-                &self.args.load_balancer,
-                "LOAD_BALANCER",
-                "load balancer",
-                &spec.load_balancer,
-                balancers,
-            ),
-        ];
-        for (flag, variable, kind, name, known) in checks {
-            if flag.is_none() && !known.contains(name) {
-                let flag_name = kind.replace(' ', "-");
-                let near = nearest(name, known.iter().map(String::as_str));
-                let near =
-                    near.map_or_else(String::new, |near| format!(" (did you mean {near:?}?)"));
-                let advice =
-                    format!("Correct {variable}, or pass --{flag_name} NAME to create one");
-                return Err(Failure::new(
-                    Exit::Usage,
-                    format!("there is no {kind} {name:?}{near}. {advice}"),
-                ));
-            }
+
+        if self.args.tag.is_none() {
+            let tags = inventory.droplets.iter().flat_map(|droplet| droplet.tags.clone());
+            require_existing("CLUSTER_TAG", "tag", &spec.tag, tags)?;
+        }
+        if self.args.snapshot.is_none() {
+            let names_and_ids = inventory
+                .snapshots
+                .iter()
+                .flat_map(|image| [image.name.clone(), image.id.to_string()]);
+            require_existing("SNAPSHOT", "snapshot", &spec.snapshot, names_and_ids)?;
+        }
+        if self.args.load_balancer.is_none() {
+            let names_and_ids = inventory
+                .load_balancers
+                .iter()
+                .flat_map(|balancer| [balancer.name.clone(), balancer.id.to_string()]);
+            require_existing("LOAD_BALANCER", "load balancer", &spec.load_balancer, names_and_ids)?;
         }
         Ok(())
     }
@@ -129,17 +121,22 @@ impl Choices {
     /// Returns the ID of the key for new droplets. It gives access to all of them, so only a person
     /// can choose between several.
     pub fn ssh_key(&self, keys: &[SshKey], console: Console) -> Result<Option<String>, Failure> {
-        let mut number = usize::from(keys.len() == 1);
-        if keys.len() > 1 && self.can_ask(console) {
-            console.note("Which SSH key may log in to new droplets as root?");
-            for (number, name) in
-                std::iter::once("none").chain(keys.iter().map(|key| key.name.as_str())).enumerate()
-            {
-                console.note(&safe(&format!("  {number}) {name}"), console.style));
-            }
-            number = ask_number("Number", 0, 0..=keys.len(), console)?;
+        if let [only] = keys {
+            return Ok(Some(only.id.to_string()));
         }
-        Ok(number.checked_sub(1).and_then(|index| keys.get(index)).map(|key| key.id.to_string()))
+        if keys.is_empty() || !self.can_ask(console) {
+            return Ok(None);
+        }
+
+        console.note("Which SSH key may log in to new droplets as root?");
+        console.note("  0) none");
+        for (number, key) in (1..).zip(keys) {
+            console.note(&safe(&format!("  {number}) {}", key.name), console.style));
+        }
+        match ask_number("Number", 0, 0..=keys.len(), console)? {
+            0 => Ok(None),
+            number => Ok(keys.get(number - 1).map(|key| key.id.to_string())),
+        }
     }
 
     /// Proposes a fresh snapshot instead of an old one. Where it cannot ask, it only warns.
@@ -157,7 +154,8 @@ impl Choices {
             image.name, proposal.base.name
         );
 
-        // Another machine scales this cluster already, and both need the same snapshot.
+        // If there are clones, another machine scales this cluster already, and both need the same
+        // snapshot.
         let has_clones = proposal
             .others
             .iter()
@@ -204,39 +202,44 @@ impl Choices {
         ceiling: Option<Ceiling>,
         console: Console,
     ) -> Result<usize, Failure> {
-        let mut default = Policy::default().max.max((proposal.others.len() + 1) * 2);
-        if let Some(ceiling) =
-            ceiling.filter(|ceiling| self.max.is_none() && ceiling.droplets < default)
-        {
-            default = ceiling.droplets;
-            console.warn(&format!(
-                "the proposed maximum is only {default}, because {}",
-                ceiling.cause
-            ));
-        }
         let max = match self.max {
             Some(max) => max,
-            None if self.can_ask(console) => {
-                let price = proposal
-                    .base
-                    .size
-                    .price
-                    .map_or_else(String::new, |p| format!(", at ${:.2}/mo each", p.monthly));
-                console.note(&format!(
-                    "Autoscaling never runs more droplets than the maximum{price}."
-                ));
-                ask_number("Maximum number of droplets", default, 1..=1000, console)?
-            }
-            None => default,
+            None => self.propose_max(proposal, ceiling, console)?,
         };
-        if let Some(Ceiling { droplets, cause }) = ceiling.filter(|ceiling| ceiling.droplets < max)
+        if let Some(Ceiling { droplets, cause }) = ceiling
+            && droplets < max
         {
-            console.warn(&format!(
-                "the cluster cannot grow beyond {}, because {cause}",
-                plural(droplets, "droplet")
-            ));
+            let limit = plural(droplets, "droplet");
+            console.warn(&format!("the cluster cannot grow beyond {limit}, because {cause}"));
         }
         Ok(max)
+    }
+
+    /// Proposes a maximum that lets the cluster double. In a terminal, the user can change it.
+    fn propose_max(
+        &self,
+        proposal: &Proposal,
+        ceiling: Option<Ceiling>,
+        console: Console,
+    ) -> Result<usize, Failure> {
+        let current = proposal.others.len() + 1;
+        let mut proposed = usize::max(Policy::default().max, current * 2);
+        if let Some(Ceiling { droplets, cause }) = ceiling
+            && droplets < proposed
+        {
+            proposed = droplets;
+            console.warn(&format!("the proposed maximum is only {proposed}, because {cause}"));
+        }
+        if !self.can_ask(console) {
+            return Ok(proposed);
+        }
+
+        let price = match proposal.base.size.price {
+            Some(price) => format!(", at ${:.2}/mo each", price.monthly),
+            None => String::new(),
+        };
+        console.note(&format!("Autoscaling never runs more droplets than the maximum{price}."));
+        ask_number("Maximum number of droplets", proposed, 1..=1000, console)
     }
 
     /// Returns the configuration of the cluster. One that `scale.go` managed keeps its thresholds
@@ -264,9 +267,9 @@ impl Choices {
             clone_prefix: proposal.clone_prefix.clone(),
             load_balancer: match &proposal.load_balancer {
                 _ if !proposal.needs_load_balancer => String::new(),
-                Wanted::Found(lb) => name_or_id(
-                    &lb.name,
-                    &lb.id,
+                Wanted::Found(balancer) => name_or_id(
+                    &balancer.name,
+                    &balancer.id,
                     inventory.load_balancers.iter().map(|other| &other.name),
                 ),
                 Wanted::Missing(new) => new.name.clone(),
@@ -278,6 +281,27 @@ impl Choices {
             thresholds: policy.map(|policy| (policy.scale_up.clone(), policy.scale_down.clone())),
         }
     }
+}
+
+/// Fails unless `name`, the value of a variable in the `.env` file, is among the existing names.
+fn require_existing(
+    variable: &str,
+    kind: &str,
+    name: &str,
+    existing: impl Iterator<Item = String>,
+) -> Result<(), Failure> {
+    let existing: Vec<String> = existing.collect();
+    if existing.iter().any(|other| other == name) {
+        return Ok(());
+    }
+
+    let suggestion = match nearest(name, existing.iter().map(String::as_str)) {
+        Some(similar) => format!(" (did you mean {similar:?}?)"),
+        None => String::new(),
+    };
+    let flag = kind.replace(' ', "-");
+    let advice = format!("Correct {variable}, or pass --{flag} NAME to create one");
+    Err(Failure::new(Exit::Usage, format!("there is no {kind} {name:?}{suggestion}. {advice}")))
 }
 
 /// Returns how the configuration refers to a snapshot.
@@ -299,13 +323,15 @@ fn ask_droplet(candidates: &[Candidate], console: Console) -> Result<String, Fai
     console
         .note("New droplets will be copies of an existing one. Which one runs your application?");
     for (number, Candidate { droplet, balancer }) in (1..).zip(candidates) {
-        let balancer = balancer.as_ref().map_or_else(String::new, |(name, count)| match count {
-            1 => format!(", behind load balancer {name}"),
-            _ => format!(", one of {count} behind load balancer {name}"),
-        });
+        let balancer = match balancer {
+            Some((name, 1)) => format!(", behind load balancer {name}"),
+            Some((name, count)) => format!(", one of {count} behind load balancer {name}"),
+            None => String::new(),
+        };
         let line = format!("  {number}) {} ({}{balancer})", droplet.name, droplet.size.slug);
         console.note(&safe(&line, console.style));
     }
+
     let number = ask_number("Number", 1, 1..=candidates.len(), console)?;
     let chosen = candidates.get(number - 1).map(|candidate| candidate.droplet.id.to_string());
     chosen.ok_or_else(|| Failure::new(Exit::Usage, "there is no such droplet"))
@@ -334,7 +360,7 @@ fn ask_number(
         match answer.parse() {
             Ok(number) if range.contains(&number) => return Ok(number),
             _ => {
-                console.note(&format!("Enter a number from {} to {}.", range.start(), range.end()))
+                console.note(&format!("Enter a number from {} to {}.", range.start(), range.end()));
             }
         }
     }

@@ -32,16 +32,27 @@ pub fn found(proposal: &Proposal, style: Style) -> String {
             )
         }
     };
+
     let snapshot = match &proposal.snapshot {
         Wanted::Found(image) => {
-            let taken = image
-                .created_at
-                .map_or_else(String::new, |at| format!(", taken on {}", at.strftime("%Y-%m-%d")));
+            let taken = match image.created_at {
+                Some(at) => format!(", taken on {}", at.strftime("%Y-%m-%d")),
+                None => String::new(),
+            };
             format!(" New droplets will be created from the snapshot {}{taken}.", image.name)
         }
         Wanted::Missing(_) => String::new(),
     };
     safe(&format!("{found}{snapshot}"), style) + "\n\n"
+}
+
+fn price_suffix(step: &SetupStep<'_>) -> String {
+    let is_snapshot = matches!(step, SetupStep::TakeSnapshot { .. });
+    match step.monthly() {
+        0.0 => String::new(),
+        monthly if is_snapshot => format!(" (at most ${monthly:.2}/mo)"),
+        monthly => format!(" (${monthly:.2}/mo)"),
+    }
 }
 
 impl SetupPlan {
@@ -53,16 +64,10 @@ impl SetupPlan {
             let _ = writeln!(text, "  - {step}");
         }
         for step in self.steps() {
-            let price = match step.monthly() {
-                0.0 => String::new(),
-                monthly if matches!(step, SetupStep::TakeSnapshot { .. }) => {
-                    format!(" (at most ${monthly:.2}/mo)")
-                }
-                monthly => format!(" (${monthly:.2}/mo)"),
-            };
-            let _ = writeln!(text, "  - {}{price}", step.describe());
+            let _ = writeln!(text, "  - {}{}", step.describe(), price_suffix(&step));
         }
         let _ = writeln!(text, "  - Write the configuration to {}", self.path.display());
+
         if self.new_certificate().is_some() {
             text.push_str(
                 "The load balancer redirects HTTP to HTTPS. Your domain stays where it points.\n",
@@ -71,12 +76,14 @@ impl SetupPlan {
         if let Wanted::Missing(_) = &self.proposal.snapshot {
             let _ = writeln!(text, "The snapshot takes {}.", self.snapshot_time());
         }
-        let price = base.size.price.map_or_else(String::new, |price| {
-            let max = f64::from(u32::try_from(self.max).unwrap_or(u32::MAX));
-            format!(", for ${:.2} to ${:.2} a month", price.monthly, price.monthly * max)
-        });
-        let _ =
-            writeln!(text, "Autoscaling can then run 1 to {}{price}.", plural(self.max, "droplet"));
+
+        let _ = write!(text, "Autoscaling can then run 1 to {}", plural(self.max, "droplet"));
+        if let Some(price) = base.size.price {
+            let at_maximum = price.monthly * self.max as f64;
+            let _ = write!(text, ", for ${:.2} to ${at_maximum:.2} a month", price.monthly);
+        }
+        text += ".\n";
+
         let mut text: String = text.lines().map(|line| safe(line, style) + "\n").collect();
         if !self.has_agent {
             let warning = safe(&self.agent_warning(), style);
@@ -175,7 +182,7 @@ impl SetupPlan {
         advice
     }
 
-    fn next_steps(&self, new: &NewCluster, built: &Built, flags: &ClusterFlags) -> Vec<String> {
+    fn next_steps(&self, cluster: &NewCluster, built: &Built, flags: &ClusterFlags) -> Vec<String> {
         let mut next = Vec::new();
         if !self.survey.report.findings.is_empty() {
             next.push(format!("First fix what the survey found: {REMEDIES_PAGE}"));
@@ -204,45 +211,57 @@ impl SetupPlan {
             next.extend(self.domain_advice(ip, built.is_healthy));
         }
 
-        let others: Vec<&str> =
-            self.others_in(&new.tag).map(|droplet| droplet.name.as_str()).collect();
-        if !others.is_empty() {
-            let arguments = self
-                .others_in(&new.tag)
-                .map(|droplet| droplet.argument_among(self.others_in(&new.tag)));
-            let command = flags.command(&format!("adopt {}", shell_words::join(arguments)));
-            next.push(format!(
-                "Let autoscaling also remove {}: `{command}`",
-                short_list(&others, |name| *name)
-            ));
-        }
+        next.extend(self.adoption_advice(&cluster.tag, flags));
         next.push(format!("Check the cluster: `{}`", flags.command("doctor")));
         next.push(format!("Start autoscaling: `{}`", flags.command("auto --watch")));
         next
     }
 
+    /// Says how to adopt the other droplets with the cluster's tag, if there are any.
+    fn adoption_advice(&self, tag: &str, flags: &ClusterFlags) -> Option<String> {
+        let names: Vec<&str> = self.others_in(tag).map(|droplet| droplet.name.as_str()).collect();
+        if names.is_empty() {
+            return None;
+        }
+
+        let arguments =
+            self.others_in(tag).map(|droplet| droplet.argument_among(self.others_in(tag)));
+        let command = flags.command(&format!("adopt {}", shell_words::join(arguments)));
+        let list = short_list(&names, |name| *name);
+        Some(format!("Let autoscaling also remove {list}: `{command}`"))
+    }
+
     /// Shows what was created and what to do next.
     pub fn show_result(
         &self,
-        new: &NewCluster,
+        cluster: &NewCluster,
         built: &Built,
         flags: &ClusterFlags,
         console: Console,
     ) -> Result<Exit, Failure> {
         let mut done = Vec::from_iter(self.certificate_step());
         done.extend(self.steps().iter().map(SetupStep::describe));
-        let next = self.next_steps(new, built, flags);
+        let next = self.next_steps(cluster, built, flags);
         let is_ready = built.is_healthy && self.survey.report.findings.is_empty();
         let state = if is_ready { "ready" } else { "set up" };
-        let msg = format!("The cluster {} is {state}", new.name);
+        let msg = format!("The cluster {} is {state}", cluster.name);
 
         let document = json!({
-            "success": true, "msg": msg, "file": self.path, "cluster": new.name, "tag": new.tag,
-            "base_droplet": new.base_droplet, "snapshot": new.snapshot,
-            "load_balancer": built.load_balancer.as_ref().map(|_| &new.load_balancer),
-            "ip": built.address(), "done": done, "has_metrics_agent": self.has_agent,
-            "domains": self.https.domains, "certificate": self.https.certificate_name(),
-            "test": built.address().map(|ip| self.test_command(ip)), "next": next,
+            "success": true,
+            "msg": msg,
+            "file": self.path,
+            "cluster": cluster.name,
+            "tag": cluster.tag,
+            "base_droplet": cluster.base_droplet,
+            "snapshot": cluster.snapshot,
+            "load_balancer": built.load_balancer.is_some().then_some(&cluster.load_balancer),
+            "ip": built.address(),
+            "done": done,
+            "has_metrics_agent": self.has_agent,
+            "domains": self.https.domains,
+            "certificate": self.https.certificate_name(),
+            "test": built.address().map(|ip| self.test_command(ip)),
+            "next": next,
             "survey": survey::document(&self.survey),
         });
 

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::sync::Arc;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::InitArgs;
 use crate::app::commands::pause::show_dry_run;
@@ -15,7 +15,7 @@ use crate::app::program::options::OutputFormat;
 use crate::app::program::session::{Session, random_nonces};
 use crate::control::setup::{SNAPSHOT_MONTHLY_PER_GB, TagRemoval, UndoError};
 use crate::io::cloud::ApiRequest;
-use crate::model::cluster::{ClusterSpec, Observation, Price, plural};
+use crate::model::cluster::{ClusterSpec, Image, Observation, Price, Version, plural};
 
 impl From<UndoError> for Failure {
     fn from(error: UndoError) -> Self {
@@ -30,81 +30,110 @@ impl From<UndoError> for Failure {
 
 pub async fn undo(args: &InitArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     let spec = session.spec();
-    let has_twin = session
-        .config
-        .clusters
-        .iter()
-        .filter(|other| other.spec.clone_prefix == spec.clone_prefix)
-        .count()
-        > 1;
+    let removal = plan(args, session, console).await?;
+    let balancer = removal.observation.load_balancer.as_ref();
+    let balancer_price = balancer
+        .and_then(|balancer| balancer.price(session.client.balancer_details(&balancer.id).billing));
+    if console.format == OutputFormat::Text {
+        let lines = describe_plan(&removal, spec, balancer_price);
+        let text: String = lines.iter().map(|line| safe(line, console.style) + "\n").collect();
+        console.print(&text)?;
+    }
+
+    let tags = &removal.removed;
+    if !tags.is_empty() {
+        if show_dry_run(tags.iter().map(|tag| ApiRequest::delete_tag(tag)), session, console)? {
+            return Ok(Exit::Done);
+        }
+        confirm(args.yes, &format!("Remove {}?", plural(tags.len(), "tag")), console)?;
+        removal.carry_out(&Arc::new(session.cloud.strict()), spec, &random_nonces()).await?;
+    }
+
+    let message = describe_result(tags.len(), session);
+    console.show(
+        || document(&message, &removal, spec, balancer_price),
+        || format!("{}\n", safe(&message, console.style)),
+    )?;
+    Ok(Exit::Done)
+}
+
+async fn plan(args: &InitArgs, session: &Session, console: Console) -> Result<TagRemoval, Failure> {
+    let spec = session.spec();
+    let prefixes = session.config.clusters.iter().map(|cluster| &cluster.spec.clone_prefix);
+    let shares_prefix = prefixes.filter(|prefix| **prefix == spec.clone_prefix).count() > 1;
+
     let databases = session.client.databases().await?;
-    let known = databases.as_deref().unwrap_or_default();
     let removal = TagRemoval::plan(
         session.client.clone(),
         session.hooks.clone(),
         spec,
         args.keep_clones,
-        has_twin,
-        known,
+        shares_prefix,
+        databases.as_deref().unwrap_or_default(),
     )
     .await?;
+
     if databases.is_none() && removal.removed.iter().any(|tag| spec.is_named_by_tag(tag)) {
         console.warn(
             "the token lacks the scope database:read. Check that no managed database trusts a tag \
              that is removed",
         );
     }
-    let (removed, observation) = (&removal.removed, &removal.observation);
-    let balancer = observation.load_balancer.as_ref();
-    let balancer_price =
-        balancer.and_then(|it| it.price(session.client.balancer_details(&it.id).billing));
-    let version = observation.version_in_use(spec).ok();
-    if console.format == OutputFormat::Text {
-        let mut lines: Vec<String> = removed.iter().map(|tag| format!("Remove {tag}")).collect();
-        lines.extend(removal.kept.iter().map(|(tag, why)| format!("Keep {tag}: {why}")));
-        lines.extend(version.as_ref().map(|it| {
-            format!(
-                "The version in use is {} (image {}, {}).",
-                observation.image_name(it.image),
-                it.image,
-                it.size
-            )
-        }));
-        lines.extend(describe_rest(observation, spec, balancer_price));
-        console.print(
-            &lines
-                .iter()
-                .fold(String::new(), |text, line| text + &safe(line, console.style) + "\n"),
-        )?;
+    Ok(removal)
+}
+
+fn describe_plan(
+    removal: &TagRemoval,
+    spec: &ClusterSpec,
+    balancer_price: Option<Price>,
+) -> Vec<String> {
+    let TagRemoval { removed, kept, observation, .. } = removal;
+    let mut lines: Vec<String> = removed.iter().map(|tag| format!("Remove {tag}")).collect();
+    lines.extend(kept.iter().map(|(tag, why)| format!("Keep {tag}: {why}")));
+
+    if let Ok(Version { image, size }) = observation.version_in_use(spec) {
+        let name = observation.image_name(image);
+        lines.push(format!("The version in use is {name} (image {image}, {size})."));
     }
-    if !removed.is_empty() {
-        if show_dry_run(removed.iter().map(|tag| ApiRequest::delete_tag(tag)), session, console)? {
-            return Ok(Exit::Done);
-        }
-        confirm(args.yes, &format!("Remove {}?", plural(removed.len(), "tag")), console)?;
-        removal.carry_out(&Arc::new(session.cloud.strict()), spec, &random_nonces()).await?;
-    }
-    let mut message = if removed.is_empty() {
-        "There is no tag to remove".to_owned()
-    } else {
-        format!("Removed {}", plural(removed.len(), "tag"))
+    lines.extend(describe_rest(observation, spec, balancer_price));
+    lines
+}
+
+fn describe_result(removed_tags: usize, session: &Session) -> String {
+    let mut message = match removed_tags {
+        0 => "There is no tag to remove".to_owned(),
+        count => format!("Removed {}", plural(count, "tag")),
     };
     if let Some(file) = &session.config.file {
-        let _ =
-            write!(message, ". To finish, delete [clusters.{}] from {}", spec.name, file.display());
+        let name = &session.spec().name;
+        let _ = write!(message, ". To finish, delete [clusters.{name}] from {}", file.display());
     }
-    let document = || {
-        let kept: Vec<_> = removal
-            .kept
-            .iter()
-            .map(|(tag, why)| json!({ "tag": tag, "reason": why.to_string() }))
-            .collect();
-        let balancer = balancer_price.map(|price| price.monthly);
-        let monthly = json!({ "droplets": observation.cost().monthly, "load_balancer": balancer });
-        json!({ "success": true, "msg": message, "removed": removed, "kept": kept, "version": version, "monthly": monthly })
-    };
-    console.show(document, || format!("{}\n", safe(&message, console.style)))?;
-    Ok(Exit::Done)
+    message
+}
+
+fn document(
+    message: &str,
+    removal: &TagRemoval,
+    spec: &ClusterSpec,
+    balancer_price: Option<Price>,
+) -> Value {
+    let kept: Vec<Value> = removal
+        .kept
+        .iter()
+        .map(|(tag, why)| json!({ "tag": tag, "reason": why.to_string() }))
+        .collect();
+    let monthly = json!({
+        "droplets": removal.observation.cost().monthly,
+        "load_balancer": balancer_price.map(|price| price.monthly),
+    });
+    json!({
+        "success": true,
+        "msg": message,
+        "removed": removal.removed,
+        "kept": kept,
+        "version": removal.observation.version_in_use(spec).ok(),
+        "monthly": monthly,
+    })
 }
 
 /// Says what stays, and what it costs.
@@ -113,33 +142,29 @@ fn describe_rest(
     spec: &ClusterSpec,
     balancer_price: Option<Price>,
 ) -> Vec<String> {
-    let mut lines = vec!["These stay, and go on costing:".to_owned()];
-    lines.push(format!(
-        "  {} with the tag {}: {}",
-        plural(observation.count(), "droplet"),
-        spec.tag,
-        text::cost(observation.cost())
-    ));
-    lines.extend(
-        observation
-            .load_balancer
-            .iter()
-            .map(|it| format!("  the load balancer {}: {}", it.name, text::price(balancer_price))),
-    );
-    let released = observation.release_records.iter().map(|record| record.version.image);
-    let used: Vec<u64> = released
-        .chain(
-            [&observation.snapshot, &observation.other_snapshot]
-                .into_iter()
-                .flatten()
-                .map(|it| it.id),
-        )
-        .collect();
-    let snapshots = observation.snapshots.iter().filter(|it| {
-        used.contains(&it.id) || it.name == spec.snapshot || observation.is_of_base(it)
-    });
-    lines.extend(snapshots.map(|image| {
-        format!("  the snapshot {}: ${SNAPSHOT_MONTHLY_PER_GB}/mo for each GB", image.name)
-    }));
+    let droplets = plural(observation.count(), "droplet");
+    let mut lines = vec![
+        "These stay, and go on costing:".to_owned(),
+        format!("  {droplets} with the tag {}: {}", spec.tag, text::cost(observation.cost())),
+    ];
+
+    if let Some(balancer) = &observation.load_balancer {
+        let price = text::price(balancer_price);
+        lines.push(format!("  the load balancer {}: {price}", balancer.name));
+    }
+    for image in observation.snapshots.iter() {
+        if is_of_cluster(image, observation, spec) {
+            let name = &image.name;
+            lines.push(format!("  the snapshot {name}: ${SNAPSHOT_MONTHLY_PER_GB}/mo for each GB"));
+        }
+    }
     lines
+}
+
+fn is_of_cluster(image: &Image, observation: &Observation, spec: &ClusterSpec) -> bool {
+    let was_released =
+        observation.release_records.iter().any(|record| record.version.image == image.id);
+    let mut in_use = observation.snapshot.iter().chain(&observation.other_snapshot);
+    let is_in_use = in_use.any(|snapshot| snapshot.id == image.id);
+    was_released || is_in_use || image.name == spec.snapshot || observation.is_of_base(image)
 }
