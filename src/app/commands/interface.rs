@@ -1,4 +1,4 @@
-//! Starts the terminal interface. It runs on the main thread, and the worker on another one.
+//! Starts the terminal interface. It runs on the main thread, and the control loop on another one.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write as _};
@@ -48,17 +48,16 @@ impl From<TuiError> for Failure {
 /// Shows the configured clusters, or else the account.
 pub fn run(global: &Global, environment: &Environment, console: Console) -> Result<Exit, Failure> {
     let Some(account) = Unconfigured::open(global, environment, console)? else {
-        return show_clusters(
-            &Session::open_all(global, environment, console)?,
-            None,
-            global,
-            environment,
-            console,
-        );
+        let session = Session::open_all(global, environment, console)?;
+        return show_clusters(&session, None, global, environment, console);
     };
+
     let runtime = runtime()?;
-    let find = |name: &String| runtime.block_on(account.list(console))?.find_group(name);
-    let group = global.flags.cluster.as_ref().map(find).transpose()?;
+    let mut group = None;
+    if let Some(name) = &global.flags.cluster {
+        let listing = runtime.block_on(account.list(console))?;
+        group = Some(listing.find_group(name)?);
+    }
     watch_account(runtime, &account, group, None, global, environment, console)
 }
 
@@ -69,7 +68,8 @@ pub fn show_live(
     environment: &Environment,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let (runtime, page) = (runtime()?, Some("live"));
+    let runtime = runtime()?;
+    let page = Some("live");
     match runtime.block_on(Box::pin(Opened::find(wanted, global, environment, console)))? {
         Opened::Cluster(session) => {
             drop(runtime);
@@ -96,7 +96,10 @@ fn watch_account(
     environment: &Environment,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let cluster = usize::from(group.is_some());
+    const ACCOUNT_INDEX: usize = 0;
+    const GROUP_INDEX: usize = 1;
+
+    let cluster = if group.is_some() { GROUP_INDEX } else { ACCOUNT_INDEX };
     let setup = Setup {
         account: Some(AccountSetup { group, ..AccountSetup::default() }),
         focus: Some(cluster),
@@ -105,15 +108,13 @@ fn watch_account(
     let options =
         with_config(&account.config, options(global, Some(&account.config), environment, console)?);
     let command_flags = ClusterFlags::with_cluster(global, None).to_string();
+
     account.client.stop_waiting_for_limits();
     let sources = start(&runtime, Arc::clone(&account.client), Arc::new(Processes), setup);
     repeat_warnings(&sources.handle, &account.config, global, environment);
-    show(
-        runtime,
-        sources,
-        watch::channel(Options { cluster, first_page, command_flags, ..options }).1,
-        None,
-    )
+    let (_sender, options) =
+        watch::channel(Options { cluster, first_page, command_flags, ..options });
+    show(runtime, sources, options, None)
 }
 
 fn show_clusters(
@@ -127,7 +128,7 @@ fn show_clusters(
     let clusters = config.clusters.iter().map(|cluster| ClusterSetup {
         spec: Arc::clone(&cluster.spec),
         policy: Arc::clone(&cluster.policy),
-        // A command that opens a page is for looking.
+        // A command that opens a page only watches, and must not start autoscaling.
         auto: cluster.auto && first_page.is_none(),
     });
     let setup = Setup {
@@ -139,38 +140,42 @@ fn show_clusters(
         live: Some(Arc::new(Arc::clone(&session.hooks))),
         ..Setup::new(clusters.collect(), random_nonces())
     };
+
     let shows_clusters = config.chosen.is_none() && config.clusters.len() > 1;
     let options = with_config(config, options(global, Some(config), environment, console)?);
     let command_flags = ClusterFlags::with_cluster(global, None).to_string();
-    let (options, shown) = watch::channel(Options {
+    let (options_sender, options_receiver) = watch::channel(Options {
         cluster: config.selected(),
         shows_clusters,
         first_page,
         command_flags,
         ..options
     });
+
     let runtime = runtime()?;
     session.client.stop_waiting_for_limits();
     let sources = start(&runtime, Arc::clone(&session.client), session.final_logs.clone(), setup);
     repeat_warnings(&sources.handle, config, global, environment);
-    let flags = Flags { any_cluster: true, ..global.flags.clone() };
-    let source = (flags, environment.clone(), Arc::clone(&session.hooks));
     runtime.spawn(follow_configuration(
         config.clone(),
-        source,
+        Flags { any_cluster: true, ..global.flags.clone() },
+        environment.clone(),
+        Arc::clone(&session.hooks),
         sources.handle.commands.clone(),
-        options,
+        options_sender,
     ));
-    show(runtime, sources, shown, session.recorder.clone())
+    show(runtime, sources, options_receiver, session.recorder.clone())
 }
 
 /// Shows the warnings about which account is used on its page and in the selected cluster. The
 /// interface covers what was printed.
 fn repeat_warnings(handle: &Handle, config: &Config, global: &Global, environment: &Environment) {
     let address = config::api_url_warning(config, &global.flags, environment);
-    for problem in address.into_iter().chain(config::team_warning(&global.flags, environment)) {
-        for cluster in BTreeSet::from([config.selected(), config.clusters.len()]) {
-            // The queue is still empty.
+    let team = config::team_warning(&global.flags, environment);
+    let account_index = config.clusters.len();
+    for problem in address.into_iter().chain(team) {
+        for cluster in BTreeSet::from([config.selected(), account_index]) {
+            // Sending cannot fail, because the queue is still empty.
             let _ = handle
                 .commands
                 .try_send(Command::ReportConfiguration { cluster, problem: problem.clone() });
@@ -181,7 +186,9 @@ fn repeat_warnings(handle: &Handle, config: &Config, global: &Global, environmen
 /// Applies changes of the configuration file while the interface is open.
 async fn follow_configuration(
     mut config: Config,
-    (flags, environment, hooks): (Flags, Environment, Arc<ConfiguredHooks>),
+    flags: Flags,
+    environment: Environment,
+    hooks: Arc<ConfiguredHooks>,
     commands: mpsc::Sender<Command>,
     options: watch::Sender<Options>,
 ) {
@@ -191,61 +198,73 @@ async fn follow_configuration(
         if !watch.is_changed().await {
             continue;
         }
-        let Some(new) = watch.load(&flags, &environment).await else { continue };
-        let new =
-            new.inspect(|new| hooks.configure(&new.config.ssh, &new.hooks)).map(|new| new.config);
-        for command in apply_configuration(&mut config, new, &options) {
-            // The interface is closing.
+
+        let Some(loaded) = watch.load(&flags, &environment).await else { continue };
+        if let Ok(loaded) = &loaded {
+            hooks.configure(&loaded.config.ssh, &loaded.hooks);
+        }
+        let reloaded = loaded.map(|loaded| loaded.config);
+        for command in apply_configuration(&mut config, reloaded, &options) {
+            // Sending only fails while the interface is closing.
             let _ = commands.send(command).await;
         }
     }
 }
 
-/// Returns the commands that tell the worker about a changed configuration.
+/// Returns the commands that tell the control loop about a changed configuration.
 fn apply_configuration(
     config: &mut Config,
-    new: Result<Config, ConfigErrors>,
+    reloaded: Result<Config, ConfigErrors>,
     options: &watch::Sender<Options>,
 ) -> Vec<Command> {
     let cluster = config.selected();
     let report = |problem| Command::ReportConfiguration { cluster, problem };
-    let mut new = match new {
-        Ok(new) => new,
+    let mut reloaded = match reloaded {
+        Ok(reloaded) => reloaded,
         Err(errors) => {
             return vec![report(format!(
                 "Keeping the old configuration, because the new one is invalid: {errors}"
             ))];
         }
     };
-    let mut waiting = keep_identity(&mut new, config);
-    let mut commands = Vec::new();
-    for (index, old) in config.clusters.iter_mut().enumerate() {
-        let Some(new) = new.clusters.iter().find(|new| new.spec.name == old.spec.name) else {
-            continue;
-        };
-        if (&new.spec, &new.policy) != (&old.spec, &old.policy) {
-            let setup = ClusterSetup {
-                spec: Arc::clone(&new.spec),
-                policy: Arc::clone(&new.policy),
-                auto: new.auto,
-            };
-            commands.push(Command::Configure { cluster: index, setup });
-            *old = new.clone();
-        }
+
+    let mut needs_restart = keep_identity(&mut reloaded, config);
+    let mut commands = update_clusters(config, &reloaded);
+    if cluster_names(config) != cluster_names(&reloaded) {
+        needs_restart.push("list of clusters".to_owned());
     }
-    if !config
-        .clusters
-        .iter()
-        .map(|old| &old.spec.name)
-        .eq(new.clusters.iter().map(|new| &new.spec.name))
-    {
-        waiting.push("list of clusters".to_owned());
+    if !needs_restart.is_empty() {
+        let settings = needs_restart.join(", ");
+        commands.push(report(format!("Restart dropscale to use the new {settings}")));
     }
-    if !waiting.is_empty() {
-        commands.push(report(format!("Restart dropscale to use the new {}", waiting.join(", "))));
-    }
-    options.send_modify(|options| *options = with_config(&new, options.clone()));
+
+    options.send_modify(|options| *options = with_config(&reloaded, options.clone()));
     commands
+}
+
+/// Replaces the clusters whose settings have changed, and returns a command for each of them.
+fn update_clusters(config: &mut Config, reloaded: &Config) -> Vec<Command> {
+    let mut commands = Vec::new();
+    for (index, current) in config.clusters.iter_mut().enumerate() {
+        let same_name = reloaded.clusters.iter().find(|other| other.spec.name == current.spec.name);
+        let Some(updated) = same_name else { continue };
+        if updated.spec == current.spec && updated.policy == current.policy {
+            continue;
+        }
+
+        let setup = ClusterSetup {
+            spec: Arc::clone(&updated.spec),
+            policy: Arc::clone(&updated.policy),
+            auto: updated.auto,
+        };
+        commands.push(Command::Configure { cluster: index, setup });
+        *current = updated.clone();
+    }
+    commands
+}
+
+fn cluster_names(config: &Config) -> Vec<&str> {
+    config.clusters.iter().map(|cluster| cluster.spec.name.as_str()).collect()
 }
 
 /// Returns the options of the terminal interface, from flags, configuration and environment. The
@@ -262,17 +281,22 @@ pub fn options(
         ColorChoice::Always => Some(Colors::of_terminal(variable).max(Colors::Basic)),
         ColorChoice::Never => Some(Colors::None),
     };
-    let name = global.flags.theme.as_deref().or(config.map(|config| config.theme.as_str()));
-    let theme = match name.map(|name| theme(name, global, config, environment)).transpose() {
-        Ok(theme) => theme.unwrap_or_default(),
-        Err(error) if global.flags.theme.is_some() => {
-            return Err(Failure::new(Exit::Usage, error.to_string()));
+
+    let theme = if let Some(name) = &global.flags.theme {
+        theme(name, global, config, environment)
+            .map_err(|error| Failure::new(Exit::Usage, error.to_string()))?
+    } else if let Some(name) = config.map(|config| &config.theme) {
+        match theme(name, global, config, environment) {
+            Ok(theme) => theme,
+            Err(error) => {
+                console.warn(&describe_theme_error(&error, config));
+                Theme::default()
+            }
         }
-        Err(error) => {
-            console.warn(&describe_theme_error(&error, config));
-            Theme::default()
-        }
+    } else {
+        Theme::default()
     };
+
     Ok(Options {
         mouse: global.flags.mouse,
         ..Options::detect(theme, colors, global.ascii, variable)
@@ -290,14 +314,19 @@ fn theme(
     let file =
         config.and_then(|config| config.file.clone()).or_else(|| environment.default_config_path());
     let folder = file.as_deref().and_then(Path::parent).map(Path::to_owned).unwrap_or_default();
-    if name.contains('/')
-        || Path::new(name).extension().is_some_and(|extension| extension == "toml")
-    {
+
+    let has_extension = Path::new(name).extension().is_some_and(|extension| extension == "toml");
+    if name.contains('/') || has_extension {
         let folder = if global.flags.theme.is_some() { Path::new("") } else { &folder };
         return Theme::load(&environment.resolve(name, folder));
     }
-    let own = folder.join("themes").join(format!("{name}.toml"));
-    if own.exists() { Theme::load(&own) } else { Theme::named(current_value("theme", name)) }
+
+    let user_theme = folder.join("themes").join(format!("{name}.toml"));
+    if user_theme.exists() {
+        Theme::load(&user_theme)
+    } else {
+        Theme::named(current_value("theme", name))
+    }
 }
 
 /// Describes an invalid theme, with the place where it is configured.
@@ -310,21 +339,19 @@ fn describe_theme_error(error: &ThemeError, config: Option<&Config>) -> String {
 
 /// Adds the settings of a configuration that the demo uses as well.
 pub fn with_config(config: &Config, options: Options) -> Options {
-    let mouse = options.mouse || config.mouse;
-    let has_braille = options.has_braille && config.charts == "braille";
-    let (columns, ssh) = (config.columns.clone(), config.ssh.clone());
     Options {
         keymap: config.keymap.clone(),
-        columns,
-        mouse,
-        ssh,
+        columns: config.columns.clone(),
+        mouse: options.mouse || config.mouse,
+        ssh: config.ssh.clone(),
         is_live: config.live,
-        has_braille,
+        has_braille: options.has_braille && config.charts == "braille",
         ..options
     }
 }
 
-/// The runtime of the worker. One thread is enough, since the worker mostly waits for the API.
+/// The runtime of the control loop. One thread is enough, since the control loop mostly waits for
+/// the API.
 pub fn runtime() -> Result<Runtime, Failure> {
     tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
@@ -353,7 +380,7 @@ pub fn start(
     Sources { reviews: start_reviews(cloud, Some(hooks), handle.state.clone()), handle }
 }
 
-/// Runs the interface until the user quits, and ends the worker.
+/// Runs the interface until the user quits, and ends the control loop.
 pub fn show(
     runtime: Runtime,
     Sources { handle, reviews }: Sources,
@@ -365,7 +392,7 @@ pub fn show(
     }
     let style = Style { ascii: options.borrow().ascii, ..Style::default() };
     let command_flags = options.borrow().command_flags.clone();
-    let shown = tui::show(
+    let exit = tui::show(
         handle.state.clone(),
         reviews,
         handle.commands.clone(),
@@ -373,17 +400,19 @@ pub fn show(
         recorder,
         super::palette::parse,
     );
+
     let state = handle.state.clone();
-    let before = Arc::clone(&state.borrow());
+    let before_stop = Arc::clone(&state.borrow());
     runtime.block_on(handle.stop(STOP_TIMEOUT));
     shut_down(runtime);
-    if matches!(shown, Ok(tui::TuiExit::Quit | tui::TuiExit::Signal(_))) {
-        for line in unfinished(&before, &state.borrow()) {
+
+    if matches!(exit, Ok(tui::TuiExit::Quit | tui::TuiExit::Signal(_))) {
+        for line in unfinished(&before_stop, &state.borrow()) {
             // If this cannot be printed, `status` still reports it.
             let _ = writeln!(io::stderr(), "{}", safe(&add_flags(&line, &command_flags), style));
         }
     }
-    Ok(match shown?.code() {
+    Ok(match exit?.code() {
         0 => Exit::Done,
         code => Exit::Signal(code),
     })

@@ -38,9 +38,11 @@ pub async fn run(args: &SimulateArgs, console: Console) -> Result<Exit, Failure>
     if let Some(summary) = world.with(|world| world.trace_summary().map(str::to_owned)) {
         console.note(&summary);
     }
+
     let (listener, port) = listen(args.port).await?;
     let mut signals = Signals::listen()?;
     console.show(|| document(&scenario, port), || text(&scenario, port))?;
+
     let served = http::serve(world, listener, async move { signals.receive().await }).await;
     served.map_err(|error| Failure::new(Exit::Failed, format!("the server failed: {error}")))?;
     Ok(Exit::Done)
@@ -97,5 +99,9 @@ fn document(scenario: &Scenario, port: u16) -> serde_json::Value {
         .into_iter()
         .map(|(name, value)| (name.to_owned(), json!(value)))
         .collect();
-    json!({ "url": format!("http://127.0.0.1:{port}"), "scenario": scenario.description, "environment": environment })
+    json!({
+        "url": format!("http://127.0.0.1:{port}"),
+        "scenario": scenario.description,
+        "environment": environment,
+    })
 }

@@ -61,27 +61,29 @@ pub fn run(
         Some(recorder) => Arc::new(DemoHooks { world: world.clone(), recorder }),
         None => Arc::new(Processes),
     };
+
     let runtime = interface::runtime()?;
     let (listener, port) = runtime.block_on(simulate::listen(0))?;
     runtime.spawn(http::serve(world.clone(), listener, std::future::pending()));
     let demo_versions = world.with(|world| versions(world, &scenario));
-    let mut options = ClientOptions::new(address(port)?, token(&scenario));
-    options.minute_limit =
-        if scenario.limits.minute == 0 { u32::MAX } else { scenario.limits.minute };
-    let client = Client::new(options)?;
+    let client = connect(&scenario, port)?;
+
     let range = if scenario.watched || is_slow(&scenario) { RANGE } else { FAST_RANGE };
     let (demo, commands) = mpsc::channel(16);
     runtime.spawn(handle_commands(world.clone(), commands));
+    let timing = cluster.spec.timing.clone();
+    let clusters = if scenario.watched { Vec::new() } else { vec![cluster] };
     let setup = Setup {
-        account: Some(AccountSetup { timing: cluster.spec.timing.clone(), group: None }),
+        account: Some(AccountSetup { timing, group: None }),
         read_only: global.flags.read_only,
         dry_run: global.dry_run,
         is_demo: true,
         demo: Some(demo),
         range,
-        ..Setup::new(Vec::from_iter((!scenario.watched).then_some(cluster)), random_nonces())
+        ..Setup::new(clusters, random_nonces())
     };
-    let options = Options {
+
+    let mut options = Options {
         range,
         first_page: (args.scenario == NIGHT_SCENARIO).then_some("events"),
         demo_versions,
@@ -90,22 +92,32 @@ pub fn run(
         ..interface::options(global, None, environment, console)?
     };
     // With `--config` the demo uses the keys, columns and mouse setting of that configuration.
-    let options = match &global.flags.config {
-        Some(_) => interface::with_config(
-            &config::load_ignoring_hooks(&global.flags, environment)?,
-            options,
-        ),
-        None => options,
-    };
+    if global.flags.config.is_some() {
+        let config = config::load_ignoring_hooks(&global.flags, environment)?;
+        options = interface::with_config(&config, options);
+    }
+
     let sources = interface::start(&runtime, Arc::new(client), hooks, setup);
-    let exit = interface::show(runtime, sources, watch::channel(options).1, recorder.clone());
-    // A later write would create the folder again.
-    recorder.inspect(|recorder| recorder.flush(Duration::from_secs(1)));
+    let (_sender, options) = watch::channel(options);
+    let exit = interface::show(runtime, sources, options, recorder.clone());
+    if let Some(recorder) = recorder {
+        // The recording's folder is about to be deleted, and a later write would create it again.
+        recorder.flush(Duration::from_secs(1));
+    }
     exit
 }
 
+/// Returns a client for the simulated API on this port.
+fn connect(scenario: &Scenario, port: u16) -> Result<Client, Failure> {
+    let mut options = ClientOptions::new(address(port)?, token(scenario));
+    let is_unlimited = scenario.limits.minute == 0;
+    options.minute_limit = if is_unlimited { u32::MAX } else { scenario.limits.minute };
+    Ok(Client::new(options)?)
+}
+
 fn scenario_list() -> String {
-    let (header, literal) = (STYLES.get_header(), STYLES.get_literal());
+    let header = STYLES.get_header();
+    let literal = STYLES.get_literal();
     let lines = Scenario::descriptions()
         .map(|(name, text)| format!("  {literal}{name:14}{literal:#}{text}"));
     format!("{header}Scenarios:{header:#}\n{}", lines.collect::<Vec<_>>().join("\n"))
@@ -121,30 +133,34 @@ fn prepare(
     let failure = |error| Failure::new(Exit::Failed, format!("cannot simulate the past: {error}"));
     let without_past =
         |recording| Ok((recording, SharedWorld::new(scenario, args.seed, Arc::new(SystemClock))?));
-    let (prologue, is_night) = match &*args.scenario {
-        NIGHT_SCENARIO => (NIGHT, true),
-        DEFAULT_SCENARIO => (SHOP, false),
+
+    let prologue = match &*args.scenario {
+        NIGHT_SCENARIO => NIGHT,
+        DEFAULT_SCENARIO => SHOP,
         _ => return without_past(DemoRecording::new().ok()),
     };
+    let is_night = args.scenario == NIGHT_SCENARIO;
     if is_night {
         console.note("Simulating the night");
         prologue::adjust_to_night(Arc::make_mut(&mut cluster.policy));
     }
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    runtime.enable_all().start_paused(true).build().map_err(failure)?.block_on(async {
-        // A signal would otherwise leave the folder behind.
+
+    let virtual_time = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .start_paused(true)
+        .build()
+        .map_err(failure)?;
+    virtual_time.block_on(async {
+        // A signal would otherwise leave the recording's folder behind.
         let mut signals = Signals::listen()?;
         let recording = match DemoRecording::new() {
             Ok(recording) => recording,
             Err(error) if is_night => return Err(failure(error)),
             Err(_) => return without_past(None),
         };
-        let past = prologue.simulate(
-            (scenario, args.seed),
-            cluster.clone(),
-            recording.recorder("service"),
-            &mut signals,
-        );
+
+        let recorder = recording.recorder("service");
+        let past = prologue.simulate(scenario, args.seed, cluster.clone(), recorder, &mut signals);
         let world = Box::pin(past).await?;
         Ok((Some(recording), world))
     })
@@ -160,7 +176,7 @@ fn token(scenario: &Scenario) -> SecretString {
     scenario.account.token.clone().unwrap_or_else(|| "simulated".to_owned()).into()
 }
 
-/// Returns true if it has DigitalOcean's speed.
+/// Returns true if the simulated cloud has DigitalOcean's speed.
 fn is_slow(scenario: &Scenario) -> bool {
     scenario.metrics.step >= Timing::default().metrics_step
 }
@@ -172,6 +188,7 @@ fn cluster(scenario: &Scenario) -> Result<ClusterSetup, Failure> {
     let is_slow = is_slow(scenario);
     let timing = if is_slow { Timing::default() } else { cluster.spec.timing.clone() };
     let spec = ClusterSpec { timing, ..scenario.cluster_spec() };
+
     let mut policy = (*cluster.policy).clone();
     policy.max = policy.max.max(scenario.cluster.clones as usize + 1);
     policy.metrics_step = spec.timing.metrics_step;
@@ -183,27 +200,32 @@ fn cluster(scenario: &Scenario) -> Result<ClusterSetup, Failure> {
 
 /// The snapshots of the base droplet, as the client reads them.
 fn versions(world: &World, scenario: &Scenario) -> DemoVersions {
-    let is_of_cluster = |name: &str| {
-        name == scenario.cluster.snapshot
-            || scenario.versions.iter().any(|version| version.name == name)
-    };
-    let images = |works: bool| {
-        let found = world
-            .images()
-            .iter()
-            .filter(|image| is_of_cluster(&image.name) && (image.flaw == Flaw::None) == works);
-        let image = |image: &simulator::Image| Image {
-            id: image.id,
-            name: image.name.clone(),
-            distribution: None,
-            created_at: None,
-            regions: vec![image.region.clone()],
-            min_disk_gib: image.min_disk_gib,
-            droplet: Some(DropletId(image.droplet)),
-        };
-        found.map(image).collect()
-    };
-    DemoVersions { working: images(true), broken: images(false) }
+    let mut versions = DemoVersions { working: Vec::new(), broken: Vec::new() };
+    for image in world.images() {
+        let is_of_cluster = image.name == scenario.cluster.snapshot
+            || scenario.versions.iter().any(|version| version.name == image.name);
+        if !is_of_cluster {
+            continue;
+        }
+        if image.flaw == Flaw::None {
+            versions.working.push(client_image(image));
+        } else {
+            versions.broken.push(client_image(image));
+        }
+    }
+    versions
+}
+
+fn client_image(image: &simulator::Image) -> Image {
+    Image {
+        id: image.id,
+        name: image.name.clone(),
+        distribution: None,
+        created_at: None,
+        regions: vec![image.region.clone()],
+        min_disk_gib: image.min_disk_gib,
+        droplet: Some(DropletId(image.droplet)),
+    }
 }
 
 /// Changes the simulated cloud.

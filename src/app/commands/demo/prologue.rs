@@ -78,29 +78,26 @@ impl Prologue {
     /// Returns the world as the prologue has left it, with the system's clock.
     pub async fn simulate(
         &self,
-        (scenario, seed): (&Scenario, u64),
+        scenario: &Scenario,
+        seed: u64,
         mut cluster: ClusterSetup,
         recorder: Arc<Recorder>,
         signals: &mut Signals,
     ) -> Result<SharedWorld, Failure> {
-        let (end, step_s) =
-            (SystemClock.now(), scenario.metrics.step.as_secs().cast_signed().max(1));
-        // It starts with a sample, so that it takes the same course at any time of day.
-        let start =
-            Timestamp::from_second((end - self.tick * self.length).as_second() / step_s * step_s)
-                .unwrap_or(end);
-        let (clock, scenario_start) = (
-            Arc::new(TokioClock::starting_at(start)),
-            if self.is_in_scenario { start } else { end },
-        );
+        let end = SystemClock.now();
+        let start = self.start_before(end, scenario);
+        let clock = Arc::new(TokioClock::starting_at(start));
+        let scenario_start = if self.is_in_scenario { start } else { end };
         let world = SharedWorld::before_start(scenario, seed, clock, scenario_start)?;
         Arc::make_mut(&mut cluster.policy).replace_unhealthy_after =
             Some(self.tick * self.replaced_after);
+
         tokio::select! {
             () = self.serve(&world, cluster, Arc::clone(&recorder), end) => {}
             () = signals.receive() => {}
         }
-        // A later write would create the folder again.
+        // After a signal the recording's folder is deleted, and a later write would create it
+        // again.
         recorder.flush(FLUSH_TIMEOUT);
         if signals.was_received {
             return Err(Failure::new(Exit::Failed, "stopped"));
@@ -108,6 +105,15 @@ impl Prologue {
         Ok(world.with_clock(Arc::new(SystemClock)))
     }
 
+    /// The prologue starts with a metrics sample, so that it takes the same course at any time of
+    /// day.
+    fn start_before(&self, end: Timestamp, scenario: &Scenario) -> Timestamp {
+        let step_s = scenario.metrics.step.as_secs().cast_signed().max(1);
+        let start_s = (end - self.tick * self.length).as_second();
+        Timestamp::from_second(start_s / step_s * step_s).unwrap_or(end)
+    }
+
+    /// Runs the service until `end`, and lets one clone fail meanwhile.
     async fn serve(
         &self,
         world: &SharedWorld,
@@ -125,17 +131,21 @@ impl Prologue {
             handle.state.clone(),
             (Arc::new(world.clone()), Arc::clone(world.clock()), hooks),
         );
-        let mut clone = 0;
-        for tick in (1..).take_while(|_| world.clock().now() + self.tick <= end) {
+
+        let mut failing_clone = 0;
+        let mut tick = 0;
+        while world.clock().now() + self.tick <= end {
             sleep(self.tick).await;
-            world.with(|world| match tick {
-                _ if tick == self.runaway_at => {
-                    clone = oldest_clone(world);
-                    world.toggle_runaway(clone);
+            tick += 1;
+            world.with(|world| {
+                if tick == self.runaway_at {
+                    failing_clone = oldest_clone(world);
+                    world.toggle_runaway(failing_clone);
+                } else if tick == self.errors_at {
+                    world.set_errors(failing_clone, true);
+                } else if tick == self.unhealthy_at {
+                    world.set_unhealthy(failing_clone, true);
                 }
-                _ if tick == self.errors_at => world.set_errors(clone, true),
-                _ if tick == self.unhealthy_at => world.set_unhealthy(clone, true),
-                _ => {}
             });
             // The disk works in real time.
             recorder.flush(FLUSH_TIMEOUT);
