@@ -36,6 +36,7 @@ pub fn run(shell: Shell, console: Console) -> Result<Exit, Failure> {
             &mut script,
         )?;
     }
+
     let mut script = String::from_utf8_lossy(&script).into_owned();
     if shell == Shell::Zsh {
         // Installed in zsh's function path, the script is loaded by the first completion and must
@@ -48,34 +49,40 @@ pub fn run(shell: Shell, console: Console) -> Result<Exit, Failure> {
 
 /// Completes a command line and exits, if a shell has asked for that.
 pub fn complete() {
+    CompleteEnv::with_factory(command_with_candidates).var(VARIABLE).complete();
+}
+
+/// Returns the command line, with completions for the arguments that name clusters or droplets.
+fn command_with_candidates() -> clap::Command {
     let clones = || droplets(|role| role == Role::Clone);
     let guests = || droplets(|role| role == Role::Guest);
     let managed = || droplets(|role| role != Role::Guest);
-    let all = || droplets(|_| true);
-    let on = move |command: clap::Command| {
-        let words =
-            move || all().into_iter().chain([CompletionCandidate::new(UNHEALTHY)]).collect();
-        command.mut_arg("on", |arg| arg.add(ArgValueCandidates::new(words)))
-    };
-    let command = || {
-        line::command()
-            .mut_arg("cluster", |arg| arg.add(ArgValueCandidates::new(clusters)))
-            .mut_subcommand("down", |down| {
-                down.mut_arg("name", |arg| arg.add(ArgValueCandidates::new(clones)))
-            })
-            .mut_subcommand("adopt", |adopt| {
-                adopt.mut_arg("names", |arg| arg.add(ArgValueCandidates::new(guests)))
-            })
-            .mut_subcommand("ssh", |ssh| {
-                ssh.mut_arg("name", |arg| arg.add(ArgValueCandidates::new(all)))
-            })
-            .mut_subcommand("reboot", |it| {
-                it.mut_arg("name", |arg| arg.add(ArgValueCandidates::new(managed)))
-            })
-            .mut_subcommand("run", on)
-            .mut_subcommand("logs", on)
-    };
-    CompleteEnv::with_factory(command).var(VARIABLE).complete();
+
+    offer(line::command(), "cluster", clusters)
+        .mut_subcommand("down", |down| offer(down, "name", clones))
+        .mut_subcommand("adopt", |adopt| offer(adopt, "names", guests))
+        .mut_subcommand("ssh", |ssh| offer(ssh, "name", all_droplets))
+        .mut_subcommand("reboot", |reboot| offer(reboot, "name", managed))
+        .mut_subcommand("run", |run| offer(run, "on", droplets_or_unhealthy))
+        .mut_subcommand("logs", |logs| offer(logs, "on", droplets_or_unhealthy))
+}
+
+fn offer(
+    command: clap::Command,
+    argument: &str,
+    candidates: fn() -> Vec<CompletionCandidate>,
+) -> clap::Command {
+    command.mut_arg(argument, |arg| arg.add(ArgValueCandidates::new(candidates)))
+}
+
+fn all_droplets() -> Vec<CompletionCandidate> {
+    droplets(|_| true)
+}
+
+fn droplets_or_unhealthy() -> Vec<CompletionCandidate> {
+    let mut candidates = all_droplets();
+    candidates.push(CompletionCandidate::new(UNHEALTHY));
+    candidates
 }
 
 /// Returns the flags on the command line that is being completed.
@@ -86,26 +93,28 @@ fn flags() -> Flags {
 }
 
 fn clusters() -> Vec<CompletionCandidate> {
-    let config = config::load_ignoring_hooks(
-        &Flags { any_cluster: true, cluster: None, ..flags() },
-        &Environment::current(),
-    );
-    let clusters = config.into_iter().flat_map(|config| config.clusters);
-    clusters.map(|cluster| CompletionCandidate::new(&cluster.spec.name)).collect()
+    let flags = Flags { any_cluster: true, cluster: None, ..flags() };
+    let Ok(config) = config::load_ignoring_hooks(&flags, &Environment::current()) else {
+        return Vec::new();
+    };
+    config.clusters.iter().map(|cluster| CompletionCandidate::new(&cluster.spec.name)).collect()
 }
 
 /// Returns the droplets of the selected cluster that have certain roles. Nothing if that is unknown
 /// or takes too long.
 fn droplets(is_wanted: fn(Role) -> bool) -> Vec<CompletionCandidate> {
-    let (flags, environment) = (flags(), Environment::current());
+    let flags = flags();
+    let environment = Environment::current();
     let read = async {
         let config = config::load_ignoring_hooks(&flags, &environment)?;
         let token = config::token(&flags, &environment)?;
         let client = Client::new(ClientOptions::new(config.api_url.clone(), token.secret))?;
+
         let spec = &config.cluster().spec;
-        let droplets = timeout(API_TIMEOUT, client.droplets(&spec.tag))
-            .await
-            .unwrap_or_else(|_| Ok(Vec::new()))?;
+        let droplets = match timeout(API_TIMEOUT, client.droplets(&spec.tag)).await {
+            Ok(response) => response?,
+            Err(_elapsed) => Vec::new(),
+        };
         let wanted = droplets.iter().filter(|droplet| is_wanted(droplet.role(spec, None)));
         Ok(wanted.map(|droplet| CompletionCandidate::new(&droplet.name)).collect())
     };

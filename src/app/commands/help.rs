@@ -100,16 +100,19 @@ pub fn long_end() -> String {
 
 fn list(select: fn(&HelpSection) -> Vec<&'static str>) -> String {
     let program = CliCommand::augment_subcommands(Command::new("dropscale"));
-    let (header, literal) = (STYLES.get_header(), STYLES.get_literal());
+    let header = STYLES.get_header();
+    let literal = STYLES.get_literal();
     let width = SECTIONS.iter().flat_map(select).map(str::len).max().unwrap_or_default();
+
     let mut text = String::new();
     for section in SECTIONS.iter().filter(|section| !select(section).is_empty()) {
         let _ = writeln!(text, "\n{header}{}:{header:#}", section.title);
         for name in select(section) {
-            // clap adds `help` later.
-            let about = program.find_subcommand(name).and_then(Command::get_about);
-            let about =
-                about.map_or_else(|| "Print the help of a command".to_owned(), ToString::to_string);
+            let about = match program.find_subcommand(name).and_then(Command::get_about) {
+                Some(about) => about.to_string(),
+                // Only `help` is missing, because clap adds it later.
+                None => "Print the help of a command".to_owned(),
+            };
             let _ = writeln!(text, "  {literal}{name:width$}{literal:#}  {about}");
         }
     }

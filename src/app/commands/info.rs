@@ -30,7 +30,10 @@ pub fn check(
     let file = find_config_in_use(environment).or_else(|| global.flags.config.clone());
     let flags = Flags { any_cluster: true, config: file, ..global.flags.clone() };
     let config = ProgramConfig::load(&flags, environment)?.config;
-    config.warnings.iter().for_each(|warning| console.warn(warning));
+    for warning in &config.warnings {
+        console.warn(warning);
+    }
+
     let text = "The configuration is valid";
     console.show(|| json!({ "success": true, "msg": text }), || format!("{text}\n"))?;
     Ok(Exit::Done)
@@ -51,6 +54,7 @@ pub async fn run(session: &Session, console: Console) -> Result<Exit, Failure> {
             return Err(error.into());
         }
     };
+
     let origin = &session.token_origin;
     match console.format {
         OutputFormat::Json => {
@@ -58,7 +62,7 @@ pub async fn run(session: &Session, console: Console) -> Result<Exit, Failure> {
             console.document(&json::info(&session.config, origin, &observation, &droplets))?;
         }
         OutputFormat::Text => {
-            console.print(&text::info(&session.config, origin, &observation, console.style))?
+            console.print(&text::info(&session.config, origin, &observation, console.style))?;
         }
     }
     Ok(Exit::Done)

@@ -122,10 +122,8 @@ mod tests {
 
     #[test]
     fn the_long_help_lists_each_command_once_and_the_short_one_starts_with_demo_and_init() {
-        let (short, long) = (
-            Cli::command().render_help().to_string(),
-            Cli::command().render_long_help().to_string(),
-        );
+        let short = Cli::command().render_help().to_string();
+        let long = Cli::command().render_long_help().to_string();
         let rows = |help: &str, name: &str| {
             help.lines().filter(|line| line.starts_with(&format!("  {name} "))).count()
         };

@@ -46,14 +46,28 @@ pub fn run(console: Console) -> Result<Exit, Failure> {
     let mut page = Vec::new();
     man.render_title(&mut page)?;
     man.render_name_section(&mut page)?;
+    introduction().to_writer(&mut page)?;
+    man.render_options_section(&mut page)?;
+
+    let mut roff = Roff::new();
+    add_commands(&mut roff);
+    add_reference(&mut roff);
+    roff.to_writer(&mut page)?;
+
+    console.print(&String::from_utf8_lossy(&page))?;
+    Ok(Exit::Done)
+}
+
+fn introduction() -> Roff {
     let mut roff = Roff::new();
     roff.control("SH", ["SYNOPSIS"]);
     roff.text([bold("dropscale"), roman(" [OPTIONS] [COMMAND]")]);
     roff.control("SH", ["DESCRIPTION"]);
     roff.text([roman(ABOUT)]);
-    roff.to_writer(&mut page)?;
-    man.render_options_section(&mut page)?;
-    let mut roff = Roff::new();
+    roff
+}
+
+fn add_commands(roff: &mut Roff) {
     roff.control("SH", ["COMMANDS"]);
     let program = line::command();
     for command in command_names().filter_map(|name| program.find_subcommand(name)) {
@@ -61,36 +75,40 @@ pub fn run(console: Console) -> Result<Exit, Failure> {
         let help =
             command.clone().bin_name(&name).disable_help_flag(true).term_width(72).render_help();
         roff.control("SS", [name.as_str()]);
-        verbatim(&mut roff, &help.to_string());
+        verbatim(roff, &help.to_string());
     }
+}
+
+/// Adds the sections that follow the commands.
+fn add_reference(roff: &mut Roff) {
     roff.control("SH", ["EXAMPLES"]);
-    verbatim(&mut roff, EXAMPLES);
+    verbatim(roff, EXAMPLES);
+
     roff.control("SH", ["EXIT STATUS"]);
-    verbatim(&mut roff, EXIT_CODES);
+    verbatim(roff, EXIT_CODES);
+
     roff.control("SH", ["ENVIRONMENT"]);
     for (name, meaning) in VARIABLES {
-        definition(&mut roff, name, meaning);
+        definition(roff, name, meaning);
     }
     for field in fields() {
         if let Some(name) = &field.variable {
-            definition(&mut roff, name, &field.doc);
+            definition(roff, name, &field.doc);
         }
     }
+
     roff.control("SH", ["FILES"]);
     for (folder, path, meaning) in FILES {
-        definition(&mut roff, &format!("{folder}/{path}"), meaning);
+        definition(roff, &format!("{folder}/{path}"), meaning);
     }
-    roff.to_writer(&mut page)?;
-    console.print(&String::from_utf8_lossy(&page))?;
-    Ok(Exit::Done)
 }
 
 /// Adds text with its line breaks.
 fn verbatim(roff: &mut Roff, text: &str) {
     roff.control("nf", []);
-    text.trim_matches('\n').lines().for_each(|line| {
+    for line in text.trim_matches('\n').lines() {
         roff.text([roman(line)]);
-    });
+    }
     roff.control("fi", []);
 }
 

@@ -91,18 +91,22 @@ pub fn run_process() -> Exit {
 
 pub fn run(cli: &Cli) -> Exit {
     open_files::raise_limit();
-    let (global, environment) = (&cli.global, &Environment::current());
+    let global = &cli.global;
+    let environment = &Environment::current();
     let mut console = Console::new(global, environment);
     if matches!(&cli.command, Some(CliCommand::Auto(args)) if args.watch) {
         console = console.non_blocking();
     }
-    let exit = Invocation { global, environment, console }
-        .run_logged(cli.command.as_ref())
-        .unwrap_or_else(|failure| {
+
+    let invocation = Invocation { global, environment, console };
+    let exit = match invocation.run_logged(cli.command.as_ref()) {
+        Ok(exit) => exit,
+        Err(failure) => {
             let flags = ClusterFlags::with_cluster(global, global.flags.cluster.clone());
             let message = failure.message.map(|message| flags.complete(&message));
             console.fail(&Failure { message, ..failure })
-        });
+        }
+    };
     console.drain();
     exit
 }
@@ -117,13 +121,17 @@ struct Invocation<'a> {
 impl Invocation<'_> {
     /// Runs the command, with a log file if there is one.
     fn run_logged(self, command: Option<&CliCommand>) -> Result<Exit, Failure> {
-        let start = |path: &_| diagnostics::start_file(path, self.global, self.console);
-        let file = self.global.log_file.as_deref().map(start).transpose()?;
+        let log_file = match &self.global.log_file {
+            Some(path) => Some(diagnostics::start_file(path, self.global, self.console)?),
+            None => None,
+        };
         let exit = match command {
             Some(command) => self.dispatch(command),
             None => interface::run(self.global, self.environment, self.console),
         };
-        file.inspect(|file| file.drain());
+        if let Some(log_file) = log_file {
+            log_file.drain();
+        }
         exit
     }
 
@@ -131,83 +139,96 @@ impl Invocation<'_> {
         use CliCommand as C;
         let Self { global, environment, console } = self;
         let operate = |kind, name, yes| {
-            self.change(async |it| scale::run(kind, name, yes, it, console).await)
+            self.change(async |session| scale::run(kind, name, yes, session, console).await)
         };
+
         match command {
             C::Info(args) if args.check => info::check(global, environment, console),
             C::Info(_) => block_on(info::run(&self.open()?, console)),
-            C::Status(args) => self.watch(Lookup::whole_account_if(args.all), async |it| {
-                status::run(args, it, console).await
+            C::Status(args) => self.watch(Lookup::whole_account_if(args.all), async |subject| {
+                status::run(args, subject, console).await
             }),
             C::Top(args) if console.is_interactive() => {
                 interface::show_live(args.target(), global, environment, console)
             }
-            C::Top(args) => self.watch(args.target(), async |it| top::run(args, it, console).await),
+            C::Top(args) => {
+                self.watch(args.target(), async |subject| top::run(args, subject, console).await)
+            }
             C::Up(args) => operate(OperationKind::UP, None, args.yes),
             C::Down(args) => operate(OperationKind::DOWN, args.name.as_deref(), args.yes),
             C::Detach(args) => operate(OperationKind::DETACH, Some(&args.name), args.yes),
             C::Attach(args) if args.all => {
-                self.change(async |it| scale::attach_all(args.yes, it, console).await)
+                self.change(async |session| scale::attach_all(args.yes, session, console).await)
             }
             C::Attach(args) => operate(OperationKind::ATTACH, args.name.as_deref(), args.yes),
             C::PowerOn(args) => operate(OperationKind::POWER_ON, Some(&args.name), args.yes),
-            C::Reboot(args) => self.change(async |it| reboot::run(args, it, console).await),
-            C::Deploy(args) => self.change(async |it| deploy::run(args, it, console).await),
+            C::Reboot(args) => {
+                self.change(async |session| reboot::run(args, session, console).await)
+            }
+            C::Deploy(args) => {
+                self.change(async |session| deploy::run(args, session, console).await)
+            }
             C::Rollback(args) => self.dispatch(&C::Deploy(args.of_rollback()?)),
             C::Hosts(args) => {
-                self.watch(args.target(), async |it| hosts::run(args, it, console).await)
+                self.watch(args.target(), async |subject| hosts::run(args, subject, console).await)
             }
-            C::Scale(args) => self.change(async |it| scale::set_count(args, it, console).await),
+            C::Scale(args) => {
+                self.change(async |session| scale::set_count(args, session, console).await)
+            }
             C::Auto(args) if args.watch => {
                 block_on(service::run(args, global, environment, console))
             }
-            C::Auto(_) => self.change(async |it| auto::run(it, console).await),
-            C::Limits(args) => self.change(async |it| limits::run(args, it, console).await),
-            C::Pause(args) => self.change(async |it| pause::pause(args, it, console).await),
-            C::Resume => self.change(async |it| pause::resume(it, console).await),
+            C::Auto(_) => self.change(async |session| auto::run(session, console).await),
+            C::Limits(args) => {
+                self.change(async |session| limits::run(args, session, console).await)
+            }
+            C::Pause(args) => {
+                self.change(async |session| pause::pause(args, session, console).await)
+            }
+            C::Resume => self.change(async |session| pause::resume(session, console).await),
             C::Unlock(args) => {
-                self.change(async |it| unlock::run(args, it, environment, console).await)
+                self.change(async |session| unlock::run(args, session, environment, console).await)
             }
             C::Backtest(args) => self.block_on(backtest::run(args, global, environment, console)),
-            C::Adopt(args) => self.change(async |it| adopt::run(args, it, console).await),
+            C::Adopt(args) => self.change(async |session| adopt::run(args, session, console).await),
             C::Doctor(args) => match &args.report {
                 Some(path) => self.block_on(report::run(path, args, global, environment, console)),
-                None => self.change(async |it| doctor::run(args, it, console).await),
+                None => self.change(async |session| doctor::run(args, session, console).await),
             },
             C::Ssh(args) => {
                 let wanted = args.name.as_deref().map_or(Lookup::Cluster, Lookup::Droplet);
-                self.watch(wanted, async |it| ssh::run(args, it, global.dry_run, console).await)
+                self.watch(wanted, async |subject| {
+                    ssh::run(args, subject, global.dry_run, console).await
+                })
             }
-            C::Run(args) => self.watch(args.target(), async |it| {
-                let run = Box::pin(run::run(args, it, global.dry_run, console));
-                if let Subject::Cluster(session) = it {
-                    settling(run, session, console).await
-                } else {
-                    run.await
-                }
+            C::Run(args) => self.run_on_droplets(args),
+            C::Logs(args) => self.watch(args.target(), async |subject| {
+                logs::run(args, subject, global.dry_run, console).await
             }),
-            C::Logs(args) => self.watch(args.target(), async |it| {
-                logs::run(args, it, global.dry_run, console).await
-            }),
-            C::Cost(args) => self.watch(Lookup::whole_account_if(args.all), async |it| {
-                cost::run(args, it, console).await
+            C::Cost(args) => self.watch(Lookup::whole_account_if(args.all), async |subject| {
+                cost::run(args, subject, console).await
             }),
             C::History(args) => self.block_on(history::run(args, global, environment, console)),
             C::Init(args) if args.undo => {
-                self.change(async |it| init::undo(args, it, console).await)
+                self.change(async |session| init::undo(args, session, console).await)
             }
             C::Init(args) => self.block_on(init::run(args, global, environment, console)),
             C::Completions { shell } => completions::run(*shell, console),
             C::Man => man::run(console),
-            C::Version => {
-                let version = env!("CARGO_PKG_VERSION");
-                console
-                    .show(|| json!({ "version": version }), || format!("dropscale {version}\n"))?;
-                Ok(Exit::Done)
-            }
+            C::Version => print_version(console),
             C::Simulate(args) => self.block_on(simulate::run(args, console)),
             C::Demo(args) => demo::run(args, global, environment, console),
         }
+    }
+
+    fn run_on_droplets(self, args: &RunArgs) -> Result<Exit, Failure> {
+        self.watch(args.target(), async |subject| {
+            let run = Box::pin(run::run(args, subject, self.global.dry_run, self.console));
+            match subject {
+                Subject::Cluster(session) => settling(run, session, self.console).await,
+                Subject::Group(_) => run.await,
+            }
+        })
     }
 
     fn open(self) -> Result<Session, Failure> {
@@ -240,6 +261,12 @@ impl Invocation<'_> {
         diagnostics::start(self.global, self.console);
         block_on(run)
     }
+}
+
+fn print_version(console: Console) -> Result<Exit, Failure> {
+    let version = env!("CARGO_PKG_VERSION");
+    console.show(|| json!({ "version": version }), || format!("dropscale {version}\n"))?;
+    Ok(Exit::Done)
 }
 
 #[cfg(test)]

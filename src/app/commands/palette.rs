@@ -10,7 +10,7 @@ use super::{CliCommand, DeployArgs, DropletCount, LimitsArgs, LogsArgs, command_
 use crate::config::keymap::KeyAction;
 use crate::config::{TimeUse, When};
 use crate::control::scaling::{Change, Selection};
-use crate::model::cluster::{DropletId, Observation, Pause, TemporaryLimits, elapsed};
+use crate::model::cluster::{DropletId, Image, Observation, Pause, TemporaryLimits, elapsed};
 use crate::tui::{CommandError, Context, Request, Tab, limits_until};
 use crate::util::suggest::did_you_mean;
 use crate::util::text::capitalize;
@@ -53,23 +53,20 @@ fn parser() -> clap::Command {
     let allow_short_pause = |pause: clap::Command| {
         pause.mut_arg("time", |time| time.value_parser(parse_any_pause_time))
     };
-    command_line().mut_subcommand("pause", allow_short_pause).no_binary_name(true).mut_subcommands(
-        |command| {
-            let usable = usable_arguments(command.get_name()).unwrap_or_default();
-            let arguments = command
-                .get_arguments()
-                .filter(|arg| usable.contains(&arg.get_id().as_str()))
-                .map(label);
-            let usage: Vec<String> =
-                [command.get_name().to_owned()].into_iter().chain(arguments).collect();
-            let help = format!(
-                "{}\n\n{}",
-                command.get_about().cloned().unwrap_or_default(),
-                usage.join(" ")
-            );
-            command.override_help(help)
-        },
-    )
+    command_line()
+        .mut_subcommand("pause", allow_short_pause)
+        .no_binary_name(true)
+        .mut_subcommands(with_palette_help)
+}
+
+fn with_palette_help(command: clap::Command) -> clap::Command {
+    let usable = usable_arguments(command.get_name()).unwrap_or_default();
+    let arguments = command.get_arguments().filter(|arg| usable.contains(&arg.get_id().as_str()));
+    let mut usage = vec![command.get_name().to_owned()];
+    usage.extend(arguments.map(label));
+
+    let about = command.get_about().cloned().unwrap_or_default();
+    command.override_help(format!("{about}\n\n{}", usage.join(" ")))
 }
 
 fn parse_any_pause_time(text: &str) -> Result<When, String> {
@@ -97,20 +94,25 @@ pub fn parse(line: &str, context: &Context) -> Parsed<Request> {
 
 /// Rewrites the forms that only the palette has.
 fn expand_shortcuts(words: Vec<String>) -> Vec<String> {
-    // The offset of a time zone, such as -08:00, is no flag.
-    let is_flag = |word: &&str| {
-        word.strip_prefix('-').is_some_and(|rest| !rest.starts_with(|c: char| c.is_ascii_digit()))
-    };
-    match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["rollback", ref flags @ ..] => {
-            ["deploy", "--undo"].iter().chain(flags).map(|&word| word.to_owned()).collect()
+    let Some((command, arguments)) = words.split_first() else { return words };
+    match command.as_str() {
+        "rollback" => {
+            let mut expanded = vec!["deploy".to_owned(), "--undo".to_owned()];
+            expanded.extend_from_slice(arguments);
+            expanded
         }
-        ["pause"] => vec!["pause".to_owned(), "1h".to_owned()],
-        ["pause", ref time @ ..] if !time.iter().any(is_flag) => {
-            vec!["pause".to_owned(), time.join(" ")]
+        "pause" if arguments.is_empty() => vec!["pause".to_owned(), "1h".to_owned()],
+        // A time of several words needs no quotes.
+        "pause" if !arguments.iter().any(|word| is_flag(word)) => {
+            vec!["pause".to_owned(), arguments.join(" ")]
         }
         _ => words,
     }
+}
+
+/// The offset of a time zone, such as -08:00, is no flag.
+fn is_flag(word: &str) -> bool {
+    word.strip_prefix('-').is_some_and(|rest| !rest.starts_with(|c: char| c.is_ascii_digit()))
 }
 
 fn parse_words(words: &[String], parser: &mut clap::Command) -> Parsed<CliCommand> {
@@ -119,26 +121,32 @@ fn parse_words(words: &[String], parser: &mut clap::Command) -> Parsed<CliComman
         let command = parser.find_subcommand(first).ok_or(CommandError::Unknown)?;
         return Err(only_in_shell(&format!("`dropscale {}`", command.get_name())));
     }
+
     let usage = |error: clap::Error| CommandError::Unusable(error.to_string());
     let matches = parser.try_get_matches_from_mut(words).map_err(usage)?;
-    if let Some(option) = given(parser, &matches).next() {
+    check_usable(parser, &matches)?;
+    CliCommand::from_arg_matches(&matches).map_err(usage)
+}
+
+/// Refuses the arguments that do not work in the interface.
+fn check_usable(parser: &clap::Command, matches: &ArgMatches) -> Parsed<()> {
+    if let Some(option) = given(parser, matches).next() {
         let text =
             format!("{} is a global option. It only works when dropscale starts", label(option));
         return Err(CommandError::Unusable(text));
     }
+
     let (name, arguments) = matches.subcommand().ok_or(CommandError::Unknown)?;
-    let (command, usable) =
-        parser.find_subcommand(name).zip(usable_arguments(name)).ok_or(CommandError::Unknown)?;
-    match given(command, arguments).find(|arg| !usable.contains(&arg.get_id().as_str())) {
-        Some(arg) if ["yes", "interrupt_jobs"].contains(&arg.get_id().as_str()) => {
-            Err(CommandError::Unusable(format!(
-                "The interface always asks first. Leave out {}",
-                label(arg)
-            )))
-        }
-        Some(arg) => Err(only_in_shell(&format!("`{name} {}`", label(arg)))),
-        None => CliCommand::from_arg_matches(&matches).map_err(usage),
+    let command = parser.find_subcommand(name).ok_or(CommandError::Unknown)?;
+    let usable = usable_arguments(name).ok_or(CommandError::Unknown)?;
+    let unusable = given(command, arguments).find(|arg| !usable.contains(&arg.get_id().as_str()));
+    let Some(arg) = unusable else { return Ok(()) };
+
+    if matches!(arg.get_id().as_str(), "yes" | "interrupt_jobs") {
+        let text = format!("The interface always asks first. Leave out {}", label(arg));
+        return Err(CommandError::Unusable(text));
     }
+    Err(only_in_shell(&format!("`{name} {}`", label(arg))))
 }
 
 /// Returns the arguments that were typed, without those that have their default.
@@ -153,13 +161,13 @@ fn given<'a>(
 }
 
 fn label(arg: &clap::Arg) -> String {
-    let value = || {
-        arg.get_value_names()
-            .and_then(<[_]>::first)
-            .map_or(arg.get_id().as_str(), |it| it)
-            .to_uppercase()
-    };
-    arg.get_long().map_or_else(value, |long| format!("--{long}"))
+    if let Some(long) = arg.get_long() {
+        return format!("--{long}");
+    }
+    match arg.get_value_names() {
+        Some([name, ..]) => name.to_uppercase(),
+        _ => arg.get_id().as_str().to_uppercase(),
+    }
 }
 
 fn only_in_shell(what: &str) -> CommandError {
@@ -191,52 +199,64 @@ fn page_action(command: &CliCommand) -> Option<KeyAction> {
 
 fn resolve(command: &CliCommand, context: &Context) -> Parsed<Request> {
     use CliCommand as C;
-    let seen = context.cluster.observation.as_deref().ok_or("The cluster is still being read")?;
-    let find = |name: &Option<String>| find_droplet(name.as_deref().unwrap_or_default(), seen);
-    Ok(Request::Operate(match command {
-        C::Ssh(args) => return find(&args.name).map(Request::Ssh),
-        // Its Logs tab would be a way to log in to every droplet.
-        _ if context.state.account_index() == Some(context.settings.cluster) => {
-            return Err("Open a cluster or a group first".into());
-        }
-        C::Logs(args) => return logs(args, seen),
-        _ if context.cluster.group.is_some() => {
-            return Err("This group is only watched, and cannot be changed".into());
-        }
-        C::Scale(args) => return scale(args.droplets, context, seen),
+    let observation =
+        context.cluster.observation.as_deref().ok_or("The cluster is still being read")?;
+    let find =
+        |name: &Option<String>| find_droplet(name.as_deref().unwrap_or_default(), observation);
+
+    if let C::Ssh(args) = command {
+        return find(&args.name).map(Request::Ssh);
+    }
+    // On the account's page, the Logs tab would be a way to log in to every droplet.
+    if context.state.account_index() == Some(context.settings.cluster) {
+        return Err("Open a cluster or a group first".into());
+    }
+    if let C::Logs(args) = command {
+        return logs(args, observation);
+    }
+    if context.cluster.group.is_some() {
+        return Err("This group is only watched, and cannot be changed".into());
+    }
+
+    let change = match command {
+        C::Scale(args) => return scale(args.droplets, context, observation),
         C::Down(args) => Change::Down(Selection::Droplets(vec![find(&args.name)?])),
         C::Attach(args) if args.all => Change::AttachAll,
         C::Attach(args) => Change::Attach(find(&args.name)?),
-        C::Detach(args) => Change::Detach(find_droplet(&args.name, seen)?),
-        C::PowerOn(args) => Change::PowerOn(find_droplet(&args.name, seen)?),
+        C::Detach(args) => Change::Detach(find_droplet(&args.name, observation)?),
+        C::PowerOn(args) => Change::PowerOn(find_droplet(&args.name, observation)?),
         C::Reboot(args) => match &args.names[..] {
-            [name] => Change::Reboot(find_droplet(name, seen)?, args.method()),
+            [name] => Change::Reboot(find_droplet(name, observation)?, args.method()),
             _ => return Err(only_in_shell("Rebooting several droplets")),
         },
-        C::Deploy(args) => deploy(args, context, seen)?,
-        C::Limits(args) => Change::Limit(limits(args, context, seen)?),
+        C::Deploy(args) => deploy(args, context, observation)?,
+        C::Limits(args) => Change::Limit(limits(args, context, observation)?),
         C::Pause(args) => pause(&args.time, context)?,
         C::Resume => Change::Pause(None),
         _ => return Err(CommandError::Unknown),
-    }))
+    };
+    Ok(Request::Operate(change))
 }
 
 /// Takes a whole name or an ID, so that a half-typed name never chooses a droplet.
-fn find_droplet(name: &str, seen: &Observation) -> Parsed<DropletId> {
-    let droplets = || seen.members.iter().map(|member| &member.droplet);
-    let names = droplets().map(|it| it.name.as_str());
-    match droplets().filter(|it| it.name == name || it.id.to_string() == name).collect::<Vec<_>>()[..]
-    {
+fn find_droplet(name: &str, observation: &Observation) -> Parsed<DropletId> {
+    let droplets = || observation.members.iter().map(|member| &member.droplet);
+    let names = droplets().map(|droplet| droplet.name.as_str());
+    let matching: Vec<_> = droplets()
+        .filter(|droplet| droplet.name == name || droplet.id.to_string() == name)
+        .collect();
+    match matching[..] {
         [droplet] => Ok(droplet.id),
         [] => Err(format!("There is no droplet {name:?}{}", did_you_mean(name, names)).into()),
         _ => Err(format!("Several droplets are named {name:?}. Use an ID").into()),
     }
 }
 
-fn logs(args: &LogsArgs, seen: &Observation) -> Parsed<Request> {
-    let droplet = match args.name.iter().chain(&args.on).collect::<Vec<_>>()[..] {
+fn logs(args: &LogsArgs, observation: &Observation) -> Parsed<Request> {
+    let names: Vec<&String> = args.name.iter().chain(&args.on).collect();
+    let droplet = match names[..] {
         [] => None,
-        [name] => Some(find_droplet(name, seen)?),
+        [name] => Some(find_droplet(name, observation)?),
         _ => {
             return Err(CommandError::Unusable(
                 "The Logs tab shows one droplet or all of them".to_owned(),
@@ -246,8 +266,8 @@ fn logs(args: &LogsArgs, seen: &Observation) -> Parsed<Request> {
     Ok(Request::Logs { droplet, filter: args.grep.clone() })
 }
 
-fn scale(count: DropletCount, context: &Context, seen: &Observation) -> Parsed<Request> {
-    if let Some(text) = count.broken_limit(seen.count(), &context.cluster.policy) {
+fn scale(count: DropletCount, context: &Context, observation: &Observation) -> Parsed<Request> {
+    if let Some(text) = count.broken_limit(observation.count(), &context.cluster.policy) {
         return Err(capitalize(&text).into());
     }
     Ok(match count {
@@ -257,45 +277,57 @@ fn scale(count: DropletCount, context: &Context, seen: &Observation) -> Parsed<R
     })
 }
 
-fn deploy(args: &DeployArgs, context: &Context, seen: &Observation) -> Parsed<Change> {
-    let find = |name: &String| {
-        let named = seen
-            .snapshots
-            .iter()
-            .filter(|image| image.name == *name || image.id.to_string() == *name);
-        let similar = || did_you_mean(name, seen.snapshots.iter().map(|it| it.name.as_str()));
-        let newest = named.max_by_key(|image| (image.created_at, image.id));
-        newest.ok_or_else(|| format!("There is no snapshot {name:?}{}", similar()))
+fn deploy(args: &DeployArgs, context: &Context, observation: &Observation) -> Parsed<Change> {
+    let image = match &args.snapshot {
+        Some(name) => Some(find_snapshot(name, &observation.snapshots)?),
+        None => None,
     };
-    let image = args.snapshot.as_ref().map(find).transpose()?;
-    if args.renew && seen.releasing.is_some() {
+    if args.renew && observation.releasing.is_some() {
         return Err("A release is running. Renew the clones when it has ended".into());
     }
-    let deployment = args.deployment(image, seen, &context.cluster.spec);
+
+    let deployment = args.deployment(image, observation, &context.cluster.spec);
     let deployment = deployment.map_err(|refusal| context.sentence(&refusal.to_string()))?;
     Ok(Change::Deploy(deployment.ok_or("There is no release to roll back")?))
+}
+
+/// Returns the newest snapshot with this name or ID.
+fn find_snapshot<'a>(name: &str, snapshots: &'a [Image]) -> Parsed<&'a Image> {
+    let matching =
+        snapshots.iter().filter(|image| image.name == name || image.id.to_string() == name);
+    if let Some(newest) = matching.max_by_key(|image| (image.created_at, image.id)) {
+        return Ok(newest);
+    }
+
+    let suggestion = did_you_mean(name, snapshots.iter().map(|image| image.name.as_str()));
+    Err(format!("There is no snapshot {name:?}{suggestion}").into())
 }
 
 fn limits(
     args: &LimitsArgs,
     context: &Context,
-    seen: &Observation,
+    observation: &Observation,
 ) -> Parsed<Option<TemporaryLimits>> {
+    let Some(until) = &args.until else { return Ok(None) };
+
     // A limit that is not named stays as it is, so it may still follow the schedule.
-    let (min, max) = seen
-        .temporary_limits()
-        .map_or((TemporaryLimits::OPEN, TemporaryLimits::OPEN), |it| (it.min, it.max));
-    let (min, max) = (args.min.map_or(min, usize::from), args.max.map_or(max, usize::from));
-    Ok(args.until.as_ref().map(|until| limits_until(min, max, until, context)).transpose()?)
+    let (current_min, current_max) = match observation.temporary_limits() {
+        Some(limits) => (limits.min, limits.max),
+        None => (TemporaryLimits::OPEN, TemporaryLimits::OPEN),
+    };
+    let min = args.min.map_or(current_min, usize::from);
+    let max = args.max.map_or(current_max, usize::from);
+    Ok(Some(limits_until(min, max, until, context)?))
 }
 
 fn pause(time: &When, context: &Context) -> Parsed<Change> {
-    let until = time.resolve(context.now, &context.cluster.policy.schedule.time_zone);
-    let until = until
-        .filter(|until| *until > context.now && elapsed(context.now, *until) <= Pause::LONGEST);
-    Ok(Change::Pause(Some(Pause {
-        until: until.ok_or("The pause must end within the next 30 days")?,
-    })))
+    if let Some(until) = time.resolve(context.now, &context.cluster.policy.schedule.time_zone)
+        && until > context.now
+        && elapsed(context.now, until) <= Pause::LONGEST
+    {
+        return Ok(Change::Pause(Some(Pause { until })));
+    }
+    Err("The pause must end within the next 30 days".into())
 }
 
 #[cfg(test)]

@@ -226,7 +226,8 @@ fn info_starts_with_the_keys_of_scale_go() {
 fn info_lists_what_is_missing() {
     let mut scene = Scene::new(0.5, 1200.0, 0.25);
     scene.observation = Observation::empty(now());
-    let (name, closest) = ("snap".to_owned(), None);
+    let name = "snap".to_owned();
+    let closest = None;
     scene.observation.problems.push(Problem::NoSnapshot { name, closest });
     let document = documents::info(&scene.config, "file t", &scene.observation, &[]);
     assert_eq!(document["info"]["baseDroplet"], Value::Null);
@@ -310,7 +311,8 @@ fn unknown_values_are_not_shown_as_zero() {
 #[test]
 fn a_plan_shows_the_droplet_and_its_price() {
     let scene = Scene::new(0.5, 1200.0, 0.25);
-    let (options, style) = (PlanOptions::default(), Style::default());
+    let options = PlanOptions::default();
+    let style = Style::default();
     let plan = |change: Change| {
         change.plan(&scene.observation, scene.spec(), scene.policy(), options).unwrap()
     };
@@ -370,7 +372,8 @@ fn the_table_of_droplets_names_each_stage() {
     for (status, kinds, attached, word) in cases {
         let mut scene = Scene::new(0.5, 1200.0, 0.25);
         let clone = &mut scene.observation.members[1];
-        (clone.droplet.status, clone.attached) = (status, attached);
+        clone.droplet.status = status;
+        clone.attached = attached;
         clone.droplet.tags.extend(kinds.iter().map(|kind| format!("dropscale:{kind}:5:0a")));
         let text = squeeze(&scene.text(Style::default()));
         assert!(text.contains(&format!("web001 2 clone {word} ")), "{text}");
