@@ -39,7 +39,7 @@ impl Multiplexer {
         let plain = format!("\x1b]52;c;{}\x07", STANDARD.encode(text));
         match self {
             Self::None => plain,
-            // tmux accepts the first one with `set-clipboard on`, and the second one with
+            // tmux accepts the plain sequence with `set-clipboard on`, and the wrapped one with
             // `allow-passthrough on`.
             Self::Tmux => format!("{plain}\x1bPtmux;{}\x1b\\", plain.replace('\x1b', "\x1b\x1b")),
             Self::Screen => {
@@ -92,7 +92,10 @@ mod tests {
         #[test]
         fn screen_never_gets_a_sequence_that_it_would_cut_off(text in ".{0,900}") {
             let copied = Multiplexer::Screen.copy(&text);
-            let pieces: Vec<&str> = copied.split_terminator("\x1b\\").map(|p| p.strip_prefix("\x1bP").unwrap()).collect();
+            let pieces: Vec<&str> = copied
+                .split_terminator("\x1b\\")
+                .map(|piece| piece.strip_prefix("\x1bP").unwrap())
+                .collect();
             prop_assert!(pieces.iter().all(|piece| piece.len() <= MAX_CHUNK));
             prop_assert_eq!(pieces.concat(), Multiplexer::None.copy(&text));
             prop_assert!(copied.is_ascii());

@@ -39,11 +39,10 @@ pub struct InputParser {
 impl InputParser {
     /// Returns how long to wait for input, if the lack of it has a meaning.
     pub fn timeout(&self) -> Option<Duration> {
-        self.is_ambiguous().then_some(if self.is_overdue {
-            MOUSE_TIMEOUT
-        } else {
-            SEQUENCE_TIMEOUT
-        })
+        if !self.is_ambiguous() {
+            return None;
+        }
+        Some(if self.is_overdue { MOUSE_TIMEOUT } else { SEQUENCE_TIMEOUT })
     }
 
     /// Returns the events that one read completes. A read without bytes has timed out.
@@ -51,23 +50,46 @@ impl InputParser {
         if bytes.is_empty() {
             return self.time_out().into_iter().collect();
         }
-        let is_key =
-            mem::take(&mut self.is_overdue) && !continues_mouse_report(&self.pending, bytes);
-        let mut events: Vec<Event> = is_key.then(|| self.flush()).flatten().into_iter().collect();
-        let start = mem::take(&mut self.timed_out);
-        if continues_mouse_report(&start, bytes) {
-            (self.pending, self.is_spoiled) = (start, true);
+
+        let mut events = Vec::new();
+        if self.is_overdue && !continues_mouse_report(&self.pending, bytes) {
+            events.extend(self.flush());
         }
-        for byte in bytes {
-            events.extend(self.push(*byte).filter(|_| !self.is_spoiled));
-            self.is_spoiled &= !self.pending.is_empty();
+        self.is_overdue = false;
+        self.resume_late_mouse_report(bytes);
+
+        for &byte in bytes {
+            if let Some(event) = self.push(byte)
+                && !self.is_spoiled
+            {
+                events.push(event);
+            }
+            if self.pending.is_empty() {
+                self.is_spoiled = false;
+            }
         }
         events
     }
 
+    /// If the last key was really the start of a mouse report, the report is parsed to its end and
+    /// dropped. Its other bytes would otherwise be taken for keys, too.
+    fn resume_late_mouse_report(&mut self, bytes: &[u8]) {
+        let start = mem::take(&mut self.timed_out);
+        if continues_mouse_report(&start, bytes) {
+            self.pending = start;
+            self.is_spoiled = true;
+        }
+    }
+
     fn time_out(&mut self) -> Option<Event> {
-        self.is_overdue = self.pending == CSI && !self.is_overdue;
-        if self.is_overdue || !self.is_ambiguous() {
+        if self.pending == CSI && !self.is_overdue {
+            // This may be the start of a mouse report, which gets a second timeout.
+            self.is_overdue = true;
+            return None;
+        }
+
+        self.is_overdue = false;
+        if !self.is_ambiguous() {
             return None;
         }
         self.timed_out.clone_from(&self.pending);
@@ -77,8 +99,12 @@ impl InputParser {
     /// Returns the event that this byte completes. Unknown sequences are dropped.
     fn push(&mut self, byte: u8) -> Option<Event> {
         if byte == ESCAPE && self.is_ambiguous() {
-            return self.flush().inspect(|_| self.pending.push(ESCAPE));
+            // A new sequence starts, so the pending bytes were a key.
+            let key = self.flush();
+            self.pending.push(ESCAPE);
+            return key;
         }
+
         self.pending.push(byte);
         if let Some((_, code)) = OTHER_FORMS.iter().find(|(form, _)| *form == self.pending) {
             self.pending.clear();
@@ -87,9 +113,15 @@ impl InputParser {
         if self.is_ambiguous() {
             return None;
         }
-        let parsed = terminput::Event::parse_from(&self.pending).transpose()?;
+
+        let event = match terminput::Event::parse_from(&self.pending) {
+            // The sequence is not complete yet.
+            Ok(None) => return None,
+            Ok(Some(event)) => terminput_crossterm::to_crossterm(event).ok(),
+            Err(_) => None,
+        };
         self.pending.clear();
-        terminput_crossterm::to_crossterm(parsed.ok()?).ok()
+        event
     }
 
     /// Returns true if the last bytes are either a key or the start of a sequence.
@@ -99,7 +131,10 @@ impl InputParser {
 
     /// Takes ambiguous bytes for a key, because nothing has followed.
     fn flush(&mut self) -> Option<Event> {
-        let key = match self.is_ambiguous().then(|| mem::take(&mut self.pending))?[..] {
+        if !self.is_ambiguous() {
+            return None;
+        }
+        let key = match mem::take(&mut self.pending)[..] {
             [_, letter] => KeyEvent::new(KeyCode::Char(letter.into()), KeyModifiers::ALT),
             _ => KeyCode::Esc.into(),
         };
@@ -191,7 +226,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn keys_are_recognised_in_every_form_and_order(keys in prop::collection::vec(any_key(), 1..9)) {
+        fn keys_are_recognised_in_every_form_and_order(
+            keys in prop::collection::vec(any_key(), 1..9),
+        ) {
             let (names, forms): (Vec<&str>, String) = keys.into_iter().unzip();
             prop_assert_eq!(parse(&forms), names);
         }

@@ -37,7 +37,7 @@ pub enum TuiError {
     /// The terminal does not work.
     #[error("cannot use the terminal: {0}")]
     Terminal(#[source] io::Error),
-    /// The worker has ended because of a bug.
+    /// The control loop has ended because of a bug.
     #[error(
         "internal error: the control loop stopped{why}. Start dropscale again to finish a running \
          operation"
@@ -99,9 +99,9 @@ impl TerminalSession {
         self.repaint()
     }
 
-    /// Restores the terminal, runs `ssh`, and takes the terminal over again. The worker continues
-    /// meanwhile. An error means that the terminal is gone; a failure of `ssh` stays on the screen
-    /// until Enter is pressed.
+    /// Restores the terminal, runs `ssh`, and takes the terminal over again. The control loop
+    /// continues meanwhile. An error means that the terminal is gone; a failure of `ssh` stays on
+    /// the screen until Enter is pressed.
     pub fn run_ssh(&mut self, mut command: Command) -> io::Result<()> {
         self.suspend();
         let result = self.tty.lend(|| command.status());
@@ -147,18 +147,18 @@ impl TerminalOutput for Arc<Tty> {
 /// Restores the terminal before a panic of this thread is printed. Panics of other threads are only
 /// logged: the interface continues, and their messages would damage the screen.
 fn restore_on_panic(tty: Arc<Tty>, panics: Panics) {
-    let ours = thread::current().id();
-    let previous = panic::take_hook();
+    let interface_thread = thread::current().id();
+    let previous_hook = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
-        if thread::current().id() == ours {
+        if thread::current().id() == interface_thread {
             tty.leave();
-            previous(info);
+            previous_hook(info);
             let _ = io::stderr().write_all(CRASHED);
         } else if tty.is_entered() {
             tracing::error!("a thread panicked: {info}");
             panics.lock().unwrap_or_else(PoisonError::into_inner).push(info.to_string());
         } else {
-            previous(info);
+            previous_hook(info);
         }
     }));
 }

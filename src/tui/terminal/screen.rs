@@ -72,6 +72,8 @@ impl<O: TerminalOutput> Screen<O> {
             }
             return;
         }
+
+        // Code 0 resets the whole style, so the colours have to be set again, too.
         self.set_sgr(|frame| {
             frame.push('0');
             for (modifier, code) in MODIFIERS {
@@ -159,17 +161,19 @@ impl<O: TerminalOutput> Backend for Screen<O> {
         I: Iterator<Item = (u16, u16, &'a Cell)>,
     {
         let mut pen = Pen::PLAIN;
-        let mut next = None;
+        let mut cursor = None;
         for (x, y, cell) in content {
-            if next != Some((x, y)) {
+            if cursor != Some((x, y)) {
                 self.move_to(Position { x, y });
             }
-            next = Some((x + 1, y));
+            cursor = Some((x + 1, y));
+
             let wanted = Pen { fg: cell.fg, bg: cell.bg, modifier: cell.modifier };
             self.set_style(&pen, &wanted);
             pen = wanted;
             self.put(cell.symbol());
         }
+
         if pen != Pen::PLAIN {
             self.put("\x1b[0m");
         }
@@ -177,14 +181,16 @@ impl<O: TerminalOutput> Backend for Screen<O> {
     }
 
     fn hide_cursor(&mut self) -> io::Result<()> {
-        if std::mem::take(&mut self.cursor_shown) {
+        if self.cursor_shown {
+            self.cursor_shown = false;
             self.put("\x1b[?25l");
         }
         Ok(())
     }
 
     fn show_cursor(&mut self) -> io::Result<()> {
-        if !std::mem::replace(&mut self.cursor_shown, true) {
+        if !self.cursor_shown {
+            self.cursor_shown = true;
             self.put("\x1b[?25h");
         }
         Ok(())

@@ -49,34 +49,38 @@ pub const HANGUP: u8 = 129;
 /// Handles signals until the process ends.
 pub fn watch_signals(tty: Arc<Tty>, control: Sender<Control>) -> io::Result<()> {
     let runtime = Builder::new_current_thread().enable_io().enable_time().build()?;
-    let mut signals = {
+    let signals = {
         let _context = runtime.enter();
         TerminalSignals::listen()?
     };
     thread::Builder::new().name("signals".to_owned()).spawn(move || {
-        runtime.block_on(async {
-            loop {
-                let request = signals.next().await;
-                if request == Control::Stop(Signal::INT.as_raw()) && tty.is_lent() {
-                    // It is meant for the program that uses the terminal.
-                    continue;
-                }
-                // Dragging a window must not fill the channel. What waits there redraws the screen,
-                // too.
-                if request == Control::Resize && control.capacity() < control.max_capacity() {
-                    continue;
-                }
-                // The channel is only full if the event loop is stuck.
-                let _ = control.try_send(request);
-                if let Control::Stop(number) = request {
-                    tokio::time::sleep(GRACE_PERIOD).await;
-                    tty.abandon();
-                    process::exit(exit_code(number).into());
-                }
-            }
-        });
+        runtime.block_on(forward_signals(signals, &tty, &control));
     })?;
     Ok(())
+}
+
+/// Passes signals to the event loop, and ends the process if the event loop fails to do so.
+async fn forward_signals(mut signals: TerminalSignals, tty: &Tty, control: &Sender<Control>) {
+    loop {
+        let request = signals.next().await;
+        if request == Control::Stop(Signal::INT.as_raw()) && tty.is_lent() {
+            // Ctrl-C is meant for the program that uses the terminal.
+            continue;
+        }
+        // Dragging a window must not fill the channel. A queued request redraws the screen, too.
+        let has_queued_request = control.capacity() < control.max_capacity();
+        if request == Control::Resize && has_queued_request {
+            continue;
+        }
+
+        // The channel is only full if the event loop is stuck.
+        let _ = control.try_send(request);
+        if let Control::Stop(number) = request {
+            tokio::time::sleep(GRACE_PERIOD).await;
+            tty.abandon();
+            process::exit(exit_code(number).into());
+        }
+    }
 }
 
 /// Waits until the terminal is gone. Under `nohup` there is no signal for it.
@@ -96,8 +100,10 @@ pub fn read_input(tty: Arc<Tty>, input: Sender<Event>, control: Sender<Control>)
     thread::Builder::new().name("input".to_owned()).spawn(move || {
         let mut parser = InputParser::default();
         while let Ok(bytes) = Tty::read(parser.timeout().unwrap_or(INPUT_POLL)) {
-            if parser.parse(&bytes).into_iter().any(|event| input.blocking_send(event).is_err()) {
-                return;
+            for event in parser.parse(&bytes) {
+                if input.blocking_send(event).is_err() {
+                    return;
+                }
             }
             tty.wait_for_input();
         }
@@ -119,8 +125,9 @@ pub fn stop_job() -> io::Result<()> {
 /// Returns true if a shell can resume this process: its parent is in the same session. In a
 /// container, the ids of both may be 0, which `rustix` does not support.
 pub fn has_shell() -> bool {
-    let (parent, ours) = (getppid(), getsid(None).ok());
-    parent.as_raw() > 0 && ours.is_some() && getsid(Some(parent)).ok() == ours
+    let parent = getppid();
+    let Ok(session) = getsid(None) else { return false };
+    parent.as_raw() > 0 && getsid(Some(parent)) == Ok(session)
 }
 
 struct TerminalSignals {

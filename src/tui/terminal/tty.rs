@@ -54,14 +54,13 @@ pub const INPUT_POLL: Duration = Duration::from_millis(200);
 impl Tty {
     /// Checks that there is a terminal and saves its modes. Changes nothing.
     pub fn open(mouse: bool) -> Result<Self, TuiError> {
-        for (stream, is_terminal) in [
-            ("standard input", io::stdin().is_terminal()),
-            ("standard output", io::stdout().is_terminal()),
-        ] {
-            if !is_terminal {
-                return Err(TuiError::NotATerminal { stream });
-            }
+        if !io::stdin().is_terminal() {
+            return Err(TuiError::NotATerminal { stream: "standard input" });
         }
+        if !io::stdout().is_terminal() {
+            return Err(TuiError::NotATerminal { stream: "standard output" });
+        }
+
         let original = tcgetattr(stdin()).map_err(|error| TuiError::Terminal(error.into()))?;
         Ok(Self {
             original,
@@ -141,25 +140,30 @@ impl Tty {
 
     /// Returns the input that arrives within this time. An error means that the terminal is gone.
     pub fn read(timeout: Duration) -> io::Result<Vec<u8>> {
-        let (input, mut bytes) = (stdin(), [0; 1024]);
+        if !Self::wait_until_readable(timeout)? {
+            return Ok(Vec::new());
+        }
+
+        let mut bytes = [0; 1024];
+        match rustix::io::read(stdin(), &mut bytes) {
+            Ok(0) => Err(io::ErrorKind::UnexpectedEof.into()),
+            Ok(length) => Ok(bytes[..length].to_vec()),
+            Err(Errno::INTR | Errno::AGAIN) => Ok(Vec::new()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Returns false if no input has arrived in time, or a signal has ended the wait.
+    fn wait_until_readable(timeout: Duration) -> io::Result<bool> {
         let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
+        let mut time_left = TimeVal::milliseconds(i64::from(timeout_ms));
         let mut readable = FdSet::new();
-        readable.insert(input);
+        readable.insert(stdin());
+
         // On macOS, `poll` does not work with input from `/dev/tty`.
-        let ready = select(
-            None,
-            &mut readable,
-            None,
-            None,
-            &mut TimeVal::milliseconds(i64::from(timeout_ms)),
-        );
-        let ready = ready.map_err(|error| Errno::from_raw_os_error(error as i32));
-        match ready
-            .and_then(|count| (count > 0).then(|| rustix::io::read(input, &mut bytes)).transpose())
-        {
-            Ok(None) | Err(Errno::INTR | Errno::AGAIN) => Ok(Vec::new()),
-            Ok(Some(0)) => Err(io::ErrorKind::UnexpectedEof.into()),
-            Ok(Some(length)) => Ok(bytes[..length].to_vec()),
+        match select(None, &mut readable, None, None, &mut time_left) {
+            Ok(count) => Ok(count > 0),
+            Err(nix::Error::EINTR | nix::Error::EAGAIN) => Ok(false),
             Err(error) => Err(error.into()),
         }
     }
