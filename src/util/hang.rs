@@ -50,20 +50,24 @@ pub fn block_unless_hanging<T: Send + 'static>(
     limit: Duration,
     call: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<T> {
-    let hangs = || io::Error::new(ErrorKind::TimedOut, "the file system does not respond");
+    let timed_out = || io::Error::new(ErrorKind::TimedOut, "the file system does not respond");
     if hanging_calls().iter().any(|call| call.name == name) {
-        return Err(hangs());
+        return Err(timed_out());
     }
-    let (sender, result) = sync_channel(1);
-    let thread =
-        thread::Builder::new().name("file".to_owned()).spawn(move || drop(sender.send(call())))?;
-    result.recv_timeout(limit).map_err(|error| match error {
-        RecvTimeoutError::Timeout => {
+
+    let (sender, receiver) = sync_channel(1);
+    let thread = thread::Builder::new().name("file".to_owned()).spawn(move || {
+        let _ = sender.send(call());
+    })?;
+
+    match receiver.recv_timeout(limit) {
+        Ok(result) => Ok(result),
+        Err(RecvTimeoutError::Timeout) => {
             hanging_calls().push(HangingCall { name, since: Instant::now(), thread });
-            hangs()
+            Err(timed_out())
         }
-        RecvTimeoutError::Disconnected => io::Error::other("internal error"),
-    })
+        Err(RecvTimeoutError::Disconnected) => Err(io::Error::other("internal error")),
+    }
 }
 
 #[cfg(test)]

@@ -18,12 +18,15 @@ pub struct Text<R> {
 }
 
 pub fn decode(mut input: impl Read) -> io::Result<Text<impl Read>> {
-    let mut bytes = Vec::new();
-    input.by_ref().take(HEAD_BYTES).read_to_end(&mut bytes)?;
-    let encoding = detect_encoding(&bytes);
-    let bytes = Cursor::new(bytes).chain(input);
-    let mut reader =
-        DecodeReaderBytesBuilder::new().encoding(Some(encoding)).bom_override(true).build(bytes);
+    let mut raw_head = Vec::new();
+    input.by_ref().take(HEAD_BYTES).read_to_end(&mut raw_head)?;
+    let encoding = detect_encoding(&raw_head);
+    let whole_input = Cursor::new(raw_head).chain(input);
+    let mut reader = DecodeReaderBytesBuilder::new()
+        .encoding(Some(encoding))
+        .bom_override(true)
+        .build(whole_input);
+
     let mut head = Vec::new();
     reader.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
     if head.contains(&0) {
@@ -31,22 +34,33 @@ pub fn decode(mut input: impl Read) -> io::Result<Text<impl Read>> {
             "this is not a text file. Save a spreadsheet as CSV, and unpack a compressed file",
         ));
     }
-    let is_complete = (head.len() as u64) < HEAD_BYTES;
-    let end =
-        head.iter().rposition(|byte| *byte == b'\n').filter(|_| !is_complete).unwrap_or(head.len());
+
     Ok(Text {
-        head: String::from_utf8_lossy(&head[..end]).into_owned(),
+        head: String::from_utf8_lossy(complete_lines(&head)).into_owned(),
         reader: Cursor::new(head).chain(reader),
     })
 }
 
+/// Leaves out the last line of a file's head if it may have been cut off.
+fn complete_lines(head: &[u8]) -> &[u8] {
+    let is_whole_file = (head.len() as u64) < HEAD_BYTES;
+    if !is_whole_file && let Some(end) = head.iter().rposition(|byte| *byte == b'\n') {
+        return &head[..end];
+    }
+    head
+}
+
 /// Returns the encoding of a file without a byte-order mark.
 fn detect_encoding(head: &[u8]) -> &'static Encoding {
-    let is_cut = |error: std::str::Utf8Error| error.error_len().is_none();
+    let is_utf8 = match std::str::from_utf8(head) {
+        Ok(_) => true,
+        // The head may end in the middle of a character.
+        Err(error) => error.error_len().is_none(),
+    };
     match head {
         [0, low, ..] if *low != 0 => UTF_16BE,
         [low, 0, ..] if *low != 0 => UTF_16LE,
-        _ if std::str::from_utf8(head).map_or_else(is_cut, |_| true) => UTF_8,
+        _ if is_utf8 => UTF_8,
         _ => WINDOWS_1252,
     }
 }
@@ -74,18 +88,24 @@ impl<R> LimitedReader<R> {
 impl<R: Read> Read for LimitedReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.input.read(buffer)?;
-        let after_end = buffer[..count].iter().rev().position(|byte| b"\r\n".contains(byte));
-        (self.bytes, self.line_bytes) =
-            (self.bytes.saturating_add(count), after_end.unwrap_or(self.line_bytes + count));
-        for (what, bytes, mib) in
-            [("it", self.bytes, self.max_mib), ("a line", self.line_bytes, self.max_line_mib)]
-        {
-            if bytes.div_ceil(1 << 20) > mib {
-                return Err(io::Error::other(format!("{what} is larger than {mib} MiB")));
-            }
+        self.bytes = self.bytes.saturating_add(count);
+        match buffer[..count].iter().rposition(|byte| b"\r\n".contains(byte)) {
+            Some(line_end) => self.line_bytes = count - (line_end + 1),
+            None => self.line_bytes += count,
         }
+
+        check_size("it", self.bytes, self.max_mib)?;
+        check_size("a line", self.line_bytes, self.max_line_mib)?;
         Ok(count)
     }
+}
+
+fn check_size(what: &str, bytes: usize, max_mib: usize) -> io::Result<()> {
+    const MIB: usize = 1 << 20;
+    if bytes.div_ceil(MIB) > max_mib {
+        return Err(io::Error::other(format!("{what} is larger than {max_mib} MiB")));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

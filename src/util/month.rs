@@ -15,10 +15,15 @@ pub fn short_names() -> impl Iterator<Item = &'static str> {
 
 /// Returns the number of a month. Its name may be in any case, and cut to three letters or more.
 pub fn number(word: &str) -> Option<i8> {
-    let is_start = |name: &str| {
-        word.len() >= 3 && name.get(..word.len()).is_some_and(|it| it.eq_ignore_ascii_case(word))
-    };
-    (1..).zip(NAMES.split(' ')).find(|(_, name)| is_start(name)).map(|(number, _)| number)
+    if word.len() < 3 {
+        return None;
+    }
+    for (number, name) in (1..).zip(NAMES.split(' ')) {
+        if name.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word)) {
+            return Some(number);
+        }
+    }
+    None
 }
 
 /// A month of the past or the present.
@@ -53,26 +58,38 @@ impl FromStr for WantedMonth {
         let text = text.to_lowercase();
         let words: Vec<&str> =
             text.split([' ', '-', '/', '.', ',']).filter(|word| !word.is_empty()).collect();
-        let month = |word: &str| {
-            number(word).or_else(|| word.parse().ok().filter(|it| (1..=12).contains(it)))
-        };
-        let exact = |year: &str, name: &str| {
-            Date::new(year.parse().ok().filter(|year| *year >= 2000)?, month(name)?, 1)
-                .ok()
-                .map(Self::Exact)
-        };
+
         let wanted = match words[..] {
             _ if text.starts_with('-') => None,
             ["this" | "current"] | ["this" | "current", "month"] => Some(Self::Current),
             ["last" | "previous"] | ["last" | "previous", "month"] => Some(Self::Previous),
-            [name] => month(name).map(Self::Named),
-            // JSON has the first day.
-            [year, name, "01"] => exact(year, name),
-            [first, second] => exact(first, second).or_else(|| exact(second, first)),
+            [name] => parse_month(name).map(Self::Named),
+            // The JSON output writes a month as its first day.
+            [year, name, "01"] => parse_year_and_month(year, name),
+            [first, second] => {
+                parse_year_and_month(first, second).or_else(|| parse_year_and_month(second, first))
+            }
             _ => None,
         };
         wanted.ok_or("expected a month such as 2026-11, November or last")
     }
+}
+
+/// Parses the name or the number of a month.
+fn parse_month(word: &str) -> Option<i8> {
+    match word.parse() {
+        Ok(month @ 1..=12) => Some(month),
+        _ => number(word),
+    }
+}
+
+fn parse_year_and_month(year: &str, month: &str) -> Option<WantedMonth> {
+    let year: i16 = year.parse().ok()?;
+    if year < 2000 {
+        return None;
+    }
+    let first_day = Date::new(year, parse_month(month)?, 1).ok()?;
+    Some(WantedMonth::Exact(first_day))
 }
 
 #[cfg(test)]

@@ -14,16 +14,14 @@ fn is_service() -> bool {
     std::env::var_os("CREDENTIALS_DIRECTORY").is_some()
 }
 
-fn advise(text: String, remedy: Option<&str>) -> String {
-    match remedy.filter(|_| is_service()) {
-        Some(remedy) => format!("{text}. {remedy}"),
-        None => text,
-    }
+fn advise(text: String, remedy: &str) -> String {
+    if is_service() { format!("{text}. {remedy}") } else { text }
 }
 
 /// Describes why a file cannot be read or run.
 pub fn explain_io(error: &io::Error) -> String {
-    advise(error.to_string(), (error.kind() == io::ErrorKind::PermissionDenied).then_some(FILES))
+    let text = error.to_string();
+    if error.kind() == io::ErrorKind::PermissionDenied { advise(text, FILES) } else { text }
 }
 
 /// Adds to the description of a program's failure. A shell reports the signal of its child as 128
@@ -31,8 +29,11 @@ pub fn explain_io(error: &io::Error) -> String {
 pub fn explain_exit(text: String, status: ExitStatus, stderr: &str) -> String {
     const SIGTRAP: i32 = 5;
     let is_trapped = status.signal() == Some(SIGTRAP) || status.code() == Some(128 + SIGTRAP);
-    advise(
-        text,
-        is_trapped.then_some(COMPILER).or(stderr.contains("Permission denied").then_some(FILES)),
-    )
+    if is_trapped {
+        advise(text, COMPILER)
+    } else if stderr.contains("Permission denied") {
+        advise(text, FILES)
+    } else {
+        text
+    }
 }

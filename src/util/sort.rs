@@ -20,8 +20,9 @@ pub trait Sort<T> {
 
 impl<T> Sort<T> for [T] {
     fn stable_sort_by(&mut self, mut compare: impl FnMut(&T, &T) -> Ordering) {
-        let order = sorted_places(self.len(), &mut |a, b| compare(&self[a], &self[b]));
-        rearrange(order, &mut |a, b| self.swap(a, b));
+        let order =
+            sorted_places(self.len(), &mut |left, right| compare(&self[left], &self[right]));
+        rearrange(order, &mut |left, right| self.swap(left, right));
     }
 
     fn stable_sort_by_key<K: Ord>(&mut self, mut key: impl FnMut(&T) -> K) {
@@ -29,15 +30,15 @@ impl<T> Sort<T> for [T] {
         for item in &*self {
             keys.push(key(item));
         }
-        let order = sorted_places(keys.len(), &mut |a, b| keys[a].cmp(&keys[b]));
-        rearrange(order, &mut |a, b| self.swap(a, b));
+        let order = sorted_places(keys.len(), &mut |left, right| keys[left].cmp(&keys[right]));
+        rearrange(order, &mut |left, right| self.swap(left, right));
     }
 }
 
 /// Returns for each place in the result where its item is now.
 fn sorted_places(count: usize, compare: &mut dyn FnMut(usize, usize) -> Ordering) -> Vec<usize> {
     let mut places: Vec<usize> = (0..count).collect();
-    places.sort_by(|a, b| compare(*a, *b));
+    places.sort_by(|left, right| compare(*left, *right));
     places
 }
 
@@ -64,10 +65,11 @@ mod tests {
         #[test]
         fn the_result_is_that_of_the_standard_sort(keys in prop::collection::vec(0..8_u8, 0..60)) {
             let mut expected: Vec<(usize, u8)> = keys.into_iter().enumerate().collect();
-            let (mut by_key, mut by_order) = (expected.clone(), expected.clone());
+            let mut by_key = expected.clone();
+            let mut by_order = expected.clone();
             expected.sort_by_key(|(_, key)| *key);
             by_key.stable_sort_by_key(|(_, key)| *key);
-            by_order.stable_sort_by(|(_, a), (_, b)| a.cmp(b));
+            by_order.stable_sort_by(|(_, left), (_, right)| left.cmp(right));
             prop_assert_eq!((&by_key, &by_order), (&expected, &expected));
         }
     }

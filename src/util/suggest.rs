@@ -1,26 +1,36 @@
 //! Suggestions for misspelt names.
 
+/// A candidate that is less similar than this is not suggested.
+const MIN_SIMILARITY: f64 = 0.6;
+
+/// The similarity of a name and a part of it, such as `outbound_bandwidth` and `bandwidth`.
+const SIMILARITY_OF_PART: f64 = 0.9;
+
+/// Jaro-Winkler rates even unrelated words higher than the edit distance does.
+const JARO_WINKLER_PENALTY: f64 = 0.15;
+
 /// Returns the candidate that a misspelt word most likely stands for.
 pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let plain = |name: &str| name.to_lowercase().replace('-', "_");
-    let word = plain(word);
-    let similarity = |candidate: &str| {
-        let candidate = &*plain(candidate);
-        // Part of a name, such as `bandwidth` for `outbound_bandwidth`.
-        if word.len() >= 3
-            && word != candidate
-            && (candidate.contains(&word) || word.contains(candidate))
-        {
-            return 0.9;
-        }
-        let edits = strsim::normalized_damerau_levenshtein(&word, candidate);
-        edits.max(strsim::jaro_winkler(&word, candidate) - 0.15)
-    };
-    let best = candidates
+    let word = normalize(word);
+    let (best, score) = candidates
         .into_iter()
-        .map(|name| (similarity(name), name))
-        .max_by(|a, b| a.0.total_cmp(&b.0))?;
-    (best.0 >= 0.6).then_some(best.1)
+        .map(|name| (name, similarity(&word, &normalize(name))))
+        .max_by(|(_, left), (_, right)| left.total_cmp(right))?;
+    if score >= MIN_SIMILARITY { Some(best) } else { None }
+}
+
+fn normalize(name: &str) -> String {
+    name.to_lowercase().replace('-', "_")
+}
+
+/// Returns a number from 0 for unrelated words to 1 for equal ones.
+fn similarity(word: &str, candidate: &str) -> f64 {
+    let is_part = word != candidate && (candidate.contains(word) || word.contains(candidate));
+    if is_part && word.len() >= 3 {
+        return SIMILARITY_OF_PART;
+    }
+    let by_edits = strsim::normalized_damerau_levenshtein(word, candidate);
+    by_edits.max(strsim::jaro_winkler(word, candidate) - JARO_WINKLER_PENALTY)
 }
 
 /// Returns the end of an error message, `: did you mean "scale_up"?`, or nothing if no candidate is

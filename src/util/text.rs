@@ -25,10 +25,12 @@ pub fn escape(text: &str) -> Cow<'_, str> {
     }
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
-        match u8::try_from(c) {
-            _ if is_safe(c) || c == '\t' => escaped.push(c),
-            Ok(byte) => escaped.extend(byte.escape_ascii().map(char::from)),
-            Err(_) => escaped.extend(c.escape_unicode()),
+        if is_safe(c) || c == '\t' {
+            escaped.push(c);
+        } else if let Ok(byte) = u8::try_from(c) {
+            escaped.extend(byte.escape_ascii().map(char::from));
+        } else {
+            escaped.extend(c.escape_unicode());
         }
     }
     Cow::Owned(escaped)
@@ -39,7 +41,8 @@ pub fn escape(text: &str) -> Cow<'_, str> {
 pub fn is_safe(c: char) -> bool {
     let is_invisible = matches!(c,
         '\u{ad}' | '\u{61c}' | '\u{180e}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}'
-        | '\u{2060}'..='\u{206f}' | '\u{feff}' | '\u{fff9}'..='\u{fffb}' | '\u{e0000}'..='\u{e007f}');
+        | '\u{2060}'..='\u{206f}' | '\u{feff}' | '\u{fff9}'..='\u{fffb}'
+        | '\u{e0000}'..='\u{e007f}');
     !c.is_control() && !is_invisible
 }
 
@@ -72,25 +75,39 @@ pub fn fit(text: &str, width: usize) -> String {
     if text.width() <= width {
         return text.into_owned();
     }
-    let mut room = width.saturating_sub(1);
-    let fits = |c: &char| {
-        let left = room.checked_sub(c.width().unwrap_or(0));
-        left.inspect(|left| room = *left).is_some()
-    };
-    let start: String = text.chars().take_while(fits).collect();
+    let start = take_columns(text.chars(), width.saturating_sub(1));
     if width == 0 { start } else { start + "…" }
+}
+
+/// Returns as many characters as fit in `width` columns.
+fn take_columns(characters: impl Iterator<Item = char>, width: usize) -> String {
+    let mut taken = String::new();
+    let mut used = 0;
+    for character in characters {
+        used += character.width().unwrap_or(0);
+        if used > width {
+            break;
+        }
+        taken.push(character);
+    }
+    taken
 }
 
 /// Breaks a text between words. A word that is longer than a line stays whole.
 pub fn wrap_words(text: &str, width: usize) -> Vec<String> {
-    let (mut lines, mut used) = (Vec::<String>::new(), 0);
+    let mut lines: Vec<String> = Vec::new();
+    let mut line_width = 0;
     for word in text.split(' ') {
-        used += word.width() + 1;
-        if let Some(line) = lines.last_mut().filter(|_| used <= width.saturating_add(1)) {
-            line.extend([" ", word]);
+        let width_with_word = line_width + 1 + word.width();
+        if width_with_word <= width
+            && let Some(line) = lines.last_mut()
+        {
+            line.push(' ');
+            line.push_str(word);
+            line_width = width_with_word;
         } else {
-            used = word.width() + 1;
             lines.push(word.to_owned());
+            line_width = word.width();
         }
     }
     lines
@@ -103,13 +120,8 @@ pub fn fit_name(name: &str, width: usize) -> String {
         return fit(&name, width);
     }
     let start = fit(&name, width / 3);
-    let mut room = width - start.width();
-    let fits = |c: &char| {
-        let left = room.checked_sub(c.width().unwrap_or(0));
-        left.inspect(|left| room = *left).is_some()
-    };
-    let end: Vec<char> = name.chars().rev().take_while(fits).collect();
-    start + &end.iter().rev().collect::<String>()
+    let reversed_end = take_columns(name.chars().rev(), width - start.width());
+    start + &reversed_end.chars().rev().collect::<String>()
 }
 
 /// Returns true if a text contains `lowercase` in any case.
@@ -133,22 +145,23 @@ pub fn find_ignoring_ascii_case(text: &str, lowercase: &str) -> Option<usize> {
 /// Starts a sentence.
 pub fn capitalize(text: &str) -> String {
     let mut characters = text.chars();
-    characters
-        .next()
-        .map_or_else(String::new, |first| first.to_uppercase().chain(characters).collect())
+    let Some(first) = characters.next() else { return String::new() };
+    first.to_uppercase().chain(characters).collect()
 }
 
 /// Adds flags to the `dropscale` commands in a message, so that they reach the same cluster.
 /// Commands are in backticks. Most modules write them without flags, since they do not know the
 /// command line.
 pub fn add_flags(message: &str, flags: &str) -> String {
-    let complete = |(index, part): (usize, &str)| {
-        // A name can contain a backtick, so counting them does not tell where a command starts.
-        let is_command = index > 0 && part.starts_with("dropscale ");
-        let (own, remote) = part.split_at(part.find(" -- ").unwrap_or(part.len()));
-        if is_command { format!("{own}{flags}{remote}") } else { part.to_owned() }
-    };
-    message.split('`').enumerate().map(complete).collect::<Vec<_>>().join("`")
+    let mut parts: Vec<String> = message.split('`').map(str::to_owned).collect();
+    // A name can contain a backtick, so a command may start after any of them.
+    for part in parts.iter_mut().skip(1) {
+        if part.starts_with("dropscale ") {
+            let end_of_options = part.find(" -- ").unwrap_or(part.len());
+            part.insert_str(end_of_options, flags);
+        }
+    }
+    parts.join("`")
 }
 
 /// Returns true if the locale uses UTF-8. Without a locale, as in a container, most terminals use

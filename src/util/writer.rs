@@ -21,13 +21,14 @@ impl<T: Send + 'static> WriterThread<T> {
         mut write: impl FnMut(T) + Send + 'static,
     ) -> io::Result<Self> {
         let (sender, messages) = sync_channel(capacity);
-        let handle = move |message| match message {
-            Message::Write(item) => write(item),
-            Message::Flush(done) => drop(done),
-        };
-        thread::Builder::new()
-            .name(name.to_owned())
-            .spawn(move || messages.into_iter().for_each(handle))?;
+        thread::Builder::new().name(name.to_owned()).spawn(move || {
+            for message in messages {
+                match message {
+                    Message::Write(item) => write(item),
+                    Message::Flush(done) => drop(done),
+                }
+            }
+        })?;
         Ok(Self(sender))
     }
 

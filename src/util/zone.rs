@@ -33,23 +33,38 @@ const ABBREVIATIONS: [(i32, &str); 23] = [
 /// `GMT+0100`, `UTC+1`, `CET` or `America/Chicago`.
 pub fn split_zone(text: &str) -> (Vec<TimeZone>, &str) {
     let start = text.strip_prefix(' ').unwrap_or(text);
-    let after_name = start.strip_prefix("GMT").or_else(|| start.strip_prefix("UTC"));
-    if let Some((offset, rest)) =
-        split_offset(after_name.unwrap_or(start)).or_else(|| split_short_offset(after_name?))
-    {
+    if let Some((offset, rest)) = split_any_offset(start) {
         return (vec![offset.to_time_zone()], rest);
     }
-    let (name, rest) = start.split_at(
-        start.bytes().take_while(|c| c.is_ascii_alphanumeric() || b"/_-+".contains(c)).count(),
-    );
-    let known =
-        ABBREVIATIONS.iter().filter(|(_, names)| names.split(' ').any(|known| known == name));
-    let fixed = known
-        .filter_map(|(minutes, _)| Some(Offset::from_seconds(minutes * 60).ok()?.to_time_zone()));
-    let is_place = name.contains('/') && name.starts_with(char::is_uppercase);
-    let zones: Vec<TimeZone> =
-        if is_place { TimeZone::get(name).into_iter().collect() } else { fixed.collect() };
+
+    let is_in_name = |byte: &u8| byte.is_ascii_alphanumeric() || b"/_-+".contains(byte);
+    let (name, rest) = start.split_at(start.bytes().take_while(is_in_name).count());
+    let zones = zones_named(name);
     if zones.is_empty() { (zones, text) } else { (zones, rest) }
+}
+
+/// Returns the zone of a place, or all zones with an abbreviation.
+fn zones_named(name: &str) -> Vec<TimeZone> {
+    let is_place = name.contains('/') && name.starts_with(char::is_uppercase);
+    if is_place {
+        return TimeZone::get(name).into_iter().collect();
+    }
+    ABBREVIATIONS
+        .iter()
+        .filter(|(_, names)| names.split(' ').any(|known| known == name))
+        .filter_map(|(minutes, _)| Offset::from_seconds(minutes * 60).ok())
+        .map(Offset::to_time_zone)
+        .collect()
+}
+
+/// Parses an offset with or without `GMT` or `UTC` before it.
+fn split_any_offset(text: &str) -> Option<(Offset, &str)> {
+    match text.split_at_checked(3) {
+        Some(("GMT" | "UTC", offset)) => {
+            split_offset(offset).or_else(|| split_short_offset(offset))
+        }
+        _ => split_offset(text),
+    }
 }
 
 /// Parses `-03`, `+0100` or `+01:00` at the start of a text.
@@ -61,21 +76,26 @@ pub fn split_offset(text: &str) -> Option<(Offset, &str)> {
 /// Parses `+1` or `-3:30`. Only the name of a zone before it tells it from other numbers.
 fn split_short_offset(text: &str) -> Option<(Offset, &str)> {
     let (hour, rest) = text.strip_prefix(['+', '-'])?.split_at_checked(1)?;
-    let is_short = !rest.starts_with(|c: char| c.is_ascii_digit() || c == '.');
-    split_minutes(text.starts_with('-'), hour.parse().ok().filter(|_| is_short)?, rest)
+    if rest.starts_with(|c: char| c.is_ascii_digit() || c == '.') {
+        return None;
+    }
+    split_minutes(text.starts_with('-'), hour.parse().ok()?, rest)
 }
 
 fn split_minutes(is_west: bool, hours: i32, text: &str) -> Option<(Offset, &str)> {
     let (minutes, rest) =
         split_two_digits(text.strip_prefix(':').unwrap_or(text)).unwrap_or((0, text));
+    if hours > 14 || minutes >= 60 || rest.starts_with(char::is_alphanumeric) {
+        return None;
+    }
     let offset = Offset::from_seconds(hours * 3600 + minutes * 60).ok()?;
-    let is_valid = hours <= 14 && minutes < 60 && !rest.starts_with(char::is_alphanumeric);
-    is_valid.then_some((if is_west { -offset } else { offset }, rest))
+    Some((if is_west { -offset } else { offset }, rest))
 }
 
 fn split_two_digits(text: &str) -> Option<(i32, &str)> {
-    let (digits, rest) = text
-        .split_at_checked(2)
-        .filter(|(digits, _)| digits.bytes().all(|c| c.is_ascii_digit()))?;
+    let (digits, rest) = text.split_at_checked(2)?;
+    if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
     Some((digits.parse().ok()?, rest))
 }
