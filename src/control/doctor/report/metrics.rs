@@ -55,14 +55,17 @@ const LABELS: &[Word] = &[
 ];
 
 pub async fn check(survey: &mut Survey<'_>, account: &Listed) -> Vec<Assumption> {
-    let (droplets, balancers, now) =
-        (account.droplets(), account.balancers(), survey.client.clock().now());
-    let window = Window { start: now.checked_sub(RANGE).unwrap_or(now), end: now };
-    let mut all = check_droplet(survey, &droplets, window).await;
-    let in_use = balancers.iter().filter(|it| !it.is_global() && !it.members.is_empty());
+    let droplets = account.droplets();
+    let balancers = account.balancers();
+    let in_use =
+        balancers.iter().filter(|balancer| !balancer.is_global() && !balancer.members.is_empty());
     let balancer = in_use.max_by_key(|balancer| (balancer.forwards_http, balancer.members.len()));
-    all.extend(check_balancer(survey, balancer, &droplets, window).await);
-    all
+
+    let now = survey.client.clock().now();
+    let window = Window { start: now.checked_sub(RANGE).unwrap_or(now), end: now };
+    let mut assumptions = check_droplet(survey, &droplets, window).await;
+    assumptions.extend(check_balancer(survey, balancer, &droplets, window).await);
+    assumptions
 }
 
 /// Returns a running droplet with its CPU metrics, which are `None` if they cannot be read.
@@ -72,19 +75,20 @@ async fn find_droplet<'a>(
     window: Window,
 ) -> (Option<&'a Droplet>, Option<Vec<LabelledSeries>>) {
     let mut running: Vec<&Droplet> =
-        droplets.iter().filter(|it| it.status == DropletStatus::Active).collect();
+        droplets.iter().filter(|droplet| droplet.status == DropletStatus::Active).collect();
+    // Old droplets with the agent are the most likely to have metrics.
     running.stable_sort_by_key(|droplet| (!has_agent(droplet), droplet.created_at));
-    let mut first = None;
+    let Some(&first) = running.first() else { return (None, None) };
+
     for droplet in running.into_iter().take(MAX_DROPLETS) {
-        let cpu = survey
-            .call("cpu", survey.client.droplet_series(droplet.id, DropletSeries::Cpu, window))
-            .await;
-        if cpu.as_ref().is_none_or(|cpu| !cpu.is_empty()) {
+        let request = survey.client.droplet_series(droplet.id, DropletSeries::Cpu, window);
+        let cpu = survey.call("cpu", request).await;
+        let is_silent = cpu.as_ref().is_some_and(Vec::is_empty);
+        if !is_silent {
             return (Some(droplet), cpu);
         }
-        first.get_or_insert((Some(droplet), cpu));
     }
-    first.unwrap_or_default()
+    (Some(first), Some(Vec::new()))
 }
 
 fn has_agent(droplet: &Droplet) -> bool {
@@ -97,91 +101,115 @@ async fn check_droplet(
     window: Window,
 ) -> Vec<Assumption> {
     let (droplet, cpu) = find_droplet(survey, droplets, window).await;
-    let is_due = droplet.is_some_and(|it| {
-        has_agent(it) && elapsed(it.created_at, window.end) > Timing::default().metrics_silent
-    });
-    let reports = cpu.as_ref().map(|cpu| !cpu.is_empty()).filter(|reports| *reports || is_due);
-    let mut read = async |name, series| {
-        let response = survey.call(name, survey.client.droplet_series(droplet?.id, series, window));
-        response.await.filter(|series| !series.is_empty())
+    let agent = check_agent(droplet, cpu.as_deref(), window.end);
+    let cpu = cpu.filter(|cpu| !cpu.is_empty());
+
+    let mut read = async |name, kind| {
+        let request = survey.client.droplet_series(droplet?.id, kind, window);
+        survey.call(name, request).await.filter(|series| !series.is_empty())
     };
     let load = read("load", DropletSeries::Load1).await;
     let memory = read("memory_total", DropletSeries::MemoryTotal).await;
     let available = read("memory_available", DropletSeries::MemoryAvailable).await;
     let disk = read("filesystem_size", DropletSeries::FilesystemSize).await;
     let traffic = read("bandwidth", DropletSeries::PublicOutbound).await;
-    let cpu = cpu.filter(|cpu| !cpu.is_empty());
-    let (vcpus, bytes) =
-        droplet.map_or((0.0, 0.0), |it| (it.size.vcpus.into(), it.size.memory_mb() * 1e6));
-    let is_within = |all: &[LabelledSeries], min: f64, max: f64| {
-        all.len() == 1 && values(all).all(|it| (min..=max).contains(&it))
-    };
-    let is_disk = |all: &[LabelledSeries]| {
-        all.iter().all(|it| it.labels.contains_key("mountpoint")) && values(all).any(|it| it > 1e9)
-    };
-    let mut all = vec![
-        Assumption::new(
-            "agent",
-            "A running droplet with the feature `monitoring` has metrics",
-            reports,
-        ),
-        of_series(
-            "cpu",
-            "CPU metrics count the seconds of all vCPUs by `mode`",
-            cpu.as_deref(),
-            |cpu| counts_seconds(cpu, vcpus),
-        ),
+
+    let mut assumptions = vec![
+        agent,
+        check_cpu(cpu.as_deref(), droplet),
         of_series("load", "The load is one series", load.as_deref(), |all| all.len() == 1),
-        of_series(
-            "memory_total",
-            "The total memory is one series in bytes",
-            memory.as_deref(),
-            |all| is_within(all, bytes / 2.0, bytes * 1.1),
-        ),
+    ];
+    assumptions.extend(check_memory(memory.as_deref(), available.as_deref(), droplet));
+    assumptions.push(check_disk(disk.as_deref()));
+    assumptions.push(check_bandwidth(traffic.as_deref()));
+
+    let any_series = cpu.or(traffic).unwrap_or_default();
+    assumptions.push(check_step("droplet_step", &any_series));
+    assumptions.push(check_delay("droplet_delay", &any_series, window.end));
+    assumptions
+}
+
+fn check_agent(
+    droplet: Option<&Droplet>,
+    cpu: Option<&[LabelledSeries]>,
+    now: Timestamp,
+) -> Assumption {
+    let should_report = droplet.is_some_and(|droplet| {
+        has_agent(droplet) && elapsed(droplet.created_at, now) > Timing::default().metrics_silent
+    });
+    let holds = match cpu {
+        Some(cpu) if !cpu.is_empty() => Some(true),
+        Some(_) if should_report => Some(false),
+        _ => None,
+    };
+    Assumption::new("agent", "A running droplet with the feature `monitoring` has metrics", holds)
+}
+
+fn check_cpu(cpu: Option<&[LabelledSeries]>, droplet: Option<&Droplet>) -> Assumption {
+    let vcpus = droplet.map_or(0.0, |droplet| droplet.size.vcpus.into());
+    let text = "CPU metrics count the seconds of all vCPUs by `mode`";
+    of_series("cpu", text, cpu, |cpu| counts_seconds(cpu, vcpus))
+}
+
+fn check_memory(
+    total: Option<&[LabelledSeries]>,
+    available: Option<&[LabelledSeries]>,
+    droplet: Option<&Droplet>,
+) -> [Assumption; 2] {
+    const MIN_AVAILABLE_BYTES: f64 = 1e5;
+    let nominal_bytes = droplet.map_or(0.0, |droplet| droplet.size.memory_mb() * 1e6);
+    let max_bytes = nominal_bytes * 1.1;
+
+    [
+        of_series("memory_total", "The total memory is one series in bytes", total, |all| {
+            is_one_series_within(all, nominal_bytes / 2.0, max_bytes)
+        }),
         of_series(
             "memory_available",
             "The available memory is one series in bytes",
-            available.as_deref(),
-            |all| is_within(all, 1e5, bytes * 1.1),
+            available,
+            |all| is_one_series_within(all, MIN_AVAILABLE_BYTES, max_bytes),
         ),
-        of_series(
-            "disk",
-            "File systems have a `mountpoint`, and a size in bytes",
-            disk.as_deref(),
-            is_disk,
-        ),
-        of_series(
-            "bandwidth",
-            "Bandwidth is one series in Mbit/s, so below 25,000",
-            traffic.as_deref(),
-            |all| is_within(all, 0.0, 25_000.0),
-        ),
-    ];
-    all.extend(check_times(
-        ["droplet_step", "droplet_delay"],
-        &cpu.or(traffic).unwrap_or_default(),
-        window.end,
-    ));
-    all
+    ]
+}
+
+fn check_disk(disk: Option<&[LabelledSeries]>) -> Assumption {
+    of_series("disk", "File systems have a `mountpoint`, and a size in bytes", disk, |all| {
+        let has_mountpoints = all.iter().all(|series| series.labels.contains_key("mountpoint"));
+        let is_in_bytes = values(all).any(|size| size > 1e9);
+        has_mountpoints && is_in_bytes
+    })
+}
+
+fn check_bandwidth(traffic: Option<&[LabelledSeries]>) -> Assumption {
+    let text = "Bandwidth is one series in Mbit/s, so below 25,000";
+    of_series("bandwidth", text, traffic, |all| is_one_series_within(all, 0.0, 25_000.0))
+}
+
+fn is_one_series_within(all: &[LabelledSeries], min: f64, max: f64) -> bool {
+    all.len() == 1 && values(all).all(|value| (min..=max).contains(&value))
 }
 
 /// Returns true if all modes together grow by a second per second and vCPU. Steps with a reboot do
 /// not.
 fn counts_seconds(cpu: &[LabelledSeries], vcpus: f64) -> bool {
-    let Some(idle) = cpu.iter().find(|it| it.labels.get("mode").is_some_and(|mode| mode == "idle"))
-    else {
-        return false;
-    };
-    let total = |at| {
-        cpu.iter()
-            .flat_map(|it| &it.samples)
-            .filter(|it| it.at == at)
-            .map(|it| it.value)
-            .sum::<f64>()
-    };
-    let rate = |from, to| (total(to) - total(from)) / elapsed(from, to).as_secs_f64() / vcpus;
-    let mut rates = idle.samples.windows(2).map(|pair| rate(pair[0].at, pair[1].at));
-    idle.samples.len() < 2 || rates.any(|rate| (0.8..1.2).contains(&rate))
+    let is_idle =
+        |series: &&LabelledSeries| series.labels.get("mode").is_some_and(|mode| mode == "idle");
+    let Some(idle) = cpu.iter().find(is_idle) else { return false };
+    if idle.samples.len() < 2 {
+        return true;
+    }
+
+    idle.samples.windows(2).any(|pair| {
+        let growth = total_at(cpu, pair[1].at) - total_at(cpu, pair[0].at);
+        let seconds = elapsed(pair[0].at, pair[1].at).as_secs_f64();
+        (0.8..1.2).contains(&(growth / seconds / vcpus))
+    })
+}
+
+fn total_at(all: &[LabelledSeries], at: Timestamp) -> f64 {
+    let samples = all.iter().flat_map(|series| &series.samples);
+    samples.filter(|sample| sample.at == at).map(|sample| sample.value).sum()
 }
 
 async fn check_balancer(
@@ -195,110 +223,120 @@ async fn check_balancer(
     };
     let requests = read("requests_per_second", LoadBalancerSeries::RequestsPerSecond)
         .await
-        .filter(|it| !it.is_empty());
+        .filter(|all| !all.is_empty());
+
     // Without requests, the other series may be empty.
-    let has_requests = requests.as_deref().is_some_and(|all| values(all).any(|rate| rate > 0.0));
+    let has_requests = requests.as_deref().is_some_and(has_traffic);
     let is_seen = |all: &Vec<LabelledSeries>| has_requests || !all.is_empty();
     let health = read("health_checks", LoadBalancerSeries::HealthChecks).await.filter(is_seen);
     let responses = read("responses", LoadBalancerSeries::Responses).await.filter(is_seen);
     let times = read("response_times", LoadBalancerSeries::ResponseTimeP95).await.filter(is_seen);
-    let has_class = |one: &LabelledSeries| {
-        values(std::slice::from_ref(one)).all(|rate| rate <= 0.0)
-            || !Responses::read(std::slice::from_ref(one), &[], RANGE).is_empty()
-    };
-    let sum = |all: &[LabelledSeries]| values(all).sum::<f64>();
-    let ratio = responses
-        .as_deref()
-        .zip(requests.as_deref())
-        .filter(|_| has_requests)
-        .map(|(responses, requests)| sum(responses) / sum(requests));
-    let are_seconds = |all: &[LabelledSeries]| {
-        values(all).filter(|time| *time < 10.0).count() * 2 > values(all).count()
-    };
-    let mut all = vec![
+
+    let health_series = health.as_deref().unwrap_or_default();
+    vec![
         check_health(health.as_deref(), droplets),
-        of_series(
-            "request_rate",
-            "A load balancer reports its requests",
-            requests.as_deref(),
-            |all| values(all).all(|rate| rate >= 0.0),
-        ),
-        of_series(
-            "response_classes",
-            "A label such as `2xx` tells the status of responses",
-            responses.as_deref(),
-            |all| !all.is_empty() && all.iter().all(has_class),
-        ),
-        Assumption::new(
-            "response_rates",
-            "Responses are rates that add up to the requests",
-            ratio.map(|ratio| (0.5..2.0).contains(&ratio)),
-        )
-        .with("responses_per_request", Detail::number(ratio)),
-        of_series(
-            "response_times",
-            "Response times are in seconds, so mostly below 10",
-            times.as_deref(),
-            are_seconds,
-        ),
-    ];
-    all.extend(check_times(
-        ["balancer_step", "balancer_delay"],
-        &health.unwrap_or_default(),
-        window.end,
-    ));
-    all
+        check_request_rate(requests.as_deref()),
+        check_response_classes(responses.as_deref()),
+        check_response_rates(responses.as_deref(), requests.as_deref()),
+        check_response_times(times.as_deref()),
+        check_step("balancer_step", health_series),
+        check_delay("balancer_delay", health_series, window.end),
+    ]
+}
+
+fn has_traffic(requests: &[LabelledSeries]) -> bool {
+    values(requests).any(|rate| rate > 0.0)
+}
+
+fn check_request_rate(requests: Option<&[LabelledSeries]>) -> Assumption {
+    of_series("request_rate", "A load balancer reports its requests", requests, |all| {
+        values(all).all(|rate| rate >= 0.0)
+    })
+}
+
+fn check_response_classes(responses: Option<&[LabelledSeries]>) -> Assumption {
+    let text = "A label such as `2xx` tells the status of responses";
+    of_series("response_classes", text, responses, |all| {
+        !all.is_empty() && all.iter().all(is_idle_or_has_class)
+    })
+}
+
+fn is_idle_or_has_class(series: &LabelledSeries) -> bool {
+    let alone = std::slice::from_ref(series);
+    values(alone).all(|rate| rate <= 0.0) || !Responses::read(alone, &[], RANGE).is_empty()
+}
+
+fn check_response_rates(
+    responses: Option<&[LabelledSeries]>,
+    requests: Option<&[LabelledSeries]>,
+) -> Assumption {
+    let ratio = match (responses, requests) {
+        (Some(responses), Some(requests)) if has_traffic(requests) => {
+            Some(values(responses).sum::<f64>() / values(requests).sum::<f64>())
+        }
+        _ => None,
+    };
+
+    let holds = ratio.map(|ratio| (0.5..2.0).contains(&ratio));
+    Assumption::new("response_rates", "Responses are rates that add up to the requests", holds)
+        .with("responses_per_request", Detail::number(ratio))
+}
+
+fn check_response_times(times: Option<&[LabelledSeries]>) -> Assumption {
+    of_series("response_times", "Response times are in seconds, so mostly below 10", times, |all| {
+        let below_ten = values(all).filter(|time| *time < 10.0).count();
+        below_ten * 2 > values(all).count()
+    })
 }
 
 fn check_health(health: Option<&[LabelledSeries]>, droplets: &[Droplet]) -> Assumption {
-    let form = |value: &String| {
-        let find = |droplet: &Droplet| match value {
-            _ if *value == format!("node-{}", droplet.id) => Some("node-ID"),
-            _ if *value == droplet.id.to_string() => Some("ID"),
-            _ if *value == droplet.name => Some("name"),
-            _ => droplet.addresses.iter().any(|address| address.ip == *value).then_some("address"),
-        };
-        droplets.iter().find_map(find)
-    };
-    let (health, all) = (health.filter(|_| !droplets.is_empty()), health.unwrap_or_default());
-    let forms: Vec<Word> =
-        all.iter().flat_map(|series| series.labels.values()).filter_map(form).collect();
+    let all = health.unwrap_or_default();
+    let labels = all.iter().flat_map(|series| series.labels.values());
+    let forms: Vec<Word> = labels
+        .filter_map(|label| droplets.iter().find_map(|droplet| form_of_name(label, droplet)))
+        .collect();
     let results = values(all).map(|value| allowed(&value.to_string(), &["0", "1", "100"]));
-    of_series("health_checks", "A label of each health check names its droplet", health, |_| {
-        !forms.is_empty()
-    })
-    .with("droplet_named_by", Detail::words(forms.iter().copied()))
-    .with("values", Detail::words(results))
+
+    // Without droplets, there is nothing to compare the labels with.
+    let comparable = if droplets.is_empty() { None } else { health };
+    let text = "A label of each health check names its droplet";
+    of_series("health_checks", text, comparable, |_| !forms.is_empty())
+        .with("droplet_named_by", Detail::words(forms))
+        .with("values", Detail::words(results))
 }
 
-fn check_times(
-    [step_id, delay_id]: [Word; 2],
-    all: &[LabelledSeries],
-    now: Timestamp,
-) -> [Assumption; 2] {
-    let expected = Timing::default().metrics_step;
-    let step = all
-        .iter()
-        .flat_map(|it| it.samples.windows(2))
-        .map(|pair| elapsed(pair[0].at, pair[1].at))
-        .min();
-    let delay = all
-        .iter()
-        .filter_map(|series| series.samples.last())
-        .map(|newest| elapsed(newest.at, now))
-        .min();
-    let seconds =
-        |time: Option<Duration>| Detail::number(time.map(|time| time.as_secs_f64().round()));
-    [
-        Assumption::new(step_id, "Samples are 120s apart", step.map(|step| step == expected))
-            .with("seconds", seconds(step)),
-        Assumption::new(
-            delay_id,
-            "The newest sample is at most 240s old",
-            delay.map(|delay| delay <= expected * 2),
-        )
-        .with("seconds", seconds(delay)),
-    ]
+/// Returns how a label names the droplet, if it does.
+fn form_of_name(label: &str, droplet: &Droplet) -> Option<Word> {
+    if label == format!("node-{}", droplet.id) {
+        Some("node-ID")
+    } else if label == droplet.id.to_string() {
+        Some("ID")
+    } else if label == droplet.name {
+        Some("name")
+    } else if droplet.addresses.iter().any(|address| address.ip == label) {
+        Some("address")
+    } else {
+        None
+    }
+}
+
+fn check_step(id: Word, all: &[LabelledSeries]) -> Assumption {
+    let pairs = all.iter().flat_map(|series| series.samples.windows(2));
+    let step = pairs.map(|pair| elapsed(pair[0].at, pair[1].at)).min();
+    let holds = step.map(|step| step == Timing::default().metrics_step);
+    Assumption::new(id, "Samples are 120s apart", holds).with("seconds", whole_seconds(step))
+}
+
+fn check_delay(id: Word, all: &[LabelledSeries], now: Timestamp) -> Assumption {
+    let newest_samples = all.iter().filter_map(|series| series.samples.last());
+    let delay = newest_samples.map(|sample| elapsed(sample.at, now)).min();
+    let holds = delay.map(|delay| delay <= Timing::default().metrics_step * 2);
+    Assumption::new(id, "The newest sample is at most 240s old", holds)
+        .with("seconds", whole_seconds(delay))
+}
+
+fn whole_seconds(time: Option<Duration>) -> Detail {
+    Detail::number(time.map(|time| time.as_secs_f64().round()))
 }
 
 fn of_series(
