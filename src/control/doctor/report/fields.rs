@@ -127,15 +127,17 @@ const LISTS: [(Word, Word, Word, Word, FieldTypes); 14] = [
 
 /// The lists that could be read, by their names.
 #[derive(Default)]
-pub struct Listed(BTreeMap<Word, FirstPage>);
+pub struct Listed {
+    pages: BTreeMap<Word, FirstPage>,
+}
 
 impl Listed {
     pub fn items(&self, name: Word) -> &[Value] {
-        self.0.get(name).map_or(&[], |page| &page.items)
+        self.pages.get(name).map_or(&[], |page| &page.items)
     }
 
     pub fn is_complete(&self, name: Word) -> bool {
-        self.0.get(name).is_some_and(|page| page.is_complete)
+        self.pages.get(name).is_some_and(|page| page.is_complete)
     }
 
     /// Returns the droplets that dropscale can read.
@@ -150,18 +152,25 @@ impl Listed {
     }
 
     fn request(&self, target: Word, scope: Word) -> Option<ApiRequest> {
-        let (path, query) = target.split_once('?').unwrap_or((target, ""));
-        let segment = |segment: Word| match segment.strip_prefix('<') {
-            Some(list) => {
-                let id = self.items(list.trim_end_matches('>')).first()?.get("id")?;
-                Some(id.as_str().map_or_else(|| id.to_string(), str::to_owned))
-            }
-            None => Some(segment.to_owned()),
-        };
-        let segments = path.split('/').map(segment).collect::<Option<_>>()?;
-        let query =
-            query.split_once('=').map(|(key, value)| (key, value.to_owned())).into_iter().collect();
-        Some(ApiRequest { segments, query, ..ApiRequest::get(&[], scope) })
+        let (path, parameter) = target.split_once('?').unwrap_or((target, ""));
+        let mut request = ApiRequest::get(&[], scope);
+        for segment in path.split('/') {
+            request.segments.push(self.fill_in(segment)?);
+        }
+        if let Some((key, value)) = parameter.split_once('=') {
+            request.query.push((key, value.to_owned()));
+        }
+        Some(request)
+    }
+
+    /// Replaces `<name>` with the ID of the first item of that list. `None` if there is no item.
+    fn fill_in(&self, segment: Word) -> Option<String> {
+        let Some(placeholder) = segment.strip_prefix('<') else { return Some(segment.to_owned()) };
+        let first_item = self.items(placeholder.trim_end_matches('>')).first()?;
+        match first_item.get("id")? {
+            Value::String(id) => Some(id.clone()),
+            id => Some(id.to_string()),
+        }
     }
 }
 
@@ -169,34 +178,62 @@ impl Listed {
 pub async fn check(survey: &mut Survey<'_>) -> (Listed, Vec<Assumption>) {
     let account = survey.get("account", ApiRequest::get(&["account"], "account:read")).await;
     let account = account.map(|body| body["account"].clone());
-    let (mut listed, mut all) =
-        (Listed::default(), vec![check_items("account", ACCOUNT, account.as_slice())]);
+    let mut assumptions = vec![check_items("account", ACCOUNT, account.as_slice())];
+
+    let mut listed = Listed::default();
     for (name, target, scope, key, fields) in LISTS {
-        if let Some(request) = listed.request(target, scope) {
-            listed.0.extend(survey.list(name, request, key).await.map(|page| (name, page)));
+        if let Some(request) = listed.request(target, scope)
+            && let Some(page) = survey.list(name, request, key).await
+        {
+            listed.pages.insert(name, page);
         }
-        all.push(check_items(name, fields, listed.items(name)));
+        assumptions.push(check_items(name, fields, listed.items(name)));
     }
-    (listed, all)
+    (listed, assumptions)
 }
 
 fn check_items(id: Word, fields: FieldTypes, items: &[Value]) -> Assumption {
-    let (mut types, mut unexpected) = (BTreeMap::new(), Vec::new());
-    for (path, expected) in fields.iter().filter(|_| !items.is_empty()) {
-        let field = |item| path.split('.').try_fold(item, |value: &Value, key| value.get(key));
-        let seen: Vec<Result<Word, Word>> =
-            items.iter().map(|item| classify(field(item), expected)).collect();
-        unexpected.extend(seen.iter().any(Result::is_err).then_some(*path));
-        types.insert(*path, Detail::words(seen.into_iter().map(|(Ok(word) | Err(word))| word)));
+    let text = "The fields have the expected types";
+    if items.is_empty() {
+        return Assumption::new(id, text, None);
     }
-    let holds = (!items.is_empty()).then_some(unexpected.is_empty());
-    let assumption = Assumption::new(id, "The fields have the expected types", holds);
-    Assumption { seen: types, ..assumption }.with("failed", Detail::words(unexpected))
+
+    let mut seen = BTreeMap::new();
+    let mut failed_paths = Vec::new();
+    for &(path, expected) in fields {
+        let mut types = Vec::new();
+        for item in items {
+            let value = field_at(item, path);
+            if let Some(word) = find_match(value, expected) {
+                types.push(word);
+            } else {
+                types.push(json_type(value));
+                failed_paths.push(path);
+            }
+        }
+        seen.insert(path, Detail::words(types));
+    }
+
+    let assumption = Assumption::new(id, text, Some(failed_paths.is_empty()));
+    Assumption { seen, ..assumption }.with("failed", Detail::words(failed_paths))
 }
 
-/// Returns the expected type or value that a field has, or else its type in JSON.
-fn classify(value: Option<&Value>, expected: Word) -> Result<Word, Word> {
-    let json_type = match value {
+fn field_at<'a>(item: &'a Value, path: &str) -> Option<&'a Value> {
+    let mut value = item;
+    for key in path.split('.') {
+        value = value.get(key)?;
+    }
+    Some(value)
+}
+
+/// Returns which of the expected types or values a field has.
+fn find_match(value: Option<&Value>, expected: Word) -> Option<Word> {
+    let word = expected.split(' ').find(|word| is_match(value, word))?;
+    Some(if word == "?" { json_type(value) } else { word })
+}
+
+fn json_type(value: Option<&Value>) -> Word {
+    match value {
         None => "missing",
         Some(Value::Null) => "null",
         Some(Value::Bool(_)) => "boolean",
@@ -205,8 +242,12 @@ fn classify(value: Option<&Value>, expected: Word) -> Result<Word, Word> {
         Some(Value::String(_)) => "string",
         Some(Value::Array(_)) => "list",
         Some(Value::Object(_)) => "object",
-    };
-    let is_match = |word: &Word| match (*word, value.and_then(Value::as_str)) {
+    }
+}
+
+fn is_match(value: Option<&Value>, word: &str) -> bool {
+    let json_type = json_type(value);
+    match (word, value.and_then(Value::as_str)) {
         ("?", _) => matches!(json_type, "missing" | "null"),
         ("number", None) => matches!(json_type, "integer" | "number"),
         ("time", Some(text)) => text.parse::<Timestamp>().is_ok(),
@@ -214,10 +255,5 @@ fn classify(value: Option<&Value>, expected: Word) -> Result<Word, Word> {
         ("decimal", Some(text)) => text.parse::<f64>().is_ok(),
         ("empty", Some(text)) => text.is_empty(),
         (word, text) => word == json_type || text == Some(word),
-    };
-    expected
-        .split(' ')
-        .find(is_match)
-        .map(|word| if word == "?" { json_type } else { word })
-        .ok_or(json_type)
+    }
 }

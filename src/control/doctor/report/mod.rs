@@ -41,11 +41,13 @@ impl Detail {
     }
 
     fn number(number: Option<f64>) -> Self {
-        match number.map(|number| (number * 100.0).round() / 100.0) {
-            #[expect(clippy::cast_possible_truncation, reason = "a whole number")]
-            Some(number) if number.fract() == 0.0 => Self::Integer(number as i64),
-            number => number.map_or(Self::Unknown, Self::Number),
+        let Some(number) = number else { return Self::Unknown };
+        let rounded = (number * 100.0).round() / 100.0;
+        #[expect(clippy::cast_possible_truncation, reason = "a whole number")]
+        if rounded.fract() == 0.0 {
+            return Self::Integer(rounded as i64);
         }
+        Self::Number(rounded)
     }
 }
 
@@ -67,16 +69,24 @@ impl Assumption {
 
     /// It holds if all cases do. Without any case, it was not seen.
     fn new(id: Word, text: Word, cases: impl IntoIterator<Item = bool>) -> Self {
-        let holds = cases.into_iter().reduce(|all, holds| all && holds);
-        let result =
-            holds.map_or(Self::NOT_SEEN, |holds| if holds { Self::HOLDS } else { Self::FAILS });
+        let cases: Vec<bool> = cases.into_iter().collect();
+        let result = if cases.is_empty() {
+            Self::NOT_SEEN
+        } else if cases.contains(&false) {
+            Self::FAILS
+        } else {
+            Self::HOLDS
+        };
         Self { id, result, text, seen: BTreeMap::new() }
     }
 
     fn with(mut self, name: Word, detail: Detail) -> Self {
-        if !matches!(&detail, Detail::Words(words) if words.is_empty())
-            && !matches!(detail, Detail::Unknown)
-        {
+        let is_empty = match &detail {
+            Detail::Unknown => true,
+            Detail::Words(words) => words.is_empty(),
+            _ => false,
+        };
+        if !is_empty {
             self.seen.insert(name, detail);
         }
         self
@@ -101,12 +111,19 @@ impl ApiReport {
     /// token.
     pub async fn read(client: &Client) -> Result<Self, CloudError> {
         let mut survey = Survey::start(client).await?;
-        let (account, mut assumptions) = fields::check(&mut survey).await;
-        assumptions.extend(lists::check(&mut survey, &account).await);
-        assumptions.extend(metrics::check(&mut survey, &account).await);
-        assumptions.extend(insights::check(&survey, &account).await);
-        assumptions.splice(..0, survey.check());
+        let (account, fields) = fields::check(&mut survey).await;
+        let lists = lists::check(&mut survey, &account).await;
+        let metrics = metrics::check(&mut survey, &account).await;
+        let insights = insights::check(&survey, &account).await;
+
+        let mut assumptions = survey.check();
+        assumptions.extend(fields);
+        assumptions.extend(lists);
+        assumptions.extend(metrics);
+        assumptions.extend(insights);
+        // Until a rehearsal is added, its assumptions are listed as not seen.
         assumptions.extend(LagMeter::default().check(&Durations::new()));
+
         Ok(Self {
             dropscale_report: env!("CARGO_PKG_VERSION"),
             is_real_api: client.is_real_api(),

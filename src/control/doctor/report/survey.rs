@@ -18,9 +18,14 @@ pub struct Survey<'a> {
     pub client: &'a Client,
     exchanges: Vec<Exchange>,
     headers: Vec<Headers>,
-    /// For each list: whether it has its items or is known to be empty, and whether its total fits
-    /// them.
-    lists: Vec<(Word, bool, bool)>,
+    lists: Vec<ListShape>,
+}
+
+struct ListShape {
+    name: Word,
+    /// Whether the response has the items, or is known to be empty.
+    has_items: bool,
+    has_matching_total: bool,
 }
 
 struct Exchange {
@@ -43,23 +48,15 @@ impl<'a> Survey<'a> {
         use CloudErrorKind::{InvalidToken, LoginPage, RateLimited, Unreachable};
         let mut survey =
             Self { client, exchanges: Vec::new(), headers: Vec::new(), lists: Vec::new() };
-        survey
-            .get(
-                "first_request",
-                ApiRequest::get(&["droplets"], "droplet:read").with("per_page", 1),
-            )
-            .await;
-        match survey.last_error() {
-            Some(error)
-                if matches!(
-                    error.kind,
-                    InvalidToken | LoginPage | Unreachable | RateLimited { .. }
-                ) =>
-            {
-                Err(error.clone())
-            }
-            _ => Ok(survey),
+        let request = ApiRequest::get(&["droplets"], "droplet:read").with("per_page", 1);
+        survey.get("first_request", request).await;
+
+        if let Some(error) = survey.last_error()
+            && matches!(error.kind, InvalidToken | LoginPage | Unreachable | RateLimited { .. })
+        {
+            return Err(error.clone());
         }
+        Ok(survey)
     }
 
     fn last_error(&self) -> Option<&CloudError> {
@@ -83,11 +80,18 @@ impl<'a> Survey<'a> {
         if self.has_given_up() {
             return None;
         }
-        let (started_at, sent) = (Instant::now(), self.client.usage().sent);
+
+        let started_at = Instant::now();
+        let sent_before = self.client.usage().sent;
         let result = call.await;
-        let (duration, attempts) = (started_at.elapsed(), self.client.usage().sent - sent);
-        let error = result.as_ref().err().cloned();
-        self.exchanges.push(Exchange { name, duration, attempts, error, may_be_missing: false });
+
+        self.exchanges.push(Exchange {
+            name,
+            duration: started_at.elapsed(),
+            attempts: self.client.usage().sent - sent_before,
+            error: result.as_ref().err().cloned(),
+            may_be_missing: false,
+        });
         result.ok()
     }
 
@@ -105,8 +109,14 @@ impl<'a> Survey<'a> {
         let is_found = self.get(name, request).await.is_some();
         let exchange = self.exchanges.last_mut().filter(|exchange| exchange.name == name)?;
         exchange.may_be_missing = true;
-        (is_found || exchange.error.as_ref().is_some_and(CloudError::is_not_found))
-            .then_some(!is_found)
+
+        if is_found {
+            return Some(false);
+        }
+        match &exchange.error {
+            Some(error) if error.is_not_found() => Some(true),
+            _ => None,
+        }
     }
 
     pub async fn list(&mut self, name: Word, request: ApiRequest, key: &str) -> Option<FirstPage> {
@@ -116,15 +126,15 @@ impl<'a> Survey<'a> {
         let items = take_items(&mut body, key, 0);
         let count = items.as_ref().map_or(0, |items| items.len() as u64);
         let total = body["meta"]["total"].as_u64();
-        self.lists.push((
-            name,
-            items.is_some(),
-            total.is_some_and(|total| total.min(per_page) == count),
-        ));
-        Some(FirstPage {
-            items: items?,
-            is_complete: total.map_or(count < per_page, |total| total <= count),
-        })
+
+        let has_matching_total = total.is_some_and(|total| total.min(per_page) == count);
+        self.lists.push(ListShape { name, has_items: items.is_some(), has_matching_total });
+
+        let is_complete = match total {
+            Some(total) => total <= count,
+            None => count < per_page,
+        };
+        Some(FirstPage { items: items?, is_complete })
     }
 
     pub fn missing_scopes(&self) -> BTreeSet<Word> {
@@ -136,84 +146,83 @@ impl<'a> Survey<'a> {
     }
 
     pub fn requests(&self) -> BTreeMap<Word, Detail> {
-        let describe = |Exchange { name, duration, attempts, error, .. }: &Exchange| {
-            let numbers = [
-                ("status", error.as_ref().map_or(Some(200), |error| error.status).map(f64::from)),
-                ("attempts", Some(*attempts as f64)),
-                ("seconds", Some(duration.as_secs_f64())),
-            ];
-            (
-                *name,
-                Detail::Table(numbers.map(|(name, number)| (name, Detail::number(number))).into()),
-            )
-        };
-        self.exchanges.iter().map(describe).collect()
+        self.exchanges.iter().map(|exchange| (exchange.name, exchange.describe())).collect()
     }
 
     /// Checks the requests so far.
     pub fn check(&self) -> Vec<Assumption> {
-        let each = |id, text, cases: Vec<(Word, bool)>| {
-            let failed = cases.iter().filter(|(_, holds)| !holds).map(|(name, _)| *name);
-            Assumption::new(id, text, cases.iter().map(|(_, holds)| *holds))
-                .with("failed", Detail::words(failed))
-        };
         let requests = self
             .exchanges
             .iter()
             .filter_map(|exchange| Some((exchange.name, exchange.has_succeeded()?)));
-        let keys = self.lists.iter().map(|(name, has_items, _)| (*name, *has_items));
-        let totals = self.lists.iter().map(|(name, _, has_total)| (*name, *has_total));
-        let mut all = vec![
-            each(
+        let keys = self.lists.iter().map(|list| (list.name, list.has_items));
+        let totals = self.lists.iter().map(|list| (list.name, list.has_matching_total));
+
+        vec![
+            check_each(
                 "requests",
                 "Each request gets a valid response at the first attempt",
-                requests.collect(),
+                requests,
             ),
-            each("list_keys", "A list has its key, or a total of 0", keys.collect()),
-            each("list_totals", "`meta.total` counts the items of a list", totals.collect()),
-        ];
-        all.extend(self.check_headers());
-        all
+            check_each("list_keys", "A list has its key, or a total of 0", keys),
+            check_each("list_totals", "`meta.total` counts the items of a list", totals),
+            self.check_rate_limit_headers(),
+            self.check_hour_limit(),
+            self.check_date_header(),
+        ]
     }
 
-    fn check_headers(&self) -> [Assumption; 3] {
-        let (all, last, clock) = (self.headers.iter(), self.headers.last(), self.client.clock());
-        let number =
-            |read: fn(&Headers) -> Option<u32>| Detail::number(last.and_then(read).map(f64::from));
-        let reset = last
-            .and_then(|last| last.reset)
-            .map(|at| at.duration_since(clock.now()).as_secs_f64().round());
-        let has_limits =
-            |it: &Headers| it.hour_limit.is_some() && it.hour_left.is_some() && it.reset.is_some();
-        let limits = all.clone().filter_map(|headers| headers.hour_limit);
-        [
-            Assumption::new(
-                "rate_limit_headers",
-                "Responses have the three `ratelimit-` headers",
-                all.clone().map(has_limits),
-            )
-            .with("ratelimit-limit", number(|last| last.hour_limit))
-            .with("ratelimit-remaining", number(|last| last.hour_left))
-            .with("seconds_until_reset", Detail::number(reset)),
-            Assumption::new(
-                "hour_limit",
-                "A token may send 5,000 requests an hour",
-                limits.map(|limit| limit >= Usage::default().hour_limit),
-            ),
-            Assumption::new(
-                "date_header",
-                "Responses have a `date` header",
-                all.map(|headers| headers.date.is_some()),
-            )
-            .with(
-                "seconds_ahead",
-                Detail::number(clock.offset().map(|offset| offset.as_secs_f64().round())),
-            ),
-        ]
+    fn check_rate_limit_headers(&self) -> Assumption {
+        let cases = self.headers.iter().map(|headers| {
+            headers.hour_limit.is_some() && headers.hour_left.is_some() && headers.reset.is_some()
+        });
+        let text = "Responses have the three `ratelimit-` headers";
+        let assumption = Assumption::new("rate_limit_headers", text, cases);
+        let Some(last) = self.headers.last() else { return assumption };
+
+        let now = self.client.clock().now();
+        let until_reset = last.reset.map(|at| at.duration_since(now).as_secs_f64().round());
+        assumption
+            .with("ratelimit-limit", Detail::number(last.hour_limit.map(f64::from)))
+            .with("ratelimit-remaining", Detail::number(last.hour_left.map(f64::from)))
+            .with("seconds_until_reset", Detail::number(until_reset))
+    }
+
+    fn check_hour_limit(&self) -> Assumption {
+        let limits = self.headers.iter().filter_map(|headers| headers.hour_limit);
+        let cases = limits.map(|limit| limit >= Usage::default().hour_limit);
+        Assumption::new("hour_limit", "A token may send 5,000 requests an hour", cases)
+    }
+
+    fn check_date_header(&self) -> Assumption {
+        let cases = self.headers.iter().map(|headers| headers.date.is_some());
+        let ahead = self.client.clock().offset().map(|offset| offset.as_secs_f64().round());
+        Assumption::new("date_header", "Responses have a `date` header", cases)
+            .with("seconds_ahead", Detail::number(ahead))
     }
 }
 
+/// Returns an assumption about named cases, which lists those that fail.
+fn check_each(id: Word, text: Word, cases: impl Iterator<Item = (Word, bool)>) -> Assumption {
+    let cases: Vec<_> = cases.collect();
+    let failed = cases.iter().filter(|(_, holds)| !holds).map(|(name, _)| *name);
+    Assumption::new(id, text, cases.iter().map(|(_, holds)| *holds))
+        .with("failed", Detail::words(failed))
+}
+
 impl Exchange {
+    fn describe(&self) -> Detail {
+        let status = match &self.error {
+            Some(error) => error.status,
+            None => Some(200),
+        };
+        Detail::Table(BTreeMap::from([
+            ("status", Detail::number(status.map(f64::from))),
+            ("attempts", Detail::number(Some(self.attempts as f64))),
+            ("seconds", Detail::number(Some(self.duration.as_secs_f64()))),
+        ]))
+    }
+
     /// Returns `None` if the token may not send it.
     fn has_succeeded(&self) -> Option<bool> {
         match self.error.as_ref().map(|error| &error.kind) {
