@@ -99,6 +99,7 @@ pub async fn measure_tag(
     let now = cloud.clock().now();
     let expired_at = now.checked_sub(Lock::LEASE + MINUTE).unwrap_or(now);
     let tag = Lock::new(expired_at, nonce).tag(&spec.clone_prefix);
+
     if cloud.add_tag(&tag, base).await.is_ok() {
         let has_tag = |droplet: &Droplet| droplet.id == base && droplet.has_tag(&tag);
         measure_visibility(
@@ -144,15 +145,21 @@ async fn measure_visibility(
     [readable, listed]: [Step; 2],
     durations: &RefCell<Durations>,
 ) {
-    let read = async || cloud.droplet(id).await.is_ok_and(|droplet| is_changed(&droplet));
-    let list = async || {
+    let is_readable = async || cloud.droplet(id).await.is_ok_and(|droplet| is_changed(&droplet));
+    let is_listed = async || {
         cloud.droplets(&spec.tag).await.is_ok_and(|droplets| droplets.iter().any(&is_changed))
     };
-    let keep = |step, duration| durations.borrow_mut().insert(step, duration);
-    // The rehearsal may end before both are known.
-    let read = async { keep(readable, time_until(read).await) };
-    let list = async { keep(listed, time_until(list).await) };
-    futures::join!(read, list);
+
+    // Each duration is stored at once, because the rehearsal may end before both are known.
+    let measure_read = async {
+        let duration = time_until(is_readable).await;
+        durations.borrow_mut().insert(readable, duration);
+    };
+    let measure_list = async {
+        let duration = time_until(is_listed).await;
+        durations.borrow_mut().insert(listed, duration);
+    };
+    futures::join!(measure_read, measure_list);
 }
 
 /// Repeats a request until it returns true, and returns how long that took. It may be a tenth too
@@ -171,16 +178,22 @@ pub fn measure_phases<'a>(
     creation: Option<&DropletAction>,
 ) -> Durations {
     let mut durations = Durations::new();
-    let created_at = creation.and_then(|action| action.completed_at);
-    if let Some((creation, created_at)) = creation.zip(created_at) {
-        durations.insert(Step::Restore, elapsed(creation.started_at, created_at));
+    let restored_at = creation.and_then(|action| action.completed_at);
+    if let Some(creation) = creation
+        && let Some(restored_at) = restored_at
+    {
+        durations.insert(Step::Restore, elapsed(creation.started_at, restored_at));
     }
+
     for phase in phases {
-        let Some((step, ended_at)) = Step::of_phase(phase.phase).zip(phase.ended_at) else {
-            continue;
+        let Some(step) = Step::of_phase(phase.phase) else { continue };
+        let Some(ended_at) = phase.ended_at else { continue };
+        let started_at = match restored_at {
+            // A droplet only boots once its snapshot is restored.
+            Some(restored_at) if step == Step::Boot => restored_at.max(phase.started_at),
+            _ => phase.started_at,
         };
-        let restored_at = created_at.filter(|at| step == Step::Boot && *at > phase.started_at);
-        durations.insert(step, elapsed(restored_at.unwrap_or(phase.started_at), ended_at));
+        durations.insert(step, elapsed(started_at, ended_at));
     }
     durations
 }
@@ -198,28 +211,36 @@ pub struct Timeout {
 
 /// Compares the configured timeouts with what was measured.
 pub fn compare(durations: &Durations, timing: &Timing) -> Vec<Timeout> {
-    let (took, default) = (|step| durations.get(&step).copied(), Timing::default());
+    let took = |step| durations.get(&step).copied();
     let restore = took(Step::Restore).unwrap_or_default();
-    // A creation that takes longer is continued later, whatever the timeout.
-    let boot = took(Step::Boot).filter(|_| restore < timing.boot).map(|boot| restore + boot);
-    // A result can be two steps old, for which the operation waits in any case.
+    // A creation that outlasts the timeout is continued later, so it needs no longer one.
+    let boot = match took(Step::Boot) {
+        Some(boot) if restore < timing.boot => Some(restore + boot),
+        _ => None,
+    };
+    // A health result can be two steps old. The operation waits that long on top of the timeout.
     let health = took(Step::Health).map(|health| health.saturating_sub(timing.metrics_step * 2));
+    let attach = [Step::Attach, Step::Detach].into_iter().filter_map(took).max();
+
+    let default = Timing::default();
+    // The setting, its configured, default and longest value, and the time that was needed.
     let timeouts = [
         ("lock_settle", timing.lock_settle, default.lock_settle, MINUTE, took(Step::TagReadable)),
         ("create", timing.create, default.create, HOUR, took(Step::DropletListed)),
         ("boot", timing.boot, default.boot, HOUR, boot),
-        ("attach", timing.attach, default.attach, HOUR, took(Step::Attach).max(took(Step::Detach))),
+        ("attach", timing.attach, default.attach, HOUR, attach),
         ("health", timing.health, default.health, HOUR, health),
         ("shutdown", timing.shutdown, default.shutdown, HOUR, took(Step::Shutdown)),
         ("delete", timing.delete, default.delete, HOUR, took(Step::Delete)),
     ];
-    let compared =
-        timeouts.into_iter().filter_map(|(setting, configured, default, longest, needed)| {
-            let needed = needed?;
-            let proposed = propose(configured, needed, default, longest);
-            Some(Timeout { setting, configured, needed, proposed })
-        });
-    compared.collect()
+
+    let mut compared = Vec::new();
+    for (setting, configured, default, longest, needed) in timeouts {
+        let Some(needed) = needed else { continue };
+        let proposed = propose(configured, needed, default, longest);
+        compared.push(Timeout { setting, configured, needed, proposed });
+    }
+    compared
 }
 
 /// Returns a better timeout, unless the configured one fits. One measurement is no reason to go
@@ -231,17 +252,23 @@ fn propose(
     longest: Duration,
 ) -> Option<Duration> {
     let ample = round_up(needed * SAFETY_FACTOR).min(longest);
-    let is_short = needed * 3 > configured * 2;
-    if is_short {
-        return Some(ample).filter(|ample| *ample > configured);
+    let needs_over_two_thirds = needed * 3 > configured * 2;
+    if needs_over_two_thirds {
+        return (ample > configured).then_some(ample);
     }
-    Some(ample.max(default)).filter(|proposed| *proposed * 2 <= configured)
+
+    let lowered = ample.max(default);
+    let is_far_too_long = configured >= lowered * 2;
+    is_far_too_long.then_some(lowered)
 }
 
 /// Rounds up to whole seconds, and from a minute on to half minutes.
 fn round_up(duration: Duration) -> Duration {
     let unit = if duration > MINUTE { 30 } else { 1 };
-    let seconds = duration.as_secs() + u64::from(duration.subsec_nanos() > 0);
+    let mut seconds = duration.as_secs();
+    if duration.subsec_nanos() > 0 {
+        seconds += 1;
+    }
     Duration::from_secs(seconds.next_multiple_of(unit))
 }
 

@@ -19,17 +19,34 @@ use crate::model::cluster::{DropletId, LoadBalancer, REHEARSAL_TAG};
 
 const ASSUMED_LAG: Duration = Duration::from_secs(60);
 const MAX_WAIT: Duration = Duration::from_secs(120);
+const MIN_INTERVAL: Duration = Duration::from_millis(250);
+const MAX_INTERVAL: Duration = Duration::from_secs(4);
 const ANSWERS_IN_A_ROW: u32 = 10;
 /// Short enough for a command that was interrupted.
 const CLEAN_UP_TIMEOUT: Duration = Duration::from_secs(3);
 
-const BY_ID: (Word, Word) = ("late_by_id", "A droplet read by ID shows a new tag within 60s");
-const LISTS: (Word, Word) = ("late_lists", "A list by tag shows a newly tagged droplet within 60s");
-const TAG_COUNTS: (Word, Word) =
-    ("late_tag_counts", "A tag counts a newly tagged droplet within 60s");
-const ACTIONS: (Word, Word) = ("late_actions", "A new action can be read within 60s");
-const BALANCER: (Word, Word) =
-    ("late_load_balancer", "A load balancer shows within 60s that a droplet has left");
+#[derive(Clone, Copy)]
+struct ReadKind {
+    id: Word,
+    assumption: Word,
+}
+
+const BY_ID: ReadKind =
+    ReadKind { id: "late_by_id", assumption: "A droplet read by ID shows a new tag within 60s" };
+const LISTS: ReadKind = ReadKind {
+    id: "late_lists",
+    assumption: "A list by tag shows a newly tagged droplet within 60s",
+};
+const TAG_COUNTS: ReadKind = ReadKind {
+    id: "late_tag_counts",
+    assumption: "A tag counts a newly tagged droplet within 60s",
+};
+const ACTIONS: ReadKind =
+    ReadKind { id: "late_actions", assumption: "A new action can be read within 60s" };
+const BALANCER: ReadKind = ReadKind {
+    id: "late_load_balancer",
+    assumption: "A load balancer shows within 60s that a droplet has left",
+};
 
 /// The answers to one kind of read, with times since the write.
 #[derive(Debug, Clone, Copy, Default)]
@@ -63,26 +80,22 @@ impl LagMeter {
         let Some(id) = created.response["droplet"]["id"].as_u64().map(DropletId) else {
             return pending().await;
         };
-        let action = async {
-            if let Some(action) =
-                created.response["links"]["actions"][0]["id"].as_u64().map(ActionId)
-            {
-                self.measure(ACTIONS, created.at, async || {
-                    client.action(id, action).await.map(|_| true)
-                })
-                .await;
-            }
+
+        let measure_action = async {
+            let Some(action) = created.response["links"]["actions"][0]["id"].as_u64() else {
+                return;
+            };
+            let is_readable = async || client.action(id, ActionId(action)).await.map(|_| true);
+            self.measure(ACTIONS, created.at, is_readable).await;
         };
-        let detach = async {
-            if let Some(balancer) = balancer {
-                let at = next_write(&mut writes, |write| is_detach(write, balancer)).await.at;
-                self.measure(BALANCER, at, async || {
-                    Ok(!client.load_balancer(&balancer.id).await?.has(id))
-                })
-                .await;
-            }
+        let measure_detach = async {
+            let Some(balancer) = balancer else { return };
+            let detached = next_write(&mut writes, |write| is_detach(write, balancer)).await;
+            let has_left = async || Ok(!client.load_balancer(&balancer.id).await?.has(id));
+            self.measure(BALANCER, detached.at, has_left).await;
         };
-        futures::join!(action, detach);
+
+        futures::join!(measure_action, measure_detach);
         pending().await
     }
 
@@ -90,27 +103,24 @@ impl LagMeter {
     /// needed. Call [`Self::clean_up`] afterwards.
     pub async fn measure_tag(&self, client: &Client, id: DropletId) {
         let added = client.add_tag(REHEARSAL_TAG, id).await;
-        let at = Instant::now();
-        self.is_tag_usable.set(
-            added
-                .as_ref()
-                .map_or_else(|error| error.is_not_found().then_some(false), |()| Some(true)),
-        );
+        let added_at = Instant::now();
+        self.is_tag_usable.set(match &added {
+            Ok(()) => Some(true),
+            Err(error) if error.is_not_found() => Some(false),
+            Err(_) => None,
+        });
+
         if added.is_ok() {
+            let has_tag = async || Ok(client.droplet(id).await?.has_tag(REHEARSAL_TAG));
+            let is_listed = async || {
+                let tagged = client.droplets(REHEARSAL_TAG).await?;
+                Ok(tagged.iter().any(|droplet| droplet.id == id))
+            };
+            let is_counted = async || Ok(client.count_tagged(REHEARSAL_TAG).await? > 0);
             futures::join!(
-                self.measure(BY_ID, at, async || Ok(client
-                    .droplet(id)
-                    .await?
-                    .has_tag(REHEARSAL_TAG))),
-                self.measure(LISTS, at, async || Ok(client
-                    .droplets(REHEARSAL_TAG)
-                    .await?
-                    .iter()
-                    .any(|it| it.id == id))),
-                self.measure(TAG_COUNTS, at, async || Ok(client
-                    .count_tagged(REHEARSAL_TAG)
-                    .await?
-                    > 0)),
+                self.measure(BY_ID, added_at, has_tag),
+                self.measure(LISTS, added_at, is_listed),
+                self.measure(TAG_COUNTS, added_at, is_counted)
             );
         }
         self.finish().await;
@@ -127,53 +137,78 @@ impl LagMeter {
 
     async fn measure(
         &self,
-        (id, _): (Word, Word),
+        kind: ReadKind,
         written_at: Instant,
         is_visible: impl AsyncFn() -> Result<bool>,
     ) {
         self.running.send_modify(|running| *running += 1);
         let lateness = poll(written_at, is_visible).await;
-        self.results.borrow_mut().insert(id, lateness);
+        self.results.borrow_mut().insert(kind.id, lateness);
         self.running.send_modify(|running| *running -= 1);
     }
 
     pub(super) fn check(&self, durations: &Durations) -> Vec<Assumption> {
-        let check = |(id, text)| match self.results.borrow().get(id) {
-            Some(lateness) => Assumption::new(id, text, lateness.is_in_time())
-                .with("answers", Detail::number(Some(lateness.answers.into())))
-                .with("outdated_answers", Detail::number(Some(lateness.outdated.into())))
-                .with("last_outdated_seconds", seconds(lateness.last_outdated))
-                .with("up_to_date_seconds", seconds(lateness.up_to_date_from)),
-            None => Assumption::new(id, text, None),
+        let kinds = [BY_ID, LISTS, TAG_COUNTS, ACTIONS, BALANCER];
+        let mut assumptions = Vec::from(kinds.map(|kind| self.check_read(kind)));
+        assumptions.push(Assumption::new(
+            "new_tags",
+            "A new tag can be added to a droplet within 10s",
+            self.is_tag_usable.get(),
+        ));
+        assumptions.push(check_new_droplet(durations));
+        assumptions
+    }
+
+    fn check_read(&self, kind: ReadKind) -> Assumption {
+        let Some(lateness) = self.results.borrow().get(kind.id).copied() else {
+            return Assumption::new(kind.id, kind.assumption, None);
         };
-        let [readable, listed] =
-            [Step::DropletReadable, Step::DropletListed].map(|step| durations.get(&step).copied());
-        let in_time =
-            readable.into_iter().chain(listed).map(|time| time <= ASSUMED_LAG + ASSUMED_LAG / 10);
-        let mut all = Vec::from([BY_ID, LISTS, TAG_COUNTS, ACTIONS, BALANCER].map(check));
-        all.extend([
-            Assumption::new(
-                "new_tags",
-                "A new tag can be added to a droplet within 10s",
-                self.is_tag_usable.get(),
-            ),
-            Assumption::new(
-                "new_droplets",
-                "A new droplet can be read and is listed within about 60s",
-                in_time,
-            )
-            .with("readable_seconds", seconds(readable))
-            .with("listed_seconds", seconds(listed)),
-        ]);
-        all
+        Assumption::new(kind.id, kind.assumption, lateness.is_in_time())
+            .with("answers", Detail::number(Some(lateness.answers.into())))
+            .with("outdated_answers", Detail::number(Some(lateness.outdated.into())))
+            .with("last_outdated_seconds", seconds(lateness.last_outdated))
+            .with("up_to_date_seconds", seconds(lateness.up_to_date_from))
     }
 }
 
 impl Lateness {
     fn is_in_time(&self) -> Option<bool> {
-        let is_late = self.last_outdated.is_some_and(|time| time > ASSUMED_LAG);
-        (is_late || self.up_to_date_from.is_some()).then_some(!is_late)
+        if self.last_outdated.is_some_and(|time| time > ASSUMED_LAG) {
+            Some(false)
+        } else if self.up_to_date_from.is_some() {
+            Some(true)
+        } else {
+            None
+        }
     }
+
+    fn add_up_to_date(&mut self, received: Duration) {
+        self.answers += 1;
+        self.up_to_date_from.get_or_insert(received);
+    }
+
+    fn add_outdated(&mut self, sent: Duration) {
+        self.answers += 1;
+        self.outdated += 1;
+        self.last_outdated = Some(sent);
+        self.up_to_date_from = None;
+    }
+}
+
+fn check_new_droplet(durations: &Durations) -> Assumption {
+    let readable = durations.get(&Step::DropletReadable).copied();
+    let listed = durations.get(&Step::DropletListed).copied();
+    // These measurements may be a tenth too long.
+    let limit = ASSUMED_LAG + ASSUMED_LAG / 10;
+
+    let cases = readable.into_iter().chain(listed).map(|time| time <= limit);
+    Assumption::new(
+        "new_droplets",
+        "A new droplet can be read and is listed within about 60s",
+        cases,
+    )
+    .with("readable_seconds", seconds(readable))
+    .with("listed_seconds", seconds(listed))
 }
 
 fn seconds(time: Option<Duration>) -> Detail {
@@ -201,43 +236,42 @@ fn is_detach(AcceptedWrite { request, .. }: &AcceptedWrite, balancer: &LoadBalan
 
 /// A 404 counts as an outdated answer. Other errors say nothing.
 async fn poll(written_at: Instant, is_visible: impl AsyncFn() -> Result<bool>) -> Lateness {
-    let (mut lateness, mut in_a_row) = (Lateness::default(), 0);
-    // If only some answers are late, a series of others proves little.
+    let mut lateness = Lateness::default();
+    let mut up_to_date_in_a_row = 0;
     let mut min_wait = Duration::ZERO;
-    while (in_a_row < ANSWERS_IN_A_ROW || written_at.elapsed() < min_wait)
-        && written_at.elapsed() < MAX_WAIT
-    {
-        // Waiting for our own rate limit must not make an answer seem later.
+
+    loop {
+        // An outdated answer is dated by its request, so that waiting for our own rate limit does
+        // not make it seem later.
         let sent = written_at.elapsed();
-        match is_visible()
-            .await
-            .or_else(|error| if error.is_not_found() { Ok(false) } else { Err(error) })
-        {
+        let is_certain = up_to_date_in_a_row >= ANSWERS_IN_A_ROW && sent >= min_wait;
+        if is_certain || sent >= MAX_WAIT {
+            return lateness;
+        }
+
+        let answer = match is_visible().await {
+            Err(error) if error.is_not_found() => Ok(false),
+            answer => answer,
+        };
+        match answer {
             Ok(true) => {
-                lateness.up_to_date_from.get_or_insert(written_at.elapsed());
-                (lateness.answers, in_a_row) = (lateness.answers + 1, in_a_row + 1);
+                lateness.add_up_to_date(written_at.elapsed());
+                up_to_date_in_a_row += 1;
             }
             Ok(false) => {
-                if in_a_row > 0 {
+                // If only some answers are outdated, a series of good ones proves little.
+                if up_to_date_in_a_row > 0 {
                     min_wait = ASSUMED_LAG + ASSUMED_LAG / 4;
                 }
-                let (answers, outdated) = (lateness.answers + 1, lateness.outdated + 1);
-                (lateness, in_a_row) = (
-                    Lateness {
-                        answers,
-                        outdated,
-                        last_outdated: Some(sent),
-                        up_to_date_from: None,
-                    },
-                    0,
-                );
+                lateness.add_outdated(sent);
+                up_to_date_in_a_row = 0;
             }
             Err(error) if error.is_transient() => {}
-            Err(_) => break,
+            Err(_) => return lateness,
         }
-        sleep((sent / 5).clamp(Duration::from_millis(250), Duration::from_secs(4))).await;
+
+        sleep((sent / 5).clamp(MIN_INTERVAL, MAX_INTERVAL)).await;
     }
-    lateness
 }
 
 #[cfg(test)]
@@ -250,7 +284,9 @@ mod tests {
         for (lag, every, is_in_time) in
             [(0, 1, true), (20, 3, true), (59, 1, true), (80, 3, false), (500, 1, false)]
         {
-            let (start, answers, lag) = (Instant::now(), Cell::new(0), Duration::from_secs(lag));
+            let start = Instant::now();
+            let answers = Cell::new(0);
+            let lag = Duration::from_secs(lag);
             let read = async || {
                 Ok(answers.replace(answers.get() + 1) % every != every - 1
                     || start.elapsed() >= lag)
@@ -267,7 +303,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn after_an_answer_that_went_back_a_lucky_series_does_not_end_the_measurement() {
-        let (start, answers) = (Instant::now(), Cell::new(0));
+        let start = Instant::now();
+        let answers = Cell::new(0);
         let lateness =
             poll(start, async || Ok(![1, 25].contains(&answers.replace(answers.get() + 1)))).await;
         assert_eq!(lateness.outdated, 2);
