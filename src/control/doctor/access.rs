@@ -93,25 +93,26 @@ pub(crate) async fn check_access(
             Ok(addresses) => peers.reserved_addresses = addresses,
             Err(error) => {
                 unchecked_addresses =
-                    Some(Unchecked { part: AccountPart::ReservedAddresses, error })
+                    Some(Unchecked { part: AccountPart::ReservedAddresses, error });
             }
         }
     }
 
-    let firewalls = rules.firewalls.map(|all| firewalls::check(&all, &peers, observed_firewalls));
-    let databases = rules
-        .databases
-        .map(|all| all.iter().filter_map(|it| databases::check(it, &peers)).collect());
-    let balancers = rules
-        .allow_lists
-        .map(|all| all.iter().filter_map(|it| check_allow_list(it, &peers)).collect());
-    Access {
-        firewalls: firewalls.map_err(|error| Unchecked { part: AccountPart::Firewalls, error }),
-        databases: databases.map_err(|error| Unchecked { part: AccountPart::Databases, error }),
-        load_balancers: balancers
-            .map_err(|error| Unchecked { part: AccountPart::LoadBalancers, error }),
-        unchecked_addresses,
-    }
+    let firewalls = match rules.firewalls {
+        Ok(all) => Ok(firewalls::check(&all, &peers, observed_firewalls)),
+        Err(error) => Err(Unchecked { part: AccountPart::Firewalls, error }),
+    };
+    let databases = match rules.databases {
+        Ok(all) => {
+            Ok(all.iter().filter_map(|database| databases::check(database, &peers)).collect())
+        }
+        Err(error) => Err(Unchecked { part: AccountPart::Databases, error }),
+    };
+    let load_balancers = match rules.allow_lists {
+        Ok(all) => Ok(all.iter().filter_map(|list| check_allow_list(list, &peers)).collect()),
+        Err(error) => Err(Unchecked { part: AccountPart::LoadBalancers, error }),
+    };
+    Access { firewalls, databases, load_balancers, unchecked_addresses }
 }
 
 struct AccountRules {
@@ -130,13 +131,12 @@ impl AccountRules {
 
     /// Reserved IPs need a scope of their own, so they are only read if they can make a difference.
     fn depend_on_reserved_addresses(&self, peers: &Peers<'_>) -> bool {
-        let firewalls = self
-            .firewalls
-            .iter()
-            .flatten()
-            .filter(|it| firewalls::protects_others(&it.firewall, peers));
-        let mut lists: Vec<_> =
-            firewalls.flat_map(|it| &it.rules).map(|rule| &rule.peers).collect();
+        let mut lists = Vec::new();
+        for FirewallRules { firewall, rules } in self.firewalls.iter().flatten() {
+            if firewalls::protects_others(firewall, peers) {
+                lists.extend(rules.iter().map(|rule| &rule.peers));
+            }
+        }
         lists.extend(self.databases.iter().flatten().map(|database| &database.sources));
         lists.extend(self.allow_lists.iter().flatten().map(|list| &list.sources));
 

@@ -19,7 +19,8 @@ impl Diagnosis {
             "" => format!("the account {state}"),
             reason => format!("the account {state}: {reason}"),
         };
-        let solution = "Check the bills and notices at https://cloud.digitalocean.com/account/billing, or ask \
+        let solution = "Check the bills and notices at \
+                        https://cloud.digitalocean.com/account/billing, or ask \
                         https://cloudsupport.digitalocean.com";
         Some(Self::new(Level::Info, Topic::Limits, problem, consequence, solution.to_owned()))
     }

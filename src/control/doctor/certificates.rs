@@ -14,22 +14,23 @@ pub(crate) async fn check_certificates(
     observation: &Observation,
 ) -> Vec<Diagnosis> {
     let mut watch = CertificateWatch::default();
-    let explain = |CertificateProblem { level, what, solution }| {
-        let consequence = "Browsers refuse the whole site without a valid certificate.";
-        Diagnosis::new(level, Topic::LoadBalancer, what, consequence, capitalize(solution))
-    };
-    let mut found: Vec<Diagnosis> =
-        watch.check(client, observation).await.into_iter().map(explain).collect();
-    found.extend(watch.error().map(|error| {
-        let solution = how_to_read(error);
-        let problem = format!("cannot read the load balancer's certificate: {error}");
-        Diagnosis::new(
+    let problems = watch.check(client, observation).await;
+    let mut found: Vec<Diagnosis> = problems.into_iter().map(explain).collect();
+
+    if let Some(error) = watch.error() {
+        found.push(Diagnosis::new(
             Level::Info,
             Topic::LoadBalancer,
-            problem,
+            format!("cannot read the load balancer's certificate: {error}"),
             "Nothing warns you before it expires.",
-            solution,
-        )
-    }));
+            how_to_read(error),
+        ));
+    }
     found
+}
+
+fn explain(problem: CertificateProblem) -> Diagnosis {
+    let CertificateProblem { level, what, solution } = problem;
+    let consequence = "Browsers refuse the whole site without a valid certificate.";
+    Diagnosis::new(level, Topic::LoadBalancer, what, consequence, capitalize(solution))
 }

@@ -21,24 +21,36 @@ pub(super) fn check(
             continue;
         }
 
-        // The rules of all firewalls on a droplet add up.
-        let combined = all.iter().filter(|other| has_all_droplets_of(&other.firewall, firewall));
-        let open: Vec<_> = combined
-            .flat_map(|it| &it.rules)
-            .filter(|rule| peers.are_clones_in(&rule.peers))
-            .collect();
-        let closed =
-            rules.iter().filter(|rule| !open.iter().any(|open| open.includes_traffic_of(rule)));
-        found.extend(closed.filter_map(|rule| check_closed_rule(rule, firewall, peers)));
+        let open_rules = rules_open_to_clones(firewall, all, peers);
+        for rule in rules {
+            let is_open = open_rules.iter().any(|open| open.includes_traffic_of(rule));
+            if !is_open {
+                found.extend(check_closed_rule(rule, firewall, peers));
+            }
+        }
     }
     found
+}
+
+/// Returns the rules that admit clones to this firewall's droplets. The rules of all firewalls on a
+/// droplet add up.
+fn rules_open_to_clones<'a>(
+    firewall: &Firewall,
+    all: &'a [FirewallRules],
+    peers: &Peers<'_>,
+) -> Vec<&'a FirewallRule> {
+    all.iter()
+        .filter(|other| has_all_droplets_of(&other.firewall, firewall))
+        .flat_map(|other| &other.rules)
+        .filter(|rule| peers.are_clones_in(&rule.peers))
+        .collect()
 }
 
 /// Returns true if the firewall may apply to droplets outside the cluster.
 pub(super) fn protects_others(firewall: &Firewall, peers: &Peers<'_>) -> bool {
     let clones = peers.clones;
     let is_ours = |tag: &str| {
-        clones.first_tags().chain(&clones.balancer_tag).any(|own| own.eq_ignore_ascii_case(tag))
+        clones.first_tags().chain(&clones.balancer_tag).any(|name| name.eq_ignore_ascii_case(tag))
     };
     firewall.droplets.iter().any(|id| *id != peers.base.id)
         || firewall.tags.iter().any(|tag| !is_ours(tag))
@@ -50,7 +62,7 @@ fn has_all_droplets_of(firewall: &Firewall, other: &Firewall) -> bool {
 }
 
 fn selects(firewall: &Firewall, tag: &str) -> bool {
-    firewall.tags.iter().any(|own| own.eq_ignore_ascii_case(tag))
+    firewall.tags.iter().any(|name| name.eq_ignore_ascii_case(tag))
 }
 
 fn check_protection(firewall: &Firewall, peers: &Peers<'_>) -> Option<Diagnosis> {
@@ -61,21 +73,23 @@ fn check_protection(firewall: &Firewall, peers: &Peers<'_>) -> Option<Diagnosis>
         return None;
     }
 
-    let (gap, consequence) =
-        if clones.balancer_tag.as_ref().is_some_and(|tag| selects(firewall, tag)) {
-            (
-                "does not protect clones that are leaving the load balancer",
-                "A clone still runs while its connections end.",
-            )
-        } else if firewall.covers(peers.base) {
-            (
-                "protects the base droplet, but not its clones",
-                "Everything that listens on a clone can be reached from the internet.",
-            )
-        } else {
-            return None;
-        };
+    let selects_balancer_tag =
+        clones.balancer_tag.as_ref().is_some_and(|tag| selects(firewall, tag));
+    let (gap, consequence) = if selects_balancer_tag {
+        (
+            "does not protect clones that are leaving the load balancer",
+            "A clone still runs while its connections end.",
+        )
+    } else if firewall.covers(peers.base) {
+        (
+            "protects the base droplet, but not its clones",
+            "Everything that listens on a clone can be reached from the internet.",
+        )
+    } else {
+        return None;
+    };
     let problem = format!("the firewall {:?} {gap}", firewall.name);
+
     let tag = &clones.ownership_tag;
     let command =
         format!("doctl compute firewall add-tags {} --tag-names {tag}", quote(&firewall.id));
@@ -90,45 +104,47 @@ fn check_closed_rule(
     peers: &Peers<'_>,
 ) -> Option<Diagnosis> {
     let base = peers.describe_base(peers.find_base(&rule.peers)?);
-    let (preposition, flag, mut consequence) = match rule.direction {
-        RuleDirection::Inbound => {
-            ("from", "--inbound-rules", "Clones cannot connect to the droplets behind it.")
-        }
-        RuleDirection::Outbound => {
-            ("to", "--outbound-rules", "The droplets behind it cannot connect to clones.")
-        }
-    };
-    let mut clones = "its clones";
-    if peers.find_balancer_tag(&rule.peers).is_some() {
-        if rule.direction == RuleDirection::Outbound {
-            return None;
-        }
-        clones = "clones that have yet to join the load balancer";
-        consequence = ADMITTED_LATE;
+    let is_inbound = rule.direction == RuleDirection::Inbound;
+    let has_balancer_tag = peers.find_balancer_tag(&rule.peers).is_some();
+    if has_balancer_tag && !is_inbound {
+        return None;
     }
 
-    let protocol = &rule.protocol;
-    let (traffic, selector) = match ports(rule) {
-        Some(ports) => {
-            (format!("{ports}/{protocol}"), format!("protocol:{protocol},ports:{ports}"))
-        }
-        None => (protocol.clone(), format!("protocol:{protocol}")),
+    let (clones, consequence) = if has_balancer_tag {
+        ("clones that have yet to join the load balancer", ADMITTED_LATE)
+    } else if is_inbound {
+        ("its clones", "Clones cannot connect to the droplets behind it.")
+    } else {
+        ("its clones", "The droplets behind it cannot connect to clones.")
     };
-    let name = &firewall.name;
+    let traffic = match ports(rule) {
+        Some(ports) => format!("{ports}/{}", rule.protocol),
+        None => rule.protocol.clone(),
+    };
+    let preposition = if is_inbound { "from" } else { "to" };
     let problem = format!(
-        "the firewall {name:?} allows {traffic} {preposition} {base}, but not {preposition} \
-         {clones}"
+        "the firewall {:?} allows {traffic} {preposition} {base}, but not {preposition} {clones}",
+        firewall.name
     );
 
     let tag = peers.tag_to_admit();
-    let new_rule = format!("{selector},tag:{tag}");
-    let command = format!(
-        "doctl compute firewall add-rules {} {flag} {}",
-        quote(&firewall.id),
-        quote(&new_rule)
-    );
+    let command = command_to_allow(tag, rule, firewall);
     let solution = format!("Allow their tag: `{}`", peers.with_tag_created(tag, &command));
     Some(Diagnosis::new(Level::Info, Topic::BaseDroplet, problem, consequence, solution))
+}
+
+/// Returns the command that allows the rule's traffic for a tag, too.
+fn command_to_allow(tag: &str, rule: &FirewallRule, firewall: &Firewall) -> String {
+    let flag = match rule.direction {
+        RuleDirection::Inbound => "--inbound-rules",
+        RuleDirection::Outbound => "--outbound-rules",
+    };
+    let protocol = &rule.protocol;
+    let new_rule = match ports(rule) {
+        Some(ports) => format!("protocol:{protocol},ports:{ports},tag:{tag}"),
+        None => format!("protocol:{protocol},tag:{tag}"),
+    };
+    format!("doctl compute firewall add-rules {} {flag} {}", quote(&firewall.id), quote(&new_rule))
 }
 
 fn ports(rule: &FirewallRule) -> Option<String> {

@@ -54,21 +54,14 @@ pub(crate) async fn check_by_login(
     )
     .await;
     if has_fast_path && let Err(error) = probe {
-        failures.push(("the probe of the fast path", error.to_string()));
+        failures.push(explain_cannot_run("the probe of the fast path", base, &error.to_string()));
     }
 
     let mut diagnoses = Vec::new();
-    if remote_hooks(hooks).next().is_some() && has_old_dispatcher(ssh, &base_survey).await {
+    if !remote_hooks(hooks).is_empty() && has_old_dispatcher(ssh, &base_survey).await {
         diagnoses.push(explain_old_dispatcher(name));
     }
-    for (what, error) in failures {
-        diagnoses.push(about_base(
-            Level::Error,
-            format!("{what} cannot run on {name}: {error}"),
-            "With this key, it fails on every droplet.",
-            "Compare the key's line in authorized_keys with docs/hooks.md",
-        ));
-    }
+    diagnoses.extend(failures);
     diagnoses.push(about_base(
         Level::Info,
         format!("logged in to {name} as you, with your keys"),
@@ -94,7 +87,8 @@ async fn survey_oldest_clone(ssh: &Ssh, observation: &Observation) -> Option<Sur
     Some(Survey::of_clone(ssh, oldest).await)
 }
 
-/// A restricted key shows that by its answer. Another key can read the service's dispatcher.
+/// An unrestricted key lets the survey read the service's dispatcher. With a restricted key, the
+/// old dispatcher gives itself away by refusing a newer request.
 async fn has_old_dispatcher(ssh: &Ssh, survey: &Survey) -> bool {
     match &survey.facts {
         Some(facts) => facts.has_old_dispatcher,
@@ -113,26 +107,44 @@ fn explain_old_dispatcher(name: &str) -> Diagnosis {
     )
 }
 
-/// Returns the name and the line of each hook that runs on droplets.
-fn remote_hooks(hooks: &CloneHooks) -> impl Iterator<Item = (&'static str, &String)> {
-    let prepare = hooks.prepare.as_ref().and_then(|preparation| match &preparation.command {
-        HookCommand::Remote(line) => Some(line),
-        HookCommand::Local(_) => None,
-    });
-    let lines = [prepare, hooks.remote_check.as_ref(), hooks.remote_drain.as_ref()];
-    ["`clone.prepare`", "`clone.check`", "`clone.drain`"]
-        .into_iter()
-        .zip(lines)
-        .filter_map(|(name, line)| Some((name, line?)))
+fn explain_cannot_run(what: &str, base: &Droplet, error: &str) -> Diagnosis {
+    about_base(
+        Level::Error,
+        format!("{what} cannot run on {}: {error}", base.name),
+        "With this key, it fails on every droplet.",
+        "Compare the key's line in authorized_keys with docs/hooks.md",
+    )
+}
+
+/// A hook that runs on droplets.
+struct RemoteHook<'a> {
+    name: &'static str,
+    line: &'a str,
+}
+
+fn remote_hooks(hooks: &CloneHooks) -> Vec<RemoteHook<'_>> {
+    let mut remote = Vec::new();
+    if let Some(preparation) = &hooks.prepare
+        && let HookCommand::Remote(line) = &preparation.command
+    {
+        remote.push(RemoteHook { name: "`clone.prepare`", line });
+    }
+    if let Some(line) = &hooks.remote_check {
+        remote.push(RemoteHook { name: "`clone.check`", line });
+    }
+    if let Some(line) = &hooks.remote_drain {
+        remote.push(RemoteHook { name: "`clone.drain`", line });
+    }
+    remote
 }
 
 /// Returns what the key does not run, with the reason. No hook is run, since `clone.drain` would
-/// stop the worker.
-async fn try_keys(ssh: &Ssh, base: &Droplet, hooks: &CloneHooks) -> Vec<(&'static str, String)> {
+/// stop the queue worker.
+async fn try_keys(ssh: &Ssh, base: &Droplet, hooks: &CloneHooks) -> Vec<Diagnosis> {
     let mut failures = Vec::new();
-    for (name, line) in remote_hooks(hooks) {
+    for RemoteHook { name, line } in remote_hooks(hooks) {
         if let Err(error) = ssh.try_key(base, line, LIMIT).await {
-            failures.push((name, error.to_string()));
+            failures.push(explain_cannot_run(name, base, &error.to_string()));
         }
     }
     failures

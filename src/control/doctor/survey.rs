@@ -29,6 +29,27 @@ pub(crate) enum Balancer<'a> {
     Existing(&'a LoadBalancer),
 }
 
+impl Balancer<'_> {
+    /// Returns how requests are forwarded, and the reason if the rules could not be read.
+    async fn read_forwarding(self, client: &Client) -> (Option<Forwarding>, Option<String>) {
+        let balancer = match self {
+            Self::None => return (None, None),
+            Self::Planned(forwarding) => return (Some(forwarding), None),
+            Self::Existing(balancer) => balancer,
+        };
+
+        match client.forwarding(balancer).await {
+            Ok(forwarding) => (Some(forwarding), None),
+            Err(error) => {
+                let health_check = balancer.health_check.as_deref().cloned();
+                let without_rules = Forwarding { health_check, ..Forwarding::default() };
+                let reason = format!("cannot read the rules of {}: {error}", balancer.name);
+                (Some(without_rules), Some(reason))
+            }
+        }
+    }
+}
+
 /// The survey of one droplet.
 pub(crate) struct Survey {
     pub droplet: Droplet,
@@ -45,22 +66,7 @@ impl Survey {
         balancer: Balancer<'_>,
         domains: &[String],
     ) -> Self {
-        let mut unread_rules = None;
-        let forwarding = match balancer {
-            Balancer::None => None,
-            Balancer::Planned(forwarding) => Some(forwarding),
-            Balancer::Existing(balancer) => match client.forwarding(balancer).await {
-                Ok(forwarding) => Some(forwarding),
-                Err(error) => {
-                    unread_rules =
-                        Some(format!("cannot read the rules of {}: {error}", balancer.name));
-                    Some(Forwarding {
-                        health_check: balancer.health_check.as_deref().cloned(),
-                        ..Forwarding::default()
-                    })
-                }
-            },
-        };
+        let (forwarding, rules_error) = balancer.read_forwarding(client).await;
 
         let since = client.clock().now().checked_sub(RECENT).unwrap_or(Timestamp::UNIX_EPOCH);
         let mut arguments = script_arguments(base, since, &forwarding.clone().unwrap_or_default());
@@ -72,7 +78,7 @@ impl Survey {
         };
 
         let mut report = judge_base(&facts, base, forwarding.as_ref());
-        if let Some(reason) = unread_rules {
+        if let Some(reason) = rules_error {
             report.add_gap(Topic::Https, &reason, "Run this again");
         }
         Self { droplet: base.clone(), report, facts: Some(facts) }
@@ -177,7 +183,8 @@ async fn run_script(
 
     let result = ssh.run_until(droplet, &command, pending()).await;
     let facts = Facts::parse(result.stdout.lines().iter().map(String::as_str));
-    if facts.user.is_some() {
+    let has_started = facts.user.is_some();
+    if has_started {
         return Ok(facts);
     }
     let code = result.exit?;

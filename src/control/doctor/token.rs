@@ -15,24 +15,37 @@ pub const SCOPES: &str = "droplet:read droplet:create droplet:update droplet:del
 pub struct MissingScopes(pub Vec<&'static str>);
 
 pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
+    let missing = &facts.program.missing_scopes;
+    let mut found = Vec::new();
+
+    let needed: Vec<_> = missing.iter().copied().filter(|scope| is_needed(scope, facts)).collect();
+    if !needed.is_empty() {
+        found.push(MissingScopes(needed).explain());
+    }
+
+    let cannot_release = missing.contains(&"image:create") && !missing.contains(&"droplet:update");
+    if cannot_release {
+        let consequence =
+            "`dropscale deploy` cannot take a snapshot, and only releases existing ones.";
+        found.push(Diagnosis {
+            level: Level::Info,
+            consequence: consequence.to_owned(),
+            ..MissingScopes(vec!["image:create"]).explain()
+        });
+    }
+    found
+}
+
+/// Returns true if scaling this cluster takes the scope. `init` needs more.
+fn is_needed(scope: &str, facts: &Facts<'_>) -> bool {
+    if scope != "load_balancer:update" {
+        return SCOPES.contains(scope);
+    }
+
+    // Droplets that join by their tag need no update of the load balancer.
     let balancer = facts.observation.load_balancer.as_ref();
     let is_by_tag = balancer.is_some_and(|balancer| balancer.membership != Membership::ById);
-    let mut missing = facts.program.missing_scopes.clone();
-    let cannot_release = missing.contains(&"image:create") && !missing.contains(&"droplet:update");
-    let release = cannot_release.then(|| Diagnosis {
-        level: Level::Info,
-        consequence: "`dropscale deploy` cannot take a snapshot, and only releases existing ones."
-            .to_owned(),
-        ..MissingScopes(vec!["image:create"]).explain()
-    });
-    // `init` needs more.
-    missing.retain(|scope| SCOPES.contains(scope));
-    // Droplets join such a load balancer by their tag.
-    missing.retain(|scope| {
-        !((is_by_tag || !facts.spec.has_load_balancer()) && *scope == "load_balancer:update")
-    });
-    let missing = Some(MissingScopes(missing)).filter(|missing| !missing.0.is_empty());
-    missing.map(|missing| missing.explain()).into_iter().chain(release).collect()
+    facts.spec.has_load_balancer() && !is_by_tag
 }
 
 impl MissingScopes {
@@ -44,12 +57,14 @@ impl MissingScopes {
         } else {
             "Scaling will fail."
         };
-        let others = missing.iter().filter(|scope| !SCOPES.contains(*scope)).copied();
-        let scopes = [SCOPES, "image:create"]
-            .into_iter()
-            .chain(others.filter(|scope| *scope != "image:create"))
-            .collect::<Vec<_>>()
-            .join(" ");
+
+        let mut scopes = vec![SCOPES, "image:create"];
+        for &scope in missing {
+            if !SCOPES.contains(scope) && scope != "image:create" {
+                scopes.push(scope);
+            }
+        }
+
         Diagnosis::new(
             Level::Error,
             Topic::Token,
@@ -57,7 +72,8 @@ impl MissingScopes {
             consequence,
             format!(
                 "Create a token at https://cloud.digitalocean.com/account/api/tokens/new with the \
-                 scopes {scopes}"
+                 scopes {}",
+                scopes.join(" ")
             ),
         )
     }
