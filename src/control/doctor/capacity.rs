@@ -9,14 +9,9 @@ const OVERLOADED_CPU_PERCENT: f64 = 90.0;
 
 /// `policy` has the limits that are in force now.
 pub(crate) fn check_capacity(observation: &Observation, policy: &Policy) -> Vec<Diagnosis> {
+    let solution = how_to_grow(observation, policy);
     let note = |problem, consequence| {
-        Diagnosis::new(
-            Level::Info,
-            Topic::Cluster,
-            problem,
-            consequence,
-            how_to_grow(observation, policy),
-        )
+        Diagnosis::new(Level::Info, Topic::Cluster, problem, consequence, solution.clone())
     };
     let mut notes = Vec::new();
 

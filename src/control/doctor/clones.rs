@@ -6,6 +6,8 @@ use crate::model::cluster::{Droplet, Tag, short_list};
 
 pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
     let Facts { observation, spec, .. } = facts;
+    let Some(base) = observation.base_member() else { return Vec::new() };
+
     // The load balancer and the firewalls have checks of their own.
     let is_covered = |tag: &String| {
         *tag == spec.tag
@@ -13,47 +15,43 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
             || observation.load_balancer.as_ref().is_some_and(|balancer| balancer.selects(tag))
             || observation.firewalls.iter().any(|firewall| firewall.tags.contains(tag))
     };
-    observation
-        .base_member()
-        .map(|base| clone_differences(&base.droplet, is_covered))
-        .unwrap_or_default()
+    clone_differences(&base.droplet, is_covered)
 }
 
 /// Explains the differences, except for the tags that are covered.
 pub fn clone_differences(base: &Droplet, is_covered: impl Fn(&String) -> bool) -> Vec<Diagnosis> {
-    let tags: Vec<&String> =
+    let mut notes = Vec::new();
+    if base.has_volumes {
+        notes.push(Diagnosis::of_base_droplet(
+            base,
+            "has a volume, which clones do not get",
+            "A snapshot contains only the droplet's own disk.",
+            "Move the files that clones need to that disk, or to a shared store",
+        ));
+    }
+
+    let missing_tags: Vec<&String> =
         base.tags.iter().filter(|tag| !Tag::looks_like_ours(tag) && !is_covered(tag)).collect();
-    let note = |problem: &str, consequence, solution| {
-        Diagnosis::of_base_droplet(base, problem, consequence, solution)
-    };
-    let notes = [
-        base.has_volumes.then(|| {
-            note(
-                "has a volume, which clones do not get",
-                "A snapshot contains only the droplet's own disk.",
-                "Move the files that clones need to that disk, or to a shared store",
-            )
-        }),
-        (!tags.is_empty()).then(|| {
-            note(
-                &format!(
-                    "has tags that clones do not get: {}",
-                    short_list(&tags, |tag| (*tag).clone())
-                ),
-                "A database that trusts such a tag refuses clones.",
-                "Add the ones that they need to the setting `clone.extra_tags`",
-            )
-        }),
-        base.is_from_marketplace.then(|| {
-            note(
-                "comes from a Marketplace image",
-                "Each clone runs its first-boot script again, which can reset passwords and the \
-                 web server.",
-                "Before a snapshot, remove /var/lib/cloud/scripts/per-instance/001_onboot",
-            )
-        }),
-    ];
-    notes.into_iter().flatten().collect()
+    if !missing_tags.is_empty() {
+        let names = short_list(&missing_tags, |tag| (*tag).clone());
+        notes.push(Diagnosis::of_base_droplet(
+            base,
+            &format!("has tags that clones do not get: {names}"),
+            "A database that trusts such a tag refuses clones.",
+            "Add the ones that they need to the setting `clone.extra_tags`",
+        ));
+    }
+
+    if base.is_from_marketplace {
+        notes.push(Diagnosis::of_base_droplet(
+            base,
+            "comes from a Marketplace image",
+            "Each clone runs its first-boot script again, which can reset passwords and the \
+             web server.",
+            "Before a snapshot, remove /var/lib/cloud/scripts/per-instance/001_onboot",
+        ));
+    }
+    notes
 }
 
 #[cfg(test)]

@@ -23,7 +23,7 @@ pub struct Program {
     pub usage: Usage,
     /// Whether the thresholds are the defaults of `scale.go`, not configured ones.
     pub has_default_thresholds: bool,
-    /// The drain program, if it cannot be found. Trying it would stop a worker.
+    /// The drain program, if it cannot be found. Trying it would stop a queue worker.
     pub missing_drain: Option<String>,
 }
 
@@ -57,7 +57,9 @@ impl<'a> Facts<'a> {
         findings: &'a [Finding],
         program: Program,
     ) -> Self {
-        Self::read_with_gaps(cloud, spec, policy, observation, findings, program).await.0
+        let (facts, _gaps) =
+            Self::read_with_gaps(cloud, spec, policy, observation, findings, program).await;
+        facts
     }
 
     /// Like [`Self::read`], and also returns what could not be read.
@@ -117,9 +119,13 @@ impl<'a> Facts<'a> {
 
     /// Returns the sizes that clones can have.
     pub fn clone_sizes(&self) -> Vec<&Size> {
-        let base = self.observation.base_member().map(|member| &member.droplet.size);
-        let configured = self.observation.clone_sizes.iter();
-        configured.chain(base.filter(|_| self.spec.clone.size.is_none())).collect()
+        let mut sizes: Vec<&Size> = self.observation.clone_sizes.iter().collect();
+        if self.spec.clone.size.is_none()
+            && let Some(base) = self.observation.base_member()
+        {
+            sizes.push(&base.droplet.size);
+        }
+        sizes
     }
 
     /// Returns the largest maximum, whatever the time of day.

@@ -14,7 +14,10 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
         !is_normal_or_explained(&finding.kind, facts) && !is_outdated(finding, facts)
     };
     let groups = group_findings(facts.findings.iter().filter(is_real));
-    groups.iter().map(|group| explain(group, facts)).chain(explain_mistake(facts)).collect()
+
+    let mut found: Vec<_> = groups.iter().map(|group| explain(group, facts)).collect();
+    found.extend(explain_mistake(facts));
+    found
 }
 
 fn explain_mistake(facts: &Facts<'_>) -> Option<Diagnosis> {
@@ -37,32 +40,41 @@ fn explain_mistake(facts: &Facts<'_>) -> Option<Diagnosis> {
 
 /// Explains the same finding on one or more droplets.
 fn explain(group: &FindingGroup<'_>, facts: &Facts<'_>) -> Diagnosis {
-    let (findings, first) = (group.findings(), group.findings()[0]);
-    let found = if let FindingKind::Problem(problem) = &first.kind {
-        missing::find(problem, facts)
+    let findings = group.findings();
+    let first = findings[0];
+    let solution = if let FindingKind::Problem(problem) = &first.kind
+        && let Some(solution) = missing::find(problem, facts)
+    {
+        solution
     } else {
-        None
+        capitalize(&group.solution())
     };
-    let solution = found.unwrap_or_else(|| capitalize(&group.solution()));
-    let wasted = findings.iter().filter(|finding| finding.is_wasted());
-    let prices: Vec<f64> = wasted.clone().filter_map(|finding| finding.price).collect();
+
+    let wasted: Vec<_> = findings.iter().filter(|finding| finding.is_wasted()).collect();
+    let prices: Vec<f64> = wasted.iter().filter_map(|finding| finding.price).collect();
+    let monthly = if prices.is_empty() { None } else { Some(prices.iter().sum()) };
+
     Diagnosis {
         droplets: findings.iter().filter_map(|finding| finding.droplet).collect(),
-        monthly: (!prices.is_empty()).then(|| prices.iter().sum()),
-        unpriced: wasted.count() - prices.len(),
-        fix: match first.kind {
-            FindingKind::BeingCreated { .. }
-            | FindingKind::PartlyCreated
-            | FindingKind::PartlyRemoved
-            | FindingKind::Drained
-            | FindingKind::LeftOut
-            | FindingKind::Release(ReleaseFinding::TagsLost) => Some(Fix::Recover),
-            FindingKind::FutureMarker { .. } | FindingKind::InvalidBackoff { .. } => {
-                Some(Fix::DeleteTag)
-            }
-            _ => None,
-        },
+        monthly,
+        unpriced: wasted.len() - prices.len(),
+        fix: fix_for(&first.kind),
         ..Diagnosis::new(group.level(), topic(first), group.what(), group.consequence(), solution)
+    }
+}
+
+fn fix_for(kind: &FindingKind) -> Option<Fix> {
+    match kind {
+        FindingKind::BeingCreated { .. }
+        | FindingKind::PartlyCreated
+        | FindingKind::PartlyRemoved
+        | FindingKind::Drained
+        | FindingKind::LeftOut
+        | FindingKind::Release(ReleaseFinding::TagsLost) => Some(Fix::Recover),
+        FindingKind::FutureMarker { .. } | FindingKind::InvalidBackoff { .. } => {
+            Some(Fix::DeleteTag)
+        }
+        _ => None,
     }
 }
 
@@ -99,9 +111,9 @@ fn is_normal_or_explained(kind: &FindingKind, facts: &Facts<'_>) -> bool {
         FindingKind::Detached | FindingKind::DetachedTogether => {
             facts.other_load_balancer().is_some() || foreign_tag(facts).is_some()
         }
-        // Their tag is wrong or missing.
+        // If the cluster is empty, the cause is a wrong or missing tag.
         FindingKind::DropletsOutsideCluster { .. } => facts.observation.members.is_empty(),
-        // One of them is probably the base droplet.
+        // If the base droplet is missing, it is probably one of the guests.
         FindingKind::Guest => facts.observation.base.is_none(),
         _ => false,
     }
@@ -110,26 +122,28 @@ fn is_normal_or_explained(kind: &FindingKind, facts: &Facts<'_>) -> bool {
 /// Returns true if the account shows that a finding was only due to an old list. Lists by tag are a
 /// little late.
 fn is_outdated(finding: &Finding, facts: &Facts<'_>) -> bool {
-    let find = |id| facts.account.iter().find(|droplet| droplet.id == id);
-    let needs_operation =
-        |droplet| Stage::of_operation(droplet).is_some_and(Stage::needs_operation);
     if facts.account.is_empty() {
         return false;
     }
+
+    let in_account = |id| facts.account.iter().find(|droplet| droplet.id == id);
+    let needs_operation =
+        |droplet| Stage::of_operation(droplet).is_some_and(Stage::needs_operation);
+
     match (&finding.kind, finding.droplet) {
         (FindingKind::DropletsOutsideCluster { droplets }, _) => droplets
             .iter()
-            .all(|id| find(*id).is_none_or(|droplet| droplet.has_tag(&facts.spec.tag))),
+            .all(|id| in_account(*id).is_none_or(|droplet| droplet.has_tag(&facts.spec.tag))),
         (
             FindingKind::BeingCreated { .. }
             | FindingKind::PartlyCreated
             | FindingKind::PartlyRemoved
             | FindingKind::Drained,
             Some(id),
-        ) => !find(id).is_some_and(needs_operation),
-        (FindingKind::ForeignOperationTag { .. }, Some(id)) => find(id).is_none(),
+        ) => !in_account(id).is_some_and(needs_operation),
+        (FindingKind::ForeignOperationTag { .. }, Some(id)) => in_account(id).is_none(),
         // An operation that has just started explains the rest.
-        (_, Some(id)) => find(id).is_none_or(needs_operation),
+        (_, Some(id)) => in_account(id).is_none_or(needs_operation),
         _ => false,
     }
 }

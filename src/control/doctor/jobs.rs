@@ -5,41 +5,30 @@ use crate::model::findings::Level;
 
 pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
     let spec = facts.spec;
-    let missing = |level, setting: &str, consequence| {
-        let solution =
-            format!("Set it in [clusters.{}]. docs/workers.md has an example", spec.name);
-        Diagnosis::new(
-            level,
-            Topic::Configuration,
-            format!("`{setting}` is not set"),
-            consequence,
-            solution,
-        )
-    };
     let mut found = Vec::new();
+
     if spec.lacks_drain() {
-        found.push(missing(
-            Level::Warning,
-            "clone.drain",
-            "No clone is removed automatically, and `deploy` is refused.",
-        ));
+        let consequence = "No clone is removed automatically, and `deploy` is refused.";
+        found.push(explain_unset("clone.drain", Level::Warning, consequence, &spec.name));
     }
     if !spec.has_load_balancer() && spec.clone.check.is_empty() {
-        found.push(missing(
-            Level::Info,
-            "clone.check",
-            "Health is unknown, so a broken droplet or version is not noticed.",
-        ));
+        let consequence = "Health is unknown, so a broken droplet or version is not noticed.";
+        found.push(explain_unset("clone.check", Level::Info, consequence, &spec.name));
     }
-    found.extend(facts.program.missing_drain.iter().map(|program| {
-        let problem = format!("`clone.drain` names {program}, which is not an executable file");
-        Diagnosis::new(
+    if let Some(program) = &facts.program.missing_drain {
+        found.push(Diagnosis::new(
             Level::Error,
             Topic::Configuration,
-            problem,
+            format!("`clone.drain` names {program}, which is not an executable file"),
             "No clone can be removed.",
             "Correct the path".to_owned(),
-        )
-    }));
+        ));
+    }
     found
+}
+
+fn explain_unset(setting: &str, level: Level, consequence: &str, cluster: &str) -> Diagnosis {
+    let problem = format!("`{setting}` is not set");
+    let solution = format!("Set it in [clusters.{cluster}]. docs/workers.md has an example");
+    Diagnosis::new(level, Topic::Configuration, problem, consequence, solution)
 }

@@ -30,8 +30,8 @@ fn check_droplets(facts: &Facts<'_>) -> Option<LimitFault> {
 }
 
 fn check_requests(facts: &Facts<'_>) -> Option<LimitFault> {
-    let (limit, droplets) =
-        (facts.program.usage.hour_limit, facts.max().max(facts.observation.count()));
+    let limit = facts.program.usage.hour_limit;
+    let droplets = facts.max().max(facts.observation.count());
     let metrics: Vec<_> = facts.policy.metrics().collect();
     let steps = steps_per_reading(droplets, &metrics, &facts.spec.timing, limit);
     (steps > 1).then_some(LimitFault::Requests { limit, droplets, steps })
@@ -48,29 +48,9 @@ impl LimitFault {
     fn explain(&self, facts: &Facts<'_>) -> Diagnosis {
         let cluster = &facts.spec.name;
         match self {
-            Self::Droplets { limit, others, max } => Diagnosis::new(
-                Level::Warning,
-                Topic::Limits,
-                match others {
-                    0 => format!(
-                        "the account may have {limit} droplets, but the cluster's maximum is {max}"
-                    ),
-                    _ => format!(
-                        "the account may have {limit} droplets, and {others} are outside the cluster, whose maximum is {max}"
-                    ),
-                },
-                &if others + facts.observation.count() >= *limit {
-                    format!(
-                        "The account's limit of {limit} droplets is reached, so the cluster cannot grow."
-                    )
-                } else {
-                    format!("The cluster cannot grow beyond {}.", plural(limit - others, "droplet"))
-                },
-                format!(
-                    "Request a higher limit at https://cloud.digitalocean.com/account/team/resource_limits, or lower `max` in \
-                     [clusters.{cluster}]"
-                ),
-            ),
+            Self::Droplets { limit, others, max } => {
+                explain_droplet_limit(*limit, *others, *max, facts)
+            }
             Self::Requests { limit, droplets, steps } => Diagnosis::new(
                 Level::Warning,
                 Topic::Limits,
@@ -82,8 +62,8 @@ impl LimitFault {
                     "Metrics are {steps} times older than usual, so autoscaling reacts later."
                 ),
                 format!(
-                    "Use a target that takes one request for all droplets: `target.requests` instead of others, in \
-                     [clusters.{cluster}]. Or lower `max`"
+                    "Use a target that takes one request for all droplets: `target.requests` \
+                     instead of others, in [clusters.{cluster}]. Or lower `max`"
                 ),
             ),
             Self::RequestsUsed { limit, left } => Diagnosis::new(
@@ -97,4 +77,26 @@ impl LimitFault {
             ),
         }
     }
+}
+
+fn explain_droplet_limit(limit: usize, others: usize, max: usize, facts: &Facts<'_>) -> Diagnosis {
+    let problem = if others == 0 {
+        format!("the account may have {limit} droplets, but the cluster's maximum is {max}")
+    } else {
+        format!(
+            "the account may have {limit} droplets, and {others} are outside the cluster, whose \
+             maximum is {max}"
+        )
+    };
+    let consequence = if others + facts.observation.count() >= limit {
+        format!("The account's limit of {limit} droplets is reached, so the cluster cannot grow.")
+    } else {
+        format!("The cluster cannot grow beyond {}.", plural(limit - others, "droplet"))
+    };
+    let solution = format!(
+        "Request a higher limit at https://cloud.digitalocean.com/account/team/resource_limits, \
+         or lower `max` in [clusters.{}]",
+        facts.spec.name
+    );
+    Diagnosis::new(Level::Warning, Topic::Limits, problem, &consequence, solution)
 }

@@ -21,15 +21,14 @@ enum BalancerFault {
 }
 
 pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
+    let Some(balancer) = &facts.observation.load_balancer else { return Vec::new() };
+
     let mut faults = Vec::new();
-    if let Some(balancer) = &facts.observation.load_balancer {
-        faults.extend(
-            (balancer.status == "errored")
-                .then(|| BalancerFault::Broken { name: balancer.name.clone() }),
-        );
-        faults.extend(check_network(balancer, facts));
-        faults.extend(check_membership(balancer, facts));
+    if balancer.status == "errored" {
+        faults.push(BalancerFault::Broken { name: balancer.name.clone() });
     }
+    faults.extend(check_network(balancer, facts));
+    faults.extend(check_membership(balancer, facts));
     faults.iter().map(|fault| fault.explain(facts)).collect()
 }
 
@@ -43,9 +42,14 @@ fn check_network(balancer: &LoadBalancer, facts: &Facts<'_>) -> Option<BalancerF
     let clone = &facts.spec.clone;
     let region = clone.region.as_ref().unwrap_or(&base.region);
     let vpc = clone.vpc.as_ref().or(base.vpc.as_ref());
+
     let is_other_region = !balancer.is_global() && balancer.region != *region;
     let is_other_vpc = balancer.vpc.is_some() && vpc.is_some() && balancer.vpc.as_ref() != vpc;
-    (is_other_region || is_other_vpc).then(|| BalancerFault::Unreachable {
+    if !is_other_region && !is_other_vpc {
+        return None;
+    }
+
+    Some(BalancerFault::Unreachable {
         name: balancer.name.clone(),
         vpc: balancer.vpc.clone(),
         is_configured: clone.vpc.is_some() || clone.region.is_some(),
@@ -55,36 +59,29 @@ fn check_network(balancer: &LoadBalancer, facts: &Facts<'_>) -> Option<BalancerF
 /// Returns the tag by which the load balancer selects droplets, if no droplet of the cluster has
 /// it.
 pub fn foreign_tag<'a>(facts: &Facts<'a>) -> Option<&'a String> {
-    match &facts.observation.load_balancer.as_ref()?.membership {
-        Membership::ByTag(tag)
-            if facts.observation.members.iter().all(|member| !member.droplet.has_tag(tag)) =>
-        {
-            Some(tag)
-        }
-        _ => None,
-    }
+    let balancer = facts.observation.load_balancer.as_ref()?;
+    let Membership::ByTag(tag) = &balancer.membership else { return None };
+    let is_used = facts.observation.members.iter().any(|member| member.droplet.has_tag(tag));
+    if is_used { None } else { Some(tag) }
 }
 
 fn check_membership(balancer: &LoadBalancer, facts: &Facts<'_>) -> Option<BalancerFault> {
+    let name = balancer.name.clone();
     if let Some(other) = facts.other_load_balancer() {
-        return Some(BalancerFault::Other {
-            name: balancer.name.clone(),
-            other: other.name.clone(),
-        });
+        return Some(BalancerFault::Other { name, other: other.name.clone() });
     }
-    if let Some(tag) = foreign_tag(facts).filter(|_| !facts.observation.members.is_empty()) {
-        let (name, tag, settings) = (balancer.name.clone(), tag.clone(), page(balancer));
-        return Some(BalancerFault::OtherTag { name, tag, settings });
+    if !facts.observation.members.is_empty()
+        && let Some(tag) = foreign_tag(facts)
+    {
+        return Some(BalancerFault::OtherTag { name, tag: tag.clone(), settings: page(balancer) });
     }
+
     let max = facts.max();
-    (balancer.membership == Membership::ById && max > MAX_MEMBERS_BY_ID).then(|| {
-        BalancerFault::ListsTooFew {
-            name: balancer.name.clone(),
-            max,
-            tag: facts.spec.tag.clone(),
-            settings: page(balancer),
-        }
-    })
+    if balancer.membership == Membership::ById && max > MAX_MEMBERS_BY_ID {
+        let tag = facts.spec.tag.clone();
+        return Some(BalancerFault::ListsTooFew { name, max, tag, settings: page(balancer) });
+    }
+    None
 }
 
 impl BalancerFault {
@@ -146,9 +143,10 @@ impl BalancerFault {
 pub fn create(name: &str, facts: &Facts<'_>) -> String {
     let base = facts.base();
     let region = base.map_or("nyc3", |base| &base.region);
-    let vpc = base
-        .and_then(|base| base.vpc.as_ref())
-        .map_or_else(String::new, |vpc| format!(" --vpc-uuid {vpc}"));
+    let vpc = match base.and_then(|base| base.vpc.as_ref()) {
+        Some(vpc) => format!(" --vpc-uuid {vpc}"),
+        None => String::new(),
+    };
     let rule = "entry_protocol:http,entry_port:80,target_protocol:http,target_port:80";
     let command = format!(
         "`doctl compute load-balancer create --name {} --region {region}{vpc} --tag-name {} \
@@ -156,6 +154,7 @@ pub fn create(name: &str, facts: &Facts<'_>) -> String {
         quote(name),
         facts.spec.tag
     );
+
     if name == facts.spec.load_balancer {
         command
     } else {

@@ -1,5 +1,7 @@
 //! Solutions for names in the configuration that match nothing, found in the rest of the account.
 
+use std::cmp::Reverse;
+
 use super::{Facts, load_balancer, snapshot};
 use crate::model::cluster::{Droplet, Problem, Role, clone_number, is_reserved_tag};
 use crate::util::suggest::nearest;
@@ -19,9 +21,10 @@ pub fn find(problem: &Problem, facts: &Facts<'_>) -> Option<String> {
                 "Set `load_balancer = \"{}\"` in [clusters.{}]",
                 other.name, facts.spec.name
             )),
-            None => closest
-                .is_none()
-                .then(|| format!("Create it: {}", load_balancer::create(name, facts))),
+            None if closest.is_none() => {
+                Some(format!("Create it: {}", load_balancer::create(name, facts)))
+            }
+            None => None,
         },
         Problem::NoSnapshot { name, closest: None } => {
             facts.base().map(|base| format!("Take it: {}", snapshot::take(base.id, name)))
@@ -32,31 +35,35 @@ pub fn find(problem: &Problem, facts: &Facts<'_>) -> Option<String> {
 
 /// Suggests the tag that the base droplet has, or else to create the configured one.
 fn choose_tag(base: &Droplet, facts: &Facts<'_>) -> String {
-    let (cluster, tag) = (&facts.spec.name, &facts.spec.tag);
-    let mut own = base.tags.iter().map(String::as_str).filter(|tag| !is_reserved_tag(tag));
-    match nearest(tag, own.clone()).or(own.next()) {
-        Some(own) => format!("Set `tag = \"{own}\"` in [clusters.{cluster}]"),
-        // doctl cannot use a tag that does not exist.
-        None => {
-            format!(
-                "Tag it: `doctl compute tag create {tag}; doctl compute droplet tag {} --tag-name \
-                 {tag}`",
-                base.id
-            )
-        }
+    let tag = &facts.spec.tag;
+    let mut base_tags = base.tags.iter().map(String::as_str).filter(|tag| !is_reserved_tag(tag));
+    let similar = nearest(tag, base_tags.clone());
+    if let Some(existing) = similar.or(base_tags.next()) {
+        return format!("Set `tag = \"{existing}\"` in [clusters.{}]", facts.spec.name);
     }
+
+    // doctl cannot use a tag that does not exist.
+    format!(
+        "Tag it: `doctl compute tag create {tag}; doctl compute droplet tag {} --tag-name {tag}`",
+        base.id
+    )
 }
 
 /// Suggests a droplet as the base: a guest with a similar name, or else one that is in service and,
 /// if possible, not a clone.
 fn choose_base(name: &str, facts: &Facts<'_>) -> String {
-    let (members, spec) = (&facts.observation.members, facts.spec);
+    let spec = facts.spec;
+    let members = &facts.observation.members;
     let guests = members.iter().filter(|member| member.role == Role::Guest);
     let similar = nearest(name, guests.map(|member| member.droplet.name.as_str()));
+
+    // The criteria are in order of importance. Among equals, the first member wins.
     let best = members.iter().min_by_key(|member| {
         let is_similar = similar == Some(&member.droplet.name);
-        (!is_similar, !member.stage().is_settled(), !member.serves(), member.role != Role::Guest)
+        let is_guest = member.role == Role::Guest;
+        Reverse((is_similar, member.stage().is_settled(), member.serves(), is_guest))
     });
+
     let set = |base: &str| format!("Set `base_droplet = \"{base}\"` in [clusters.{}]", spec.name);
     match best.map(|member| &member.droplet) {
         // The configuration warns of a name that looks like a clone's.

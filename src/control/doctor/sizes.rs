@@ -7,11 +7,14 @@ use crate::util::suggest::nearest;
 /// Finds sizes that DigitalOcean does not sell, or no longer.
 pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
     let clone = &facts.spec.clone;
-    let base = facts.observation.base_member().map(|member| &member.droplet.size.slug);
-    let slugs = clone.size.as_ref().or(base).into_iter().chain(&clone.fallback_sizes);
-    let is_sold = |slug: &&String| {
-        facts.sizes.is_empty() || facts.sizes.iter().any(|size| size.slug == **slug)
-    };
+    if facts.sizes.is_empty() {
+        return Vec::new();
+    }
+
+    let base_size = facts.observation.base_member().map(|member| &member.droplet.size.slug);
+    let main_size = clone.size.as_ref().or(base_size);
+    let slugs = main_size.into_iter().chain(&clone.fallback_sizes);
+    let is_sold = |slug: &str| facts.sizes.iter().any(|size| size.slug == slug);
     slugs.filter(|slug| !is_sold(slug)).map(|slug| explain(slug, facts)).collect()
 }
 
@@ -22,14 +25,18 @@ fn explain(slug: &str, facts: &Facts<'_>) -> Diagnosis {
         "size"
     };
     let similar = nearest(slug, facts.sizes.iter().map(|size| size.slug.as_str()));
-    let similar = similar.map_or_else(String::new, |size| format!(", such as {size:?}"));
+    let example = match similar {
+        Some(size) => format!(", such as {size:?}"),
+        None => String::new(),
+    };
+
     Diagnosis::new(
         Level::Warning,
         Topic::Configuration,
         format!("DigitalOcean does not sell droplets of the size {slug:?}"),
         "No droplets of this size can be added.",
         format!(
-            "Set `{setting}` in [clusters.{}.clone] to another size{similar}. `doctl compute size \
+            "Set `{setting}` in [clusters.{}.clone] to another size{example}. `doctl compute size \
              list` shows all",
             facts.spec.name
         ),

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use shell_words::quote;
 
 use super::{Diagnosis, Facts, Topic};
-use crate::model::cluster::{DropletId, Image, Role, short_list};
+use crate::model::cluster::{DropletId, Image, Role, Size, short_list};
 use crate::model::findings::Level;
 
 /// Actions that change what is on a droplet's disk, or what runs on it.
@@ -34,15 +34,15 @@ enum BaseChange {
 }
 
 pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
+    let Some(snapshot) = &facts.observation.snapshot else { return Vec::new() };
+
     let mut faults = Vec::new();
-    if let Some(snapshot) = &facts.observation.snapshot {
-        faults.extend(check_region(snapshot, facts));
-        faults.extend(check_disk(snapshot, facts));
-        // After a release, the findings say who runs what.
-        if facts.observation.release.is_none() && facts.observation.lost.version.is_none() {
-            faults.extend(check_age(snapshot, facts));
-            faults.extend(check_clones(snapshot, facts));
-        }
+    faults.extend(check_region(snapshot, facts));
+    faults.extend(check_disk(snapshot, facts));
+    // After a release, the findings say which droplet runs which version.
+    if facts.observation.release.is_none() && facts.observation.lost.version.is_none() {
+        faults.extend(check_age(snapshot, facts));
+        faults.extend(check_clones(snapshot, facts));
     }
     faults.iter().map(|fault| fault.explain(facts)).collect()
 }
@@ -50,8 +50,11 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
 fn check_region(snapshot: &Image, facts: &Facts<'_>) -> Option<SnapshotFault> {
     let base = facts.observation.base_member().map(|member| &member.droplet.region);
     let region = facts.spec.clone.region.as_ref().or(base)?;
-    let is_elsewhere = !snapshot.regions.is_empty() && !snapshot.regions.contains(region);
-    is_elsewhere.then(|| SnapshotFault::Elsewhere {
+    if snapshot.regions.is_empty() || snapshot.regions.contains(region) {
+        return None;
+    }
+
+    Some(SnapshotFault::Elsewhere {
         id: snapshot.id,
         name: snapshot.name.clone(),
         region: region.clone(),
@@ -63,11 +66,12 @@ fn check_disk(snapshot: &Image, facts: &Facts<'_>) -> Option<SnapshotFault> {
     let needs_gib = snapshot.min_disk_gib;
     let sizes = facts.clone_sizes();
     let small = sizes.iter().find(|size| size.disk_gib < needs_gib)?;
-    let monthly =
-        |price: Option<crate::model::cluster::Price>| price.map_or(f64::MAX, |price| price.monthly);
+
+    let monthly = |size: &Size| size.price.map_or(f64::MAX, |price| price.monthly);
     let larger =
         facts.sizes.iter().filter(|size| size.disk_gib >= needs_gib && size.vcpus >= small.vcpus);
-    let cheapest = larger.min_by(|a, b| monthly(a.price).total_cmp(&monthly(b.price)));
+    let cheapest = larger.min_by(|left, right| monthly(left).total_cmp(&monthly(right)));
+
     Some(SnapshotFault::TooLarge {
         name: snapshot.name.clone(),
         needs_gib,
@@ -84,25 +88,36 @@ fn check_age(snapshot: &Image, facts: &Facts<'_>) -> Option<SnapshotFault> {
     let is_from_snapshot = base.image.as_ref().is_some_and(|image| image.id == snapshot.id);
     let last_change =
         facts.base_actions.iter().find(|action| CHANGING_ACTIONS.contains(&action.kind.as_str()));
-    let change = match last_change.filter(|action| action.started_at > taken_at) {
-        Some(action) => BaseChange::Action(action.kind.clone()),
-        None if base.created_at > taken_at && !is_from_snapshot => BaseChange::Created,
-        None => {
-            let days = snapshot.days_if_old(facts.observation.at)?;
-            return Some(SnapshotFault::Old { name: snapshot.name.clone(), days });
-        }
+
+    let change = if let Some(action) = last_change
+        && action.started_at > taken_at
+    {
+        BaseChange::Action(action.kind.clone())
+    } else if base.created_at > taken_at && !is_from_snapshot {
+        BaseChange::Created
+    } else {
+        let days = snapshot.days_if_old(facts.observation.at)?;
+        return Some(SnapshotFault::Old { name: snapshot.name.clone(), days });
     };
     Some(SnapshotFault::Outdated { name: snapshot.name.clone(), taken_at, base: base.id, change })
 }
 
 fn check_clones(snapshot: &Image, facts: &Facts<'_>) -> Option<SnapshotFault> {
-    let clones =
-        facts.observation.members.iter().filter(|m| m.role == Role::Clone && !m.is_unfinished());
-    let is_old = |image: &Image| image.id != snapshot.id;
-    let old = clones.filter(|member| member.droplet.image.as_ref().is_some_and(is_old));
-    let removal = facts.observation.command_for("down", &old.clone().next()?.droplet);
-    let clones = old.map(|member| member.droplet.name.clone()).collect();
-    Some(SnapshotFault::OldClones { name: snapshot.name.clone(), clones, removal })
+    let old_clones: Vec<_> = facts
+        .observation
+        .members
+        .iter()
+        .filter(|member| member.role == Role::Clone && !member.is_unfinished())
+        .map(|member| &member.droplet)
+        .filter(|clone| clone.image.as_ref().is_some_and(|image| image.id != snapshot.id))
+        .collect();
+    let first = old_clones.first()?;
+
+    Some(SnapshotFault::OldClones {
+        name: snapshot.name.clone(),
+        clones: old_clones.iter().map(|clone| clone.name.clone()).collect(),
+        removal: facts.observation.command_for("down", first),
+    })
 }
 
 /// Returns the command that takes a snapshot with this name.
@@ -126,9 +141,10 @@ impl SnapshotFault {
                 ),
             ),
             Self::TooLarge { name, needs_gib, size, disk_gib, larger } => {
-                let larger = larger
-                    .as_ref()
-                    .map_or_else(String::new, |size| format!(", such as `size = \"{size}\"`"));
+                let example = match larger {
+                    Some(larger) => format!(", such as `size = \"{larger}\"`"),
+                    None => String::new(),
+                };
                 (
                     Level::Error,
                     format!(
@@ -137,7 +153,7 @@ impl SnapshotFault {
                     ),
                     "No droplets of this size can be added.",
                     format!(
-                        "Set a size with a larger disk in [clusters.{}.clone]{larger}",
+                        "Set a size with a larger disk in [clusters.{}.clone]{example}",
                         facts.spec.name
                     ),
                 )

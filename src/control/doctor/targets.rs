@@ -23,43 +23,47 @@ enum Fault {
 }
 
 pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
+    let mut found: Vec<_> = find_faults(facts).iter().map(|fault| fault.explain(facts)).collect();
+    for (metric, origin) in &facts.policy.own_metrics {
+        found.extend(check_query(*metric, origin));
+    }
+    found
+}
+
+fn find_faults(facts: &Facts<'_>) -> Vec<TargetFault> {
     let policy = facts.policy;
-    let faults = if !policy.targets.is_empty() {
-        check_section("target", &policy.targets, facts)
-    } else if facts.program.has_default_thresholds {
-        // Those that do not suit the size are ignored.
-        Vec::new()
-    } else {
-        let up = check_section("scale_up", &policy.scale_up, facts);
-        let mut down = check_section("scale_down", &policy.scale_down, facts);
-        // Such a metric is ignored, so it does not prevent scaling down either.
-        down.retain(|fault| {
-            fault.metric != Metric::FreeMemory
-                || up.iter().all(|other| other.metric != fault.metric)
-        });
-        [up, down].concat()
-    };
-    faults
-        .iter()
-        .map(|fault| fault.explain(facts))
-        .chain(policy.own_metrics.iter().filter_map(check_query))
-        .collect()
+    if !policy.targets.is_empty() {
+        return check_section("target", &policy.targets, facts);
+    }
+    // Default thresholds that do not suit the size are ignored.
+    if facts.program.has_default_thresholds {
+        return Vec::new();
+    }
+
+    let up_faults = check_section("scale_up", &policy.scale_up, facts);
+    let mut down_faults = check_section("scale_down", &policy.scale_down, facts);
+    // A faulty threshold makes autoscaling ignore free memory, also when it scales down.
+    if up_faults.iter().any(|fault| fault.metric == Metric::FreeMemory) {
+        down_faults.retain(|fault| fault.metric != Metric::FreeMemory);
+    }
+    [up_faults, down_faults].concat()
 }
 
 /// Finds a query that turns missing data into zero.
-fn check_query((metric, origin): (&Metric, &MetricOrigin)) -> Option<Diagnosis> {
+fn check_query(metric: Metric, origin: &MetricOrigin) -> Option<Diagnosis> {
     let MetricOrigin::Prometheus { query, .. } = origin else { return None };
-    query.split_whitespace().collect::<String>().to_lowercase().contains("vector(0)").then(|| {
-        let problem = format!("the query of the metric {} falls back to vector(0)", metric.key());
-        let consequence = "If the exporter fails, the metric is 0 and droplets are removed.";
-        Diagnosis::new(
-            Level::Warning,
-            Topic::Targets,
-            problem,
-            consequence,
-            "Remove `or vector(0)`".to_owned(),
-        )
-    })
+    let compact_query = query.split_whitespace().collect::<String>().to_lowercase();
+    if !compact_query.contains("vector(0)") {
+        return None;
+    }
+
+    Some(Diagnosis::new(
+        Level::Warning,
+        Topic::Targets,
+        format!("the query of the metric {} falls back to vector(0)", metric.key()),
+        "If the exporter fails, the metric is 0 and droplets are removed.",
+        "Remove `or vector(0)`".to_owned(),
+    ))
 }
 
 fn check_section(
@@ -67,20 +71,29 @@ fn check_section(
     values: &Thresholds,
     facts: &Facts<'_>,
 ) -> Vec<TargetFault> {
-    let check = |(metric, value): (&Metric, &f64)| {
-        let idle = idle_value(*metric, facts).filter(|idle| !metric.is_calmer(*idle, *value));
-        let is_full = matches!(metric, Metric::Cpu | Metric::Memory) && *value >= 100.0;
-        // The load of a saturated CPU is estimated to be above 100%, so a target can be exceeded.
-        let is_impossible =
-            is_full && section != "scale_down" && (section, *metric) != ("target", Metric::Cpu);
-        let fault = match idle {
-            Some(idle) => Fault::AlwaysExceeded { idle },
-            None if is_impossible => Fault::NeverExceeded,
-            None => return None,
-        };
-        Some(TargetFault { section, metric: *metric, value: *value, fault })
-    };
-    values.iter().filter_map(check).collect()
+    let mut faults = Vec::new();
+    for (&metric, &value) in values {
+        if let Some(fault) = check_value(section, metric, value, facts) {
+            faults.push(TargetFault { section, metric, value, fault });
+        }
+    }
+    faults
+}
+
+fn check_value(section: &str, metric: Metric, value: f64, facts: &Facts<'_>) -> Option<Fault> {
+    if let Some(idle) = idle_value(metric, facts)
+        && !metric.is_calmer(idle, value)
+    {
+        return Some(Fault::AlwaysExceeded { idle });
+    }
+
+    let is_full = matches!(metric, Metric::Cpu | Metric::Memory) && value >= 100.0;
+    // The load of a saturated CPU is estimated to be above 100%, so a target can be exceeded.
+    let is_cpu_target = section == "target" && metric == Metric::Cpu;
+    if is_full && section != "scale_down" && !is_cpu_target {
+        return Some(Fault::NeverExceeded);
+    }
+    None
 }
 
 /// Returns the value of a metric on an idle droplet, unless it depends on the application.
@@ -102,8 +115,10 @@ fn idle_value(metric: Metric, facts: &Facts<'_>) -> Option<f64> {
 impl TargetFault {
     fn explain(&self, facts: &Facts<'_>) -> Diagnosis {
         let Self { section, metric, value, fault } = self;
-        let (key, value) = (format!("{section}.{}", metric.key()), metric.format(*value));
+        let key = format!("{section}.{}", metric.key());
+        let value = metric.format(*value);
         let place = format!("in [clusters.{}.{section}]", facts.spec.name);
+
         let (problem, consequence, solution) = match fault {
             Fault::NeverExceeded => (
                 format!("{key} is {value}, which no droplet can exceed"),

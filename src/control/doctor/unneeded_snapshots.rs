@@ -11,46 +11,48 @@ pub(crate) fn check_unneeded_snapshots(
     unneeded: Result<Vec<UnneededSnapshot>, SnapshotUsesError>,
     retention: &SnapshotRetention,
 ) -> Vec<Diagnosis> {
-    let note = |problem, consequence: &str, solution| {
-        Diagnosis::new(Level::Info, Topic::Snapshot, problem, consequence, solution)
+    let unneeded = match unneeded {
+        Ok(unneeded) => unneeded,
+        Err(error) => return vec![explain_error(&error)],
     };
-    let (ours, others): (Vec<_>, Vec<_>) = match unneeded {
-        Ok(unneeded) => unneeded.into_iter().partition(|it| it.proof.is_some()),
-        Err(error) => {
-            let problem = format!("cannot tell which snapshots are still needed: {error}");
-            let solution = match &error {
-                SnapshotUsesError::Cloud(error) => how_to_read(error),
-                SnapshotUsesError::UnknownImage(_) => "Run the command again later".to_owned(),
-            };
-            return vec![note(problem, "No release deletes any meanwhile.", solution)];
-        }
-    };
-    let problem = |all: &[UnneededSnapshot]| {
-        let (names, cost) =
-            (short_list(all, |it| it.image.name.clone()), UnneededSnapshot::describe_cost(all));
-        format!(
-            "you pay {cost} for {} that this cluster does not need: {names}",
-            plural(all.len(), "snapshot")
-        )
-    };
-    let of_deploy = (!ours.is_empty()).then(|| {
+    let (from_deploy, others): (Vec<_>, Vec<_>) =
+        unneeded.into_iter().partition(|snapshot| snapshot.proof.is_some());
+
+    let mut notes = Vec::new();
+    if !from_deploy.is_empty() {
         let solution = match retention.keep {
             Some(_) => "The next release that ends well deletes them",
             None => "To let each release delete older ones, set `release.keep_snapshots`",
         };
-        note(problem(&ours), "", solution.to_owned())
-    });
-    let by_hand = (!others.is_empty()).then(|| {
+        notes.push(explain_cost(&from_deploy, "", solution.to_owned()));
+    }
+    if !others.is_empty() {
         let command = UnneededSnapshot::delete_command(&others);
-        let solution =
-            format!("Unless they are backups or wait for their release, delete them: `{command}`");
-        note(
-            problem(&others),
+        notes.push(explain_cost(
+            &others,
             "dropscale never deletes these, because it has no proof that `deploy` took them.",
-            solution,
-        )
-    });
-    of_deploy.into_iter().chain(by_hand).collect()
+            format!("Unless they are backups or wait for their release, delete them: `{command}`"),
+        ));
+    }
+    notes
+}
+
+fn explain_error(error: &SnapshotUsesError) -> Diagnosis {
+    let problem = format!("cannot tell which snapshots are still needed: {error}");
+    let consequence = "No release deletes any meanwhile.";
+    let solution = match error {
+        SnapshotUsesError::Cloud(error) => how_to_read(error),
+        SnapshotUsesError::UnknownImage(_) => "Run the command again later".to_owned(),
+    };
+    Diagnosis::new(Level::Info, Topic::Snapshot, problem, consequence, solution)
+}
+
+fn explain_cost(snapshots: &[UnneededSnapshot], consequence: &str, solution: String) -> Diagnosis {
+    let cost = UnneededSnapshot::describe_cost(snapshots);
+    let count = plural(snapshots.len(), "snapshot");
+    let names = short_list(snapshots, |snapshot| snapshot.image.name.clone());
+    let problem = format!("you pay {cost} for {count} that this cluster does not need: {names}");
+    Diagnosis::new(Level::Info, Topic::Snapshot, problem, consequence, solution)
 }
 
 impl Diagnosis {
