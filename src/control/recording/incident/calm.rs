@@ -15,29 +15,23 @@ pub struct Calm {
 
 /// Describes the period from the start of a recording until now.
 pub fn describe_calm(playback: &Playback, cluster: &ClusterState, period: [i64; 2]) -> Calm {
-    let coverage = Coverage::new(playback, &cluster.policy, period[1]);
-    let balancer = cluster.observation.as_ref().and_then(|it| it.load_balancer.as_ref());
-    let has_traffic =
-        balancer.is_some_and(|it| it.forwards_http) || !coverage.samples(Metric::Errors).is_empty();
+    let [_, now] = period;
+    let coverage = Coverage::new(playback, &cluster.policy, now);
+    let balancer = cluster.observation.as_ref().and_then(|seen| seen.load_balancer.as_ref());
+    let has_traffic = balancer.is_some_and(|balancer| balancer.forwards_http)
+        || !coverage.samples(Metric::Errors).is_empty();
 
-    let mut missing = vec![
-        ("Nothing was recorded", playback.unrecorded_s(period)),
-        ("Health checks were missing", coverage.unchecked_s(period)),
-    ];
+    let mut sentences = Vec::new();
+    sentences.extend(describe_gap("Nothing was recorded", playback.unrecorded_s(period)));
+    sentences.extend(describe_gap("Health checks were missing", coverage.unchecked_s(period)));
     if has_traffic {
-        missing.push(("Errors were not measured", coverage.unmeasured_s(Metric::Errors, period)));
-        missing.push((
-            "Response times were not measured",
-            coverage.unmeasured_s(Metric::ResponseTime, period),
-        ));
+        let errors_s = coverage.unmeasured_s(Metric::Errors, period);
+        let times_s = coverage.unmeasured_s(Metric::ResponseTime, period);
+        sentences.extend(describe_gap("Errors were not measured", errors_s));
+        sentences.extend(describe_gap("Response times were not measured", times_s));
     }
-    missing.retain(|(_, seconds)| *seconds > 0);
-    let mut sentences: Vec<String> = missing
-        .iter()
-        .map(|(what, seconds)| format!("{what} for {} of it.", length(*seconds)))
-        .collect();
+    let is_complete = sentences.is_empty();
 
-    let is_complete = missing.is_empty();
     let errors = coverage.peak(Metric::Errors, period).filter(|peak| *peak > coverage.error_limit);
     if is_complete {
         let no_errors = if has_traffic && errors.is_none() { "no lasting errors and " } else { "" };
@@ -53,4 +47,8 @@ pub fn describe_calm(playback: &Playback, cluster: &ClusterState, period: [i64; 
         sentences.push(format!("Response times reached {}.", Metric::ResponseTime.format(peak)));
     }
     Calm { is_complete, story: sentences.join(" ") }
+}
+
+fn describe_gap(what: &str, seconds: i64) -> Option<String> {
+    (seconds > 0).then(|| format!("{what} for {} of it.", length(seconds)))
 }

@@ -36,12 +36,12 @@ impl<'a> Coverage<'a> {
 
     pub fn samples_within(&self, metric: Metric, [from, to]: [i64; 2]) -> &'a [Sample] {
         let all = self.samples(metric);
-        let later = &all[all.partition_point(|it| it.at.as_second() < from)..];
-        &later[..later.partition_point(|it| it.at.as_second() <= to)]
+        let later = &all[all.partition_point(|sample| sample.at.as_second() < from)..];
+        &later[..later.partition_point(|sample| sample.at.as_second() <= to)]
     }
 
     pub fn peak(&self, metric: Metric, period: [i64; 2]) -> Option<f64> {
-        self.samples_within(metric, period).iter().map(|it| it.value).reduce(f64::max)
+        self.samples_within(metric, period).iter().map(|sample| sample.value).reduce(f64::max)
     }
 
     /// Returns true if samples up to this moment may still arrive.
@@ -53,35 +53,45 @@ impl<'a> Coverage<'a> {
 
     /// Returns for how many seconds of a period samples are missing that should have arrived.
     pub fn unmeasured_s(&self, metric: Metric, [from, to]: [i64; 2]) -> i64 {
-        let around = [from - self.step_s, to];
-        // Without requests, there is nothing to measure.
-        let idle =
-            self.samples_within(Metric::Requests, around).iter().filter(|it| it.value <= 0.0);
-        let samples = self.samples_within(metric, around).iter().chain(idle);
-        let times: BTreeSet<i64> = samples.map(|it| it.at.as_second()).collect();
-
+        let tolerance_s = self.step_s / 2;
         let mut missing_s = 0;
         let mut known_until = from;
-        for at in times {
-            if at - known_until > self.step_s / 2 {
-                missing_s += at - known_until;
+
+        // A sample stands for one step, so one from just before the period counts, too.
+        for at in self.measured_times(metric, [from - self.step_s, to]) {
+            let gap_s = at - known_until;
+            if gap_s > tolerance_s {
+                missing_s += gap_s;
             }
             known_until = at + self.step_s;
         }
+
         if known_until < to && !self.awaits_samples(metric, to) {
             missing_s += to - known_until;
         }
         missing_s
     }
 
+    /// Returns the times with a sample, and those without requests, when there is nothing to
+    /// measure.
+    fn measured_times(&self, metric: Metric, period: [i64; 2]) -> BTreeSet<i64> {
+        let requests = self.samples_within(Metric::Requests, period);
+        let idle = requests.iter().filter(|sample| sample.value <= 0.0);
+        let samples = self.samples_within(metric, period).iter().chain(idle);
+        samples.map(|sample| sample.at.as_second()).collect()
+    }
+
     /// Returns for how many recorded seconds of a period the health of some droplet was unknown.
     pub fn unchecked_s(&self, [from, to]: [i64; 2]) -> i64 {
-        // No result is missed within a step.
-        let lasting = self
-            .playback
-            .unchecked
-            .iter()
-            .filter(|[start, end]| self.now.min(*end) - start > self.step_s);
-        lasting.map(|[start, end]| (to.min(*end) - from.max(*start)).max(0)).sum()
+        let mut total_s = 0;
+        for &[start, end] in &self.playback.unchecked {
+            // No result is missed within a step.
+            let is_lasting = self.now.min(end) - start > self.step_s;
+            let overlap_s = to.min(end) - from.max(start);
+            if is_lasting && overlap_s > 0 {
+                total_s += overlap_s;
+            }
+        }
+        total_s
     }
 }

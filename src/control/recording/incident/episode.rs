@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::coverage::LAG_STEPS;
 use super::{Evidence, harm};
 use crate::control::recording::entry::{
-    LaneState, RecordedRefresh, RecordedRelease, ReleaseResult,
+    LaneState, RecordedEvent, RecordedRefresh, RecordedRelease, ReleaseResult,
 };
 use crate::control::recording::symptom::{Sighting, Symptom};
 use crate::control::scaling::OperationKind;
@@ -93,36 +93,48 @@ impl Episode {
 pub fn find_episodes(evidence: &Evidence) -> Vec<Episode> {
     let mut all = symptoms(evidence);
     let warnings: Vec<&Episode> =
-        all.iter().filter(|it| it.symptom() == Some(&Symptom::ErrorWarning)).collect();
+        all.iter().filter(|episode| episode.symptom() == Some(&Symptom::ErrorWarning)).collect();
     let errors = harm::errors(evidence, &warnings);
     all.extend(errors);
     all.extend(harm::slowness(evidence));
-    all.extend(evidence.events.iter().filter_map(|event| {
-        let failed = event.ended.as_ref().filter(|_| event.level == Level::Error);
-        let failed = failed
-            .and_then(|(key, _)| OperationKind::find_any(key))
-            .map(EpisodeKind::FailedOperation);
-        let kind = failed.or_else(|| event.symptom.clone().map(EpisodeKind::Symptom))?;
-        Some(Episode {
-            start: event.at,
-            is_start_seen: true,
-            end: event.at,
-            ending: Ending::Seen,
-            droplet: event.droplet,
-            kind,
-        })
-    }));
-    all.extend(evidence.recording.releases.values().map(|release| Episode {
+    all.extend(evidence.events.iter().filter_map(episode_of_event));
+    all.extend(evidence.recording.releases.values().map(episode_of_release));
+
+    all.retain(|episode| episode.symptom() != Some(&Symptom::Unknown));
+    all.stable_sort_by_key(|episode| episode.start);
+    all
+}
+
+/// Returns an episode for a failed operation or an anomaly.
+fn episode_of_event(event: &RecordedEvent) -> Option<Episode> {
+    let kind = if event.level == Level::Error
+        && let Some((key, _)) = &event.ended
+        && let Some(operation) = OperationKind::find_any(key)
+    {
+        EpisodeKind::FailedOperation(operation)
+    } else {
+        EpisodeKind::Symptom(event.symptom.clone()?)
+    };
+
+    Some(Episode {
+        start: event.at,
+        is_start_seen: true,
+        end: event.at,
+        ending: Ending::Seen,
+        droplet: event.droplet,
+        kind,
+    })
+}
+
+fn episode_of_release(release: &RecordedRelease) -> Episode {
+    Episode {
         start: release.at,
         is_start_seen: true,
         end: release.decided_at.unwrap_or(release.at).max(release.at),
         ending: Ending::Seen,
         droplet: None,
         kind: EpisodeKind::Release(release.clone()),
-    }));
-    all.retain(|episode| episode.symptom() != Some(&Symptom::Unknown));
-    all.stable_sort_by_key(|episode| episode.start);
-    all
+    }
 }
 
 fn sightings(refresh: &RecordedRefresh) -> BTreeSet<Sighting> {
@@ -137,7 +149,11 @@ fn sightings(refresh: &RecordedRefresh) -> BTreeSet<Sighting> {
 }
 
 fn is_off(refresh: &RecordedRefresh, droplet: Option<u64>) -> bool {
-    refresh.symptoms.iter().flatten().any(|it| it.droplet == droplet && it.symptom == Symptom::Off)
+    refresh
+        .symptoms
+        .iter()
+        .flatten()
+        .any(|sighting| sighting.droplet == droplet && sighting.symptom == Symptom::Off)
 }
 
 /// Returns true if a refresh cannot tell whether a symptom is there.
@@ -155,7 +171,7 @@ fn rules_out(refresh: &RecordedRefresh, sighting: &Sighting) -> bool {
     let is_outside =
         |id| refresh.droplets.get(&LaneState::Outside).is_some_and(|ids| ids.contains(&id));
     match sighting.symptom {
-        // Disks are read rarely.
+        // Disks are read rarely, so one may have been full already.
         Symptom::DiskFull => false,
         Symptom::Unhealthy | Symptom::Off if sighting.droplet.is_some_and(is_outside) => false,
         _ => !is_hidden(refresh, sighting),
@@ -164,52 +180,94 @@ fn rules_out(refresh: &RecordedRefresh, sighting: &Sighting) -> bool {
 
 fn symptoms(evidence: &Evidence) -> Vec<Episode> {
     let refreshes: Vec<&RecordedRefresh> = evidence.recording.refreshes.values().collect();
-    let mut all = Vec::<Episode>::new();
-    let mut latest = BTreeMap::<Sighting, usize>::new();
-    for (index, refresh) in refreshes.iter().enumerate() {
-        let previous = refreshes[..index].last().filter(|it| refresh.at <= it.until);
-        for sighting in sightings(refresh) {
-            let is_stale = is_hidden(refresh, &sighting);
-            if is_stale
-                && refreshes[..index].last().is_some_and(|it| {
-                    sightings(it).contains(&sighting) || is_off(it, sighting.droplet)
-                })
-            {
-                continue;
-            }
-            let (end, ending) = match refreshes.get(index + 1) {
-                _ if is_stale => (refresh.at, Ending::Unknown),
-                Some(next) if next.at <= refresh.until && is_hidden(next, &sighting) => {
-                    (next.at, Ending::Unknown)
-                }
-                Some(next) if next.at <= refresh.until => (next.at, Ending::Seen),
-                None if evidence.now <= refresh.until => {
-                    (evidence.now.max(refresh.at), Ending::Ongoing)
-                }
-                _ => (refresh.at, Ending::Unknown),
-            };
+    let mut episodes = Vec::<Episode>::new();
+    let mut latest_episode = BTreeMap::<Sighting, usize>::new();
 
-            // Two processes notice a change at different times, and neither can see one within a
-            // step.
-            let same = latest.get(&sighting).map(|index| &mut all[*index]);
-            if let Some(episode) = same.filter(|it| refresh.at - it.end < evidence.step_s) {
-                episode.end = end;
-                episode.ending = ending;
+    for index in 0..refreshes.len() {
+        let moment = Moment::new(&refreshes, index);
+        for sighting in sightings(moment.refresh) {
+            if moment.repeats_stale_result(&sighting) {
                 continue;
             }
-            all.push(Episode {
-                start: refresh.at,
-                is_start_seen: previous.is_some_and(|it| rules_out(it, &sighting)),
-                end,
-                ending,
-                droplet: sighting.droplet,
-                kind: EpisodeKind::Symptom(sighting.symptom.clone()),
-            });
-            latest.insert(sighting, all.len() - 1);
+            let episode = moment.episode(&sighting, evidence.now);
+
+            // A gap of less than a step does not end an episode: two processes notice a change at
+            // different times, and neither can see one within a step.
+            if let Some(&latest) = latest_episode.get(&sighting)
+                && episode.start - episodes[latest].end < evidence.step_s
+            {
+                episodes[latest].end = episode.end;
+                episodes[latest].ending = episode.ending;
+            } else {
+                latest_episode.insert(sighting, episodes.len());
+                episodes.push(episode);
+            }
         }
     }
-    all.retain(|episode| !is_left_from_power_off(evidence, episode));
-    all
+
+    episodes.retain(|episode| !is_left_from_power_off(evidence, episode));
+    episodes
+}
+
+/// A refresh with its neighbours, which tell whether a symptom was seen to start and to end.
+struct Moment<'a> {
+    previous: Option<&'a RecordedRefresh>,
+    refresh: &'a RecordedRefresh,
+    next: Option<&'a RecordedRefresh>,
+}
+
+impl<'a> Moment<'a> {
+    fn new(refreshes: &[&'a RecordedRefresh], index: usize) -> Self {
+        Self {
+            previous: refreshes[..index].last().copied(),
+            refresh: refreshes[index],
+            next: refreshes.get(index + 1).copied(),
+        }
+    }
+
+    /// Returns true if a sighting is only left over from the previous refresh.
+    fn repeats_stale_result(&self, sighting: &Sighting) -> bool {
+        let Some(previous) = self.previous else { return false };
+        is_hidden(self.refresh, sighting)
+            && (sightings(previous).contains(sighting) || is_off(previous, sighting.droplet))
+    }
+
+    /// Returns the part of an episode that this refresh shows.
+    fn episode(&self, sighting: &Sighting, now: i64) -> Episode {
+        let start = self.refresh.at;
+        let is_start_seen = self
+            .previous
+            .is_some_and(|previous| start <= previous.until && rules_out(previous, sighting));
+        let (end, ending) = self.end(sighting, now);
+
+        Episode {
+            start,
+            is_start_seen,
+            end,
+            ending,
+            droplet: sighting.droplet,
+            kind: EpisodeKind::Symptom(sighting.symptom.clone()),
+        }
+    }
+
+    /// Returns until when this refresh vouches for a symptom.
+    fn end(&self, sighting: &Sighting, now: i64) -> (i64, Ending) {
+        let refresh = self.refresh;
+        if is_hidden(refresh, sighting) {
+            return (refresh.at, Ending::Unknown);
+        }
+
+        let is_before_gap = self.next.map_or(now, |next| next.at) > refresh.until;
+        if is_before_gap {
+            return (refresh.at, Ending::Unknown);
+        }
+
+        match self.next {
+            Some(next) if is_hidden(next, sighting) => (next.at, Ending::Unknown),
+            Some(next) => (next.at, Ending::Seen),
+            None => (now.max(refresh.at), Ending::Ongoing),
+        }
+    }
 }
 
 /// Returns true for the failed checks that arrive after a droplet is on again.
@@ -218,5 +276,7 @@ fn is_left_from_power_off(evidence: &Evidence, episode: &Episode) -> bool {
     episode.is_seen_late()
         && episode.ending == Ending::Seen
         && episode.end - episode.start <= LAG_STEPS * evidence.step_s
-        && before.is_some_and(|(_, it)| episode.start <= it.until && is_off(it, episode.droplet))
+        && before.is_some_and(|(_, refresh)| {
+            episode.start <= refresh.until && is_off(refresh, episode.droplet)
+        })
 }

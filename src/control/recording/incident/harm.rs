@@ -1,5 +1,7 @@
 //! The episodes that users notice: errors and slow responses.
 
+use std::ops::Range;
+
 use super::coverage::OUTAGE_PERCENT;
 use super::episode::{Ending, Episode, EpisodeKind};
 use super::{Evidence, RELEASE_STEPS, median};
@@ -28,52 +30,76 @@ const MAX_STEPS_APART: i64 = 3;
 pub fn errors(evidence: &Evidence, warnings: &[&Episode]) -> Vec<Episode> {
     let samples = evidence.coverage.samples(Metric::Errors);
     let are_bad: Vec<bool> =
-        samples.iter().map(|it| it.value > evidence.coverage.error_limit).collect();
-    episodes(evidence, Metric::Errors, &are_bad, |run, [start, end]| {
-        // The warning comes some samples late.
-        let warning = warnings.get(warnings.partition_point(|it| it.end < start));
-        let is_lasting = run.len() >= LASTING_SAMPLES;
-        if is_lasting && warning.is_some_and(|it| it.start <= end + evidence.join_s()) {
-            return true;
-        }
-        if are_few(evidence, run, |it| it.value / 100.0) {
-            return false;
-        }
-        if evidence.warn_errors.is_none() {
-            return run.iter().any(|it| it.value >= OUTAGE_PERCENT);
-        }
-        is_lasting || run.iter().any(|it| it.value >= SEVERE_PERCENT)
+        samples.iter().map(|sample| sample.value > evidence.coverage.error_limit).collect();
+    episodes(evidence, Metric::Errors, &are_bad, |run, period| {
+        let has_warning = was_warned_of(evidence, warnings, period);
+        are_errors_serious(evidence, run, has_warning)
     })
 }
 
+fn was_warned_of(evidence: &Evidence, warnings: &[&Episode], [start, end]: [i64; 2]) -> bool {
+    let next_warning = warnings.get(warnings.partition_point(|warning| warning.end < start));
+    // The warning comes some samples late.
+    next_warning.is_some_and(|warning| warning.start <= end + evidence.join_s())
+}
+
+fn are_errors_serious(evidence: &Evidence, run: &[Sample], has_warning: bool) -> bool {
+    let is_lasting = run.len() >= LASTING_SAMPLES;
+    if is_lasting && has_warning {
+        return true;
+    }
+    if are_few(evidence, run, |sample| sample.value / 100.0) {
+        return false;
+    }
+
+    let reaches = |percent| run.iter().any(|sample| sample.value >= percent);
+    if evidence.warn_errors.is_none() {
+        return reaches(OUTAGE_PERCENT);
+    }
+    is_lasting || reaches(SEVERE_PERCENT)
+}
+
 pub fn slowness(evidence: &Evidence) -> Vec<Episode> {
+    let are_slow = mark_slow(evidence.coverage.samples(Metric::ResponseTime));
+    episodes(evidence, Metric::ResponseTime, &are_slow, |run, _| is_slowness_serious(evidence, run))
+}
+
+/// Returns for each response time whether it is slow, compared with the usual ones before it.
+fn mark_slow(samples: &[Sample]) -> Vec<bool> {
     let window = usize::try_from(RELEASE_STEPS).unwrap_or_default();
-    let mut are_bad = Vec::new();
+    let mut are_slow = Vec::new();
     let mut usual = Vec::<Sample>::new();
-    for sample in evidence.coverage.samples(Metric::ResponseTime) {
+
+    for sample in samples {
         let recent = &usual[usual.len().saturating_sub(window)..];
         let is_slower = sample.value >= SLOW_MS
             && median(recent).is_some_and(|ms| sample.value >= ms * SLOWDOWN);
         let is_slow = is_slower || sample.value >= SEVERE_MS;
-        are_bad.push(is_slow);
+        are_slow.push(is_slow);
+
         // Zero stands for a time without requests.
         if !is_slow && sample.value > 0.0 {
             usual.push(*sample);
         }
     }
-    episodes(evidence, Metric::ResponseTime, &are_bad, |run, _| {
-        let count_from = |ms: f64| run.iter().filter(|it| it.value >= ms).count();
-        let is_serious = count_from(NOTICED_MS) >= LASTING_SAMPLES || count_from(SEVERE_MS) > 1;
-        is_serious && !are_few(evidence, run, |_| SLOWER_SHARE)
-    })
+    are_slow
+}
+
+fn is_slowness_serious(evidence: &Evidence, run: &[Sample]) -> bool {
+    let count_from = |ms: f64| run.iter().filter(|sample| sample.value >= ms).count();
+    let is_serious = count_from(NOTICED_MS) >= LASTING_SAMPLES || count_from(SEVERE_MS) > 1;
+    is_serious && !are_few(evidence, run, |_| SLOWER_SHARE)
 }
 
 /// Returns true if it is known that only a few requests were harmed.
 fn are_few(evidence: &Evidence, run: &[Sample], share: impl Fn(&Sample) -> f64) -> bool {
     let Some(requests) = evidence.playback.traffic.get(&Metric::Requests) else { return false };
-    let counts =
-        run.iter().map(|it| Some(requests.at(it.at)? * evidence.step_s as f64 * share(it)));
-    counts.sum::<Option<f64>>().is_some_and(|count| count < FEW_REQUESTS)
+    let mut harmed = 0.0;
+    for sample in run {
+        let Some(per_second) = requests.at(sample.at) else { return false };
+        harmed += per_second * evidence.step_s as f64 * share(sample);
+    }
+    harmed < FEW_REQUESTS
 }
 
 /// Returns an episode for each run of bad samples.
@@ -85,40 +111,59 @@ fn episodes(
 ) -> Vec<Episode> {
     let samples = evidence.coverage.samples(metric);
     let step_s = evidence.step_s;
-    let at = |index: usize| samples[index].at.as_second();
-    let follows_within = |index: usize, seconds| {
-        (1..samples.len()).contains(&index) && at(index) - at(index - 1) <= seconds
-    };
-    let follows_directly = |index| follows_within(index, step_s * 3 / 2);
+    let follows_directly = |index| follows_within(samples, index, step_s * 3 / 2);
 
-    let mut all = Vec::new();
-    let mut next = 0;
-    while let Some(first) = (next..samples.len()).find(|index| are_bad[*index]) {
-        next = first + 1;
-        while follows_within(next, MAX_STEPS_APART * step_s) && are_bad[next] {
-            next += 1;
-        }
-        let run = &samples[first..next];
-        let peak = *run.iter().max_by(|a, b| a.value.total_cmp(&b.value)).unwrap_or(&run[0]);
+    let mut episodes = Vec::new();
+    for indexes in bad_runs(samples, are_bad, step_s) {
+        let run = &samples[indexes.clone()];
+        let Some(&peak) = run.iter().max_by(|left, right| left.value.total_cmp(&right.value))
+        else {
+            continue;
+        };
+        let start = run[0].at.as_second();
+        let end = run[run.len() - 1].at.as_second() + step_s;
 
-        let start = at(first);
-        let end = at(next - 1) + step_s;
-        let ending = if follows_directly(next) {
+        let is_newest = indexes.end == samples.len();
+        let ending = if follows_directly(indexes.end) {
             Ending::Seen
-        } else if next == samples.len() && evidence.coverage.awaits_samples(metric, end) {
+        } else if is_newest && evidence.coverage.awaits_samples(metric, end) {
             Ending::Ongoing
         } else {
             Ending::Unknown
         };
-        let kind = EpisodeKind::Harm { metric, peak, is_serious: is_serious(run, [start, end]) };
-        all.push(Episode {
+
+        episodes.push(Episode {
             start,
-            is_start_seen: follows_directly(first),
+            is_start_seen: follows_directly(indexes.start),
             end,
             ending,
             droplet: None,
-            kind,
+            kind: EpisodeKind::Harm { metric, peak, is_serious: is_serious(run, [start, end]) },
         });
     }
-    all
+    episodes
+}
+
+/// Returns the indexes of each run of bad samples. A good sample or a gap ends a run.
+fn bad_runs(samples: &[Sample], are_bad: &[bool], step_s: i64) -> Vec<Range<usize>> {
+    let mut runs = Vec::<Range<usize>>::new();
+    for index in (0..samples.len()).filter(|index| are_bad[*index]) {
+        if let Some(run) = runs.last_mut()
+            && run.end == index
+            && follows_within(samples, index, MAX_STEPS_APART * step_s)
+        {
+            run.end += 1;
+        } else {
+            runs.push(index..index + 1);
+        }
+    }
+    runs
+}
+
+/// Returns true if the sample exists, and comes at most this long after another one.
+fn follows_within(samples: &[Sample], index: usize, seconds: i64) -> bool {
+    if index == 0 || index >= samples.len() {
+        return false;
+    }
+    samples[index].at.as_second() - samples[index - 1].at.as_second() <= seconds
 }

@@ -24,24 +24,23 @@ fn with_hour_before(evidence: &Evidence, [start, end]: [i64; 2]) -> [i64; 2] {
 /// Returns a clear rise to the peak of a period.
 pub fn find(evidence: &Evidence, period: [i64; 2]) -> Option<Rise> {
     let coverage = evidence.coverage;
-    let peak = coverage
-        .samples_within(Metric::Requests, period)
-        .iter()
-        .max_by(|a, b| a.value.total_cmp(&b.value))?;
-    let samples = coverage.samples_within(
-        Metric::Requests,
-        with_hour_before(evidence, [period[0], peak.at.as_second()]),
-    );
-    let low = samples.windows(LEVEL_SAMPLES).filter_map(median).reduce(f64::min)?;
-    if peak.value < low.max(1.0) * RISE {
+    let during = coverage.samples_within(Metric::Requests, period);
+    let peak = during.iter().max_by(|left, right| left.value.total_cmp(&right.value))?;
+
+    let [period_start, _] = period;
+    let until_peak = with_hour_before(evidence, [period_start, peak.at.as_second()]);
+    let samples = coverage.samples_within(Metric::Requests, until_peak);
+    let lowest_level = samples.windows(LEVEL_SAMPLES).filter_map(median).reduce(f64::min)?;
+    if peak.value < lowest_level.max(1.0) * RISE {
         return None;
     }
 
-    let last_low = samples.iter().rposition(|it| it.value <= low * STEADY)?;
+    // The rise starts after the last sample that is still at the lowest level.
+    let last_low = samples.iter().rposition(|sample| sample.value <= lowest_level * STEADY)?;
+    let last_low_at = samples[last_low].at.as_second();
     let start = samples.get(last_low + 1)?.at.as_second();
-    let is_seen =
-        coverage.unmeasured_s(Metric::Requests, [samples[last_low].at.as_second(), start]) == 0;
-    Some(Rise { start: is_seen.then_some(start), from_per_s: low, to_per_s: peak.value })
+    let is_seen = coverage.unmeasured_s(Metric::Requests, [last_low_at, start]) == 0;
+    Some(Rise { start: is_seen.then_some(start), from_per_s: lowest_level, to_per_s: peak.value })
 }
 
 pub fn is_ruled_out(evidence: &Evidence, period: [i64; 2]) -> bool {
