@@ -33,8 +33,8 @@ impl Phrase {
 
     /// Returns it as the start of a sentence.
     pub fn sentence(&self) -> String {
-        clean(&if self.starts_with_name { self.text.clone() } else { capitalize(&self.text) })
-            .into_owned()
+        let text = if self.starts_with_name { self.text.clone() } else { capitalize(&self.text) };
+        clean(&text).into_owned()
     }
 
     pub fn with(self, rest: &str) -> Self {
@@ -52,15 +52,19 @@ pub fn length(seconds: i64) -> String {
 }
 
 pub fn total_s(episodes: &[&Episode]) -> i64 {
-    episodes.iter().map(|it| it.end - it.start).sum()
+    episodes.iter().map(|episode| episode.end - episode.start).sum()
 }
 
 /// Says how long some episodes lasted together, as far as that is known.
 pub fn for_how_long(episodes: &[&Episode]) -> String {
-    let is_exact = episodes.iter().all(|it| it.is_start_seen && it.ending != Ending::Unknown);
+    let is_exact =
+        episodes.iter().all(|episode| episode.is_start_seen && episode.ending != Ending::Unknown);
     let bound = if is_exact { "" } else { "at least " };
-    let so_far =
-        if episodes.iter().any(|it| it.ending == Ending::Ongoing) { " so far" } else { "" };
+    let so_far = if episodes.iter().any(|episode| episode.ending == Ending::Ongoing) {
+        " so far"
+    } else {
+        ""
+    };
     match total_s(episodes) {
         0 if !is_exact => "for an unknown time".to_owned(),
         seconds => format!("for {bound}{}{so_far}", length(seconds)),
@@ -99,25 +103,31 @@ pub fn percent(value: f64) -> String {
 pub fn names(names: &[String]) -> Phrase {
     // A new clone can get the name of a deleted one.
     let are_distinct = names.iter().collect::<BTreeSet<_>>().len() == names.len();
-    match names {
-        _ if !are_distinct => Phrase::plain(plural(names.len(), "droplet")),
-        [first, second] => Phrase::named(format!("{first} and {second}")),
-        _ if names.len() <= MAX_NAMES => Phrase::named(short_list(names, String::clone)),
-        _ => Phrase::plain(plural(names.len(), "droplet")),
+    if !are_distinct || names.len() > MAX_NAMES {
+        return Phrase::plain(plural(names.len(), "droplet"));
     }
+    match names {
+        [first, second] => Phrase::named(format!("{first} and {second}")),
+        _ => Phrase::named(short_list(names, String::clone)),
+    }
+}
+
+fn droplets_existing_at(evidence: &Evidence, second: i64) -> BTreeSet<u64> {
+    let at = time(second);
+    evidence
+        .lanes
+        .values()
+        .filter(|lane| time(lane.droplet.created_at) <= at)
+        .filter(|lane| lane.gone_by.is_none_or(|gone_by| gone_by > at))
+        .map(|lane| lane.droplet.id)
+        .collect()
 }
 
 /// Returns the droplets of some episodes, and their number.
 pub fn droplets(evidence: &Evidence, episodes: &[&Episode]) -> (Phrase, usize) {
-    let ids: BTreeSet<u64> = episodes.iter().filter_map(|it| it.droplet).collect();
-    let at = time(episodes.first().map_or(0, |it| it.start));
-    let is_all = || {
-        let lanes = evidence.lanes.values().filter(|it| {
-            time(it.droplet.created_at) <= at && it.gone_by.is_none_or(|gone| gone > at)
-        });
-        lanes.map(|lane| lane.droplet.id).eq(ids.iter().copied())
-    };
-    let phrase = if ids.len() > 2 && is_all() {
+    let ids: BTreeSet<u64> = episodes.iter().filter_map(|episode| episode.droplet).collect();
+    let start = episodes.first().map_or(0, |episode| episode.start);
+    let phrase = if ids.len() > 2 && ids == droplets_existing_at(evidence, start) {
         Phrase::plain(format!("all {} droplets", ids.len()))
     } else {
         names(&ids.iter().map(|id| evidence.name(*id)).collect::<Vec<_>>())
@@ -127,26 +137,27 @@ pub fn droplets(evidence: &Evidence, episodes: &[&Episode]) -> (Phrase, usize) {
 
 /// Describes the start of some episodes of one kind.
 pub fn what_happened(evidence: &Evidence, episodes: &[&Episode]) -> Option<Phrase> {
-    let (who, count) = droplets(evidence, episodes);
-    let symptom = match &episodes.first()?.kind {
-        EpisodeKind::Symptom(symptom) => symptom,
+    let text = match &episodes.first()?.kind {
         EpisodeKind::Harm { .. } => return None,
-        EpisodeKind::FailedOperation(kind) => {
-            return Some(Phrase::plain(format!("a {} failed", kind.name.to_lowercase())));
-        }
+        EpisodeKind::Symptom(symptom) => return describe_symptom(evidence, symptom, episodes),
+        EpisodeKind::FailedOperation(kind) => format!("a {} failed", kind.name.to_lowercase()),
         EpisodeKind::Release(release) if release.result == ReleaseResult::RolledBack => {
-            return Some(Phrase::plain(format!("someone rolled back to {}", release.in_use)));
+            format!("someone rolled back to {}", release.in_use)
         }
-        EpisodeKind::Release(release) => {
-            return Some(Phrase::plain(format!("the release of {} started", release.version)));
-        }
+        EpisodeKind::Release(release) => format!("the release of {} started", release.version),
     };
+    Some(Phrase::plain(text))
+}
+
+fn describe_symptom(
+    evidence: &Evidence,
+    symptom: &Symptom,
+    episodes: &[&Episode],
+) -> Option<Phrase> {
+    let (who, count) = droplets(evidence, episodes);
     Some(match symptom {
-        Symptom::Unhealthy => who.with(if count > 1 {
-            "failed their health checks"
-        } else {
-            "failed its health check"
-        }),
+        Symptom::Unhealthy if count > 1 => who.with("failed their health checks"),
+        Symptom::Unhealthy => who.with("failed its health check"),
         Symptom::Off => who.with("went off"),
         Symptom::DiskFull => who.with("had a nearly full disk"),
         Symptom::OutOfMemory => who.with("ran out of memory"),
@@ -169,7 +180,10 @@ pub fn what_happened(evidence: &Evidence, episodes: &[&Episode]) -> Option<Phras
 /// Groups the episodes that one phrase can describe, in the order of the first one.
 pub fn by_kind<'a>(episodes: impl IntoIterator<Item = &'a Episode>) -> Vec<Vec<&'a Episode>> {
     let mut groups: Vec<Vec<&Episode>> = Vec::new();
-    for episode in episodes.into_iter().filter(|it| !matches!(it.kind, EpisodeKind::Harm { .. })) {
+    for episode in episodes {
+        if matches!(episode.kind, EpisodeKind::Harm { .. }) {
+            continue;
+        }
         match groups.iter_mut().find(|group| group[0].kind == episode.kind) {
             Some(group) => group.push(episode),
             None => groups.push(vec![episode]),

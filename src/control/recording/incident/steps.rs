@@ -14,69 +14,104 @@ use crate::util::text::clean;
 /// Returns the steps within a period, the earliest first.
 pub fn steps(evidence: &Evidence, group: &Group, [from, to]: [i64; 2]) -> Vec<IncidentStep> {
     // A failed operation has an event that says more.
-    let own: Vec<&Episode> = group
-        .episodes
-        .iter()
-        .copied()
-        .filter(|it| !matches!(it.kind, EpisodeKind::FailedOperation(_)))
-        .collect();
-    let mut all: Vec<IncidentStep> =
-        own.iter().flat_map(|episode| of_cluster(evidence, episode)).collect();
-    for episodes in
-        own.chunk_by(|a, b| a.start == b.start).flat_map(|all| phrase::by_kind(all.iter().copied()))
-    {
-        let level = match &episodes[0].kind {
-            EpisodeKind::Release(_) => Level::Info,
-            _ if episodes[0].is_problem(evidence.step_s) && !episodes[0].is_limit() => Level::Error,
-            _ => Level::Warning,
-        };
-        let what = phrase::what_happened(evidence, &episodes);
-        all.extend(what.map(|what| step(episodes[0].start, level, &episodes, &what.sentence())));
+    let mut episodes = group.episodes.clone();
+    episodes.retain(|episode| !matches!(episode.kind, EpisodeKind::FailedOperation(_)));
+
+    let mut steps = Vec::new();
+    for episode in &episodes {
+        steps.extend(start_of_harm(episode));
+        steps.extend(end_of_harm_or_release(evidence, episode));
     }
-    let mut recoveries = BTreeMap::<i64, Vec<&Episode>>::new();
-    for (at, episode) in own.iter().filter_map(|it| Some((recovered_at(evidence, it)?, *it))) {
-        recoveries.entry(at).or_default().push(episode);
+    for simultaneous in episodes.chunk_by(|left, right| left.start == right.start) {
+        for same_kind in phrase::by_kind(simultaneous.iter().copied()) {
+            steps.extend(common_start(evidence, &same_kind));
+        }
     }
-    for (at, episodes) in recoveries {
-        let (who, count) = phrase::droplets(evidence, &episodes);
-        let text =
-            who.with(if count > 1 { "were healthy again" } else { "was healthy again" }).sentence();
-        all.push(step(at, Level::Done, &episodes, &text));
-    }
-    all.retain(|step| (from..=to).contains(&step.at.as_second()));
-    all.stable_sort_by_key(|step| step.at);
-    all
+    steps.extend(recoveries(evidence, &episodes));
+
+    steps.retain(|step| (from..=to).contains(&step.at.as_second()));
+    steps.stable_sort_by_key(|step| step.at);
+    steps
 }
 
 fn step(at: i64, level: Level, episodes: &[&Episode], text: &str) -> IncidentStep {
-    let first = episodes.first().and_then(|it| it.droplet);
-    let droplet = first.filter(|_| episodes.iter().all(|it| it.droplet == first)).map(DropletId);
-    IncidentStep { at: time(at), level, droplet, text: clean(text).into_owned() }
+    IncidentStep {
+        at: time(at),
+        level,
+        droplet: only_droplet(episodes),
+        text: clean(text).into_owned(),
+    }
 }
 
-fn of_cluster(evidence: &Evidence, episode: &Episode) -> Vec<IncidentStep> {
-    let end = |level, text: &str| {
-        (episode.ending == Ending::Seen).then(|| step(episode.end, level, &[], text))
-    };
+fn only_droplet(episodes: &[&Episode]) -> Option<DropletId> {
+    let id = episodes.first()?.droplet?;
+    episodes.iter().all(|episode| episode.droplet == Some(id)).then_some(DropletId(id))
+}
+
+fn start_of_harm(episode: &Episode) -> Option<IncidentStep> {
     let started = if episode.is_start_seen { "started" } else { "were first seen" };
-    match &episode.kind {
+    let text = match &episode.kind {
         EpisodeKind::Harm { metric: Metric::Errors, peak, .. } => {
-            let text = format!("Errors {started}, and peaked at {}", percent(peak.value));
-            let start = step(episode.start, Level::Error, &[], &text);
-            let text = format!("Errors were back below {}", percent(evidence.coverage.error_limit));
-            [start].into_iter().chain(end(Level::Done, &text)).collect()
+            format!("Errors {started}, and peaked at {}", percent(peak.value))
         }
         EpisodeKind::Harm { metric, peak, is_serious: true } => {
-            let text =
-                format!("Slow responses {started}, and peaked at {}", metric.format(peak.value));
-            let start = step(episode.start, Level::Error, &[], &text);
-            [start].into_iter().chain(end(Level::Done, "Responses were faster again")).collect()
+            format!("Slow responses {started}, and peaked at {}", metric.format(peak.value))
+        }
+        _ => return None,
+    };
+    Some(step(episode.start, Level::Error, &[], &text))
+}
+
+fn end_of_harm_or_release(evidence: &Evidence, episode: &Episode) -> Option<IncidentStep> {
+    if episode.ending != Ending::Seen {
+        return None;
+    }
+
+    let (level, text) = match &episode.kind {
+        EpisodeKind::Harm { metric: Metric::Errors, .. } => {
+            let limit = percent(evidence.coverage.error_limit);
+            (Level::Done, format!("Errors were back below {limit}"))
+        }
+        EpisodeKind::Harm { is_serious: true, .. } => {
+            (Level::Done, "Responses were faster again".to_owned())
         }
         EpisodeKind::Release(release) if release.result == ReleaseResult::Rejected => {
-            Vec::from_iter(end(Level::Error, &format!("{} was rejected", release.version)))
+            (Level::Error, format!("{} was rejected", release.version))
         }
-        _ => Vec::new(),
+        _ => return None,
+    };
+    Some(step(episode.end, level, &[], &text))
+}
+
+/// Returns one step for episodes of one kind that started together.
+fn common_start(evidence: &Evidence, episodes: &[&Episode]) -> Option<IncidentStep> {
+    let first = episodes.first()?;
+    let what = phrase::what_happened(evidence, episodes)?;
+    let level = if matches!(first.kind, EpisodeKind::Release(_)) {
+        Level::Info
+    } else if first.is_problem(evidence.step_s) && !first.is_limit() {
+        Level::Error
+    } else {
+        Level::Warning
+    };
+    Some(step(first.start, level, episodes, &what.sentence()))
+}
+
+fn recoveries(evidence: &Evidence, episodes: &[&Episode]) -> Vec<IncidentStep> {
+    let mut by_time = BTreeMap::<i64, Vec<&Episode>>::new();
+    for episode in episodes {
+        if let Some(at) = recovered_at(evidence, episode) {
+            by_time.entry(at).or_default().push(episode);
+        }
     }
+
+    let mut steps = Vec::new();
+    for (at, recovered) in by_time {
+        let (who, count) = phrase::droplets(evidence, &recovered);
+        let what = if count > 1 { "were healthy again" } else { "was healthy again" };
+        steps.push(step(at, Level::Done, &recovered, &who.with(what).sentence()));
+    }
+    steps
 }
 
 /// Returns when a failed droplet served again. Its failure also ends if it only leaves the load
@@ -86,11 +121,13 @@ fn recovered_at(evidence: &Evidence, episode: &Episode) -> Option<i64> {
         return None;
     }
     let id = episode.droplet?;
-    let refreshes =
-        evidence.recording.refreshes.range(episode.end..=episode.end + evidence.join_s());
-    let mut checked = refreshes.filter(|(_, refresh)| !refresh.unchecked.contains(&id));
-    let (at, _) = checked.find(|(_, it)| {
-        it.droplets.get(&LaneState::Serving).is_some_and(|ids| ids.contains(&id))
-    })?;
-    Some(*at)
+
+    let soon_after = episode.end..=episode.end + evidence.join_s();
+    for (&at, refresh) in evidence.recording.refreshes.range(soon_after) {
+        let serves = refresh.droplets.get(&LaneState::Serving).is_some_and(|ids| ids.contains(&id));
+        if serves && !refresh.unchecked.contains(&id) {
+            return Some(at);
+        }
+    }
+    None
 }
