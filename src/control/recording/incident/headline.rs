@@ -10,7 +10,7 @@ use super::phrase::{self, Phrase, length, percent, repetitions};
 use super::response::{Departure, Fate, Response};
 use super::title::{self, Title};
 use super::{Evidence, Group, rise};
-use crate::control::recording::entry::ReleaseResult;
+use crate::control::recording::entry::{RecordedRelease, ReleaseResult};
 use crate::control::recording::{Lane, Symptom};
 use crate::model::cluster::Metric;
 use crate::util::sort::Sort;
@@ -18,6 +18,27 @@ use crate::util::text::clean;
 
 /// The steps have the rest.
 const MAX_CLAUSES: usize = 4;
+
+/// Health results take longer to arrive than anything else.
+#[derive(Clone, Copy)]
+enum Arrival {
+    Prompt,
+    Late,
+}
+
+impl Arrival {
+    fn of(episode: &Episode) -> Self {
+        if episode.is_seen_late() { Self::Late } else { Self::Prompt }
+    }
+
+    /// Returns within how many steps of the metrics the order is not known.
+    fn margin_steps(self) -> i64 {
+        match self {
+            Self::Prompt => 1,
+            Self::Late => LAG_STEPS,
+        }
+    }
+}
 
 /// When something started, compared with the subject of the title.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,30 +67,33 @@ pub struct Story<'a> {
 impl Story<'_> {
     pub fn tell(&self) -> String {
         let [start, end] = self.title.period;
-        let unrecorded_s =
-            self.evidence.playback.unrecorded_s([start, end.min(self.evidence.now).max(start)]);
-        let (early, late): (Vec<&Departure>, Vec<&Departure>) =
-            self.response.departures.iter().partition(|it| self.came_first(it));
+        let end_so_far = end.min(self.evidence.now).max(start);
+        let unrecorded_s = self.evidence.playback.unrecorded_s([start, end_so_far]);
+        let (early_departures, late_departures): (Vec<&Departure>, Vec<&Departure>) =
+            self.response.departures.iter().partition(|departure| self.came_first(departure));
 
-        let clauses = self.clauses(&early);
+        let clauses = self.clauses(&early_departures);
         let mut sentences = in_order(&clauses);
         if unrecorded_s > 0 && unrecorded_s >= end - start {
             sentences.push("dropscale was not recording at that time".to_owned());
         } else if unrecorded_s > 0 {
-            sentences.extend(self.changes(&late));
+            sentences.extend(self.changes(&late_departures));
             sentences.push(format!("Nothing was recorded for {} of it", length(unrecorded_s)));
         } else {
             if clauses.is_empty() && self.title.harm.is_some() {
                 sentences.extend(self.ruled_out());
             }
-            sentences.extend(self.changes(&late));
-            if self.response.is_idle && !self.group.episodes.iter().any(|it| it.is_limit()) {
+            sentences.extend(self.changes(&late_departures));
+            let was_at_limit = self.group.episodes.iter().any(|episode| episode.is_limit());
+            if self.response.is_idle && !was_at_limit {
                 sentences.push("Autoscaling changed nothing".to_owned());
             }
         }
         sentences.extend(self.errors());
         sentences.extend(self.response_times());
-        let sentences: Vec<String> = sentences.iter().map(|it| format!("{}.", clean(it))).collect();
+
+        let sentences: Vec<String> =
+            sentences.iter().map(|text| format!("{}.", clean(text))).collect();
         sentences.join(" ")
     }
 
@@ -79,13 +103,17 @@ impl Story<'_> {
         !is_suspect && departure.at < self.title.first.start + self.evidence.step_s
     }
 
-    /// The order within a step of the metrics is not known, and health results take longer.
-    fn order(&self, at: i64, is_start_seen: bool, is_seen_late: bool) -> Order {
+    /// Compares a moment with the start of what the title is about.
+    fn order(&self, at: i64, is_start_seen: bool, arrival: Arrival) -> Order {
         let first = self.title.first;
-        let margin_s = |is_late| self.evidence.step_s * if is_late { LAG_STEPS } else { 1 };
-        let (order, is_certain) = if at <= first.start - margin_s(first.is_seen_late()) {
+        let step_s = self.evidence.step_s;
+        let surely_before = first.start - Arrival::of(first).margin_steps() * step_s;
+        let surely_after = first.start + arrival.margin_steps() * step_s;
+
+        // A start that was not seen may have been earlier, which can reverse the order.
+        let (order, is_certain) = if at <= surely_before {
             (Order::Before, first.is_start_seen)
-        } else if at >= first.start + margin_s(is_seen_late) {
+        } else if at >= surely_after {
             (Order::After, is_start_seen)
         } else {
             (Order::Same, is_start_seen && first.is_start_seen)
@@ -95,59 +123,77 @@ impl Story<'_> {
 
     fn clauses(&self, departures: &[&Departure]) -> Vec<Clause> {
         let mut clauses = self.episode_clauses();
-        if let Some(rise) = rise::find(self.evidence, self.title.period) {
-            clauses.push(Clause {
-                order: rise.start.map_or(Order::Unknown, |at| self.order(at, true, false)),
-                at: rise.start.unwrap_or_default(),
-                phrase: Phrase::plain(format!(
-                    "requests rose from {:.0}/s to {:.0}/s",
-                    rise.from_per_s, rise.to_per_s
-                )),
-            });
+        clauses.extend(self.rise_clause());
+        clauses.extend(self.departure_clauses(departures));
+        clauses.stable_sort_by_key(|clause| (clause.order, clause.at));
+        clauses
+    }
+
+    fn rise_clause(&self) -> Option<Clause> {
+        let rise = rise::find(self.evidence, self.title.period)?;
+        let order = match rise.start {
+            Some(start) => {
+                let is_start_seen = true;
+                self.order(start, is_start_seen, Arrival::Prompt)
+            }
+            None => Order::Unknown,
+        };
+        let text = format!("requests rose from {:.0}/s to {:.0}/s", rise.from_per_s, rise.to_per_s);
+        Some(Clause { order, at: rise.start.unwrap_or_default(), phrase: Phrase::plain(text) })
+    }
+
+    fn departure_clauses(&self, departures: &[&Departure]) -> Vec<Clause> {
+        let mut groups = BTreeMap::<(Order, Fate), Vec<&Departure>>::new();
+        for departure in departures {
+            let order = self.order(departure.at, departure.is_time_known, Arrival::Prompt);
+            groups.entry((order, departure.fate)).or_default().push(departure);
         }
 
-        let mut alike = BTreeMap::<(Order, Fate), Vec<&Departure>>::new();
-        for departure in departures {
-            let order = self.order(departure.at, departure.is_time_known, false);
-            alike.entry((order, departure.fate)).or_default().push(departure);
+        let mut clauses = Vec::new();
+        for ((order, fate), group) in groups {
+            let lanes: Vec<&Lane> = group.iter().map(|departure| departure.lane).collect();
+            clauses.push(Clause { order, at: group[0].at, phrase: describe_fate(fate, &lanes) });
         }
-        for ((order, fate), all) in alike {
-            let lanes: Vec<&Lane> = all.iter().map(|it| it.lane).collect();
-            clauses.push(Clause { order, at: all[0].at, phrase: describe_fate(fate, &lanes) });
-        }
-        clauses.stable_sort_by_key(|clause| (clause.order, clause.at));
         clauses
     }
 
     fn episode_clauses(&self) -> Vec<Clause> {
         let mut by_order = BTreeMap::<Order, Vec<&Episode>>::new();
-        let mut told = Vec::new();
-        for episode in self.group.episodes.iter().filter(|it| !self.title.episodes.contains(it)) {
-            let subject = (episode.droplet, &episode.kind);
-            let is_again = told.contains(&subject);
-            if !is_again {
-                told.push(subject);
-            }
-            if !is_again || (is_counted(episode) && episode.is_start_seen) {
-                let order =
-                    self.order(episode.start, episode.is_start_seen, episode.is_seen_late());
-                by_order.entry(order).or_default().push(episode);
-            }
+        for episode in self.episodes_to_mention() {
+            let order = self.order(episode.start, episode.is_start_seen, Arrival::of(episode));
+            by_order.entry(order).or_default().push(episode);
         }
 
         let mut clauses = Vec::new();
         for (order, episodes) in by_order {
-            for alike in phrase::by_kind(episodes) {
-                if let Some(what) = phrase::what_happened(self.evidence, &alike) {
-                    clauses.push(Clause {
-                        order,
-                        at: alike[0].start,
-                        phrase: repeated(what, &alike),
-                    });
-                }
+            for same_kind in phrase::by_kind(episodes) {
+                let Some(what) = phrase::what_happened(self.evidence, &same_kind) else { continue };
+                let phrase = repeated(what, &same_kind);
+                clauses.push(Clause { order, at: same_kind[0].start, phrase });
             }
         }
         clauses
+    }
+
+    /// Returns the episodes that the title leaves out. A repetition is only included if it can be
+    /// counted.
+    fn episodes_to_mention(&self) -> Vec<&Episode> {
+        let mut episodes = Vec::new();
+        let mut subjects = Vec::new();
+        for &episode in &self.group.episodes {
+            if self.title.episodes.contains(&episode) {
+                continue;
+            }
+
+            let subject = (episode.droplet, &episode.kind);
+            if !subjects.contains(&subject) {
+                subjects.push(subject);
+                episodes.push(episode);
+            } else if is_counted(episode) && episode.is_start_seen {
+                episodes.push(episode);
+            }
+        }
+        episodes
     }
 
     /// Denies the usual causes, as far as they were examined.
@@ -155,44 +201,48 @@ impl Story<'_> {
         let evidence = self.evidence;
         let [start, end] = self.title.period;
         let lag_s = LAG_STEPS * evidence.step_s;
-        let around = [start - lag_s, evidence.now.min(end + lag_s).max(start)];
-        let mut near =
-            self.episodes.iter().filter(|it| it.start <= around[1] && it.end >= around[0]);
-        let is_unremarkable = |it: &Episode| {
-            matches!(
-                it.kind,
-                EpisodeKind::Harm { .. } | EpisodeKind::Symptom(Symptom::ErrorWarning)
-            )
-        };
-        if !near.all(is_unremarkable) || evidence.playback.unrecorded_s(around) > 0 {
+        let from = start - lag_s;
+        let to = evidence.now.min(end + lag_s).max(start);
+        if self.has_possible_cause([from, to]) || evidence.playback.unrecorded_s([from, to]) > 0 {
             return None;
         }
 
-        let is_checked = evidence.coverage.unchecked_s(around) == 0;
+        let is_health_known = evidence.coverage.unchecked_s([from, to]) == 0;
         // 0.3.0 only recorded the health checks.
-        if evidence
-            .recording
-            .refreshes
-            .range(around[0]..=around[1])
-            .any(|(_, it)| it.symptoms.is_none())
-        {
-            return is_checked.then(|| "No droplet failed its health check".to_owned());
+        let mut refreshes = evidence.recording.refreshes.range(from..=to);
+        if refreshes.any(|(_, refresh)| refresh.symptoms.is_none()) {
+            return is_health_known.then(|| "No droplet failed its health check".to_owned());
         }
 
         let mut denials = Vec::new();
-        if is_checked {
+        if is_health_known {
             denials.push("no failed droplet");
         }
         let last_release = evidence.recording.releases.range(..=end).next_back();
-        if last_release.is_none_or(|(_, it)| it.result != ReleaseResult::OnTrial) {
+        if last_release.is_none_or(|(_, release)| release.result != ReleaseResult::OnTrial) {
             denials.push("no release");
         }
         if rise::is_ruled_out(evidence, self.title.period) {
             denials.push("no rise in traffic");
         }
+        self.join_denials(&denials)
+    }
+
+    /// Returns true if a period has any episode besides the harm itself.
+    fn has_possible_cause(&self, [from, to]: [i64; 2]) -> bool {
+        self.episodes.iter().any(|episode| {
+            let is_harm = matches!(
+                episode.kind,
+                EpisodeKind::Harm { .. } | EpisodeKind::Symptom(Symptom::ErrorWarning)
+            );
+            !is_harm && episode.start <= to && episode.end >= from
+        })
+    }
+
+    fn join_denials(&self, denials: &[&str]) -> Option<String> {
         let lead =
             if self.response.departures.is_empty() { "Nothing stands out:" } else { "There was" };
-        match denials[..] {
+        match denials {
             [] => None,
             [first, second, third] => Some(format!("{lead} {first}, {second} and {third}")),
             _ => Some(format!("There was {}", denials.join(" and "))),
@@ -200,41 +250,37 @@ impl Story<'_> {
     }
 
     fn changes(&self, departures: &[&Departure]) -> Vec<String> {
-        let lanes = |fate| {
-            departures.iter().filter(|it| it.fate == fate).map(|it| it.lane).collect::<Vec<_>>()
-        };
-        let mut actions = Vec::new();
-        for release in self.group.rejected_releases() {
-            if release.version == release.in_use {
-                actions.push("stopped the release".to_owned());
-            } else {
-                actions.push(format!(
-                    "rejected {} and rolled back to {}",
-                    release.version, release.in_use
-                ));
-            }
-        }
-        if actions.is_empty() {
-            for (verb, lanes) in
-                [("added", &self.response.added), ("removed", &lanes(Fate::Removed))]
-            {
-                if !lanes.is_empty() {
-                    actions.push(format!("{verb} {}", names(lanes).text));
-                }
-            }
-        }
-
         let mut sentences = Vec::new();
+        let actions = self.actions(departures);
         if !actions.is_empty() {
             sentences.push(format!("dropscale {}", actions.join(" and ")));
         }
+
         for fate in [Fate::Deleted, Fate::OutOfService] {
-            let lanes = lanes(fate);
+            let lanes = lanes_with_fate(departures, fate);
             if !lanes.is_empty() {
                 sentences.push(describe_fate(fate, &lanes).sentence());
             }
         }
         sentences
+    }
+
+    /// Says what dropscale did. A rollback stands for the droplets that it added and removed.
+    fn actions(&self, departures: &[&Departure]) -> Vec<String> {
+        let rollbacks: Vec<_> = self.group.rejected_releases().map(describe_rollback).collect();
+        if !rollbacks.is_empty() {
+            return rollbacks;
+        }
+
+        let mut actions = Vec::new();
+        if !self.response.added.is_empty() {
+            actions.push(format!("added {}", names(&self.response.added).text));
+        }
+        let removed = lanes_with_fate(departures, Fate::Removed);
+        if !removed.is_empty() {
+            actions.push(format!("removed {}", names(&removed).text));
+        }
+        actions
     }
 
     /// Says what the title leaves open about errors.
@@ -243,23 +289,29 @@ impl Story<'_> {
         if self.evidence.playback.traffic.is_empty() {
             return Vec::new();
         }
-        let is_told = self.title.is_about(Metric::Errors);
+
+        let is_in_title = self.title.is_about(Metric::Errors);
         let [start, end] = self.title.period;
         // A failure starts before it is seen.
-        let period = [start - LAG_STEPS * coverage.step_s, end];
-        let Some(peak) = coverage.peak(Metric::Errors, period) else {
+        let with_lead_up = [start - LAG_STEPS * coverage.step_s, end];
+        let Some(peak) = coverage.peak(Metric::Errors, with_lead_up) else {
             return vec!["Whether users got errors is not known".to_owned()];
         };
 
         let mut sentences = Vec::new();
-        if !is_told && peak > coverage.error_limit {
+        if !is_in_title && peak > coverage.error_limit {
             sentences.push(format!("Errors reached {}", percent(peak)));
         }
         let unmeasured_s = coverage.unmeasured_s(Metric::Errors, self.title.period);
         if unmeasured_s > 0 {
             sentences.push(format!("Errors were not measured for {} of it", length(unmeasured_s)));
         }
-        if !is_told && sentences.is_empty() && coverage.unmeasured_s(Metric::Errors, period) == 0 {
+        if is_in_title || !sentences.is_empty() {
+            return sentences;
+        }
+
+        // Errors are only denied if no sample is missing.
+        if coverage.unmeasured_s(Metric::Errors, with_lead_up) == 0 {
             let until = if coverage.awaits_samples(Metric::Errors, end) {
                 " up to the last sample"
             } else {
@@ -271,27 +323,37 @@ impl Story<'_> {
     }
 
     fn response_times(&self) -> Option<String> {
-        // They can last much longer than the errors in the title.
-        if self.title.is_about(Metric::Errors)
-            && self.title.slow.iter().any(|it| it.is_problem(self.evidence.step_s))
-        {
-            let peak = title::worst(Metric::ResponseTime, &self.title.slow)?;
-            return Some(title::harm(Metric::ResponseTime, peak.value, &self.title.slow));
+        // Slow responses can last much longer than the errors in the title.
+        let slow = &self.title.slow;
+        let is_seriously_slow = slow.iter().any(|episode| episode.is_problem(self.evidence.step_s));
+        if self.title.is_about(Metric::Errors) && is_seriously_slow {
+            let peak = title::worst(Metric::ResponseTime, slow)?;
+            return Some(title::describe_harm(Metric::ResponseTime, peak.value, slow));
         }
 
         let peak = self.evidence.coverage.peak(Metric::ResponseTime, self.title.period)?;
-        let is_told = self
-            .title
-            .harm
-            .is_some_and(|(metric, told)| metric == Metric::ResponseTime && told.value >= peak);
-        if is_told || peak < NOTICED_MS {
+        let is_in_title = self.title.peak(Metric::ResponseTime).is_some_and(|named| named >= peak);
+        if is_in_title || peak < NOTICED_MS {
             return None;
         }
         Some(format!("Response times reached {}", Metric::ResponseTime.format(peak)))
     }
 }
 
-/// The other episodes are found by two sources, or again and again while they last.
+fn lanes_with_fate<'a>(departures: &[&Departure<'a>], fate: Fate) -> Vec<&'a Lane> {
+    let matching = departures.iter().filter(|departure| departure.fate == fate);
+    matching.map(|departure| departure.lane).collect()
+}
+
+fn describe_rollback(release: &RecordedRelease) -> String {
+    if release.version == release.in_use {
+        return "stopped the release".to_owned();
+    }
+    format!("rejected {} and rolled back to {}", release.version, release.in_use)
+}
+
+/// Returns true if repetitions of the episode are real. Other episodes are found by two sources, or
+/// again and again while they last.
 fn is_counted(episode: &Episode) -> bool {
     episode.is_failed_droplet() || matches!(episode.kind, EpisodeKind::FailedOperation(_))
 }
@@ -299,7 +361,7 @@ fn is_counted(episode: &Episode) -> bool {
 /// Adds how often it happened, if that is the same for each droplet.
 fn repeated(what: Phrase, episodes: &[&Episode]) -> Phrase {
     let counts: Vec<usize> =
-        phrase::by_droplet(episodes).iter().map(|it| repetitions(it)).collect();
+        phrase::by_droplet(episodes).iter().map(|group| repetitions(group)).collect();
     if is_counted(episodes[0]) && counts[0] > 1 && counts.iter().all(|count| *count == counts[0]) {
         return what.with(&format!("{} times", counts[0]));
     }
@@ -308,7 +370,8 @@ fn repeated(what: Phrase, episodes: &[&Episode]) -> Phrase {
 
 fn in_order(clauses: &[Clause]) -> Vec<String> {
     let mut sentences = Vec::new();
-    for part in clauses[..clauses.len().min(MAX_CLAUSES)].chunk_by(|a, b| a.order == b.order) {
+    let shown = &clauses[..clauses.len().min(MAX_CLAUSES)];
+    for part in shown.chunk_by(|left, right| left.order == right.order) {
         let lead = match part[0].order {
             Order::Before => "Before that,",
             Order::Same => "At the same time,",
@@ -322,7 +385,7 @@ fn in_order(clauses: &[Clause]) -> Vec<String> {
 }
 
 fn names(lanes: &[&Lane]) -> Phrase {
-    phrase::names(&lanes.iter().map(|it| it.droplet.name.clone()).collect::<Vec<_>>())
+    phrase::names(&lanes.iter().map(|lane| lane.droplet.name.clone()).collect::<Vec<_>>())
 }
 
 fn describe_fate(fate: Fate, lanes: &[&Lane]) -> Phrase {

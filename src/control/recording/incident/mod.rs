@@ -92,7 +92,8 @@ impl Incident {
 
     /// Returns true if a finding of this moment only repeats one of the steps.
     pub fn tells_of(&self, at: Timestamp, droplet: Option<DropletId>) -> bool {
-        let (at, id) = (at.as_second(), droplet.map(|id| id.0));
+        let at = at.as_second();
+        let id = droplet.map(|id| id.0);
         let mut near =
             self.changes.range((at - self.tolerance_s, None)..(at + self.tolerance_s + 1, None));
         near.any(|(_, other)| id.is_none() || id == *other)
@@ -119,8 +120,9 @@ pub fn find_incidents(
     };
     let episodes = find_episodes(&evidence);
     let operations = Operations::new(&evidence);
+
     let mut incidents = Vec::new();
-    for group in &group(&episodes, &evidence) {
+    for group in &group_episodes(&episodes, &evidence) {
         let title = Title::new(&evidence, group);
         let response = Response::new(&evidence, &operations, group, title.period);
         incidents.push(describe(&Story {
@@ -137,10 +139,14 @@ pub fn find_incidents(
 /// Returns the headline for the end of alerts that were open since a moment. They can span several
 /// incidents, and a harmless one must not speak for the worst.
 pub fn closing_headline(incidents: &[Incident], since: Timestamp) -> Option<String> {
-    let errors = |it: &Incident| it.error_percent.unwrap_or_default();
-    let spanned = incidents.iter().filter(|it| it.period[1].max(it.examined[1]) >= since);
-    let worst =
-        spanned.max_by(|a, b| a.level.cmp(&b.level).then(errors(a).total_cmp(&errors(b))))?;
+    let errors = |incident: &Incident| incident.error_percent.unwrap_or_default();
+    let worst = incidents
+        .iter()
+        .filter(|incident| incident.period[1].max(incident.examined[1]) >= since)
+        .max_by(|left, right| {
+            left.level.cmp(&right.level).then(errors(left).total_cmp(&errors(right)))
+        })?;
+
     if worst.is_ongoing || incidents.last()?.is_ongoing {
         return None;
     }
@@ -148,7 +154,7 @@ pub fn closing_headline(incidents: &[Incident], since: Timestamp) -> Option<Stri
 }
 
 fn median(samples: &[Sample]) -> Option<f64> {
-    let mut values: Vec<f64> = samples.iter().map(|it| it.value).collect();
+    let mut values: Vec<f64> = samples.iter().map(|sample| sample.value).collect();
     values.stable_sort_by(f64::total_cmp);
     values.get(values.len() / 2).copied()
 }
@@ -172,9 +178,10 @@ impl Evidence<'_> {
     }
 
     fn name(&self, id: u64) -> String {
-        self.lanes
-            .get(&id)
-            .map_or_else(|| format!("droplet {id}"), |lane| lane.droplet.name.clone())
+        match self.lanes.get(&id) {
+            Some(lane) => lane.droplet.name.clone(),
+            None => format!("droplet {id}"),
+        }
     }
 }
 
@@ -189,6 +196,24 @@ struct Group<'a> {
 }
 
 impl Group<'_> {
+    /// Returns the problems of this incident. One that started earlier has its own.
+    fn problems(&self, step_s: i64) -> impl Iterator<Item = &Episode> {
+        let episodes = self.episodes.iter().copied();
+        episodes
+            .filter(move |episode| episode.is_problem(step_s) && episode.start >= self.first.start)
+    }
+
+    fn symptoms(&self) -> impl Iterator<Item = &Episode> {
+        self.episodes.iter().copied().filter(|episode| episode.symptom().is_some())
+    }
+
+    /// Returns the start of the first problem, or of an episode shortly before it.
+    fn first_sign_at(&self, step_s: i64) -> i64 {
+        let earliest = self.first.start - ANOMALY_STEPS * step_s;
+        let mut starts = self.episodes.iter().map(|episode| episode.start);
+        starts.find(|start| *start >= earliest).unwrap_or(self.first.start)
+    }
+
     fn rejected_releases(&self) -> impl Iterator<Item = &RecordedRelease> {
         self.episodes.iter().filter_map(|episode| match &episode.kind {
             EpisodeKind::Release(release) if release.result == ReleaseResult::Rejected => {
@@ -199,28 +224,50 @@ impl Group<'_> {
     }
 }
 
-fn group<'a>(episodes: &'a [Episode], evidence: &Evidence) -> Vec<Group<'a>> {
-    let (step_s, long_s) = (evidence.step_s, LONG_STEPS * evidence.step_s);
-    let (mut groups, mut last_ends) = (Vec::<Group>::new(), BTreeMap::<u64, i64>::new());
-    for problem in episodes.iter().filter(|it| it.is_problem(step_s)) {
+fn group_episodes<'a>(episodes: &'a [Episode], evidence: &Evidence) -> Vec<Group<'a>> {
+    let mut groups = group_problems(episodes, evidence);
+
+    // Both are sorted by time, so one pass is enough. An episode stays relevant for as long as a
+    // later incident may mention it.
+    let mut upcoming = episodes.iter().peekable();
+    let mut relevant = Vec::new();
+    for group in &mut groups {
+        while let Some(episode) = upcoming.next_if(|episode| episode.start <= group.end) {
+            relevant.push(episode);
+        }
+        relevant.retain(|episode| {
+            let relevant_until = episode.end + relevance_steps(episode) * evidence.step_s;
+            relevant_until >= group.first.start
+        });
+        group.episodes.clone_from(&relevant);
+    }
+    groups
+}
+
+/// Returns a group for each series of problems that are close in time, still without its episodes.
+fn group_problems<'a>(episodes: &'a [Episode], evidence: &Evidence) -> Vec<Group<'a>> {
+    let long_s = LONG_STEPS * evidence.step_s;
+    let mut groups = Vec::<Group>::new();
+    let mut last_end_by_droplet = BTreeMap::<u64, i64>::new();
+
+    for problem in episodes.iter().filter(|episode| episode.is_problem(evidence.step_s)) {
+        // Only errors keep an incident open for however long they last.
         let is_errors = problem.peak(Metric::Errors).is_some();
         let end = if is_errors { problem.end } else { problem.end.min(problem.start + long_s) };
-        let last_end = problem.droplet.and_then(|id| last_ends.insert(id, end));
-        let is_again = last_end.is_some_and(|last| problem.start <= last + long_s);
-        match groups.last_mut() {
-            Some(group) if problem.start <= group.end + evidence.join_s() || is_again => {
-                group.end = group.end.max(end)
-            }
-            _ => groups.push(Group { first: problem, episodes: Vec::new(), end }),
+
+        let mut is_recurring = false;
+        if let Some(id) = problem.droplet {
+            let last_end = last_end_by_droplet.insert(id, end);
+            is_recurring = last_end.is_some_and(|last_end| problem.start <= last_end + long_s);
         }
-    }
-    // One pass over the episodes, which keeps those that a later incident may still mention.
-    let (mut later, mut near) = (episodes, Vec::<&Episode>::new());
-    for group in &mut groups {
-        let (started, rest) = later.split_at(later.partition_point(|it| it.start <= group.end));
-        near.extend(started);
-        near.retain(|it| it.end + relevance_steps(it) * step_s >= group.first.start);
-        (later, group.episodes) = (rest, near.clone());
+
+        if let Some(group) = groups.last_mut()
+            && (is_recurring || problem.start <= group.end + evidence.join_s())
+        {
+            group.end = group.end.max(end);
+        } else {
+            groups.push(Group { first: problem, episodes: Vec::new(), end });
+        }
     }
     groups
 }
@@ -237,41 +284,50 @@ fn relevance_steps(episode: &Episode) -> i64 {
 
 fn describe(story: &Story) -> Incident {
     let Story { evidence, group, title, response, .. } = *story;
-    let earliest = group.first.start - ANOMALY_STEPS * evidence.step_s;
-    let start = group
-        .episodes
-        .iter()
-        .map(|it| it.start)
-        .find(|at| *at >= earliest)
-        .unwrap_or(group.first.start);
+    let start = group.first_sign_at(evidence.step_s);
     let steps = steps::steps(evidence, group, [start, group.end + evidence.join_s()]);
-    let symptoms = || group.episodes.iter().filter(|it| it.symptom().is_some());
-    let changes = symptoms().flat_map(|it| [(it.start, it.droplet), (it.end, it.droplet)]);
-    let changes = changes.chain(response.deletions()).collect();
-    let ends =
-        steps.iter().map(|step| step.at.as_second()).chain(response.deletions().map(|(at, _)| at));
-    let ends =
-        ends.chain(symptoms().map(|it| it.end).filter(|at| *at <= group.end + evidence.join_s()));
-    let mut problems = group
-        .episodes
-        .iter()
-        .filter(|it| it.is_problem(evidence.step_s) && it.start >= group.first.start);
+    let end = last_response_at(story, &steps);
+
+    let mut changes: BTreeSet<_> = response.deletions().collect();
+    for symptom in group.symptoms() {
+        changes.insert((symptom.start, symptom.droplet));
+        changes.insert((symptom.end, symptom.droplet));
+    }
+
+    let at = time(group.first.start);
+    let is_ongoing =
+        group.problems(evidence.step_s).any(|problem| problem.ending == Ending::Ongoing);
     Incident {
-        period: [start, ends.fold(group.end, i64::max)].map(time),
-        at: time(group.first.start),
+        period: [start, end].map(time),
+        at,
         examined: title.period.map(time),
-        worst_at: title.harm.map_or(time(group.first.start), |(_, peak)| peak.at),
+        worst_at: title.harm.map_or(at, |harm| harm.peak.at),
         level: if title.harm.is_some() { Level::Error } else { Level::Warning },
         title: title.text.clone(),
         story: story.tell(),
-        error_percent: title
-            .harm
-            .filter(|(metric, _)| *metric == Metric::Errors)
-            .map(|(_, peak)| peak.value),
+        error_percent: title.peak(Metric::Errors),
         droplets: response.suspects.iter().copied().map(DropletId).collect(),
         steps,
-        is_ongoing: problems.any(|it| it.ending == Ending::Ongoing),
+        is_ongoing,
         changes,
         tolerance_s: (evidence.step_s / 8).max(1),
     }
+}
+
+/// Returns the time of the last step, deletion or recovery that belongs to an incident.
+fn last_response_at(story: &Story, steps: &[IncidentStep]) -> i64 {
+    let Story { evidence, group, response, .. } = *story;
+    let mut last_at = group.end;
+    for step in steps {
+        last_at = last_at.max(step.at.as_second());
+    }
+    for (deleted_at, _) in response.deletions() {
+        last_at = last_at.max(deleted_at);
+    }
+    for symptom in group.symptoms() {
+        if symptom.end <= group.end + evidence.join_s() {
+            last_at = last_at.max(symptom.end);
+        }
+    }
+    last_at
 }

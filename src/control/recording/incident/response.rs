@@ -26,34 +26,34 @@ struct Periods(Vec<[i64; 2]>);
 
 impl Periods {
     fn new(evidence: &Evidence, kind: &OperationKind) -> Self {
-        let scales = |key: &str| key == kind.key || key == OperationKind::RECOVER.key;
-        let mut all = Vec::<[i64; 2]>::new();
+        let is_of_kind = |key: &str| key == kind.key || key == OperationKind::RECOVER.key;
+
+        let mut periods = Vec::<[i64; 2]>::new();
         for event in &evidence.events {
-            if event.operation.as_ref().is_some_and(|(key, _)| scales(key)) {
-                // The end is missing after a kill, and in the recordings of 0.3.0.
-                all.push([event.at, event.at + evidence.join_s()]);
-            } else if let Some([_, end]) = all.last_mut()
-                && event.ended.as_ref().is_some_and(|(key, _)| scales(key))
-            {
-                // The next refresh notices a deletion.
+            let is_start = event.operation.as_ref().is_some_and(|(key, _)| is_of_kind(key));
+            let is_end = event.ended.as_ref().is_some_and(|(key, _)| is_of_kind(key));
+            if is_start {
+                // This end is a guess, since the real one is missing after a kill, and in the
+                // recordings of 0.3.0.
+                periods.push([event.at, event.at + evidence.join_s()]);
+            } else if is_end && let Some([_, end]) = periods.last_mut() {
+                // Only the next refresh notices a deletion.
                 *end = event.at + evidence.step_s;
             }
         }
-        Self(all)
+        Self(periods)
     }
 
     fn contain(&self, at: i64) -> bool {
         // An operation can follow so closely that it starts before the result of the previous one
         // is seen.
-        self.0[..self.0.partition_point(|[start, _]| *start <= at + 1)]
-            .last()
-            .is_some_and(|[_, end]| at <= *end)
+        self.overlap([at, at + 1])
     }
 
     fn overlap(&self, [from, to]: [i64; 2]) -> bool {
-        self.0[..self.0.partition_point(|[start, _]| *start <= to)]
-            .last()
-            .is_some_and(|[_, end]| from <= *end)
+        let Self(periods) = self;
+        let started = &periods[..periods.partition_point(|[start, _]| *start <= to)];
+        started.last().is_some_and(|[_, end]| from <= *end)
     }
 }
 
@@ -76,7 +76,7 @@ pub struct Departure<'a> {
 }
 
 pub struct Response<'a> {
-    /// The droplets that stood out, those with kept log lines first.
+    /// The droplets that stood out, those with final logs first.
     pub suspects: Vec<u64>,
     pub added: Vec<&'a Lane>,
     /// Those during the incident, and shortly before it.
@@ -90,40 +90,16 @@ impl<'a> Response<'a> {
         evidence: &Evidence<'a>,
         operations: &Operations,
         group: &Group,
-        [start, end]: [i64; 2],
+        period: [i64; 2],
     ) -> Self {
         let suspects = suspects(evidence, group);
-        let earliest = start - ANOMALY_STEPS * evidence.step_s;
+        let added = added(evidence, operations, period);
+        let departures = departures(evidence, operations, &suspects, period);
+
         let is_rolled_back = group.rejected_releases().next().is_some();
-
-        let mut added = Vec::new();
-        let mut departures = Vec::new();
-        let mut has_changed =
-            operations.adding.overlap([start, end]) || operations.removing.overlap([start, end]);
-        for lane in &evidence.playback.lanes {
-            let created_at = lane.droplet.created_at;
-            if (start - LAG_STEPS * evidence.step_s..=end).contains(&created_at) {
-                has_changed = true;
-                if created_at >= start && operations.adding.contain(created_at) {
-                    added.push(lane);
-                }
-            }
-
-            let is_suspect = suspects.contains(&lane.droplet.id);
-            let latest = if is_suspect { end + LONG_STEPS * evidence.step_s } else { end };
-            if let Some(deletion) = deletion(evidence, operations, lane, [earliest, latest]) {
-                departures.push(deletion);
-            } else if !is_suspect {
-                departures.extend(absence(lane, [earliest, end]));
-            }
-        }
-
-        // A change in the last moments is only seen afterwards.
-        let is_recorded = evidence
-            .playback
-            .unrecorded_s([start, evidence.now.min(end + LAG_STEPS * evidence.step_s).max(start)])
-            == 0;
-        let is_idle = is_recorded && !has_changed && !is_rolled_back && departures.is_empty();
+        let is_idle = departures.is_empty()
+            && !is_rolled_back
+            && !may_have_scaled(evidence, operations, period);
         Self { suspects, added, departures, is_idle }
     }
 
@@ -132,24 +108,81 @@ impl<'a> Response<'a> {
         let lanes = self
             .departures
             .iter()
-            .map(|it| it.lane)
-            .filter(|it| self.suspects.contains(&it.droplet.id));
-        lanes.filter_map(|it| Some((it.gone_by?.as_second(), Some(it.droplet.id))))
+            .map(|departure| departure.lane)
+            .filter(|lane| self.suspects.contains(&lane.droplet.id));
+        lanes.filter_map(|lane| Some((lane.gone_by?.as_second(), Some(lane.droplet.id))))
     }
 }
 
+/// Returns the droplets that dropscale added within a period.
+fn added<'a>(
+    evidence: &Evidence<'a>,
+    operations: &Operations,
+    [start, end]: [i64; 2],
+) -> Vec<&'a Lane> {
+    evidence
+        .playback
+        .lanes
+        .iter()
+        .filter(|lane| (start..=end).contains(&lane.droplet.created_at))
+        .filter(|lane| operations.adding.contain(lane.droplet.created_at))
+        .collect()
+}
+
+fn departures<'a>(
+    evidence: &Evidence<'a>,
+    operations: &Operations,
+    suspects: &[u64],
+    [start, end]: [i64; 2],
+) -> Vec<Departure<'a>> {
+    let earliest = start - ANOMALY_STEPS * evidence.step_s;
+
+    let mut departures = Vec::new();
+    for lane in &evidence.playback.lanes {
+        // The deletion of a suspect belongs to the incident even if it comes much later.
+        let is_suspect = suspects.contains(&lane.droplet.id);
+        let latest = if is_suspect { end + LONG_STEPS * evidence.step_s } else { end };
+
+        if let Some(deletion) = deletion(evidence, operations, lane, [earliest, latest]) {
+            departures.push(deletion);
+        } else if !is_suspect && let Some(absence) = absence(lane, [earliest, end]) {
+            departures.push(absence);
+        }
+    }
+    departures
+}
+
+/// Returns true if an operation ran, a droplet was created, or the recording could have missed
+/// that.
+fn may_have_scaled(evidence: &Evidence, operations: &Operations, [start, end]: [i64; 2]) -> bool {
+    if operations.adding.overlap([start, end]) || operations.removing.overlap([start, end]) {
+        return true;
+    }
+
+    let lag_s = LAG_STEPS * evidence.step_s;
+    let is_new = |lane: &Lane| (start - lag_s..=end).contains(&lane.droplet.created_at);
+    if evidence.playback.lanes.iter().any(is_new) {
+        return true;
+    }
+
+    // A change in the last moments is only seen afterwards.
+    let needed_until = evidence.now.min(end + lag_s).max(start);
+    evidence.playback.unrecorded_s([start, needed_until]) != 0
+}
+
+/// Returns each droplet that stood out once, the most important first.
 fn suspects(evidence: &Evidence, group: &Group) -> Vec<u64> {
-    let start = group.first.start;
-    let words = &evidence.playback.last_words;
-    let later = &words[words.partition_point(|it| it.at < start)..];
-    let kept = later.iter().take_while(|it| it.at <= group.end + evidence.join_s());
-    let failed =
-        group.episodes.iter().filter(|it| it.is_problem(evidence.step_s) && it.start >= start);
+    let final_logs = &evidence.playback.last_words;
+    let first = final_logs.partition_point(|logs| logs.at < group.first.start);
+    let with_final_logs = final_logs[first..]
+        .iter()
+        .take_while(|logs| logs.at <= group.end + evidence.join_s())
+        .map(|logs| logs.droplet);
+    let with_problems = group.problems(evidence.step_s).filter_map(|problem| problem.droplet);
+    let mentioned = group.episodes.iter().filter_map(|episode| episode.droplet);
 
     let mut suspects = Vec::new();
-    for id in
-        kept.map(|it| it.droplet).chain(failed.chain(&group.episodes).filter_map(|it| it.droplet))
-    {
+    for id in with_final_logs.chain(with_problems).chain(mentioned) {
         if !suspects.contains(&id) {
             suspects.push(id);
         }
@@ -166,50 +199,52 @@ fn deletion<'a>(
     let gone_at = lane.gone_by?.as_second();
     let seen_until = lane.spans.last().map_or(gone_at, |([_, end], _)| end.as_second());
     // A removal takes a droplet out of service some time before it deletes it.
-    let at = match lane.spans[..] {
-        [.., ([_, served_until], _), ([left, _], LaneState::Outside)]
-            if served_until == left
-                && gone_at - left.as_second() <= LAG_STEPS * evidence.step_s =>
-        {
-            left.as_second()
-        }
+    let left_at = match left_service_at(lane) {
+        Some(left_at) if gone_at - left_at <= LAG_STEPS * evidence.step_s => left_at,
         _ => gone_at,
     };
-    if seen_until < from || at > to {
+    if seen_until < from || left_at > to {
         return None;
     }
 
     let last_refresh = evidence.recording.refreshes.range(..gone_at).next_back();
-    let is_removed = match last_refresh.and_then(|(_, it)| it.removing.as_ref()) {
+    let is_by_dropscale = match last_refresh.and_then(|(_, refresh)| refresh.removing.as_ref()) {
         Some(ids) => ids.contains(&lane.droplet.id),
         None => operations.removing.contain(gone_at),
     };
-    if is_removed {
-        return Some(Departure {
-            lane,
-            at,
-            is_time_known: seen_until == gone_at,
-            fate: Fate::Removed,
-        });
+
+    let is_time_known = seen_until == gone_at;
+    if is_by_dropscale {
+        return Some(Departure { lane, at: left_at, is_time_known, fate: Fate::Removed });
     }
-    Some(Departure { lane, at: gone_at, is_time_known: seen_until == gone_at, fate: Fate::Deleted })
+    Some(Departure { lane, at: gone_at, is_time_known, fate: Fate::Deleted })
+}
+
+/// Returns when a droplet was seen to leave service for good.
+fn left_service_at(lane: &Lane) -> Option<i64> {
+    let [.., ([_, served_until], _), ([left_at, _], last_state)] = lane.spans[..] else {
+        return None;
+    };
+    let was_seen_leaving = last_state == LaneState::Outside && served_until == left_at;
+    was_seen_leaving.then(|| left_at.as_second())
 }
 
 /// Returns when a droplet stopped serving within a period, as after `detach` or for a reboot.
 fn absence(lane: &Lane, [from, to]: [i64; 2]) -> Option<Departure<'_>> {
-    lane.spans.windows(2).rev().find_map(|pair| {
-        let [([_, served_until], LaneState::Serving), ([left, _], LaneState::Outside)] = pair
-        else {
-            return None;
-        };
-        if served_until.as_second() < from || left.as_second() > to {
-            return None;
+    for pair in lane.spans.windows(2).rev() {
+        let ([_, served_until], state_before) = pair[0];
+        let ([left_at, _], state_after) = pair[1];
+        let has_left = state_before == LaneState::Serving && state_after == LaneState::Outside;
+        let is_within = served_until.as_second() >= from && left_at.as_second() <= to;
+
+        if has_left && is_within {
+            return Some(Departure {
+                lane,
+                at: left_at.as_second(),
+                is_time_known: served_until == left_at,
+                fate: Fate::OutOfService,
+            });
         }
-        Some(Departure {
-            lane,
-            at: left.as_second(),
-            is_time_known: served_until == left,
-            fate: Fate::OutOfService,
-        })
-    })
+    }
+    None
 }

@@ -7,8 +7,7 @@ use crate::model::cluster::{Metric, Sample};
 
 pub struct Title<'a> {
     pub text: String,
-    /// What users suffered, and its worst sample.
-    pub harm: Option<(Metric, Sample)>,
+    pub harm: Option<Harm>,
     /// The episodes that it describes.
     pub episodes: Vec<&'a Episode>,
     /// The slow responses that started in this incident.
@@ -18,59 +17,72 @@ pub struct Title<'a> {
     pub period: [i64; 2],
 }
 
+/// What users suffered, and its worst sample.
+#[derive(Clone, Copy)]
+pub struct Harm {
+    pub metric: Metric,
+    pub peak: Sample,
+}
+
 impl<'a> Title<'a> {
     pub fn new(evidence: &Evidence, group: &Group<'a>) -> Self {
         // A problem that started earlier has its own incident.
-        let own = group
-            .episodes
-            .iter()
-            .copied()
-            .filter(|it| it.start >= group.first.start || !it.is_problem(evidence.step_s));
-        let errors: Vec<&Episode> =
-            own.clone().filter(|it| it.peak(Metric::Errors).is_some()).collect();
-        let slow: Vec<&Episode> =
-            own.clone().filter(|it| it.peak(Metric::ResponseTime).is_some()).collect();
-        let is_serious = |all: &[&Episode]| all.iter().any(|it| it.is_problem(evidence.step_s));
+        let mut episodes = group.episodes.clone();
+        episodes.retain(|episode| {
+            episode.start >= group.first.start || !episode.is_problem(evidence.step_s)
+        });
+        let slow = about(Metric::ResponseTime, &episodes);
 
-        let is_mainly_slow = errors.is_empty() || (is_serious(&slow) && !is_serious(&errors));
-        let (metric, harmful) = if is_mainly_slow {
-            (Metric::ResponseTime, slow.clone())
+        let harm = main_harm(evidence, &episodes);
+        let text = if let Some(Harm { metric, peak }) = harm {
+            episodes = about(metric, &episodes);
+            describe_harm(metric, peak.value, &episodes)
         } else {
-            (Metric::Errors, errors)
-        };
-        let peak = worst(metric, &harmful);
-        let episodes = if peak.is_some() {
-            harmful
-        } else {
-            own.filter(|it| it.kind == group.first.kind).collect()
-        };
-        let text = match peak {
-            Some(peak) => harm(metric, peak.value, &episodes),
-            None => failure(evidence, &episodes),
+            episodes.retain(|episode| episode.kind == group.first.kind);
+            describe_failure(evidence, &episodes)
         };
 
         let first = episodes.first().copied().unwrap_or(group.first);
-        let end = episodes.iter().map(|it| it.end).fold(group.end, i64::max);
-        Self {
-            text,
-            harm: peak.map(|peak| (metric, peak)),
-            episodes,
-            slow,
-            first,
-            period: [first.start.min(group.first.start), end],
-        }
+        let start = first.start.min(group.first.start);
+        let end = episodes.iter().map(|episode| episode.end).fold(group.end, i64::max);
+        Self { text, harm, episodes, slow, first, period: [start, end] }
     }
 
     pub fn is_about(&self, metric: Metric) -> bool {
-        self.harm.is_some_and(|(own, _)| own == metric)
+        self.peak(metric).is_some()
+    }
+
+    /// Returns the value that the title names, if it is about this metric.
+    pub fn peak(&self, metric: Metric) -> Option<f64> {
+        let harm = self.harm?;
+        (harm.metric == metric).then_some(harm.peak.value)
     }
 }
 
-pub fn worst(metric: Metric, episodes: &[&Episode]) -> Option<Sample> {
-    episodes.iter().filter_map(|it| it.peak(metric)).max_by(|a, b| a.value.total_cmp(&b.value))
+fn about<'a>(metric: Metric, episodes: &[&'a Episode]) -> Vec<&'a Episode> {
+    episodes.iter().copied().filter(|episode| episode.peak(metric).is_some()).collect()
 }
 
-pub fn harm(metric: Metric, peak: f64, episodes: &[&Episode]) -> String {
+/// Errors take precedence, unless only the slow responses are serious.
+fn main_harm(evidence: &Evidence, episodes: &[&Episode]) -> Option<Harm> {
+    let errors = about(Metric::Errors, episodes);
+    let slow = about(Metric::ResponseTime, episodes);
+    let is_serious =
+        |all: &[&Episode]| all.iter().any(|episode| episode.is_problem(evidence.step_s));
+
+    let is_mainly_slow = errors.is_empty() || (is_serious(&slow) && !is_serious(&errors));
+    let metric = if is_mainly_slow { Metric::ResponseTime } else { Metric::Errors };
+    Some(Harm { metric, peak: worst(metric, episodes)? })
+}
+
+pub fn worst(metric: Metric, episodes: &[&Episode]) -> Option<Sample> {
+    episodes
+        .iter()
+        .filter_map(|episode| episode.peak(metric))
+        .max_by(|left, right| left.value.total_cmp(&right.value))
+}
+
+pub fn describe_harm(metric: Metric, peak: f64, episodes: &[&Episode]) -> String {
     let how_long = for_how_long(episodes);
     let bursts = match repetitions(episodes) {
         1 => String::new(),
@@ -82,11 +94,12 @@ pub fn harm(metric: Metric, peak: f64, episodes: &[&Episode]) -> String {
     format!("Slow responses {how_long}{bursts}, up to {}", metric.format(peak))
 }
 
-fn failure(evidence: &Evidence, episodes: &[&Episode]) -> String {
-    let (Some(first), Some(what)) = (episodes.first(), phrase::what_happened(evidence, episodes))
-    else {
+fn describe_failure(evidence: &Evidence, episodes: &[&Episode]) -> String {
+    let Some(what) = phrase::what_happened(evidence, episodes) else {
         return "A problem".to_owned();
     };
+
+    let first = episodes[0];
     match &first.kind {
         EpisodeKind::Release(release) => {
             Phrase::plain(format!("the release of {} failed", release.version)).sentence()
@@ -102,24 +115,33 @@ fn failure(evidence: &Evidence, episodes: &[&Episode]) -> String {
 
 /// Gives each droplet its own duration.
 fn failed_droplets(evidence: &Evidence, together: Phrase, episodes: &[&Episode]) -> String {
-    let droplets = phrase::by_droplet(episodes);
-    let first = &droplets[0];
+    let per_droplet = phrase::by_droplet(episodes);
+    let first = &per_droplet[0];
     let first_extent = extent(first);
-    if droplets.iter().all(|it| extent(it) == first_extent) {
+    if per_droplet.iter().all(|failures| extent(failures) == first_extent) {
         return together.with(&first_extent).sentence();
     }
 
-    let describe =
-        |own: &[&Episode]| phrase::droplets(evidence, own).0.with(&extent(own)).sentence();
-    if droplets.len() > MAX_NAMES {
-        let longest = droplets.iter().max_by_key(|it| total_s(it)).unwrap_or(first);
-        return format!("{}, among them {}", together.sentence(), describe(longest));
+    if per_droplet.len() > MAX_NAMES {
+        let longest = per_droplet.iter().max_by_key(|failures| total_s(failures)).unwrap_or(first);
+        return format!(
+            "{}, among them {}",
+            together.sentence(),
+            name_with_extent(evidence, longest)
+        );
     }
+
+    // Only the part about the first droplet says what happened.
     let what = phrase::what_happened(evidence, first).unwrap_or(together);
     let mut parts = vec![what.with(&first_extent).sentence()];
-    parts.extend(droplets[1..].iter().map(|it| describe(it)));
+    parts.extend(per_droplet[1..].iter().map(|failures| name_with_extent(evidence, failures)));
     let last = parts.pop().unwrap_or_default();
     format!("{}, and {last}", parts.join(", "))
+}
+
+fn name_with_extent(evidence: &Evidence, failures: &[&Episode]) -> String {
+    let (who, _) = phrase::droplets(evidence, failures);
+    who.with(&extent(failures)).sentence()
 }
 
 /// Says how long or how often one thing failed.
