@@ -93,17 +93,23 @@ pub fn count_accounts(state_folders: &[&Path], key: RecordingKey) -> usize {
 }
 
 /// Returns the files in no order. It leaves out whatever has another kind of name.
-fn list(folder: &Path) -> io::Result<impl Iterator<Item = RecordedFile>> {
-    let describe = |entry: fs::DirEntry| {
-        let name = entry.file_name().into_string().ok()?;
-        let mut parts = name.strip_suffix(".jsonl")?.splitn(4, '-');
-        let hour = parts.next()?.parse().ok()?;
-        let mut number = || u64::from_str_radix(parts.next()?, 16).ok();
-        let key = RecordingKey { cluster: number()?, account: number()? };
-        let file = RecordedFile { path: entry.path(), hour, key, run: parts.next()?.to_owned() };
-        entry.file_type().ok()?.is_file().then_some(file)
-    };
-    Ok(fs::read_dir(folder)?.flatten().filter_map(describe))
+fn list(folder: &Path) -> io::Result<impl Iterator<Item = RecordedFile> + use<>> {
+    Ok(fs::read_dir(folder)?.flatten().filter_map(|entry| parse_entry(&entry)))
+}
+
+/// The reverse of [`file_name`]. Returns `None` for anything but a file with such a name.
+fn parse_entry(entry: &fs::DirEntry) -> Option<RecordedFile> {
+    let name = entry.file_name().into_string().ok()?;
+    let mut parts = name.strip_suffix(".jsonl")?.splitn(4, '-');
+    let hour = parts.next()?.parse().ok()?;
+    let cluster = u64::from_str_radix(parts.next()?, 16).ok()?;
+    let account = u64::from_str_radix(parts.next()?, 16).ok()?;
+    let run = parts.next()?.to_owned();
+
+    if !entry.file_type().ok()?.is_file() {
+        return None;
+    }
+    Some(RecordedFile { path: entry.path(), hour, key: RecordingKey { cluster, account }, run })
 }
 
 /// Returns the files of a cluster that concern a period, the oldest first.
@@ -112,12 +118,16 @@ pub fn find(
     key: RecordingKey,
     [from, to]: [i64; 2],
 ) -> io::Result<Vec<RecordedFile>> {
-    let hours = from.div_euclid(HOUR_S)..=to.div_euclid(HOUR_S);
-    let mut files: Vec<RecordedFile> = match list(&folder(state_folder)) {
+    let all = match list(&folder(state_folder)) {
+        Ok(all) => all,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        all => all?.filter(|file| hours.contains(&file.hour) && file.key.matches(key)).collect(),
+        Err(error) => return Err(error),
     };
-    files.stable_sort_by(|a, b| (a.hour, &a.run).cmp(&(b.hour, &b.run)));
+
+    let hours = from.div_euclid(HOUR_S)..=to.div_euclid(HOUR_S);
+    let mut files: Vec<RecordedFile> =
+        all.filter(|file| hours.contains(&file.hour) && file.key.matches(key)).collect();
+    files.stable_sort_by(|left, right| (left.hour, &left.run).cmp(&(right.hour, &right.run)));
     Ok(files)
 }
 
@@ -131,13 +141,18 @@ pub fn prune(
 ) -> io::Result<()> {
     let mut files: Vec<RecordedFile> = list(folder)?.collect();
     files.stable_sort_by_key(|file| std::cmp::Reverse(file.hour));
-    let mut bytes = room_bytes;
+
+    let mut total_bytes = room_bytes;
     for file in files {
-        let length = fs::metadata(&file.path).map_or(0, |it| it.len());
+        let length = fs::metadata(&file.path).map_or(0, |metadata| metadata.len());
         // A damaged file of any size must not push the older ones out.
         let is_too_long = length > retention.bytes;
-        bytes += if is_too_long { 0 } else { length };
-        if is_too_long || bytes > retention.bytes || file.hour <= now_hour - retention.hours {
+        if !is_too_long {
+            total_bytes += length;
+        }
+
+        let is_too_old = file.hour <= now_hour - retention.hours;
+        if is_too_long || is_too_old || total_bytes > retention.bytes {
             // Another process may have been faster.
             let _ = fs::remove_file(&file.path);
         }

@@ -14,8 +14,7 @@ use crate::control::journal::Record;
 #[derive(Debug, Default)]
 pub(super) struct OwnDroplets {
     pub ids: BTreeSet<u64>,
-    /// How far each file was searched, and the droplets that it names.
-    searched: BTreeMap<PathBuf, (u64, BTreeSet<u64>)>,
+    searched: BTreeMap<PathBuf, SearchedFile>,
     /// The droplets whose final logs are in those files.
     with_final_logs: BTreeSet<u64>,
     /// The droplets that the history file gives to a known account other than the reader's.
@@ -26,23 +25,42 @@ pub(super) struct OwnDroplets {
     without_account: BTreeSet<u64>,
 }
 
+#[derive(Debug, Default)]
+struct SearchedFile {
+    /// How far the file was searched.
+    offset: u64,
+    droplets: BTreeSet<u64>,
+}
+
 impl OwnDroplets {
     /// Adds what the history file says. Without `account:read`, a record of one of the cluster's
     /// droplets tells the account.
     pub fn add_history(&mut self, records: &[Record], account: Option<&str>) {
-        let mut own_records =
-            records.iter().filter(|record| record.droplet.is_some_and(|id| self.ids.contains(&id)));
-        let own_account =
-            account.or_else(|| own_records.find_map(|record| record.account.as_deref()));
+        let reader_account = account.or_else(|| self.find_account(records));
 
         for record in records {
-            match (record.account.as_deref(), own_account) {
-                (Some(recorded), Some(own)) if recorded == own => self.ids.extend(record.droplet),
-                (Some(_), Some(_)) => self.foreign.extend(record.droplet),
-                (None, _) if account.is_none() => self.without_account.extend(record.droplet),
+            let Some(id) = record.droplet else { continue };
+            match (record.account.as_deref(), reader_account) {
+                (Some(recorded), Some(reader)) if recorded == reader => {
+                    self.ids.insert(id);
+                }
+                (Some(_), Some(_)) => {
+                    self.foreign.insert(id);
+                }
+                (None, _) if account.is_none() => {
+                    self.without_account.insert(id);
+                }
                 _ => {}
             }
         }
+    }
+
+    /// Returns the account that the history file names for one of the cluster's droplets.
+    fn find_account<'a>(&self, records: &'a [Record]) -> Option<&'a str> {
+        records
+            .iter()
+            .filter(|record| record.droplet.is_some_and(|id| self.ids.contains(&id)))
+            .find_map(|record| record.account.as_deref())
     }
 
     /// Counts the droplets whose final logs were left out although they may be the reader's.
@@ -55,41 +73,61 @@ impl OwnDroplets {
         if files.iter().all(|file| key.is_certain_of(file)) {
             return;
         }
+
         for file in &*files {
             self.search(file);
         }
-        // Nothing else can identify these logs. The output of hooks is shown on the same evidence.
+        // Final logs without a base droplet count if this machine has handled their droplet, since
+        // nothing else can identify them. The output of hooks is shown on the same evidence.
         self.ids.extend(self.without_base.intersection(&self.without_account));
-        let named = |file: &RecordedFile| self.searched.get(&file.path).map(|(_, ids)| ids);
-        let is_own = |file: &RecordedFile, own: &BTreeSet<u64>| {
-            key.is_certain_of(file) || named(file).is_some_and(|ids| !ids.is_disjoint(own))
-        };
+
+        self.add_connected_droplets(files, key);
+        files.retain(|file| self.owns(file, key));
+    }
+
+    /// Adds the droplets in the cluster's files. Each can lead to further files, so this repeats
+    /// until nothing is new.
+    fn add_connected_droplets(&mut self, files: &[RecordedFile], key: RecordingKey) {
         loop {
-            let before = self.ids.len();
+            let count_before = self.ids.len();
             // The newest files are the most likely ones to name a current droplet.
             for file in files.iter().rev() {
-                if is_own(file, &self.ids) {
-                    self.ids.extend(named(file).into_iter().flatten());
+                if self.owns(file, key)
+                    && let Some(searched) = self.searched.get(&file.path)
+                {
+                    self.ids.extend(&searched.droplets);
                 }
             }
-            if self.ids.len() == before {
-                return files.retain(|file| is_own(file, &self.ids));
+            if self.ids.len() == count_before {
+                return;
             }
         }
     }
 
+    fn owns(&self, file: &RecordedFile, key: RecordingKey) -> bool {
+        let shares_droplet = |searched: &SearchedFile| !searched.droplets.is_disjoint(&self.ids);
+        key.is_certain_of(file) || self.searched.get(&file.path).is_some_and(shares_droplet)
+    }
+
+    /// Notes the droplets in the lines that are new in a file.
     fn search(&mut self, file: &RecordedFile) {
-        let (offset, ids) = self.searched.entry(file.path.clone()).or_default();
-        *offset = read_lines(&file.path, *offset, |line| {
-            match (line.starts_with(DROPLET) || line.starts_with(FINAL_LOGS))
-                .then(|| serde_json::from_slice(line))
-            {
-                Some(Ok(RecordedEntry::Droplet(droplet))) => _ = ids.insert(droplet.id),
-                Some(Ok(RecordedEntry::LastWords(words))) => {
-                    ids.extend(words.base.into_iter().chain([words.droplet]));
-                    self.with_final_logs.insert(words.droplet);
-                    if words.base.is_none() {
-                        self.without_base.insert(words.droplet);
+        let searched = self.searched.entry(file.path.clone()).or_default();
+        searched.offset = read_lines(&file.path, searched.offset, |line| {
+            if !line.starts_with(DROPLET) && !line.starts_with(FINAL_LOGS) {
+                return;
+            }
+
+            match serde_json::from_slice(line) {
+                Ok(RecordedEntry::Droplet(droplet)) => {
+                    searched.droplets.insert(droplet.id);
+                }
+                Ok(RecordedEntry::LastWords(final_logs)) => {
+                    searched.droplets.insert(final_logs.droplet);
+                    self.with_final_logs.insert(final_logs.droplet);
+                    if let Some(base) = final_logs.base {
+                        searched.droplets.insert(base);
+                    } else {
+                        self.without_base.insert(final_logs.droplet);
                     }
                 }
                 _ => {}

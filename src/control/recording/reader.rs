@@ -10,11 +10,11 @@ use super::entry::{
     LastWords, RecordedDroplet, RecordedEntry, RecordedEvent, RecordedRefresh, RecordedRelease,
     time,
 };
-use super::files::{self, RecordingKey};
+use super::files::{self, RecordedFile, RecordingKey};
 use super::owner::OwnDroplets;
 use crate::control::journal::Record;
 use crate::io::live::{LiveBatch, LiveSample, LiveUpdate, StoredSample};
-use crate::model::cluster::{Metric, Sample, Series};
+use crate::model::cluster::{Member, Metric, Sample, Series};
 use crate::util::sort::Sort;
 
 /// Longer lines are damaged.
@@ -54,7 +54,7 @@ pub struct RecordedPeriod {
     /// How far each file was read.
     offsets: BTreeMap<PathBuf, u64>,
     /// Without them, the cluster's name decides which files are read.
-    own: Option<OwnDroplets>,
+    own_droplets: Option<OwnDroplets>,
     skips_charts: bool,
 }
 
@@ -67,17 +67,17 @@ impl RecordedPeriod {
     /// From now on, reads only files of the account, and those that share a droplet with the
     /// cluster. These are some of its droplets.
     pub fn identify(&mut self, droplets: impl IntoIterator<Item = u64>) {
-        self.own.get_or_insert_default().ids.extend(droplets);
+        self.own_droplets.get_or_insert_default().ids.extend(droplets);
     }
 
     /// Finds the cluster's earlier droplets in the history file. Call [`Self::identify`] first.
     pub(crate) fn identify_by_history(&mut self, records: &[Record], account: Option<&str>) {
-        self.own.get_or_insert_default().add_history(records, account);
+        self.own_droplets.get_or_insert_default().add_history(records, account);
     }
 
     /// Counts the droplets whose final logs were left out because their account is unknown.
     pub(crate) fn count_hidden_final_logs(&self) -> usize {
-        self.own.as_ref().map_or(0, OwnDroplets::count_hidden_final_logs)
+        self.own_droplets.as_ref().map_or(0, OwnDroplets::count_hidden_final_logs)
     }
 
     /// Adds what is new in the hours of a period. Returns true if there was anything.
@@ -87,25 +87,18 @@ impl RecordedPeriod {
         key: RecordingKey,
         period: [i64; 2],
     ) -> io::Result<bool> {
-        let (mut has_news, mut samples) = (false, NewSamples::new());
         let mut files = files::find(state_folder, key, period)?;
-        if let Some(own) = &mut self.own {
-            own.ids.extend(self.droplets.keys());
-            own.select(&mut files, key);
+        if let Some(own_droplets) = &mut self.own_droplets {
+            own_droplets.ids.extend(self.droplets.keys());
+            own_droplets.select(&mut files, key);
         }
+
+        let mut has_news = false;
+        let mut samples = NewSamples::new();
         for file in files {
-            self.oversized.extend(is_oversized(&file.path).then(|| file.path.clone()));
-            let (start, run) =
-                (self.offsets.get(&file.path).copied().unwrap_or(0), Arc::from(file.run));
-            let end = read_lines(&file.path, start, |line| {
-                let is_skipped = self.skips_charts && line.starts_with(FOR_CHARTS);
-                if !is_skipped && !line.starts_with(LIVE) {
-                    self.add(line, &run, &mut samples);
-                }
-            });
-            has_news |= end > start;
-            self.offsets.insert(file.path, end);
+            has_news |= self.read_file(file, &mut samples);
         }
+
         for ((droplet, metric), samples) in samples {
             match droplet {
                 Some(id) => self.metrics.entry((id, metric)).or_default().merge(samples),
@@ -115,26 +108,41 @@ impl RecordedPeriod {
         Ok(has_news)
     }
 
+    /// Adds the lines that are new in a file. Returns true if there were any.
+    fn read_file(&mut self, file: RecordedFile, samples: &mut NewSamples) -> bool {
+        if is_oversized(&file.path) {
+            self.oversized.insert(file.path.clone());
+        }
+
+        let run = Arc::from(file.run);
+        let start = self.offsets.get(&file.path).copied().unwrap_or(0);
+        let end = read_lines(&file.path, start, |line| {
+            let is_skipped = self.skips_charts && line.starts_with(FOR_CHARTS);
+            if !is_skipped && !line.starts_with(LIVE) {
+                self.add(line, &run, samples);
+            }
+        });
+        self.offsets.insert(file.path, end);
+        end > start
+    }
+
     fn add(&mut self, line: &[u8], run: &Arc<str>, samples: &mut NewSamples) {
-        let mut add_samples = |droplet, at, values: BTreeMap<String, f64>| {
-            for (metric, value) in
-                values.iter().filter_map(|(key, value)| Some((Metric::from_key(key)?, *value)))
-            {
-                samples.entry((droplet, metric)).or_default().push(Sample { at: time(at), value });
-            }
-        };
         match serde_json::from_slice(line) {
-            Ok(RecordedEntry::Droplet(droplet)) => _ = self.droplets.insert(droplet.id, droplet),
-            Ok(RecordedEntry::Seen(refresh)) => _ = self.refreshes.insert(refresh.at, refresh),
-            Ok(RecordedEntry::Metrics { droplet, at, values }) => {
-                add_samples(Some(droplet), at, values)
+            Ok(RecordedEntry::Droplet(droplet)) => {
+                self.droplets.insert(droplet.id, droplet);
             }
-            Ok(RecordedEntry::Traffic { at, values }) => add_samples(None, at, values),
+            Ok(RecordedEntry::Seen(refresh)) => {
+                self.refreshes.insert(refresh.at, refresh);
+            }
+            Ok(RecordedEntry::Metrics { droplet, at, values }) => {
+                add_samples(samples, Some(droplet), at, values);
+            }
+            Ok(RecordedEntry::Traffic { at, values }) => add_samples(samples, None, at, values),
             Ok(RecordedEntry::Release(release)) => self.add_release(release),
             Ok(RecordedEntry::Event(event)) => self.events.push((Arc::clone(run), event)),
-            Ok(RecordedEntry::LastWords(words)) => self.last_words.push(words),
+            Ok(RecordedEntry::LastWords(final_logs)) => self.last_words.push(final_logs),
             Ok(RecordedEntry::Live(..)) => {}
-            // A later version may have written it.
+            // A later version may have written an unknown kind of entry.
             Err(error) if error.is_data() => {}
             Err(_) => self.damaged += 1,
         }
@@ -142,14 +150,13 @@ impl RecordedPeriod {
 
     /// Keeps the last result, with the time of the process that saw it first.
     fn add_release(&mut self, release: RecordedRelease) {
-        let is_better = |known: &RecordedRelease| {
-            if known.result == release.result {
-                release.decided_at < known.decided_at
-            } else {
-                release.decided_at > known.decided_at
-            }
+        // A release on trial has no `decided_at`, which counts as the earliest.
+        let is_better = match self.releases.get(&release.at) {
+            None => true,
+            Some(known) if known.result == release.result => release.decided_at < known.decided_at,
+            Some(known) => release.decided_at > known.decided_at,
         };
-        if self.releases.get(&release.at).is_none_or(is_better) {
+        if is_better {
             self.releases.insert(release.at, release);
         }
     }
@@ -157,58 +164,92 @@ impl RecordedPeriod {
     /// Returns the events without those of one run, the oldest first. Of two processes that report
     /// the same, one counts.
     pub fn events_without(&self, own_run: &str) -> Vec<RecordedEvent> {
-        const SAME_S: i64 = 300;
+        const SAME_EVENT_S: i64 = 300;
         let mut all: Vec<&(Arc<str>, RecordedEvent)> = self.events.iter().collect();
         all.stable_sort_by_key(|(_, event)| event.at);
-        let mut last = BTreeMap::<&str, (&str, i64)>::new();
-        all.retain(|(run, event)| {
-            let is_repeated = last.get(&*event.text).is_some_and(|(other, at)| {
-                *other != &**run && event.at.saturating_sub(*at) < SAME_S
-            });
-            if !is_repeated {
-                last.insert(&event.text, (run, event.at));
+
+        let mut events = Vec::new();
+        let mut last_by_text = BTreeMap::new();
+        for (run, event) in all {
+            if let Some(&(last_run, last_at)) = last_by_text.get(&event.text)
+                && last_run != run
+                && event.at.saturating_sub(last_at) < SAME_EVENT_S
+            {
+                continue;
             }
-            !is_repeated && **run != *own_run
-        });
-        all.into_iter().map(|(_, event)| event.clone()).collect()
+
+            last_by_text.insert(&event.text, (run, event.at));
+            if run.as_ref() != own_run {
+                events.push(event.clone());
+            }
+        }
+        events
+    }
+}
+
+/// Without a droplet, the values are those of the load balancer.
+fn add_samples(
+    samples: &mut NewSamples,
+    droplet: Option<u64>,
+    at: i64,
+    values: BTreeMap<String, f64>,
+) {
+    for (key, value) in values {
+        if let Some(metric) = Metric::from_key(&key) {
+            samples.entry((droplet, metric)).or_default().push(Sample { at: time(at), value });
+        }
     }
 }
 
 /// Returns the live samples of a period, by second.
 pub fn read_live(state_folders: &[PathBuf], key: RecordingKey, period: [i64; 2]) -> Vec<LiveBatch> {
-    let (mut members, mut stored) = (BTreeMap::new(), BTreeMap::<(i64, u64), StoredSample>::new());
-    for file in
-        state_folders.iter().flat_map(|folder| files::find(folder, key, period).unwrap_or_default())
-    {
-        read_lines(&file.path, 0, |line| {
-            match (line.starts_with(LIVE) || line.starts_with(DROPLET))
-                .then(|| serde_json::from_slice(line))
-            {
-                Some(Ok(RecordedEntry::Droplet(droplet))) => {
-                    members.insert(droplet.id, Arc::new(droplet.to_member()));
-                }
-                Some(Ok(RecordedEntry::Live(id, sample)))
-                    if (period[0]..=period[1]).contains(&sample.second()) =>
-                {
-                    stored.entry((sample.second(), id)).or_insert(sample);
-                }
-                _ => {}
+    let mut live = RecordedLive::default();
+    for folder in state_folders {
+        for file in files::find(folder, key, period).unwrap_or_default() {
+            read_lines(&file.path, 0, |line| live.add(line, period));
+        }
+    }
+    live.into_batches()
+}
+
+#[derive(Default)]
+struct RecordedLive {
+    members: BTreeMap<u64, Arc<Member>>,
+    /// By second and droplet.
+    samples: BTreeMap<(i64, u64), StoredSample>,
+}
+
+impl RecordedLive {
+    fn add(&mut self, line: &[u8], [from, to]: [i64; 2]) {
+        if !line.starts_with(LIVE) && !line.starts_with(DROPLET) {
+            return;
+        }
+
+        match serde_json::from_slice(line) {
+            Ok(RecordedEntry::Droplet(droplet)) => {
+                self.members.insert(droplet.id, Arc::new(droplet.to_member()));
             }
-        });
+            Ok(RecordedEntry::Live(id, sample)) if (from..=to).contains(&sample.second()) => {
+                self.samples.entry((sample.second(), id)).or_insert(sample);
+            }
+            _ => {}
+        }
     }
-    let (mut previous, mut seconds) =
-        (BTreeMap::<u64, LiveSample>::new(), BTreeMap::<i64, Vec<LiveUpdate>>::new());
-    for ((second, id), sample) in stored {
-        let Some(member) = members.get(&id) else { continue };
-        let sample = sample.restore(previous.get(&id));
-        previous.insert(id, sample.clone());
-        seconds.entry(second).or_default().push(LiveUpdate {
-            member: Arc::clone(member),
-            samples: vec![sample],
-            error: None,
-        });
+
+    fn into_batches(self) -> Vec<LiveBatch> {
+        let mut previous = BTreeMap::<u64, LiveSample>::new();
+        let mut by_second = BTreeMap::<i64, Vec<LiveUpdate>>::new();
+        for ((second, id), stored) in self.samples {
+            let Some(member) = self.members.get(&id) else { continue };
+            let sample = stored.restore(previous.get(&id));
+            previous.insert(id, sample.clone());
+
+            let update =
+                LiveUpdate { member: Arc::clone(member), samples: vec![sample], error: None };
+            by_second.entry(second).or_default().push(update);
+        }
+        by_second.into_iter().map(|(second, updates)| LiveBatch { second, updates }).collect()
     }
-    seconds.into_iter().map(|(second, updates)| LiveBatch { second, updates }).collect()
 }
 
 fn is_oversized(path: &Path) -> bool {
@@ -221,26 +262,27 @@ pub(super) fn read_lines(path: &Path, mut offset: u64, mut receive: impl FnMut(&
     if is_oversized(path) {
         return offset;
     }
-    let open = || {
-        File::open(path)
-            .and_then(|mut file| file.seek(SeekFrom::Start(offset)).map(|_| BufReader::new(file)))
-    };
-    let Ok(mut file) = open() else { return offset };
+    let Ok(mut file) = open_at(path, offset) else { return offset };
+
     let mut line = Vec::new();
     loop {
         line.clear();
-        let length = file
-            .by_ref()
-            .take(MAX_LINE_BYTES)
-            .read_until(b'\n', &mut line)
-            .map_or(0, |length| length as u64);
-        // The rest may still be written.
+        let read = file.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut line);
+        let length = read.unwrap_or(0) as u64;
+        // The rest of an unfinished line may still be written.
         if !line.ends_with(b"\n") && length < MAX_LINE_BYTES {
             return offset;
         }
+
         offset += length;
-        if length > 1 {
+        if line != b"\n" {
             receive(&line);
         }
     }
+}
+
+fn open_at(path: &Path, offset: u64) -> io::Result<BufReader<File>> {
+    let mut file = File::open(path)?;
+    file.seek(SeekFrom::Start(offset))?;
+    Ok(BufReader::new(file))
 }

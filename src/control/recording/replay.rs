@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
-use super::entry::{LaneState, LastWords, RecordedDroplet, RecordedEvent, time};
+use super::entry::{LaneState, LastWords, RecordedDroplet, RecordedEvent, RecordedRefresh, time};
 use super::{RecordedPeriod, traffic};
 use crate::control::worker::PastMetrics;
 use crate::model::cluster::{DropletId, Metric, Sample, Scope, Series};
@@ -54,31 +54,44 @@ impl Lane {
             .map(|(_, condition)| *condition)
             .max()
     }
+
+    /// Notes that the droplet was seen in a state, which may continue its last span.
+    fn add_span(&mut self, [start, end]: [Timestamp; 2], state: LaneState) {
+        self.gone_by = None;
+        if let Some(([_, last_end], last_state)) = self.spans.last_mut()
+            && *last_end == start
+            && *last_state == state
+        {
+            *last_end = end;
+        } else {
+            self.spans.push(([start, end], state));
+        }
+    }
 }
 
 impl Playback {
     /// `history` is what the API still knows.
     pub fn new(recording: &RecordedPeriod, history: &PastMetrics, own_run: &str) -> Self {
-        let mut last_words = recording.last_words.clone();
-        last_words.stable_sort_by_key(|words| words.at);
-        let (lanes, covered) = lanes(recording);
+        let mut final_logs = recording.last_words.clone();
+        final_logs.stable_sort_by_key(|logs| logs.at);
+
+        let lanes = lanes(recording);
         let has_deleted = lanes.iter().any(|lane| lane.gone_by.is_some());
-        let metrics = history
-            .cluster
-            .iter()
-            .filter(|(metric, _)| has_deleted && metric.scope() == Scope::Droplet);
-        let means = metrics
-            .map(|(metric, series)| (*metric, mean(*metric, series, recording, history)))
-            .collect();
-        let traffic = traffic::combine(recording, history);
+        let mut means = BTreeMap::new();
+        for (&metric, series) in &history.cluster {
+            if has_deleted && metric.scope() == Scope::Droplet {
+                means.insert(metric, mean(metric, series, recording, history));
+            }
+        }
+
         Self {
             lanes,
-            covered,
+            covered: covered(recording),
             unchecked: unchecked(recording),
             means,
-            traffic,
+            traffic: traffic::combine(recording, history),
             events: recording.events_without(own_run),
-            last_words,
+            last_words: final_logs,
         }
     }
 
@@ -90,13 +103,16 @@ impl Playback {
 
     /// Returns how many seconds of a period no process has recorded.
     pub(crate) fn unrecorded_s(&self, [from, to]: [i64; 2]) -> i64 {
-        let later =
-            &self.covered[self.covered.partition_point(|[_, end]| end.as_second() < from)..];
-        let parts = later
-            .iter()
-            .map(|part| part.map(Timestamp::as_second))
-            .take_while(|[start, _]| *start < to);
-        to - from - parts.map(|[start, end]| end.min(to) - start.max(from)).sum::<i64>()
+        let first = self.covered.partition_point(|[_, end]| end.as_second() < from);
+        let mut recorded_s = 0;
+        for period in &self.covered[first..] {
+            let [start, end] = period.map(Timestamp::as_second);
+            if start >= to {
+                break;
+            }
+            recorded_s += end.min(to) - start.max(from);
+        }
+        to - from - recorded_s
     }
 
     pub fn lane(&self, id: DropletId) -> Option<&Lane> {
@@ -104,63 +120,79 @@ impl Playback {
     }
 }
 
-fn unchecked(recording: &RecordedPeriod) -> Vec<[i64; 2]> {
-    let mut periods = Vec::<[i64; 2]>::new();
+/// Returns each refresh with the period that it stands for, which the next refresh cuts short.
+fn refresh_periods(
+    recording: &RecordedPeriod,
+) -> impl Iterator<Item = (&RecordedRefresh, [i64; 2])> {
     let next_times = recording.refreshes.keys().skip(1).copied().chain([i64::MAX]);
-    for (refresh, next) in recording.refreshes.values().zip(next_times) {
-        if refresh.unchecked.is_empty() {
-            continue;
-        }
-        let end = refresh.until.min(next);
-        match periods.last_mut() {
-            Some([_, last]) if *last == refresh.at => *last = end,
-            _ => periods.push([refresh.at, end]),
-        }
-    }
-    periods
+    let refreshes = recording.refreshes.values().zip(next_times);
+    refreshes.map(|(refresh, next_at)| (refresh, [refresh.at, refresh.until.min(next_at)]))
 }
 
-fn lanes(recording: &RecordedPeriod) -> (Vec<Lane>, Vec<[Timestamp; 2]>) {
-    let lane = |(id, droplet): (&u64, &RecordedDroplet)| {
-        let cpu = recording.metrics.get(&(*id, Metric::Cpu)).cloned().unwrap_or_default();
-        (*id, Lane { droplet: droplet.clone(), spans: Vec::new(), gone_by: None, cpu })
-    };
-    let mut lanes: BTreeMap<u64, Lane> = recording.droplets.iter().map(lane).collect();
-    let (mut covered, mut present) = (Vec::<[Timestamp; 2]>::new(), BTreeSet::new());
-    let next_times = recording.refreshes.keys().skip(1).copied().chain([i64::MAX]);
-    for (refresh, next) in recording.refreshes.values().zip(next_times) {
-        let [start, end] = [refresh.at, refresh.until.min(next)].map(time);
-        match covered.last_mut() {
-            Some([_, last]) if *last == start => *last = end,
-            _ => covered.push([start, end]),
+fn join_adjacent<T: PartialEq>(periods: impl Iterator<Item = [T; 2]>) -> Vec<[T; 2]> {
+    let mut joined = Vec::<[T; 2]>::new();
+    for [start, end] in periods {
+        match joined.last_mut() {
+            Some([_, last_end]) if *last_end == start => *last_end = end,
+            _ => joined.push([start, end]),
         }
-        let before = std::mem::take(&mut present);
-        for (condition, id) in refresh
-            .droplets
-            .iter()
-            .flat_map(|(condition, ids)| ids.iter().map(move |id| (*condition, *id)))
+    }
+    joined
+}
+
+fn covered(recording: &RecordedPeriod) -> Vec<[Timestamp; 2]> {
+    join_adjacent(refresh_periods(recording).map(|(_, period)| period.map(time)))
+}
+
+fn unchecked(recording: &RecordedPeriod) -> Vec<[i64; 2]> {
+    let unchecked = refresh_periods(recording).filter(|(refresh, _)| !refresh.unchecked.is_empty());
+    join_adjacent(unchecked.map(|(_, period)| period))
+}
+
+/// Returns the lane of the base droplet, and then the others by their creation.
+fn lanes(recording: &RecordedPeriod) -> Vec<Lane> {
+    let mut lanes = BTreeMap::new();
+    for (&id, droplet) in &recording.droplets {
+        let cpu = recording.metrics.get(&(id, Metric::Cpu)).cloned().unwrap_or_default();
+        lanes.insert(id, Lane { droplet: droplet.clone(), spans: Vec::new(), gone_by: None, cpu });
+    }
+    add_refreshes(&mut lanes, recording);
+
+    // A command records no refreshes, so only the final logs show when its clone was removed.
+    for final_logs in &recording.last_words {
+        if let Some(lane) = lanes.get_mut(&final_logs.droplet)
+            && lane.spans.is_empty()
+            && lane.gone_by.is_none()
         {
-            let Some(lane) = lanes.get_mut(&id) else { continue };
-            present.insert(id);
-            lane.gone_by = None;
-            match lane.spans.last_mut() {
-                Some(([_, last], same)) if *last == start && *same == condition => *last = end,
-                _ => lane.spans.push(([start, end], condition)),
-            }
-        }
-        for id in before.difference(&present) {
-            lanes.entry(*id).and_modify(|lane| lane.gone_by = Some(start));
+            lane.gone_by = Some(time(final_logs.at));
         }
     }
-    // A command records only the final logs of a clone.
-    for words in &recording.last_words {
-        lanes.entry(words.droplet).and_modify(|lane| {
-            lane.gone_by = lane.gone_by.or(lane.spans.is_empty().then(|| time(words.at)))
-        });
-    }
+
     let mut lanes: Vec<Lane> = lanes.into_values().collect();
     lanes.stable_sort_by_key(|lane| (!lane.droplet.is_base, lane.droplet.created_at));
-    (lanes, covered)
+    lanes
+}
+
+/// Adds the states of each droplet to its lane, and when it was first missed.
+fn add_refreshes(lanes: &mut BTreeMap<u64, Lane>, recording: &RecordedPeriod) {
+    let mut present_before = BTreeSet::new();
+    for (refresh, period) in refresh_periods(recording) {
+        let mut present = BTreeSet::new();
+        for (&state, ids) in &refresh.droplets {
+            for id in ids {
+                let Some(lane) = lanes.get_mut(id) else { continue };
+                lane.add_span(period.map(time), state);
+                present.insert(*id);
+            }
+        }
+
+        for id in present_before.difference(&present) {
+            if let Some(lane) = lanes.get_mut(id) {
+                lane.gone_by = Some(time(refresh.at));
+            }
+        }
+        present_before = present;
+    }
 }
 
 /// Returns the mean at the times of `known`, with the droplets that only the recording has.
@@ -170,44 +202,78 @@ fn mean(
     recording: &RecordedPeriod,
     history: &PastMetrics,
 ) -> Series {
-    let times: Vec<Timestamp> = known.samples().iter().map(|sample| sample.at).collect();
-    let mut sums = vec![(0.0, 0.0); times.len()];
-    let ids: BTreeSet<u64> =
-        recording.droplets.keys().copied().chain(history.droplets.keys().map(|id| id.0)).collect();
+    let mut ids: BTreeSet<u64> = recording.droplets.keys().copied().collect();
+    ids.extend(history.droplets.keys().map(|id| id.0));
+
+    let mut totals: Vec<Total> =
+        known.samples().iter().map(|sample| Total { at: sample.at, sum: 0.0, count: 0 }).collect();
     for id in ids {
-        let from_api =
-            history.droplets.get(&DropletId(id)).and_then(|metrics| metrics.get(&metric));
-        let recorded =
-            recording.metrics.get(&(id, metric)).map(Series::samples).unwrap_or_default();
-        let ends = from_api
-            .map(Series::samples)
-            .into_iter()
-            .chain([recorded])
-            .flat_map(|it| it.first().into_iter().chain(it.last()));
-        let Some((first, last)) =
-            ends.clone().map(|it| it.at).min().zip(ends.map(|it| it.at).max())
-        else {
-            continue;
-        };
-        for index in
-            times.partition_point(|at| *at < first)..times.partition_point(|at| *at <= last)
-        {
-            let at = times[index];
-            let before = recorded[..recorded.partition_point(|sample| sample.at <= at)].last();
-            let recent =
-                before.filter(|sample| at.as_second() - sample.at.as_second() < SAMPLE_VALID_S);
-            if let Some(value) =
-                from_api.and_then(|series| series.at(at)).or(recent.map(|sample| sample.value))
-            {
-                sums[index] = (sums[index].0 + value, sums[index].1 + 1.0);
+        DropletValues::new(id, metric, recording, history).add_to(&mut totals);
+    }
+
+    totals.retain(|total| total.count > 0);
+    Series::new(totals.iter().map(Total::mean))
+}
+
+/// The values of all droplets at one time.
+struct Total {
+    at: Timestamp,
+    sum: f64,
+    count: u32,
+}
+
+impl Total {
+    fn mean(&self) -> Sample {
+        Sample { at: self.at, value: self.sum / f64::from(self.count) }
+    }
+}
+
+/// One metric of one droplet, from both sources.
+struct DropletValues<'a> {
+    from_api: Option<&'a Series>,
+    recorded: &'a [Sample],
+}
+
+impl<'a> DropletValues<'a> {
+    fn new(
+        id: u64,
+        metric: Metric,
+        recording: &'a RecordedPeriod,
+        history: &'a PastMetrics,
+    ) -> Self {
+        Self {
+            from_api: history.droplets.get(&DropletId(id)).and_then(|all| all.get(&metric)),
+            recorded: recording.metrics.get(&(id, metric)).map(Series::samples).unwrap_or_default(),
+        }
+    }
+
+    fn add_to(&self, totals: &mut [Total]) {
+        let Some([first_at, last_at]) = self.period() else { return };
+        let start = totals.partition_point(|total| total.at < first_at);
+        for total in totals[start..].iter_mut().take_while(|total| total.at <= last_at) {
+            if let Some(value) = self.at(total.at) {
+                total.sum += value;
+                total.count += 1;
             }
         }
     }
-    Series::new(
-        times
-            .into_iter()
-            .zip(sums)
-            .filter(|(_, (_, count))| *count > 0.0)
-            .map(|(at, (sum, count))| Sample { at, value: sum / count }),
-    )
+
+    /// Returns the times of the first and the last sample.
+    fn period(&self) -> Option<[Timestamp; 2]> {
+        let sources = [self.from_api.map(Series::samples).unwrap_or_default(), self.recorded];
+        let first_at = sources.iter().filter_map(|samples| Some(samples.first()?.at)).min()?;
+        let last_at = sources.iter().filter_map(|samples| Some(samples.last()?.at)).max()?;
+        Some([first_at, last_at])
+    }
+
+    fn at(&self, at: Timestamp) -> Option<f64> {
+        if let Some(value) = self.from_api.and_then(|series| series.at(at)) {
+            return Some(value);
+        }
+
+        let count_until = self.recorded.partition_point(|sample| sample.at <= at);
+        let latest = self.recorded[..count_until].last()?;
+        let is_recent = at.as_second() - latest.at.as_second() < SAMPLE_VALID_S;
+        is_recent.then_some(latest.value)
+    }
 }
