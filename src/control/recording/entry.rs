@@ -42,12 +42,10 @@ pub struct RecordedDroplet {
 
 impl RecordedDroplet {
     pub(super) fn of(Member { droplet, role, .. }: &Member) -> Self {
-        let (id, name, created_at) =
-            (droplet.id.0, droplet.name.clone(), droplet.created_at.as_second());
         Self {
-            id,
-            name,
-            created_at,
+            id: droplet.id.0,
+            name: droplet.name.clone(),
+            created_at: droplet.created_at.as_second(),
             version: droplet.image.as_ref().map(|image| image.name.clone()),
             is_base: *role == Role::Base,
         }
@@ -91,11 +89,11 @@ impl LaneState {
         member: &Member,
         was_healthy: bool,
         timing: &Timing,
-        seen: &Observation,
+        observation: &Observation,
     ) -> Self {
         // The last known check of a new droplet may be from its boot.
-        let is_new =
-            elapsed(seen.booted_at(member), seen.at) <= timing.boot + timing.health_known();
+        let is_new = elapsed(observation.booted_at(member), observation.at)
+            <= timing.boot + timing.health_known();
         match member.health_now() {
             Health::Unhealthy if was_healthy || !is_new => Self::Failing,
             _ if member.serves() => Self::Serving,
@@ -146,8 +144,9 @@ pub enum ReleaseResult {
 
 impl RecordedRelease {
     /// Returns the last release. A repair changes no version.
-    pub(super) fn of(seen: &Observation) -> Option<Self> {
-        let (record, release) = (seen.release_record()?, seen.release.as_ref()?);
+    pub(super) fn of(observation: &Observation) -> Option<Self> {
+        let record = observation.release_record()?;
+        let release = observation.release.as_ref()?;
         let result = match (record.kind, release.state) {
             _ if record.has_failed() => ReleaseResult::Rejected,
             (ReleaseKind::Repair, _) => return None,
@@ -157,14 +156,23 @@ impl RecordedRelease {
             (ReleaseKind::Release, ReleaseState::Trial) => ReleaseResult::OnTrial,
             (ReleaseKind::Release, ReleaseState::Accepted) => ReleaseResult::Accepted,
         };
-        // Its length is only known in minutes.
-        let latest = record.ended_at().map_or(i64::MAX, |end| end.as_second() + 60);
+
+        let now = observation.at.as_second();
+        let decided_at = if result == ReleaseResult::OnTrial {
+            None
+        } else if let Some(ended_at) = record.ended_at() {
+            // The length of a release is only known in minutes.
+            Some(now.min(ended_at.as_second() + 60))
+        } else {
+            Some(now)
+        };
+
         Some(Self {
             at: record.at.as_second(),
-            version: seen.version_name(&record.version),
-            in_use: seen.version_name(&release.in_use),
+            version: observation.version_name(&record.version),
+            in_use: observation.version_name(&release.in_use),
             result,
-            decided_at: (result != ReleaseResult::OnTrial).then(|| seen.at.as_second().min(latest)),
+            decided_at,
         })
     }
 }
@@ -212,15 +220,14 @@ impl LastWords {
         clone: &FailedClone,
         LastLines { log, cloud_init, problem }: LastLines,
     ) -> Self {
-        let (at, base) = (clone.at.as_second(), clone.base.map(|id| id.0));
         Self {
-            at,
+            at: clone.at.as_second(),
             droplet: clone.droplet.id.0,
             name: clone.droplet.name.clone(),
             log,
             cloud_init,
             problem,
-            base,
+            base: clone.base.map(|id| id.0),
         }
     }
 

@@ -72,20 +72,26 @@ impl Hooks for FinalLogsHooks {
     }
 
     fn keep_final_logs(&self, spec: &ClusterSpec, clone: FailedClone) -> BoxFuture<'static, ()> {
-        let (ssh, spec) = (self.hooks.ssh(), spec.clone());
-        let (recorder, collected) = (self.recorder.clone(), Arc::clone(&self.collected));
+        let ssh = self.hooks.ssh();
+        let spec = spec.clone();
+        let recorder = self.recorder.clone();
+        let collected = Arc::clone(&self.collected);
+
         async move {
-            let lines = read_last_lines(&ssh, &clone.droplet, &spec.logs, READING_TIME);
-            let (lines, sample) =
-                join(lines, timeout(READING_TIME, sample(&ssh, &clone.droplet))).await;
-            let words = LastWords::new(&clone, lines);
+            let read_lines = read_last_lines(&ssh, &clone.droplet, &spec.logs, READING_TIME);
+            let read_sample = timeout(READING_TIME, sample(&ssh, &clone.droplet));
+            let (lines, sample) = join(read_lines, read_sample).await;
+            let final_logs = LastWords::new(&clone, lines);
+
             if let Some(recorder) = recorder {
-                recorder.keep_final_logs(&spec.name, &clone, &words, sample.ok().flatten());
+                recorder.keep_final_logs(&spec.name, &clone, &final_logs, sample.ok().flatten());
             }
-            if let Some(all) = lock(&collected).as_mut() {
-                // A worker can be read before and after its last job.
-                all.retain(|earlier| earlier.droplet != words.droplet || words.log.is_empty());
-                all.push(words);
+            if let Some(collected) = lock(&collected).as_mut() {
+                // A queue worker can be read before and after its last job. The later log wins.
+                if !final_logs.log.is_empty() {
+                    collected.retain(|earlier| earlier.droplet != final_logs.droplet);
+                }
+                collected.push(final_logs);
             }
         }
         .boxed()
@@ -97,17 +103,22 @@ impl Recorder {
         &self,
         cluster: &str,
         clone: &FailedClone,
-        words: &LastWords,
+        final_logs: &LastWords,
         sample: Option<LiveSample>,
     ) {
-        let (at, droplet) = (words.at, RecordedDroplet::of(&as_member(&clone.droplet)));
-        // The local clock may differ from the server's.
-        let sample = sample.map(|sample| {
-            RecordedEntry::Live(words.droplet, StoredSample::of(&sample, None).at(at))
-        });
-        let entries = [RecordedEntry::Droplet(droplet), RecordedEntry::LastWords(words.clone())];
-        let key = self.key(cluster, clone.account.as_deref());
-        self.append(key, at, entries.into_iter().chain(sample).map(|entry| (at, entry)).collect());
+        let at = final_logs.at;
+        let droplet = RecordedDroplet::of(&as_member(&clone.droplet));
+        let mut entries = vec![
+            (at, RecordedEntry::Droplet(droplet)),
+            (at, RecordedEntry::LastWords(final_logs.clone())),
+        ];
+        if let Some(sample) = sample {
+            // The sample gets the server's time, from which the local clock may differ.
+            let stored = StoredSample::of(&sample, None).at(at);
+            entries.push((at, RecordedEntry::Live(final_logs.droplet, stored)));
+        }
+
+        self.append(self.key(cluster, clone.account.as_deref()), at, entries);
     }
 }
 
@@ -116,16 +127,16 @@ fn as_member(droplet: &Droplet) -> Member {
 }
 
 async fn sample(ssh: &Ssh, droplet: &Droplet) -> Option<LiveSample> {
-    let member = &as_member(droplet);
+    let members = [as_member(droplet)];
+    let outliers = Outliers::new(&members, Timestamp::UNIX_EPOCH, Duration::ZERO);
     let mut sampler = Sampler::new(Arc::new(ssh.clone()), Arc::new(SystemClock));
-    sampler.set_members(
-        [member],
-        &[],
-        &Outliers::new(std::slice::from_ref(member), Timestamp::UNIX_EPOCH, Duration::ZERO),
-    );
+    sampler.set_members(&members, &[], &outliers);
+
     loop {
-        let mut update =
-            sampler.next().await.updates.pop().filter(|update| update.error.is_none())?;
+        let mut update = sampler.next().await.updates.pop()?;
+        if update.error.is_some() {
+            return None;
+        }
         if let Some(sample) = update.samples.pop() {
             return Some(sample);
         }

@@ -1,7 +1,7 @@
 //! Keeps what is known about droplets beyond their deletion. Nothing that scales reads it.
 //!
 //! `entry` is the format, `files` says where it is and for how long, and `writer` appends to it
-//! from its own thread. `watch` turns the worker's state into entries, `sampling` adds live
+//! from its own thread. `watch` turns the control loop's state into entries, `sampling` adds live
 //! samples, and `final_logs` the logs of failed clones. `reader` collects the entries of a period,
 //! `owner` leaves out those of other accounts, and `replay` arranges them for the screen. `symptom`
 //! and `traffic` are what `incident` needs to tell what happened.

@@ -19,7 +19,7 @@ use crate::io::live::{
     Anomaly, LiveBatch, LiveSource, Sampler, StoredSample, Timeline, find_anomalies,
 };
 use crate::io::ssh::SshError;
-use crate::model::cluster::{DropletId, Outliers};
+use crate::model::cluster::{Droplet, DropletId, Outliers};
 use crate::model::findings::Level;
 
 /// The time between two samples while nothing happens.
@@ -32,8 +32,8 @@ const SAME_ANOMALY_S: i64 = 600;
 /// What has been odd lately, such as `web004: convert 71% CPU for 20s`.
 pub type RecentAnomalies = watch::Receiver<Vec<String>>;
 
-/// Reads the only cluster of a worker whenever its configuration asks for that, until the worker
-/// ends.
+/// Reads the only cluster of a control loop whenever its configuration asks for that, until the
+/// loop ends.
 pub fn record_live(
     recorder: Arc<Recorder>,
     mut states: watch::Receiver<Arc<AppState>>,
@@ -41,50 +41,58 @@ pub fn record_live(
 ) -> RecentAnomalies {
     let (anomalies, receiver) = watch::channel(Vec::new());
     tokio::spawn(async move {
-        let mut reading: Option<(Sampler, LiveRecorder)> = None;
+        let mut reading: Option<Reading> = None;
         loop {
-            let next = async {
-                let Some((sampler, _)) = &mut reading else { return pending().await };
-                sampler.next().await
-            };
             let batch = tokio::select! {
-                changed = states.changed() => if changed.is_ok() { None } else { return },
-                batch = next => Some(batch),
+                changed = states.changed() => match changed {
+                    Ok(()) => None,
+                    Err(_) => return,
+                },
+                batch = next_batch(reading.as_mut()) => Some(batch),
             };
+
             let state = Arc::clone(&states.borrow());
-            let Some((cluster, seen)) =
-                state.clusters.first().and_then(|it| Some((it, it.observation.as_ref()?)))
-            else {
-                continue;
-            };
+            let Some(cluster) = state.clusters.first() else { continue };
+            let Some(observation) = &cluster.observation else { continue };
             if !hooks.of_cluster(&cluster.spec.name).records {
                 reading = None;
                 anomalies.send_replace(Vec::new());
                 continue;
             }
-            let start =
-                || (Sampler::new(Arc::clone(&source), Arc::clone(&clock)), LiveRecorder::default());
-            let (sampler, live) = reading.get_or_insert_with(start);
+
+            let Reading { sampler, live } = reading.get_or_insert_with(|| Reading {
+                sampler: Sampler::new(Arc::clone(&source), Arc::clone(&clock)),
+                live: LiveRecorder::default(),
+            });
             if let Some(batch) = batch {
                 live.record(batch, cluster, &recorder);
-                anomalies.send_replace(
-                    live.odd
-                        .values()
-                        .map(|(_, text)| text.clone())
-                        .collect::<BTreeSet<_>>()
-                        .into_iter()
-                        .collect(),
-                );
+                anomalies.send_replace(live.describe_anomalies());
             } else {
-                sampler.set_members(
-                    &seen.members,
-                    &[],
-                    &Outliers::of(seen, cluster.policy.stale_after),
-                );
+                // The state has changed, and with it perhaps the droplets.
+                let outliers = Outliers::of(observation, cluster.policy.stale_after);
+                sampler.set_members(&observation.members, &[], &outliers);
             }
         }
     });
     receiver
+}
+
+/// Exists while the configuration asks for live samples.
+struct Reading {
+    sampler: Sampler,
+    live: LiveRecorder,
+}
+
+async fn next_batch(reading: Option<&mut Reading>) -> LiveBatch {
+    match reading {
+        Some(reading) => reading.sampler.next().await,
+        None => pending().await,
+    }
+}
+
+struct RecentAnomaly {
+    last_found_at: i64,
+    text: String,
 }
 
 /// Chooses the samples of one cluster that are kept.
@@ -96,8 +104,7 @@ pub struct LiveRecorder {
     /// The last kept second of each droplet.
     kept: BTreeMap<DropletId, i64>,
     next_event: u64,
-    /// When each anomaly was last found, and what was said about it.
-    odd: HashMap<(DropletId, Discriminant<Anomaly>), (i64, String)>,
+    anomalies: HashMap<(DropletId, Discriminant<Anomaly>), RecentAnomaly>,
     has_unreadable_droplet: bool,
 }
 
@@ -105,98 +112,131 @@ impl LiveRecorder {
     pub fn record(&mut self, batch: LiveBatch, cluster: &ClusterState, recorder: &Recorder) {
         let now = batch.second;
         if now < self.timeline.second - CALM_INTERVAL_S {
-            // The clock was wrong.
+            // The clock was wrong and has been set back, so the stored times mean nothing.
             *self = Self { next_event: self.next_event, ..Self::default() };
         }
-        let mut entries: Entries = self.report_unreadable(&batch).into_iter().collect();
+
+        let unreadable = self.report_unreadable(&batch);
         self.timeline.add(batch);
-        let has_new_anomaly = self.add_anomalies(cluster, &mut entries);
-        for (_, entry) in &entries {
-            if let RecordedEntry::Event(event) = entry {
-                tracing::warn!(cluster = cluster.spec.name, "{}", event.text);
-            }
+        let new_anomalies = self.report_new_anomalies(cluster);
+        let has_new_anomaly = !new_anomalies.is_empty();
+
+        let mut entries = Entries::new();
+        for event in unreadable.into_iter().chain(new_anomalies) {
+            tracing::warn!(cluster = cluster.spec.name, "{}", event.text);
+            entries.push((event.at, RecordedEntry::Event(event)));
         }
-        let new_events =
-            &cluster.events[cluster.events.partition_point(|event| event.id < self.next_event)..];
-        self.next_event = new_events.last().map_or(self.next_event, |event| event.id + 1);
-        // What was skipped a moment ago is wanted now.
-        let mut reaches_back = false;
-        if has_new_anomaly || new_events.iter().any(matters) {
-            reaches_back = now > self.dense_until;
+
+        let has_important_event = self.take_new_events(cluster).iter().any(matters);
+        let mut becomes_dense = false;
+        if has_new_anomaly || has_important_event {
+            becomes_dense = now > self.dense_until;
             self.dense_until = now + AROUND_S;
         }
-        self.add_samples(now, reaches_back, &mut entries);
+        self.add_samples(now, becomes_dense, &mut entries);
+
         let account = cluster.observation.as_ref().and_then(|seen| seen.account_id.as_deref());
         recorder.append(recorder.key(&cluster.spec.name, account), now, entries);
     }
 
-    /// Reports only the first droplet, since a key that is refused is refused everywhere.
-    fn report_unreadable(&mut self, batch: &LiveBatch) -> Option<(i64, RecordedEntry)> {
-        let first = batch.updates.iter().filter(|it| it.member.serves()).find_map(|it| {
-            Some((&it.member.droplet, it.error.as_ref().filter(|error| **error != SshError::New)?))
-        });
-        let was_reported = std::mem::replace(&mut self.has_unreadable_droplet, first.is_some());
-        let (droplet, error) = first.filter(|_| !was_reported)?;
-        let text = format!("The programs of {} are not recorded: {error}", droplet.name);
-        Some((
-            batch.second,
-            RecordedEntry::Event(RecordedEvent::new(
-                batch.second,
-                Level::Warning,
-                Some(droplet.id.0),
-                text,
-            )),
-        ))
+    fn take_new_events<'a>(&mut self, cluster: &'a ClusterState) -> &'a [Event] {
+        let first_new = cluster.events.partition_point(|event| event.id < self.next_event);
+        let events = &cluster.events[first_new..];
+        if let Some(last) = events.last() {
+            self.next_event = last.id + 1;
+        }
+        events
     }
 
-    fn add_anomalies(&mut self, cluster: &ClusterState, entries: &mut Entries) -> bool {
-        let (now, count) = (self.timeline.second, entries.len());
-        self.odd.retain(|_, (at, _)| now - *at < SAME_ANOMALY_S);
-        for (id, anomaly) in
-            find_anomalies(&self.timeline, cluster.spec.timing.boot, cluster.policy.warn_disk)
-        {
+    /// Reports only the first droplet, since a key that is refused is refused everywhere.
+    fn report_unreadable(&mut self, batch: &LiveBatch) -> Option<RecordedEvent> {
+        let Some((droplet, error)) = first_unreadable(batch) else {
+            self.has_unreadable_droplet = false;
+            return None;
+        };
+        if self.has_unreadable_droplet {
+            return None;
+        }
+
+        self.has_unreadable_droplet = true;
+        let text = format!("The programs of {} are not recorded: {error}", droplet.name);
+        Some(RecordedEvent::new(batch.second, Level::Warning, Some(droplet.id.0), text))
+    }
+
+    fn report_new_anomalies(&mut self, cluster: &ClusterState) -> Vec<RecordedEvent> {
+        let now = self.timeline.second;
+        self.anomalies.retain(|_, recent| now - recent.last_found_at < SAME_ANOMALY_S);
+
+        let found =
+            find_anomalies(&self.timeline, cluster.spec.timing.boot, cluster.policy.warn_disk);
+        let mut events = Vec::new();
+        for (id, anomaly) in found {
             let name = self.timeline.tracks.get(&id).map_or("", |track| &track.member.droplet.name);
             let text = format!("{name}: {anomaly}");
-            if self.odd.insert((id, discriminant(&anomaly)), (now, text.clone())).is_none() {
+            let recent = RecentAnomaly { last_found_at: now, text: text.clone() };
+            let is_new = self.anomalies.insert((id, discriminant(&anomaly)), recent).is_none();
+
+            if is_new {
                 let level = if anomaly.is_severe() { Level::Error } else { Level::Warning };
-                let event = RecordedEvent::new(now, level, Some(id.0), text);
-                entries.push((
-                    now,
-                    RecordedEntry::Event(RecordedEvent {
-                        symptom: Symptom::of_anomaly(&anomaly),
-                        ..event
-                    }),
-                ));
+                events.push(RecordedEvent {
+                    symptom: Symptom::of_anomaly(&anomaly),
+                    ..RecordedEvent::new(now, level, Some(id.0), text)
+                });
             }
         }
-        entries.len() > count
+        events
     }
 
-    fn add_samples(&mut self, now: i64, reaches_back: bool, entries: &mut Entries) {
+    fn describe_anomalies(&self) -> Vec<String> {
+        let sorted: BTreeSet<_> = self.anomalies.values().map(|recent| &recent.text).collect();
+        sorted.into_iter().cloned().collect()
+    }
+
+    fn add_samples(&mut self, now: i64, becomes_dense: bool, entries: &mut Entries) {
         self.kept.retain(|id, _| self.timeline.tracks.contains_key(id));
+        let is_dense = now <= self.dense_until;
+
         for (id, track) in &self.timeline.tracks {
-            let kept = self.kept.entry(*id).or_default();
-            // All droplets in the same second, so that they can be compared.
-            let is_due = now.div_euclid(CALM_INTERVAL_S) > kept.div_euclid(CALM_INTERVAL_S);
-            let seconds = match (reaches_back, now <= self.dense_until) {
-                (true, _) => AROUND_S,
-                (false, true) => (now - *kept).min(AROUND_S),
-                (false, false) => is_due.into(),
+            let last_kept = self.kept.entry(*id).or_default();
+            // All droplets are due in the same second, so that they can be compared.
+            let is_due = now.div_euclid(CALM_INTERVAL_S) > last_kept.div_euclid(CALM_INTERVAL_S);
+            let seconds_to_keep = if becomes_dense {
+                // The samples that were skipped a moment ago are wanted now.
+                AROUND_S
+            } else if is_dense {
+                (now - *last_kept).min(AROUND_S)
+            } else if is_due {
+                1
+            } else {
+                continue;
             };
-            let samples: Vec<_> = track
-                .before(now, seconds)
-                .filter(|it| now <= self.dense_until || it.scan.is_some())
+
+            let newest_first: Vec<_> = track
+                .before(now, seconds_to_keep)
+                .filter(|sample| is_dense || sample.scan.is_some())
                 .collect();
-            for sample in samples.into_iter().rev() {
-                let previous = track.before(sample.second - 1, 1).find(|it| it.second == *kept);
-                entries.push((
-                    sample.second,
-                    RecordedEntry::Live(id.0, StoredSample::of(sample, previous)),
-                ));
-                *kept = sample.second;
+            for sample in newest_first.into_iter().rev() {
+                // A stored sample can refer to the previous second, but only if that was kept.
+                let previous =
+                    track.before(sample.second - 1, 1).find(|earlier| earlier.second == *last_kept);
+                let stored = StoredSample::of(sample, previous);
+                entries.push((sample.second, RecordedEntry::Live(id.0, stored)));
+                *last_kept = sample.second;
             }
         }
     }
+}
+
+fn first_unreadable(batch: &LiveBatch) -> Option<(&Droplet, &SshError)> {
+    for update in &batch.updates {
+        if update.member.serves()
+            && let Some(error) = &update.error
+            && *error != SshError::New
+        {
+            return Some((&update.member.droplet, error));
+        }
+    }
+    None
 }
 
 fn matters(event: &Event) -> bool {

@@ -62,25 +62,27 @@ impl Symptom {
 /// Returns the symptoms of the last refresh. Failed health checks are left to the lanes, which
 /// older recordings have, too.
 pub(super) fn sightings(cluster: &ClusterState) -> Vec<Sighting> {
-    let found = cluster.findings.iter().filter_map(|finding| {
+    let mut sightings = Vec::new();
+    for finding in cluster.findings.iter() {
         let symptom = match finding.kind {
             FindingKind::Off => Symptom::Off,
             FindingKind::DiskFull { .. } => Symptom::DiskFull,
             FindingKind::ServerErrors { .. } => Symptom::ErrorWarning,
-            _ => return None,
+            _ => continue,
         };
-        Some(Sighting { droplet: finding.droplet.map(|id| id.0), symptom })
-    });
-    let limits =
-        cluster.decision.iter().flat_map(|decision| &decision.blocked_by).filter_map(|refusal| {
-            let symptom = match refusal {
-                Refusal::AtMaximum { max, .. } => Symptom::AtMaximum { droplets: *max },
-                Refusal::SpendingLimit { .. } => Symptom::AtSpendingLimit,
-                _ => return None,
-            };
-            Some(Sighting { droplet: None, symptom })
-        });
-    found.chain(limits).collect()
+        sightings.push(Sighting { droplet: finding.droplet.map(|id| id.0), symptom });
+    }
+
+    let Some(decision) = &cluster.decision else { return sightings };
+    for refusal in &decision.blocked_by {
+        let symptom = match refusal {
+            Refusal::AtMaximum { max, .. } => Symptom::AtMaximum { droplets: *max },
+            Refusal::SpendingLimit { .. } => Symptom::AtSpendingLimit,
+            _ => continue,
+        };
+        sightings.push(Sighting { droplet: None, symptom });
+    }
+    sightings
 }
 
 #[cfg(test)]
@@ -92,7 +94,7 @@ mod tests {
         let text =
             r#"[{"droplet":7,"kind":"on_fire","degrees":451},{"kind":"at_maximum","droplets":6}]"#;
         let read: Vec<Sighting> = serde_json::from_str(text).unwrap();
-        let symptoms: Vec<Symptom> = read.into_iter().map(|it| it.symptom).collect();
+        let symptoms: Vec<Symptom> = read.into_iter().map(|sighting| sighting.symptom).collect();
         assert_eq!(symptoms, [Symptom::Unknown, Symptom::AtMaximum { droplets: 6 }]);
     }
 }

@@ -12,24 +12,25 @@ use crate::model::cluster::{Metric, Sample, Series};
 const NEAR_S: i64 = 120;
 
 /// Returns the errors, the response time, and the requests of all droplets together.
-pub(super) fn of_history(history: &PastMetrics) -> impl Iterator<Item = (Metric, Series)> {
-    let counts = history.serving.samples();
-    let total = move |sample: &Sample| {
+pub(super) fn of_history(history: &PastMetrics) -> Vec<(Metric, Series)> {
+    let mut traffic = Vec::new();
+    for metric in [Metric::Errors, Metric::ResponseTime] {
+        if let Some(series) = history.cluster.get(&metric) {
+            traffic.push((metric, series.clone()));
+        }
+    }
+    if let Some(per_droplet) = history.cluster.get(&Metric::Requests) {
+        traffic.push((Metric::Requests, total_requests(per_droplet, history.serving.samples())));
+    }
+    traffic
+}
+
+/// Multiplies each sample by the number of droplets that were serving then.
+fn total_requests(per_droplet: &Series, counts: &[Sample]) -> Series {
+    Series::new(per_droplet.samples().iter().filter_map(|sample| {
         let count = counts[..counts.partition_point(|count| count.at <= sample.at)].last()?;
         Some(Sample { value: sample.value * count.value, ..*sample })
-    };
-    [Metric::Errors, Metric::ResponseTime, Metric::Requests].into_iter().filter_map(move |metric| {
-        let series = history.cluster.get(&metric)?;
-        let is_shared = metric == Metric::Requests;
-        Some((
-            metric,
-            if is_shared {
-                Series::new(series.samples().iter().filter_map(total))
-            } else {
-                series.clone()
-            },
-        ))
-    })
+    }))
 }
 
 /// Returns what was recorded, and in its gaps what the API knows.
@@ -40,13 +41,16 @@ pub(super) fn combine(
     let mut all = recording.traffic.clone();
     for (metric, from_api) in of_history(history) {
         let recorded = recording.traffic.get(&metric).map(Series::samples).unwrap_or_default();
-        let is_missing = |sample: &&Sample| {
-            let (before, after) =
-                recorded.split_at(recorded.partition_point(|it| it.at < sample.at));
-            let is_near = |it: &Sample| (it.at.as_second() - sample.at.as_second()).abs() < NEAR_S;
-            after.is_empty() || !before.last().into_iter().chain(after.first()).any(is_near)
-        };
-        all.entry(metric).or_default().merge(from_api.samples().iter().filter(is_missing).copied());
+        let missing = from_api.samples().iter().filter(|sample| is_missing(sample, recorded));
+        all.entry(metric).or_default().merge(missing.copied());
     }
     all
+}
+
+/// Returns true if a sample of the API is newer than all recorded ones, or far from them.
+fn is_missing(sample: &Sample, recorded: &[Sample]) -> bool {
+    let (before, after) = recorded.split_at(recorded.partition_point(|other| other.at < sample.at));
+    let Some(next) = after.first() else { return true };
+    let is_far = |other: &Sample| (other.at.as_second() - sample.at.as_second()).abs() >= NEAR_S;
+    is_far(next) && before.last().is_none_or(is_far)
 }

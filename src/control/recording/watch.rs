@@ -1,5 +1,5 @@
-//! Records what the worker publishes anyway: the droplets, their metrics, the traffic, releases and
-//! events.
+//! Records what the control loop publishes anyway: the droplets, their metrics, the traffic,
+//! releases and events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,17 +16,23 @@ use super::{symptom, traffic};
 use crate::control::scaling::{OperationKind, Outcome};
 use crate::control::worker::{AppState, ClusterState, EventKind, PastMetrics};
 use crate::model::cluster::{
-    DropletId, Health, Member, Metric, Observation, Problem, Sample, Stage, elapsed,
+    DropletId, Health, Member, Metric, Observation, Problem, Series, Stage, elapsed,
 };
 
 /// A cluster that has not changed is noted this often.
 const REFRESH_INTERVAL_S: i64 = 120;
 
-/// Records all clusters until the worker ends.
+/// The next refresh is never expected sooner than this.
+const MIN_POLL_INTERVAL_S: i64 = 30;
+
+/// The values of each second, by the key of their metric.
+type ValuesBySecond = BTreeMap<i64, BTreeMap<String, f64>>;
+
+/// Records all clusters until the control loop ends.
 pub async fn record_state(recorder: Arc<Recorder>, mut states: watch::Receiver<Arc<AppState>>) {
     let mut clusters: Vec<StateRecorder> = Vec::new();
     while states.changed().await.is_ok() {
-        // The worker cannot publish while the state is borrowed.
+        // The control loop cannot publish while the state is borrowed.
         let state = Arc::clone(&states.borrow_and_update());
         clusters.resize_with(state.clusters.len(), StateRecorder::default);
         for (known, cluster) in clusters.iter_mut().zip(&state.clusters) {
@@ -57,165 +63,205 @@ pub struct StateRecorder {
 impl StateRecorder {
     /// Records what is new. Events wait for the first refresh, which tells the account.
     pub fn record(&mut self, cluster: &ClusterState, recorder: &Recorder) {
-        let Some(seen) = cluster.observation.as_deref() else { return };
-        if std::mem::replace(&mut self.lost_batches, recorder.lost_batches()) != self.lost_batches {
-            // Without its description, nothing is shown of a droplet.
-            (self.described, self.refresh, self.release) = (BTreeSet::new(), None, None);
-        }
+        let Some(observation) = cluster.observation.as_deref() else { return };
+        self.start_over_after_loss(recorder);
+
         let mut entries = Entries::new();
-        self.add_refresh(cluster, seen, &mut entries);
+        self.add_refresh(cluster, observation, &mut entries);
         if !Arc::ptr_eq(&self.history, &cluster.history) {
             self.history = Arc::clone(&cluster.history);
-            self.add_metrics(seen, &mut entries);
+            self.add_metrics(observation, &mut entries);
             self.add_traffic(cluster, &mut entries);
         }
-        self.add_release(seen, &mut entries);
+        self.add_release(observation, &mut entries);
         self.add_events(cluster, &mut entries);
-        let now = seen.at.as_second();
-        self.described = self.described.split_off(&(now.div_euclid(HOUR_S) - 1, 0));
-        recorder.append(recorder.key(&cluster.spec.name, seen.account_id.as_deref()), now, entries);
+
+        let now = observation.at.as_second();
+        let previous_hour = now.div_euclid(HOUR_S) - 1;
+        self.described.retain(|(hour, _)| *hour >= previous_hour);
+
+        let key = recorder.key(&cluster.spec.name, observation.account_id.as_deref());
+        recorder.append(key, now, entries);
     }
 
-    fn describe(&mut self, id: DropletId, at: i64, seen: &Observation, entries: &mut Entries) {
-        if self.described.insert((at.div_euclid(HOUR_S), id.0)) {
-            entries.extend(
-                seen.member(id)
-                    .map(|member| (at, RecordedEntry::Droplet(RecordedDroplet::of(member)))),
-            );
+    /// A lost batch may have held the description of a droplet, without which nothing is shown of
+    /// it.
+    fn start_over_after_loss(&mut self, recorder: &Recorder) {
+        let lost_batches = recorder.lost_batches();
+        if lost_batches != self.lost_batches {
+            self.lost_batches = lost_batches;
+            self.described.clear();
+            self.refresh = None;
+            self.release = None;
         }
     }
 
-    fn add_refresh(&mut self, cluster: &ClusterState, seen: &Observation, entries: &mut Entries) {
-        let at = seen.at.as_second();
-        let mut droplets = BTreeMap::<LaneState, Vec<u64>>::new();
-        let mut unchecked = Vec::new();
-        let is_health_stale = is_balancer_unread(seen);
-        let healthy_before = std::mem::take(&mut self.once_healthy);
-        for member in &seen.members {
-            let id = member.droplet.id;
-            let is_healthy = member.health == Health::Healthy;
-            let was_healthy = healthy_before.contains(&id);
-            if is_healthy || was_healthy {
-                self.once_healthy.insert(id);
-            }
-
-            let state = LaneState::of(member, was_healthy, &cluster.spec.timing, seen);
-            droplets.entry(state).or_default().push(id.0);
-            let has_result = is_healthy || state == LaneState::Failing;
-            if member.is_in_rotation() && (is_health_stale || !has_result) {
-                unchecked.push(id.0);
-            }
+    fn describe(
+        &mut self,
+        id: DropletId,
+        at: i64,
+        observation: &Observation,
+        entries: &mut Entries,
+    ) {
+        let is_first_in_hour = self.described.insert((at.div_euclid(HOUR_S), id.0));
+        if is_first_in_hour && let Some(member) = observation.member(id) {
+            entries.push((at, RecordedEntry::Droplet(RecordedDroplet::of(member))));
         }
+    }
 
-        let symptoms = Some(symptom::sightings(cluster));
-        let removing = seen.members.iter().filter(|member| is_being_removed(member, cluster));
-        let removing = Some(removing.map(|member| member.droplet.id.0).collect());
-        let is_same = |last: &RecordedRefresh| {
-            last.droplets == droplets
-                && last.symptoms == symptoms
-                && last.unchecked == unchecked
-                && last.removing == removing
-        };
-        if self
-            .refresh
-            .as_ref()
-            .is_some_and(|last| is_same(last) && (at - last.at).abs() < REFRESH_INTERVAL_S)
-        {
+    fn add_refresh(
+        &mut self,
+        cluster: &ClusterState,
+        observation: &Observation,
+        entries: &mut Entries,
+    ) {
+        let refresh = self.to_refresh(cluster, observation);
+        self.update_once_healthy(observation);
+        if self.refresh.as_ref().is_some_and(|last| is_repetition(&refresh, last)) {
             return;
         }
-        for member in &seen.members {
-            self.describe(member.droplet.id, at, seen, entries);
+
+        for member in &observation.members {
+            self.describe(member.droplet.id, refresh.at, observation, entries);
         }
-        let interval = cluster.next_refresh.map_or(0, |next| next.as_second() - at).max(30);
-        let refresh = RecordedRefresh {
-            at,
-            until: at + REFRESH_INTERVAL_S + 2 * interval,
-            droplets,
-            symptoms,
-            unchecked,
-            removing,
-        };
-        entries.push((at, RecordedEntry::Seen(refresh.clone())));
+        entries.push((refresh.at, RecordedEntry::Seen(refresh.clone())));
         self.refresh = Some(refresh);
     }
 
-    fn add_metrics(&mut self, seen: &Observation, entries: &mut Entries) {
+    fn to_refresh(&self, cluster: &ClusterState, observation: &Observation) -> RecordedRefresh {
+        let is_health_stale = is_balancer_unread(observation);
+        let mut droplets = BTreeMap::<LaneState, Vec<u64>>::new();
+        let mut unchecked = Vec::new();
+        let mut removing = Vec::new();
+        for member in &observation.members {
+            let id = member.droplet.id;
+            let was_healthy = self.once_healthy.contains(&id);
+            let state = LaneState::of(member, was_healthy, &cluster.spec.timing, observation);
+            droplets.entry(state).or_default().push(id.0);
+
+            let has_result = member.health == Health::Healthy || state == LaneState::Failing;
+            if member.is_in_rotation() && (is_health_stale || !has_result) {
+                unchecked.push(id.0);
+            }
+            if is_being_removed(member, cluster) {
+                removing.push(id.0);
+            }
+        }
+
+        let at = observation.at.as_second();
+        let until_next_s = cluster.next_refresh.map_or(0, |next| next.as_second() - at);
+        let grace_s = 2 * until_next_s.max(MIN_POLL_INTERVAL_S);
+        RecordedRefresh {
+            at,
+            until: at + REFRESH_INTERVAL_S + grace_s,
+            droplets,
+            symptoms: Some(symptom::sightings(cluster)),
+            unchecked,
+            removing: Some(removing),
+        }
+    }
+
+    /// Adds the droplets that are healthy now, and forgets those that are gone.
+    fn update_once_healthy(&mut self, observation: &Observation) {
+        let healthy_before = std::mem::take(&mut self.once_healthy);
+        for member in &observation.members {
+            if member.health == Health::Healthy || healthy_before.contains(&member.droplet.id) {
+                self.once_healthy.insert(member.droplet.id);
+            }
+        }
+    }
+
+    fn add_metrics(&mut self, observation: &Observation, entries: &mut Entries) {
         let history = Arc::clone(&self.history);
         self.samples.retain(|(id, _), _| history.droplets.contains_key(id));
-        for (id, metrics) in &history.droplets {
-            let mut new = BTreeMap::<i64, BTreeMap<String, f64>>::new();
-            for (metric, series) in metrics {
-                let (Some(first), Some(last)) = (series.samples().first(), series.last()) else {
-                    continue;
-                };
-                let [from, to] = self.samples.entry((*id, *metric)).or_insert([i64::MAX, i64::MIN]);
-                for sample in
-                    series.samples().iter().filter(|it| !(*from..=*to).contains(&it.at.as_second()))
-                {
-                    new.entry(sample.at.as_second())
-                        .or_default()
-                        .insert(metric.key().to_owned(), rounded(sample.value));
-                }
-                (*from, *to) = (first.at.as_second().min(*from), last.at.as_second().max(*to));
+
+        for (&id, metrics) in &history.droplets {
+            let mut unrecorded = ValuesBySecond::new();
+            for (&metric, series) in metrics {
+                self.collect_unrecorded(id, metric, series, &mut unrecorded);
             }
-            for (at, values) in new {
-                self.describe(*id, at, seen, entries);
+            for (at, values) in unrecorded {
+                self.describe(id, at, observation, entries);
                 entries.push((at, RecordedEntry::Metrics { droplet: id.0, at, values }));
             }
         }
     }
 
+    /// Collects the samples outside of the recorded range of a series, and widens that range.
+    fn collect_unrecorded(
+        &mut self,
+        id: DropletId,
+        metric: Metric,
+        series: &Series,
+        unrecorded: &mut ValuesBySecond,
+    ) {
+        const EMPTY_RANGE: [i64; 2] = [i64::MAX, i64::MIN];
+        let [from, to] = self.samples.entry((id, metric)).or_insert(EMPTY_RANGE);
+        let recorded_before = *from..=*to;
+
+        for sample in series.samples() {
+            let at = sample.at.as_second();
+            if !recorded_before.contains(&at) {
+                insert_rounded(unrecorded, at, metric, sample.value);
+                *from = at.min(*from);
+                *to = at.max(*to);
+            }
+        }
+    }
+
     fn add_traffic(&mut self, cluster: &ClusterState, entries: &mut Entries) {
-        let mut new = BTreeMap::<i64, BTreeMap<String, f64>>::new();
+        let mut unrecorded = ValuesBySecond::new();
         for (metric, series) in traffic::of_history(&cluster.history) {
-            let last = self.traffic.entry(metric).or_insert(i64::MIN);
-            // The samples of a long period are means, which would hide the peaks that another
-            // process has recorded.
-            let is_fine = |pair: &&[Sample]| {
-                elapsed(pair[0].at, pair[1].at) <= cluster.policy.metrics_step * 2
-            };
-            for sample in series.samples().windows(2).filter(is_fine).flatten() {
-                if sample.at.as_second() > *last {
-                    *last = sample.at.as_second();
-                    new.entry(*last)
-                        .or_default()
-                        .insert(metric.key().to_owned(), rounded(sample.value));
+            let recorded_until = self.traffic.entry(metric).or_insert(i64::MIN);
+            for pair in series.samples().windows(2) {
+                // Samples that are far apart are means, which would hide the peaks that another
+                // process has recorded.
+                if elapsed(pair[0].at, pair[1].at) > cluster.policy.metrics_step * 2 {
+                    continue;
+                }
+                for sample in pair {
+                    let at = sample.at.as_second();
+                    if at > *recorded_until {
+                        insert_rounded(&mut unrecorded, at, metric, sample.value);
+                        *recorded_until = at;
+                    }
                 }
             }
         }
-        entries.extend(
-            new.into_iter().map(|(at, values)| (at, RecordedEntry::Traffic { at, values })),
-        );
-    }
 
-    fn add_release(&mut self, seen: &Observation, entries: &mut Entries) {
-        let Some(release) = RecordedRelease::of(seen) else { return };
-        if self
-            .release
-            .as_ref()
-            .is_none_or(|last| (last.at, last.result) != (release.at, release.result))
-        {
-            // In the file of its own time, an old release expires like everything else.
-            entries.push((
-                release.decided_at.unwrap_or(release.at),
-                RecordedEntry::Release(release.clone()),
-            ));
-            self.release = Some(release);
+        for (at, values) in unrecorded {
+            entries.push((at, RecordedEntry::Traffic { at, values }));
         }
     }
 
-    fn add_events(&mut self, cluster: &ClusterState, entries: &mut Entries) {
-        for event in
-            &cluster.events[cluster.events.partition_point(|event| event.id < self.next_event)..]
+    fn add_release(&mut self, observation: &Observation, entries: &mut Entries) {
+        let Some(release) = RecordedRelease::of(observation) else { return };
+        if let Some(last) = &self.release
+            && last.at == release.at
+            && last.result == release.result
         {
+            return;
+        }
+
+        // In the file of its own time, an old release expires like everything else.
+        let at = release.decided_at.unwrap_or(release.at);
+        entries.push((at, RecordedEntry::Release(release.clone())));
+        self.release = Some(release);
+    }
+
+    fn add_events(&mut self, cluster: &ClusterState, entries: &mut Entries) {
+        let first_new = cluster.events.partition_point(|event| event.id < self.next_event);
+        for event in &cluster.events[first_new..] {
             self.next_event = event.id + 1;
-            let (at, droplet) = (event.at.as_second(), event.kind.droplet().map(|id| id.0));
+
+            let at = event.at.as_second();
+            let droplet = event.kind.droplet().map(|id| id.0);
             let mut recorded = RecordedEvent::new(at, event.level(), droplet, event.text());
             match &event.kind {
                 EventKind::OperationStarted { kind, reason, .. } => {
                     recorded.operation = Some((kind.key.to_owned(), reason.clone()));
                 }
-                // The others have no event for their start.
+                // Releases and pauses have no event for their start.
                 EventKind::OperationEnded { kind, outcome, .. }
                     if !kind.is_of_release() && !kind.is_of_pause() =>
                 {
@@ -234,11 +280,22 @@ impl StateRecorder {
 
 /// Returns true if metrics could not be read that belong to no droplet. The observation then
 /// repeats the last results of the health checks.
-fn is_balancer_unread(seen: &Observation) -> bool {
-    let is_droplet = |name: &String| seen.members.iter().any(|member| member.droplet.name == *name);
-    seen.problems
-        .iter()
-        .any(|it| matches!(it, Problem::MetricsUnread { sources, .. } if !sources.iter().all(is_droplet)))
+fn is_balancer_unread(observation: &Observation) -> bool {
+    let is_droplet =
+        |name: &String| observation.members.iter().any(|member| member.droplet.name == *name);
+    observation.problems.iter().any(|problem| match problem {
+        Problem::MetricsUnread { sources, .. } => !sources.iter().all(is_droplet),
+        _ => false,
+    })
+}
+
+/// Returns true if a refresh only says what a recent one has said.
+fn is_repetition(refresh: &RecordedRefresh, last: &RecordedRefresh) -> bool {
+    (refresh.at - last.at).abs() < REFRESH_INTERVAL_S
+        && refresh.droplets == last.droplets
+        && refresh.symptoms == last.symptoms
+        && refresh.unchecked == last.unchecked
+        && refresh.removing == last.removing
 }
 
 fn is_being_removed(member: &Member, cluster: &ClusterState) -> bool {
@@ -252,6 +309,7 @@ fn is_being_removed(member: &Member, cluster: &ClusterState) -> bool {
         && operation.droplets().any(|id| id == member.droplet.id)
 }
 
-fn rounded(value: f64) -> f64 {
-    (value * 100.0).round() / 100.0
+fn insert_rounded(values: &mut ValuesBySecond, at: i64, metric: Metric, value: f64) {
+    let rounded = (value * 100.0).round() / 100.0;
+    values.entry(at).or_default().insert(metric.key().to_owned(), rounded);
 }

@@ -7,7 +7,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
@@ -27,7 +27,12 @@ const PARTS_OF_LIMIT: u64 = 100;
 pub(super) type Entries = Vec<(i64, RecordedEntry)>;
 
 /// Entries with their cluster and the time.
-type Batch = (RecordingKey, i64, Entries);
+#[derive(Debug)]
+struct Batch {
+    key: RecordingKey,
+    now: i64,
+    entries: Entries,
+}
 
 /// What was not written.
 #[derive(Debug, Default)]
@@ -48,23 +53,22 @@ pub struct Recorder {
     thread: OnceLock<Option<WriterThread<Batch>>>,
     losses: Arc<Losses>,
     /// The local time at the start, which no later change of a clock affects.
-    started: (i64, Instant),
+    started_at: i64,
+    started: Instant,
 }
 
 impl Recorder {
     /// `run` has to be unique, and safe in the name of a file.
     pub fn new(state_folder: &Path, api_url: &str, run: &str, retention: RecordingLimits) -> Self {
-        let (state_folder, api_url, run) =
-            (state_folder.to_owned(), api_url.to_owned(), run.to_owned());
-        let started = (Timestamp::now().as_second(), Instant::now());
         Self {
-            state_folder,
-            api_url,
-            run,
+            state_folder: state_folder.to_owned(),
+            api_url: api_url.to_owned(),
+            run: run.to_owned(),
             retention,
             thread: OnceLock::new(),
             losses: Arc::default(),
-            started,
+            started_at: Timestamp::now().as_second(),
+            started: Instant::now(),
         }
     }
 
@@ -82,7 +86,7 @@ impl Recorder {
 
     /// Says why entries are being lost.
     pub fn problem(&self) -> Option<String> {
-        self.losses.problem.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.losses.problem().clone()
     }
 
     pub(super) fn lost_batches(&self) -> u64 {
@@ -91,52 +95,57 @@ impl Recorder {
 
     /// Never blocks. `now` is the server's time.
     pub(super) fn append(&self, key: RecordingKey, now: i64, entries: Entries) {
+        if entries.is_empty() {
+            return;
+        }
+
         // A file is only old if both clocks say so.
-        let now =
-            now.min(self.started.0.saturating_add_unsigned(self.started.1.elapsed().as_secs()));
-        let thread = || self.thread.get_or_init(|| self.start_thread()).as_ref();
-        if !entries.is_empty() && !thread().is_some_and(|thread| thread.send((key, now, entries))) {
-            self.losses.report(Some("the disk is too slow".to_owned()));
+        let local_now = self.started_at.saturating_add_unsigned(self.started.elapsed().as_secs());
+        let batch = Batch { key, now: now.min(local_now), entries };
+
+        let is_queued = match self.thread.get_or_init(|| self.start_thread()) {
+            Some(thread) => thread.send(batch),
+            None => false,
+        };
+        if !is_queued {
+            self.losses.report("the disk is too slow");
         }
     }
 
     /// Waits up to `longest` for all entries to be written.
     pub fn flush(&self, longest: Duration) {
-        self.thread.get().into_iter().flatten().for_each(|thread| thread.flush(longest));
+        if let Some(Some(thread)) = self.thread.get() {
+            thread.flush(longest);
+        }
     }
 
     fn start_thread(&self) -> Option<WriterThread<Batch>> {
-        let (folder, run, losses) =
-            (files::folder(&self.state_folder), self.run.clone(), Arc::clone(&self.losses));
+        let losses = Arc::clone(&self.losses);
         let mut appender = Appender {
-            folder,
-            run,
+            folder: files::folder(&self.state_folder),
+            run: self.run.clone(),
             retention: self.retention,
             pruned_in: 0,
             unchecked_bytes: 0,
             is_torn: false,
         };
-        let write =
-            move |(key, now, entries): Batch| {
-                let result = appender.append(key, now.div_euclid(HOUR_S), &entries);
-                appender.is_torn |= result.is_err();
-                losses.report(result.err().map(|error| {
-                    format!("cannot write to {}: {error}", appender.folder.display())
-                }));
-            };
+
+        let write = move |batch| appender.write(&batch, &losses);
         WriterThread::start("recording", QUEUE_LENGTH, write).ok()
     }
 }
 
 impl Losses {
-    fn report(&self, new: Option<String>) {
-        self.batches.fetch_add(new.is_some().into(), Ordering::Relaxed);
-        let old = std::mem::replace(
-            &mut *self.problem.lock().unwrap_or_else(PoisonError::into_inner),
-            new.clone(),
-        );
-        if let (None, Some(why)) = (old, new) {
-            tracing::warn!("Nothing is recorded: {why}. Scaling continues");
+    fn problem(&self) -> MutexGuard<'_, Option<String>> {
+        self.problem.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Counts a lost batch. Only the first one of a series is logged.
+    fn report(&self, reason: &str) {
+        self.batches.fetch_add(1, Ordering::Relaxed);
+        let previous = self.problem().replace(reason.to_owned());
+        if previous.is_none() {
+            tracing::warn!("Nothing is recorded: {reason}. Scaling continues");
         }
     }
 }
@@ -153,48 +162,74 @@ struct Appender {
 }
 
 impl Appender {
-    fn append(&mut self, key: RecordingKey, now_hour: i64, entries: &Entries) -> io::Result<()> {
-        let mut texts = BTreeMap::<i64, Vec<u8>>::new();
-        for (at, entry) in
-            entries.iter().filter(|(at, _)| at.div_euclid(HOUR_S) > now_hour - self.retention.hours)
-        {
-            let start = || if self.is_torn { b"\n".to_vec() } else { Vec::new() };
-            let text = texts.entry(at.div_euclid(HOUR_S)).or_insert_with(start);
-            serde_json::to_writer(&mut *text, entry)?;
-            text.push(b'\n');
+    fn write(&mut self, batch: &Batch, losses: &Losses) {
+        match self.append(batch) {
+            Ok(()) => *losses.problem() = None,
+            Err(error) => {
+                self.is_torn = true;
+                losses.report(&format!("cannot write to {}: {error}", self.folder.display()));
+            }
         }
-        self.make_room(now_hour, texts.values().map(|text| text.len() as u64).sum())?;
+    }
+
+    fn append(&mut self, batch: &Batch) -> io::Result<()> {
+        let now_hour = batch.now.div_euclid(HOUR_S);
+        let texts = self.serialize_by_hour(&batch.entries, now_hour)?;
+        let bytes = texts.values().map(|text| text.len() as u64).sum();
+        self.make_room(now_hour, bytes)?;
+
+        let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK;
         let mut options = OpenOptions::new();
-        options
-            .append(true)
-            .create(true)
-            .mode(0o600)
-            .custom_flags((OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed());
+        options.append(true).create(true).mode(0o600).custom_flags(flags.bits().cast_signed());
         for (hour, text) in texts {
-            options
-                .open(self.folder.join(files::file_name(hour, key, &self.run)))?
-                .write_all(&text)?;
+            let path = self.folder.join(files::file_name(hour, batch.key, &self.run));
+            options.open(path)?.write_all(&text)?;
         }
         Ok(())
     }
 
+    fn serialize_by_hour(
+        &self,
+        entries: &Entries,
+        now_hour: i64,
+    ) -> io::Result<BTreeMap<i64, Vec<u8>>> {
+        let mut texts = BTreeMap::<i64, Vec<u8>>::new();
+        for (at, entry) in entries {
+            let hour = at.div_euclid(HOUR_S);
+            let is_expired = hour <= now_hour - self.retention.hours;
+            if is_expired {
+                continue;
+            }
+
+            let text = texts.entry(hour).or_default();
+            if text.is_empty() && self.is_torn {
+                // A failed write may have left half a line, which must not damage the next one.
+                text.push(b'\n');
+            }
+            serde_json::to_writer(&mut *text, entry)?;
+            text.push(b'\n');
+        }
+        Ok(texts)
+    }
+
     fn make_room(&mut self, now_hour: i64, bytes: u64) -> io::Result<()> {
         DirBuilder::new().recursive(true).mode(0o700).create(&self.folder)?;
-        let part = self.retention.bytes / PARTS_OF_LIMIT;
+
+        let bytes_between_checks = self.retention.bytes / PARTS_OF_LIMIT;
         self.unchecked_bytes += bytes;
-        if self.pruned_in != now_hour || self.unchecked_bytes > part {
-            // A few other processes can write their parts meanwhile.
-            files::prune(&self.folder, self.retention, now_hour, bytes + 4 * part)?;
-            (self.pruned_in, self.unchecked_bytes) = (now_hour, 0);
+        if self.pruned_in != now_hour || self.unchecked_bytes > bytes_between_checks {
+            // A few other processes can each write as much before their next check.
+            let room_bytes = bytes + 4 * bytes_between_checks;
+            files::prune(&self.folder, self.retention, now_hour, room_bytes)?;
+            self.pruned_in = now_hour;
+            self.unchecked_bytes = 0;
         }
+
         let disk = statvfs(&self.folder)?;
-        if disk.f_bavail.saturating_mul(disk.f_frsize)
-            < self.retention.reserve_bytes.saturating_add(bytes)
-        {
-            let text = format!(
-                "the disk has less than {} MB left",
-                self.retention.reserve_bytes / 1_000_000
-            );
+        let free_bytes = disk.f_bavail.saturating_mul(disk.f_frsize);
+        if free_bytes < self.retention.reserve_bytes.saturating_add(bytes) {
+            let reserve_mb = self.retention.reserve_bytes / 1_000_000;
+            let text = format!("the disk has less than {reserve_mb} MB left");
             return Err(io::Error::new(io::ErrorKind::StorageFull, text));
         }
         Ok(())
