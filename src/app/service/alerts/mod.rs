@@ -1,22 +1,19 @@
 //! Finds out what users are notified of. Each event is reported once, and a state that comes and
 //! goes at most once an hour.
 
+mod current;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
+use self::current::CurrentAlerts;
 use crate::config::AlertEvent;
-use crate::control::next::{BlockReason, Next};
 use crate::control::worker::{ClusterState, ConnectionState};
-use crate::io::cloud::CloudErrorKind;
-use crate::model::cluster::{
-    DropletId, Member, Metric, Problem, ReleaseKind, ReleaseState, Verdict, elapsed, short_list,
-};
-use crate::model::findings::{CertificateProblem, FindingKind, GONE, Level, RESOLVED};
-use crate::model::policy::{Reason, Refusal};
-use crate::model::release::remark_on_times;
+use crate::model::cluster::{DropletId, Member, Metric, elapsed, short_list};
+use crate::model::findings::{CertificateProblem, GONE, Level, RESOLVED};
 use crate::util::text::clean;
 
 /// An event is over if it has not occurred for this long.
@@ -27,7 +24,7 @@ const MIN_INTERVAL: Duration = Duration::from_secs(3600);
 
 const DAY: Duration = Duration::from_secs(86_400);
 
-const CERTIFICATES: AlertKey = (AlertEvent::CertificateExpiring, None);
+const CERTIFICATES: AlertKey = AlertKey { event: AlertEvent::CertificateExpiring, subject: None };
 
 /// A message to a user.
 #[derive(Debug, Clone, PartialEq)]
@@ -74,14 +71,22 @@ impl Notification {
     /// Returns the body for a webhook.
     pub fn to_json(&self) -> Value {
         json!({
-            "id": self.id, "time": format!("{:.0}", self.at), "cluster": self.cluster, "event": self.event.key(),
-            "resolved": self.resolved.map(AlertEvent::key), "message": self.text,
+            "id": self.id,
+            "time": format!("{:.0}", self.at),
+            "cluster": self.cluster,
+            "event": self.event.key(),
+            "resolved": self.resolved.map(AlertEvent::key),
+            "message": self.text,
         })
     }
 }
 
-/// An event, and the id of the droplet or the number of the release that it is about.
-type AlertKey = (AlertEvent, Option<u64>);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct AlertKey {
+    event: AlertEvent,
+    /// The ID of the droplet or the number of the release that the event is about.
+    subject: Option<u64>,
+}
 
 struct Alert {
     since: Timestamp,
@@ -110,15 +115,14 @@ impl Alerts {
     /// A certificate is a problem for weeks, and one message is easily forgotten. So it is repeated
     /// each week, and in the end each day.
     fn reopen_for_reminder(&mut self, now: Timestamp) {
+        if self.certificates.is_empty() {
+            return;
+        }
+
         let is_urgent = self.certificates.iter().any(|problem| problem.level == Level::Error);
         let interval = if is_urgent { DAY } else { DAY * 7 };
-        let is_due =
-            |alert: &&mut Alert| alert.notified_at.is_some_and(|at| elapsed(at, now) >= interval);
-        if let Some(alert) = self
-            .known
-            .get_mut(&CERTIFICATES)
-            .filter(is_due)
-            .filter(|_| !self.certificates.is_empty())
+        if let Some(alert) = self.known.get_mut(&CERTIFICATES)
+            && alert.notified_at.is_some_and(|at| elapsed(at, now) >= interval)
         {
             alert.is_open = false;
         }
@@ -126,245 +130,188 @@ impl Alerts {
 
     /// Returns what is new. Call it every few seconds.
     pub fn update(&mut self, cluster: &ClusterState, now: Timestamp) -> Vec<Notification> {
-        let updated_at = std::mem::replace(&mut self.updated_at, now);
+        self.prolong_undecided(cluster, now);
+        self.reopen_for_reminder(now);
+        for (key, text) in CurrentAlerts::find(cluster, &self.certificates) {
+            self.mark_seen(key, text, now);
+        }
+
+        let mut notifications = self.open_due(cluster, now);
+        notifications.extend(self.close_ended(cluster, now));
+        self.known.retain(|_, alert| alert.is_open || elapsed(alert.last_seen, now) < MIN_INTERVAL);
+
+        self.mark_end_of_incident(&mut notifications, now);
+        notifications
+    }
+
+    /// Keeps the events of the last update going, as long as it is not known whether they are over.
+    fn prolong_undecided(&mut self, cluster: &ClusterState, now: Timestamp) {
         for (key, alert) in &mut self.known {
-            if alert.last_seen == updated_at && may_continue(*key, cluster) {
+            if alert.last_seen == self.updated_at && may_continue(*key, cluster) {
                 alert.last_seen = now;
             }
         }
-        self.reopen_for_reminder(now);
-        let certificates = self
-            .certificates
-            .iter()
-            .map(CertificateProblem::text)
-            .reduce(|all, next| format!("{all}; {next}"));
-        for (key, text) in
-            current(cluster).into_iter().chain(certificates.map(|text| (CERTIFICATES, text)))
-        {
-            let new = Alert {
-                since: now,
-                last_seen: now,
-                text: String::new(),
-                notified_at: None,
-                is_open: false,
-            };
-            let alert = self.known.entry(key).or_insert(new);
-            if elapsed(alert.last_seen, now) >= CALM {
-                alert.since = now;
-            }
-            (alert.last_seen, alert.text) = (now, text);
+        self.updated_at = now;
+    }
+
+    fn mark_seen(&mut self, key: AlertKey, text: String, now: Timestamp) {
+        let alert = self.known.entry(key).or_insert_with(|| Alert::new(now));
+        if alert.is_over(now) {
+            alert.since = now;
         }
-        let (mut started, mut ended) =
-            (BTreeMap::<_, Vec<String>>::new(), BTreeMap::<_, Vec<(&str, String)>>::new());
-        for ((event, droplet), alert) in &mut self.known {
-            if alert.is_new(*event, now) {
-                (alert.notified_at, alert.is_open) = (Some(now), true);
-                started.entry(*event).or_default().push(alert.text.clone());
-            } else if alert.is_open && elapsed(alert.last_seen, now) >= CALM {
-                alert.is_open = false;
-                if !event.is_lasting() {
-                    continue;
-                }
-                let is_gone = droplet
-                    .zip(cluster.observation.as_ref())
-                    .is_some_and(|(id, seen)| seen.member(DropletId(id)).is_none());
-                let how = if is_gone { GONE } else { RESOLVED };
-                ended.entry(*event).or_default().push((how, alert.text.clone()));
+        alert.last_seen = now;
+        alert.text = text;
+    }
+
+    /// Opens the alerts that are due. Returns one notification for each kind of event.
+    fn open_due(&mut self, cluster: &ClusterState, now: Timestamp) -> Vec<Notification> {
+        let mut started = BTreeMap::<AlertEvent, Vec<String>>::new();
+        for (key, alert) in &mut self.known {
+            if alert.is_due(key.event, now) {
+                alert.is_open = true;
+                alert.notified_at = Some(now);
+                started.entry(key.event).or_default().push(alert.text.clone());
             }
         }
-        self.known.retain(|_, alert| alert.is_open || elapsed(alert.last_seen, now) < MIN_INTERVAL);
-        let notification = |event, resolved, text: String| {
-            Notification::new(&cluster.spec.name, event, resolved, &text, now)
-        };
-        let started = started
-            .iter()
-            .map(|(event, texts)| notification(*event, None, short_list(texts, String::clone)));
-        let ended = ended.iter().map(|(event, ends)| {
-            notification(AlertEvent::Recovered, Some(*event), describe_ends(ends))
-        });
-        let mut all: Vec<Notification> = started.chain(ended).collect();
-        self.mark_end_of_incident(&mut all, now);
-        all
+
+        let mut notifications = Vec::new();
+        for (event, texts) in started {
+            let text = short_list(&texts, String::clone);
+            notifications.push(Notification::new(&cluster.spec.name, event, None, &text, now));
+        }
+        notifications
+    }
+
+    /// Closes the alerts that are over. Returns one notification for each kind of lasting event.
+    fn close_ended(&mut self, cluster: &ClusterState, now: Timestamp) -> Vec<Notification> {
+        let mut ended = BTreeMap::<AlertEvent, EndedProblems>::new();
+        for (key, alert) in &mut self.known {
+            if !alert.is_open || !alert.is_over(now) {
+                continue;
+            }
+            alert.is_open = false;
+            if !key.event.is_lasting() {
+                continue;
+            }
+
+            let problems = ended.entry(key.event).or_default();
+            if is_droplet_gone(*key, cluster) {
+                problems.gone.push(alert.text.clone());
+            } else {
+                problems.resolved.push(alert.text.clone());
+            }
+        }
+
+        ended
+            .into_iter()
+            .map(|(event, problems)| {
+                let text = problems.describe();
+                Notification::new(
+                    &cluster.spec.name,
+                    AlertEvent::Recovered,
+                    Some(event),
+                    &text,
+                    now,
+                )
+            })
+            .collect()
     }
 
     fn mark_end_of_incident(&mut self, notifications: &mut [Notification], now: Timestamp) {
-        let is_of_incident = |event| {
-            matches!(
-                event,
-                AlertEvent::ServerErrors | AlertEvent::DropletFailing | AlertEvent::AtMaximum
-            )
-        };
-        if self.known.iter().any(|((event, _), alert)| alert.is_open && is_of_incident(*event)) {
+        let is_ongoing =
+            self.known.iter().any(|(key, alert)| alert.is_open && is_of_incident(key.event));
+        if is_ongoing {
             self.incident_since.get_or_insert(now);
-        } else if let Some(last) =
-            notifications.iter_mut().rfind(|it| it.resolved.is_some_and(is_of_incident))
-        {
-            last.ends_incident = self.incident_since.take();
+            return;
+        }
+
+        let last_recovery = notifications
+            .iter_mut()
+            .rfind(|notification| notification.resolved.is_some_and(is_of_incident));
+        if let Some(notification) = last_recovery {
+            notification.ends_incident = self.incident_since.take();
         }
     }
 }
 
-/// Lists the problems that have ended, after the words for how they did.
-fn describe_ends(ends: &[(&str, String)]) -> String {
-    let describe = |how| {
-        let texts: Vec<&String> =
-            ends.iter().filter(|(other, _)| *other == how).map(|(_, text)| text).collect();
-        (!texts.is_empty()).then(|| format!("{how}: {}", short_list(&texts, |text| *text)))
-    };
-    [RESOLVED, GONE].into_iter().filter_map(describe).collect::<Vec<_>>().join(". ")
+fn is_of_incident(event: AlertEvent) -> bool {
+    matches!(event, AlertEvent::ServerErrors | AlertEvent::DropletFailing | AlertEvent::AtMaximum)
+}
+
+/// The texts of the problems that have ended.
+#[derive(Default)]
+struct EndedProblems {
+    resolved: Vec<String>,
+    /// Those whose droplet no longer exists.
+    gone: Vec<String>,
+}
+
+impl EndedProblems {
+    fn describe(&self) -> String {
+        let mut sentences = Vec::new();
+        for (how, texts) in [(RESOLVED, &self.resolved), (GONE, &self.gone)] {
+            if !texts.is_empty() {
+                sentences.push(format!("{how}: {}", short_list(texts, String::clone)));
+            }
+        }
+        sentences.join(". ")
+    }
 }
 
 impl Alert {
-    fn is_new(&self, event: AlertEvent, now: Timestamp) -> bool {
-        // The API is unavailable for a moment now and then, and new droplets have no metrics yet.
-        let delay = if matches!(event, AlertEvent::CannotScale | AlertEvent::ReleaseProblem) {
-            CALM
-        } else {
-            Duration::ZERO
-        };
-        let is_recent = self.notified_at.is_some_and(|at| elapsed(at, now) < MIN_INTERVAL);
-        !self.is_open && !is_recent && self.last_seen == now && elapsed(self.since, now) >= delay
+    fn new(now: Timestamp) -> Self {
+        Self { since: now, last_seen: now, text: String::new(), notified_at: None, is_open: false }
     }
+
+    fn is_over(&self, now: Timestamp) -> bool {
+        elapsed(self.last_seen, now) >= CALM
+    }
+
+    fn is_due(&self, event: AlertEvent, now: Timestamp) -> bool {
+        let is_going_on = self.last_seen == now;
+        let was_just_reported = self.notified_at.is_some_and(|at| elapsed(at, now) < MIN_INTERVAL);
+        if !is_going_on || self.is_open || was_just_reported {
+            return false;
+        }
+
+        match event {
+            // These often pass: the API is unavailable for a moment now and then, and new droplets
+            // have no metrics yet.
+            AlertEvent::CannotScale | AlertEvent::ReleaseProblem => {
+                elapsed(self.since, now) >= CALM
+            }
+            _ => true,
+        }
+    }
+}
+
+fn is_droplet_gone(key: AlertKey, cluster: &ClusterState) -> bool {
+    let Some(id) = key.subject else { return false };
+    let Some(observation) = &cluster.observation else { return false };
+    observation.member(DropletId(id)).is_none()
 }
 
 /// Returns true if it is not known yet whether an event is over.
-fn may_continue((event, droplet): AlertKey, cluster: &ClusterState) -> bool {
-    // A droplet that leaves is no longer checked.
-    let member = droplet.and_then(|id| cluster.observation.as_ref()?.member(DropletId(id)));
-    let is_checked = matches!(event, AlertEvent::DiskFull | AlertEvent::DropletFailing);
-    let errors =
-        cluster.observation.as_ref().and_then(|seen| seen.cluster_readings.get(&Metric::Errors));
-    let may_fail = cluster
-        .policy
-        .warn_errors
-        .is_some_and(|limit| errors.is_none_or(|errors| errors.value > limit));
-    cluster.connection != ConnectionState::Live
-        || cluster.is_operating()
-        || (is_checked && member.is_some_and(Member::is_draining))
-        || (event == AlertEvent::ServerErrors && may_fail)
-}
+fn may_continue(key: AlertKey, cluster: &ClusterState) -> bool {
+    if cluster.connection != ConnectionState::Live || cluster.is_operating() {
+        return true;
+    }
 
-/// Returns the events that are going on.
-fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
-    let mut found = BTreeMap::new();
-    let mut add = |event, droplet, text: String| {
-        found.entry((event, droplet)).or_insert(text);
-    };
-    match &cluster.connection {
-        ConnectionState::Starting => return found,
-        ConnectionState::Failing { error, kind, .. } => {
-            let is_refused =
-                matches!(kind, CloudErrorKind::InvalidToken | CloudErrorKind::MissingScope { .. });
-            let event = if is_refused { AlertEvent::TokenRefused } else { AlertEvent::CannotScale };
-            add(event, None, error.clone());
-            return found;
+    let observation = cluster.observation.as_deref();
+    match key.event {
+        // A droplet that leaves is no longer checked.
+        AlertEvent::DiskFull | AlertEvent::DropletFailing => {
+            let member = key.subject.and_then(|id| observation?.member(DropletId(id)));
+            member.is_some_and(Member::is_draining)
         }
-        ConnectionState::Live => {}
-    }
-    for finding in cluster.findings.iter() {
-        match &finding.kind {
-            FindingKind::Problem(problem)
-                if problem.is_misconfiguration()
-                    || matches!(
-                        problem,
-                        Problem::SnapshotDeleted { .. } | Problem::CheckCannotRun { .. }
-                    ) =>
-            {
-                add(AlertEvent::CannotScale, None, finding.text());
-            }
-            FindingKind::ServerErrors { .. } => add(AlertEvent::ServerErrors, None, finding.text()),
-            FindingKind::DiskFull { .. } => {
-                add(AlertEvent::DiskFull, finding.droplet.map(|id| id.0), finding.text())
-            }
-            FindingKind::NotDrained(_) => {
-                add(AlertEvent::CannotScale, finding.droplet.map(|id| id.0), finding.text())
-            }
-            FindingKind::Release(_) => add(AlertEvent::ReleaseProblem, None, finding.text()),
-            FindingKind::DetachedTogether
-            | FindingKind::MassFailure(_)
-            | FindingKind::Off
-            | FindingKind::NeverActive
-            | FindingKind::FailsCheck
-            | FindingKind::Unhealthy => {
-                add(AlertEvent::DropletFailing, finding.droplet.map(|id| id.0), finding.text());
-            }
-            _ => {}
+        // Only a reading within the limit shows that the errors are over.
+        AlertEvent::ServerErrors => {
+            let Some(limit) = cluster.policy.warn_errors else { return false };
+            let errors = observation.and_then(|seen| seen.cluster_readings.get(&Metric::Errors));
+            errors.is_none_or(|errors| errors.value > limit)
         }
+        _ => false,
     }
-    if let Some(observation) =
-        cluster.observation.as_deref().filter(|observation| observation.releasing.is_some())
-        && let Some(release) = &observation.release
-        && let Some(record) =
-            observation.release_record().filter(|record| record.kind != ReleaseKind::Repair)
-    {
-        let (number, in_use) =
-            (Some(record.id.into()), observation.image_name(release.in_use.image));
-        let result = if matches!(record.verdict, Some(Verdict::NotChecked(_))) {
-            "is not checked"
-        } else {
-            "works"
-        };
-        let why =
-            record.verdict.map(|verdict| format!(" ({})", verdict.reason())).unwrap_or_default();
-        match release.state {
-            ReleaseState::Trial => {}
-            ReleaseState::Accepted => {
-                add(
-                    AlertEvent::ReleaseAccepted,
-                    number,
-                    format!(
-                        "{in_use} {result} and replaces the other clones{why}{}",
-                        remark_on_times(observation)
-                    ),
-                );
-            }
-            ReleaseState::Rejected if observation.renewal().is_some() => {
-                add(
-                    AlertEvent::ReleaseRejected,
-                    number,
-                    format!("the renewal has stopped, and {in_use} stays in use{why}"),
-                );
-            }
-            ReleaseState::Rejected => {
-                let other = observation.version_name(&release.other);
-                add(
-                    AlertEvent::ReleaseRejected,
-                    number,
-                    format!("{other} was rolled back, and {in_use} is in use again{why}"),
-                );
-            }
-        }
-    }
-    let Some(decision) = &cluster.decision else { return found };
-    if matches!(decision.reason, Reason::Unknown { .. } | Reason::NoneServing) {
-        add(AlertEvent::CannotScale, None, decision.why());
-    }
-    for refusal in &decision.blocked_by {
-        match refusal {
-            Refusal::AtMaximum { .. } | Refusal::SpendingLimit { .. } => {
-                let leavers =
-                    cluster.observation.as_ref().and_then(|seen| refusal.describe_leavers(seen));
-                let leavers = leavers.map(|text| format!("; {text}")).unwrap_or_default();
-                add(
-                    AlertEvent::AtMaximum,
-                    None,
-                    format!("{refusal}: {}{leavers}", cluster.why(decision)),
-                );
-            }
-            Refusal::BackingOff { .. } => add(AlertEvent::CannotScale, None, refusal.to_string()),
-            _ if refusal.needs_attention() => {
-                add(AlertEvent::CannotScale, None, cluster.explain(refusal))
-            }
-            _ => {}
-        }
-    }
-    // Only the plan of an operation knows these.
-    if let Some(Next::Blocked(BlockReason::Refused(Some(_), refusal))) = cluster.outlook()
-        && refusal.needs_attention()
-    {
-        add(AlertEvent::CannotScale, None, cluster.explain(&refusal));
-    }
-    found
 }
 
 #[cfg(test)]

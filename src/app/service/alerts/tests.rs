@@ -1,8 +1,9 @@
 //! What is reported when, minute by minute.
 
 use super::*;
+use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::Droplet;
-use crate::model::findings::Finding;
+use crate::model::findings::{Finding, FindingKind};
 use crate::tui::fixtures::{Fixture, now};
 
 /// Reports what is sent over an hour, in minutes.
@@ -27,7 +28,8 @@ fn failing(kind: CloudErrorKind) -> ClusterState {
 
 #[test]
 fn the_problem_of_a_deleted_droplet_is_gone_and_not_resolved() {
-    let (mut alerts, mut state) = (Alerts::default(), cluster(Fixture::new(3)));
+    let mut alerts = Alerts::default();
+    let mut state = cluster(Fixture::new(3));
     let full = Finding::for_droplet(
         FindingKind::DiskFull { percent: 95.0 },
         &Droplet::example(7, "web007"),
@@ -58,8 +60,8 @@ fn the_droplet_limit_of_the_account_is_reported_until_there_is_room() {
     let state = |minute| {
         let mut state = cluster(Fixture::new(3).load(0.95));
         let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
-        (observation.droplet_limit, observation.other_droplets) =
-            (Some(5), Some(if minute < 20 { 2 } else { 1 }));
+        observation.droplet_limit = Some(5);
+        observation.other_droplets = Some(if minute < 20 { 2 } else { 1 });
         state.decision =
             Some(crate::model::policy::decide(observation, &state.spec, &state.policy).into());
         state
@@ -114,7 +116,8 @@ fn the_verdict_about_a_release_is_reported_once_and_has_no_end() {
             _ => ReleaseState::Rejected,
         };
         let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
-        let (in_use, other) = (version(1), version(2));
+        let in_use = version(1);
+        let other = version(2);
         let number = if minute < 20 { 1 } else { 2 };
         observation.release =
             Some(Release { number, state: verdict, in_use, other, has_extra: false });
@@ -132,12 +135,9 @@ fn errors_and_full_disks_are_reported_until_they_are_known_to_be_over() {
             FindingKind::ServerErrors { percent: 66.0, released: None },
             FindingKind::DiskFull { percent: 95.0 },
         ];
-        state.findings = kinds
-            .into_iter()
-            .filter(|_| minute < 10)
-            .map(crate::model::findings::Finding::for_cluster)
-            .collect::<Vec<_>>()
-            .into();
+        let findings =
+            if minute < 10 { Vec::from(kinds.map(Finding::for_cluster)) } else { Vec::new() };
+        state.findings = findings.into();
         let known = (minute >= 30)
             .then(|| (Metric::Errors, crate::model::cluster::Reading { value: 0.1, at: now() }));
         std::sync::Arc::make_mut(state.observation.as_mut().unwrap()).cluster_readings =
@@ -152,8 +152,8 @@ fn errors_and_full_disks_are_reported_until_they_are_known_to_be_over() {
 
 #[test]
 fn only_the_end_of_the_last_problem_ends_an_incident() {
-    let (mut alerts, at) =
-        (Alerts::default(), |minute: u64| now() + Duration::from_secs(minute * 60));
+    let mut alerts = Alerts::default();
+    let at = |minute: u64| now() + Duration::from_secs(minute * 60);
     let state = |minute| {
         let mut state = cluster(Fixture::new(3).max(3).load(if minute < 20 { 0.95 } else { 0.46 }));
         let off = Finding::for_droplet(FindingKind::Off, &Droplet::example(7, "web007"), true);
@@ -161,7 +161,7 @@ fn only_the_end_of_the_last_problem_ends_an_incident() {
         state
     };
     let sent = (0..40).flat_map(|minute| alerts.update(&state(minute), at(minute)));
-    let ends: Vec<_> = sent.filter_map(|it| Some((it.resolved?, it.ends_incident))).collect();
+    let ends: Vec<_> = sent.filter_map(|sent| Some((sent.resolved?, sent.ends_incident))).collect();
     assert_eq!(ends, [(AlertEvent::DropletFailing, None), (AlertEvent::AtMaximum, Some(at(0)))]);
 }
 
@@ -191,7 +191,9 @@ fn a_rejected_token_is_reported_at_once_and_an_outage_after_five_minutes() {
 
 #[test]
 fn a_certificate_is_reported_each_week_then_each_day_and_once_when_it_is_replaced() {
-    let (mut alerts, state, mut days) = (Alerts::default(), cluster(Fixture::new(3)), Vec::new());
+    let mut alerts = Alerts::default();
+    let state = cluster(Fixture::new(3));
+    let mut days = Vec::new();
     let expires_at = Some(now() + DAY * 20);
     let certificate = crate::model::cluster::Certificate {
         name: "a".to_owned(),
@@ -201,9 +203,9 @@ fn a_certificate_is_reported_each_week_then_each_day_and_once_when_it_is_replace
     };
     for minute in (0..17 * 1440).step_by(4) {
         let at = now() + Duration::from_secs(minute * 60);
-        alerts.set_certificates(Vec::from_iter(
-            CertificateProblem::find(&certificate, at).filter(|_| minute < 15 * 1440 + 60),
-        ));
+        let is_replaced = minute >= 15 * 1440 + 60;
+        let problem = if is_replaced { None } else { CertificateProblem::find(&certificate, at) };
+        alerts.set_certificates(Vec::from_iter(problem));
         days.extend(alerts.update(&state, at).iter().map(|sent| (minute / 1440, sent.event.key())));
     }
     let mut expected = [0, 7, 13, 14, 15].map(|day| (day, "certificate_expiring")).to_vec();

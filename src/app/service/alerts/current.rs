@@ -1,0 +1,166 @@
+//! Finds the events that are going on in a cluster, whether or not they were reported.
+
+use std::collections::BTreeMap;
+
+use super::AlertKey;
+use crate::config::AlertEvent;
+use crate::control::next::{BlockReason, Next};
+use crate::control::worker::{ClusterState, ConnectionState};
+use crate::io::cloud::CloudErrorKind;
+use crate::model::cluster::{Observation, Problem, ReleaseKind, ReleaseState, Verdict};
+use crate::model::findings::{CertificateProblem, Finding, FindingKind};
+use crate::model::policy::{Decision, Reason, Refusal};
+use crate::model::release::remark_on_times;
+
+#[derive(Default)]
+pub(super) struct CurrentAlerts {
+    texts: BTreeMap<AlertKey, String>,
+}
+
+impl CurrentAlerts {
+    /// Returns the text of each event.
+    pub fn find(
+        cluster: &ClusterState,
+        certificates: &[CertificateProblem],
+    ) -> BTreeMap<AlertKey, String> {
+        let mut alerts = Self::default();
+        match &cluster.connection {
+            ConnectionState::Starting => {}
+            ConnectionState::Failing { error, kind, .. } => {
+                let is_refused = matches!(
+                    kind,
+                    CloudErrorKind::InvalidToken | CloudErrorKind::MissingScope { .. }
+                );
+                let event =
+                    if is_refused { AlertEvent::TokenRefused } else { AlertEvent::CannotScale };
+                alerts.add(event, None, error.clone());
+            }
+            ConnectionState::Live => alerts.add_evaluation(cluster),
+        }
+
+        if !certificates.is_empty() {
+            let texts: Vec<String> = certificates.iter().map(CertificateProblem::text).collect();
+            alerts.add(AlertEvent::CertificateExpiring, None, texts.join("; "));
+        }
+        alerts.texts
+    }
+
+    /// The first text for an event and its subject takes precedence.
+    fn add(&mut self, event: AlertEvent, subject: Option<u64>, text: String) {
+        self.texts.entry(AlertKey { event, subject }).or_insert(text);
+    }
+
+    fn add_evaluation(&mut self, cluster: &ClusterState) {
+        for finding in cluster.findings.iter() {
+            self.add_finding(finding);
+        }
+        if let Some(observation) = &cluster.observation {
+            self.add_verdict(observation);
+        }
+        if let Some(decision) = &cluster.decision {
+            self.add_decision(decision, cluster);
+        }
+    }
+
+    fn add_finding(&mut self, finding: &Finding) {
+        let droplet = finding.droplet.map(|id| id.0);
+        let (event, subject) = match &finding.kind {
+            FindingKind::Problem(problem) if prevents_scaling(problem) => {
+                (AlertEvent::CannotScale, None)
+            }
+            FindingKind::ServerErrors { .. } => (AlertEvent::ServerErrors, None),
+            FindingKind::DiskFull { .. } => (AlertEvent::DiskFull, droplet),
+            FindingKind::NotDrained(_) => (AlertEvent::CannotScale, droplet),
+            FindingKind::Release(_) => (AlertEvent::ReleaseProblem, None),
+            FindingKind::DetachedTogether
+            | FindingKind::MassFailure(_)
+            | FindingKind::Off
+            | FindingKind::NeverActive
+            | FindingKind::FailsCheck
+            | FindingKind::Unhealthy => (AlertEvent::DropletFailing, droplet),
+            _ => return,
+        };
+        self.add(event, subject, finding.text());
+    }
+
+    /// Adds the verdict about a release that is in progress.
+    fn add_verdict(&mut self, observation: &Observation) {
+        if observation.releasing.is_none() {
+            return;
+        }
+        let Some(release) = &observation.release else { return };
+        let Some(record) = observation.release_record() else { return };
+        if record.kind == ReleaseKind::Repair {
+            return;
+        }
+
+        let number = Some(record.id.into());
+        let in_use = observation.image_name(release.in_use.image);
+        let why = match &record.verdict {
+            Some(verdict) => format!(" ({})", verdict.reason()),
+            None => String::new(),
+        };
+
+        match release.state {
+            ReleaseState::Trial => {}
+            ReleaseState::Accepted => {
+                let is_unchecked = matches!(record.verdict, Some(Verdict::NotChecked(_)));
+                let result = if is_unchecked { "is not checked" } else { "works" };
+                let remark = remark_on_times(observation);
+                let text = format!("{in_use} {result} and replaces the other clones{why}{remark}");
+                self.add(AlertEvent::ReleaseAccepted, number, text);
+            }
+            ReleaseState::Rejected if observation.renewal().is_some() => {
+                let text = format!("the renewal has stopped, and {in_use} stays in use{why}");
+                self.add(AlertEvent::ReleaseRejected, number, text);
+            }
+            ReleaseState::Rejected => {
+                let rejected = observation.version_name(&release.other);
+                let text = format!("{rejected} was rolled back, and {in_use} is in use again{why}");
+                self.add(AlertEvent::ReleaseRejected, number, text);
+            }
+        }
+    }
+
+    fn add_decision(&mut self, decision: &Decision, cluster: &ClusterState) {
+        if matches!(decision.reason, Reason::Unknown { .. } | Reason::NoneServing) {
+            self.add(AlertEvent::CannotScale, None, decision.why());
+        }
+
+        for refusal in &decision.blocked_by {
+            let (event, text) = match refusal {
+                Refusal::AtMaximum { .. } | Refusal::SpendingLimit { .. } => {
+                    (AlertEvent::AtMaximum, describe_limit(refusal, decision, cluster))
+                }
+                Refusal::BackingOff { .. } => (AlertEvent::CannotScale, refusal.to_string()),
+                _ if refusal.needs_attention() => {
+                    (AlertEvent::CannotScale, cluster.explain(refusal))
+                }
+                _ => continue,
+            };
+            self.add(event, None, text);
+        }
+
+        // Some refusals only appear when the operation is planned.
+        if let Some(Next::Blocked(BlockReason::Refused(Some(_), refusal))) = cluster.outlook()
+            && refusal.needs_attention()
+        {
+            self.add(AlertEvent::CannotScale, None, cluster.explain(&refusal));
+        }
+    }
+}
+
+fn prevents_scaling(problem: &Problem) -> bool {
+    problem.is_misconfiguration()
+        || matches!(problem, Problem::SnapshotDeleted { .. } | Problem::CheckCannotRun { .. })
+}
+
+fn describe_limit(refusal: &Refusal, decision: &Decision, cluster: &ClusterState) -> String {
+    let why = cluster.why(decision);
+    if let Some(observation) = &cluster.observation
+        && let Some(leavers) = refusal.describe_leavers(observation)
+    {
+        return format!("{refusal}: {why}; {leavers}");
+    }
+    format!("{refusal}: {why}")
+}
