@@ -17,19 +17,19 @@ pub async fn headline(
     cluster: &ClusterState,
     since: Timestamp,
 ) -> Option<String> {
-    let seen = cluster.observation.as_ref()?;
-    let (folder, key) = (
-        recorder.state_folder().to_owned(),
-        recorder.key(&cluster.spec.name, seen.account_id.as_deref()),
-    );
-    let (policy, history, now) =
-        (Arc::clone(&cluster.policy), Arc::clone(&cluster.history), seen.at);
+    let observation = cluster.observation.as_ref()?;
+    let now = observation.at;
+    let folder = recorder.state_folder().to_owned();
+    let key = recorder.key(&cluster.spec.name, observation.account_id.as_deref());
+    let policy = Arc::clone(&cluster.policy);
+    let history = Arc::clone(&cluster.history);
+
     let mut recording = RecordedPeriod::without_charts();
-    recording.identify(seen.members.iter().map(|member| member.droplet.id.0));
+    recording.identify(observation.members.iter().map(|member| member.droplet.id.0));
     let find = move || {
         recording.read(&folder, key, [since.as_second() - STORY_BEFORE_S, i64::MAX]).ok()?;
-        let incidents =
-            find_incidents(&recording, &Playback::new(&recording, &history, ""), &policy, now);
+        let playback = Playback::new(&recording, &history, "");
+        let incidents = find_incidents(&recording, &playback, &policy, now);
         closing_headline(&incidents, since)
     };
     unless_hanging("the recording".to_owned(), FILE_LIMIT, find).await.ok()?

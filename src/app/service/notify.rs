@@ -27,38 +27,54 @@ const MAX_AGE: Duration = Duration::from_secs(86_400);
 
 /// Sends notifications to the configured receivers.
 pub struct Notifier {
-    receivers: Vec<(Subscription, mpsc::Sender<(Instant, Notification)>)>,
+    subscribers: Vec<Subscriber>,
     last_heartbeat: Option<Instant>,
     /// The heartbeats that are being sent, or whose receiver has asked for a pause.
-    heartbeats: Vec<(Receiver, JoinHandle<()>)>,
+    heartbeats: Vec<PendingHeartbeat>,
+}
+
+struct Subscriber {
+    subscription: Subscription,
+    queue: mpsc::Sender<Queued>,
+}
+
+struct PendingHeartbeat {
+    receiver: Receiver,
+    task: JoinHandle<()>,
+}
+
+struct Queued {
+    notification: Notification,
+    created_at: Instant,
+}
+
+impl Queued {
+    fn new(notification: Notification) -> Self {
+        Self { notification, created_at: Instant::now() }
+    }
 }
 
 impl Notifier {
     /// Starts a task for each receiver on the current runtime. They end with this value.
     pub fn start(config: &[Subscription]) -> Self {
         let mut notifier =
-            Self { receivers: Vec::new(), last_heartbeat: None, heartbeats: Vec::new() };
+            Self { subscribers: Vec::new(), last_heartbeat: None, heartbeats: Vec::new() };
         notifier.configure(config);
         notifier
     }
 
     /// Applies a new configuration. Receivers that stay keep what is waiting for them.
     pub fn configure(&mut self, config: &[Subscription]) {
-        let mut old = std::mem::take(&mut self.receivers);
-        let keep_or_start = |notify: &Subscription| {
-            if let Some(index) = old.iter().position(|(known, _)| known.receiver == notify.receiver)
-            {
-                return (notify.clone(), old.swap_remove(index).1);
-            }
-            let (sender, queue) = mpsc::channel(MAX_WAITING);
-            let receiver = notify.receiver.clone();
-            let name = receiver.to_string();
-            tokio::spawn(deliver(name, queue, async move |notification: &_| {
-                send(&receiver, &Notification::to_json(notification)).await
-            }));
-            (notify.clone(), sender)
-        };
-        self.receivers = config.iter().map(keep_or_start).collect();
+        let mut previous = std::mem::take(&mut self.subscribers);
+        for subscription in config {
+            let receiver = &subscription.receiver;
+            let index = previous.iter().position(|known| known.subscription.receiver == *receiver);
+            let queue = match index {
+                Some(index) => previous.swap_remove(index).queue,
+                None => start_delivery(receiver.clone()),
+            };
+            self.subscribers.push(Subscriber { subscription: subscription.clone(), queue });
+        }
     }
 
     /// Sends a heartbeat each minute, so that an outside service notices when this one dies. Call
@@ -68,31 +84,40 @@ impl Notifier {
             return;
         }
         self.last_heartbeat = Some(Instant::now());
-        self.heartbeats.retain(|(_, task)| !task.is_finished());
-        for (Subscription { receiver, .. }, _) in &self.receivers {
-            if matches!(receiver, Receiver::Heartbeat(_))
-                && self.heartbeats.iter().all(|(busy, _)| busy != receiver)
-            {
-                self.heartbeats.push((receiver.clone(), tokio::spawn(beat(receiver.clone()))));
+
+        self.heartbeats.retain(|pending| !pending.task.is_finished());
+        for subscriber in &self.subscribers {
+            let receiver = &subscriber.subscription.receiver;
+            let is_busy = self.heartbeats.iter().any(|pending| pending.receiver == *receiver);
+            if matches!(receiver, Receiver::Heartbeat(_)) && !is_busy {
+                let task = tokio::spawn(beat(receiver.clone()));
+                self.heartbeats.push(PendingHeartbeat { receiver: receiver.clone(), task });
             }
         }
     }
 
     /// Queues a notification for everyone who wants it.
     pub fn send(&self, notification: &Notification) {
-        for (notify, queue) in
-            self.receivers.iter().filter(|(notify, _)| notify.events.contains(&notification.event))
-        {
-            if queue.try_send((Instant::now(), notification.clone())).is_err() {
+        for Subscriber { subscription, queue } in &self.subscribers {
+            if !subscription.events.contains(&notification.event) {
+                continue;
+            }
+            if queue.try_send(Queued::new(notification.clone())).is_err() {
                 let cluster = notification.cluster.as_str();
-                tracing::error!(
-                    cluster,
-                    "Dropped a notification: {} does not accept any",
-                    notify.receiver
-                );
+                let receiver = &subscription.receiver;
+                tracing::error!(cluster, "Dropped a notification: {receiver} does not accept any");
             }
         }
     }
+}
+
+fn start_delivery(receiver: Receiver) -> mpsc::Sender<Queued> {
+    let (sender, queue) = mpsc::channel(MAX_WAITING);
+    let name = receiver.to_string();
+    tokio::spawn(deliver(name, queue, async move |notification: &Notification| {
+        send(&receiver, &notification.to_json()).await
+    }));
+    sender
 }
 
 async fn beat(receiver: Receiver) {
@@ -108,45 +133,65 @@ async fn beat(receiver: Receiver) {
 /// receiver that asks for a pause holds them all up.
 async fn deliver(
     receiver: String,
-    mut queue: mpsc::Receiver<(Instant, Notification)>,
+    mut queue: mpsc::Receiver<Queued>,
     send: impl AsyncFn(&Notification) -> Result<(), SendError>,
 ) {
-    let (mut waiting, mut delay) = (Vec::new(), MIN_DELAY);
+    let mut waiting = Vec::new();
+    let mut delay = MIN_DELAY;
     loop {
         let retries = waiting.len();
-        let new = queue.recv_many(&mut waiting, MAX_WAITING);
+        let receive = queue.recv_many(&mut waiting, MAX_WAITING);
         if retries == 0 {
-            new.await;
+            receive.await;
         } else {
             // A timeout means that only the retries are due.
-            let _ = timeout(delay, new).await;
+            let _ = timeout(delay, receive).await;
         }
         if waiting.is_empty() {
+            // The queue was closed.
             return;
         }
-        delay = if waiting.len() > retries { MIN_DELAY } else { (delay * 2).min(MAX_DELAY) };
-        let mut due = std::mem::take(&mut waiting).into_iter().enumerate();
-        while let Some((index, (created_at, notification))) = due.next() {
-            let Err(error) = send(&notification).await else { continue };
-            let cluster = notification.cluster.as_str();
-            if matches!(error, SendError::Rejected(_))
-                || created_at.elapsed() > MAX_AGE
-                || queue.is_closed()
-            {
-                tracing::error!(cluster, "Dropped a notification: {receiver} failed ({error})");
-                continue;
-            }
-            if index >= retries {
-                tracing::warn!(cluster, "Cannot notify {receiver} ({error}). Retrying for a day");
-            }
-            waiting.push((created_at, notification));
-            if let SendError::Busy { pause, .. } = error {
-                waiting.extend(due.map(|(_, later)| later));
-                sleep(pause).await;
-                break;
-            }
+
+        let has_new = waiting.len() > retries;
+        delay = if has_new { MIN_DELAY } else { (delay * 2).min(MAX_DELAY) };
+        waiting = try_each(waiting, retries, &receiver, &queue, &send).await;
+    }
+}
+
+/// Sends each notification once, and returns those to retry. `due` starts with this many `retries`,
+/// which are not warned of again.
+async fn try_each(
+    due: Vec<Queued>,
+    retries: usize,
+    receiver: &str,
+    queue: &mpsc::Receiver<Queued>,
+    send: &impl AsyncFn(&Notification) -> Result<(), SendError>,
+) -> Vec<Queued> {
+    let mut unsent = Vec::new();
+    let mut remaining = due.into_iter();
+    for (index, queued) in remaining.by_ref().enumerate() {
+        let Err(error) = send(&queued.notification).await else { continue };
+
+        let cluster = queued.notification.cluster.as_str();
+        let is_rejected = matches!(error, SendError::Rejected(_));
+        if is_rejected || queued.created_at.elapsed() > MAX_AGE || queue.is_closed() {
+            tracing::error!(cluster, "Dropped a notification: {receiver} failed ({error})");
+            continue;
+        }
+        if index >= retries {
+            tracing::warn!(cluster, "Cannot notify {receiver} ({error}). Retrying for a day");
+        }
+
+        unsent.push(queued);
+        if let SendError::Busy { pause, .. } = error {
+            sleep(pause).await;
+            break;
         }
     }
+
+    // After a pause, the rest has not been tried.
+    unsent.extend(remaining);
+    unsent
 }
 
 #[cfg(test)]
@@ -161,7 +206,9 @@ mod tests {
     use crate::config::AlertEvent;
 
     fn notification(id: &str) -> Notification {
-        let (at, cluster, text) = (Timestamp::UNIX_EPOCH, "web".to_owned(), String::new());
+        let at = Timestamp::UNIX_EPOCH;
+        let cluster = "web".to_owned();
+        let text = String::new();
         Notification {
             id: id.to_owned(),
             at,
@@ -181,7 +228,8 @@ mod tests {
         result: impl Fn(u64, &str) -> Result<(), SendError>,
     ) -> Vec<(u64, String)> {
         let (sender, queue) = mpsc::channel(MAX_WAITING);
-        let (started_at, sent) = (Instant::now(), Mutex::new(Vec::new()));
+        let started_at = Instant::now();
+        let sent = Mutex::new(Vec::new());
         let at = |second| started_at + Duration::from_secs(second);
         let deliver =
             deliver("the receiver".to_owned(), queue, async |notification: &Notification| {
@@ -192,7 +240,7 @@ mod tests {
         let create = async {
             for (second, id) in notifications {
                 tokio::time::sleep_until(at(*second)).await;
-                sender.send((Instant::now(), notification(id))).await.unwrap();
+                sender.send(Queued::new(notification(id))).await.unwrap();
             }
             tokio::time::sleep_until(at(seconds)).await;
         };

@@ -4,7 +4,7 @@ use std::error::Error;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use reqwest::StatusCode;
+use reqwest::{Client, StatusCode, Url};
 use serde_json::{Value, json};
 
 use crate::config::{Receiver, SecretUrl};
@@ -46,8 +46,12 @@ pub(super) enum SendError {
 /// Sends a test to a receiver, once.
 pub async fn send_test(receiver: &Receiver, cluster: &str, now: Timestamp) -> Result<(), String> {
     let test = json!({
-        "id": format!("{cluster}-test-{}", now.as_second()), "time": format!("{now:.0}"), "cluster": cluster, "event": "test",
-        "resolved": null, "message": "This is a test from `dropscale doctor --notify`",
+        "id": format!("{cluster}-test-{}", now.as_second()),
+        "time": format!("{now:.0}"),
+        "cluster": cluster,
+        "event": "test",
+        "resolved": null,
+        "message": "This is a test from `dropscale doctor --notify`",
     });
     send(receiver, &test).await.map_err(|error| error.to_string())
 }
@@ -63,12 +67,13 @@ pub(super) async fn send(receiver: &Receiver, notification: &Value) -> Result<()
             request(url, Some(slack_message(&text).to_string())).await
         }
         Receiver::Command(words) => {
-            let (words, variables) =
-                (words.clone(), VARIABLES.map(|(variable, name)| (variable, field(name))).into());
-            let result = Processes
-                .run(HookCall { words, variables, limit: TIMEOUT, has_output: true })
-                .await;
-            result.map(drop).map_err(|error| SendError::Temporary(error.to_string()))
+            let variables = VARIABLES.map(|(variable, name)| (variable, field(name))).into();
+            let call =
+                HookCall { words: words.clone(), variables, limit: TIMEOUT, has_output: true };
+            match Processes.run(call).await {
+                Ok(_) => Ok(()),
+                Err(error) => Err(SendError::Temporary(error.to_string())),
+            }
         }
     }
 }
@@ -96,23 +101,30 @@ fn slack_message(text: &str) -> Value {
 /// Posts a JSON document, or only gets the URL.
 async fn request(url: &SecretUrl, body: Option<String>) -> Result<(), SendError> {
     let url = url.expose().clone();
-    let (is_local, is_encrypted) =
-        (url.host_str().is_some_and(is_loopback), url.scheme() == "https");
-    let build = move || careful_client(is_local, is_encrypted).timeout(TIMEOUT).build();
-    let client = unless_hanging("the certificates".to_owned(), TIMEOUT, build).await;
-    let client = client
-        .map_err(|error| SendError::Temporary(format!("cannot read the certificates: {error}")))?;
-    let client = client.map_err(no_response)?;
+    let client = build_client(&url).await?;
     let request = match body {
         Some(body) => client.post(url).header("content-type", "application/json").body(body),
         None => client.get(url),
     };
+
     let response = request.send().await.map_err(no_response)?;
     if response.status().is_success() {
         return Ok(());
     }
     let headers = Headers::parse(response.status(), response.headers(), Timestamp::now());
     Err(http_error(response.status(), headers.retry_after))
+}
+
+/// Building a client reads the system's certificates, which can hang.
+async fn build_client(url: &Url) -> Result<Client, SendError> {
+    let is_local = url.host_str().is_some_and(is_loopback);
+    let is_encrypted = url.scheme() == "https";
+    let build = move || careful_client(is_local, is_encrypted).timeout(TIMEOUT).build();
+
+    match unless_hanging("the certificates".to_owned(), TIMEOUT, build).await {
+        Ok(result) => result.map_err(no_response),
+        Err(error) => Err(SendError::Temporary(format!("cannot read the certificates: {error}"))),
+    }
 }
 
 /// macOS ignores `SSL_CERT_FILE`.
@@ -125,6 +137,7 @@ const TRUST_ADVICE: &str = if cfg!(target_os = "macos") {
 fn no_response(error: reqwest::Error) -> SendError {
     let error = error.without_url();
     let cause = if error.is_timeout() { "no response in time".to_owned() } else { cause(&error) };
+
     // The libraries have no types that survive the wrapping of these errors.
     let mut chain = std::iter::successors(Some(&error as &dyn Error), |error| (*error).source());
     SendError::Temporary(if cause.contains("UnknownIssuer") {
@@ -143,12 +156,21 @@ pub(super) fn http_error(status: StatusCode, retry_after: Option<Duration>) -> S
         ""
     };
     let text = format!("HTTP {}{redirect}", status.as_u16());
-    // Timeout, too early, and too many requests.
-    let is_rejected = status.is_client_error() && ![408, 425, 429].contains(&status.as_u16());
-    match retry_after.filter(|pause| !pause.is_zero()) {
-        Some(pause) => SendError::Busy { text, pause: pause.min(LONGEST_PAUSE) },
-        None if is_rejected => SendError::Rejected(text),
-        None => SendError::Temporary(text),
+
+    if let Some(pause) = retry_after
+        && !pause.is_zero()
+    {
+        return SendError::Busy { text, pause: pause.min(LONGEST_PAUSE) };
+    }
+
+    let may_pass_later = matches!(
+        status,
+        StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_EARLY | StatusCode::TOO_MANY_REQUESTS
+    );
+    if status.is_client_error() && !may_pass_later {
+        SendError::Rejected(text)
+    } else {
+        SendError::Temporary(text)
     }
 }
 
