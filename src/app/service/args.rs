@@ -14,7 +14,8 @@ pub struct AutoArgs {
     #[arg(long)]
     pub watch: bool,
     /// How often to check the metrics, with --watch
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = interval, requires = "watch")]
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = interval)]
+    #[arg(requires = "watch")]
     pub every: Duration,
     /// Scale all configured clusters, with --watch
     #[arg(long, requires = "watch")]

@@ -1,5 +1,5 @@
-//! The clusters that are served. Each has a worker of its own, so that a new configuration only
-//! restarts what it changes.
+//! The clusters that are served. Each has a control loop of its own, so that a new configuration
+//! only restarts what it changes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,7 +49,7 @@ impl Running {
         &self.config.cluster().spec.name
     }
 
-    /// Returns the state of the worker. It has exactly one cluster.
+    /// Returns the state of the control loop. It has exactly one cluster.
     pub fn state(&self) -> Arc<AppState> {
         Arc::clone(&self.handle.state.borrow())
     }
@@ -68,7 +68,8 @@ impl Running {
     }
 
     fn summary(&self) -> String {
-        let (name, state) = (self.name(), self.state());
+        let name = self.name();
+        let state = self.state();
         match (&state.clusters[0].connection, &state.clusters[0].observation) {
             (ConnectionState::Live, Some(seen)) => {
                 format!("{name}: {} of {} serving", seen.serving().count(), seen.count())
@@ -88,10 +89,13 @@ impl Running {
     }
 
     /// Returns true if a configuration changes nothing for this cluster.
-    fn has(&self, config: &Config) -> bool {
-        let (own, other) = (self.config.cluster(), config.cluster());
-        (&own.spec, &own.policy) == (&other.spec, &other.policy)
-            && (self.config.read_only, &self.config.ssh) == (config.read_only, &config.ssh)
+    fn is_unchanged_by(&self, config: &Config) -> bool {
+        let current = self.config.cluster();
+        let wanted = config.cluster();
+        current.spec == wanted.spec
+            && current.policy == wanted.policy
+            && self.config.read_only == config.read_only
+            && self.config.ssh == config.ssh
     }
 }
 
@@ -138,69 +142,83 @@ impl<'a> Clusters<'a> {
             .join(", ")
     }
 
-    /// Stops and starts workers as the configuration requires. A cluster that is being scaled
+    /// Stops and starts control loops as the configuration requires. A cluster that is being scaled
     /// continues until that is finished.
     pub async fn apply_configuration(&self) {
         let running = self.running.borrow().clone();
-        let is_wanted =
-            |cluster: &Arc<Running>| self.wanted.iter().any(|config| cluster.has(config));
+        let is_wanted = |cluster: &Arc<Running>| {
+            self.wanted.iter().any(|config| cluster.is_unchanged_by(config))
+        };
         let (mut kept, ended): (Vec<_>, Vec<_>) =
             running.into_iter().partition(|cluster| is_wanted(cluster) || cluster.is_operating());
-        let is_missing =
-            |config: &&Arc<Config>| !kept.iter().any(|c| c.name() == config.cluster().spec.name);
-        let missing: Vec<_> = self.wanted.iter().filter(is_missing).collect();
+
+        let is_kept = |name: &str| kept.iter().any(|cluster| cluster.name() == name);
+        let missing: Vec<_> =
+            self.wanted.iter().filter(|config| !is_kept(&config.cluster().spec.name)).collect();
         if missing.is_empty() && ended.is_empty() {
             return;
         }
+
         join_all(ended.iter().map(|cluster| cluster.handle.stop(STOP_TIMEOUT))).await;
-        kept.extend(missing.into_iter().map(|config| self.start_one(config)));
+        for config in missing {
+            kept.push(self.start_one(config));
+        }
         self.running.send_replace(kept);
     }
 
     fn start_one(&self, config: &Arc<Config>) -> Arc<Running> {
-        let (session, cluster, every) = (self.session, config.cluster(), self.args.every);
-        let mut spec = ClusterSpec::clone(&cluster.spec);
-        spec.timing.poll = every;
-        let setup =
-            ClusterSetup { spec: Arc::new(spec), policy: Arc::clone(&cluster.policy), auto: true };
-        // Metrics that no decision needs are only fetched if someone can see them. Without changes,
-        // only a focused cluster is refreshed at the full rate.
-        let is_focused = self.args.listen.is_some() || config.read_only || session.dry_run;
-        let setup = Setup {
-            focus: is_focused.then_some(0),
-            read_only: config.read_only,
-            dry_run: session.dry_run,
-            journal_writer: session.journal_writer(),
-            range: Duration::ZERO,
-            live: Some(Arc::new(config.ssh.clone())),
-            ..Setup::new(vec![setup], random_nonces())
-        };
+        let session = self.session;
+        let setup = self.setup(config);
         let handle = worker::start(Arc::clone(&session.client), session.final_logs.clone(), setup);
+
         if self.console.format == OutputFormat::Json {
             tokio::spawn(documents::print(Arc::clone(config), handle.state.clone(), self.console));
         }
-        let anomalies = session.recorder.as_ref().map(|recorder| {
-            tokio::spawn(record_state(Arc::clone(recorder), handle.state.clone()));
-            let sources = (
-                Arc::new(config.ssh.clone()) as _,
-                Arc::new(session.client.clock().clone()) as _,
-                session.final_logs.clone() as _,
-            );
-            record_live(Arc::clone(recorder), handle.state.clone(), sources)
-        });
-        let outdated_after = MIN_OUTDATED.max(every * OUTDATED_REFRESHES);
+        let anomalies = self.start_recording(config, &handle);
         let reviews = start_reviews(Arc::clone(&session.client), None, handle.state.clone());
+
         Arc::new(Running {
             config: Arc::clone(config),
             handle,
             scaling: Mutex::default(),
             anomalies,
             reviews,
-            outdated_after,
+            outdated_after: MIN_OUTDATED.max(self.args.every * OUTDATED_REFRESHES),
         })
     }
 
-    /// Stops all workers. Returns a line for each operation that remains unfinished.
+    fn setup(&self, config: &Config) -> Setup {
+        let mut spec = ClusterSpec::clone(&config.cluster().spec);
+        spec.timing.poll = self.args.every;
+        let policy = Arc::clone(&config.cluster().policy);
+        let cluster = ClusterSetup { spec: Arc::new(spec), policy, auto: true };
+
+        // A focused cluster fetches metrics that no decision needs, which only `--listen` shows. A
+        // cluster that may not be changed needs the focus to be refreshed at the full rate.
+        let is_focused = self.args.listen.is_some() || config.read_only || self.session.dry_run;
+        Setup {
+            focus: is_focused.then_some(0),
+            read_only: config.read_only,
+            dry_run: self.session.dry_run,
+            journal_writer: self.session.journal_writer(),
+            range: Duration::ZERO,
+            live: Some(Arc::new(config.ssh.clone())),
+            ..Setup::new(vec![cluster], random_nonces())
+        }
+    }
+
+    /// Returns `None` if recording is off.
+    fn start_recording(&self, config: &Config, handle: &Handle) -> Option<RecentAnomalies> {
+        let recorder = self.session.recorder.as_ref()?;
+        tokio::spawn(record_state(Arc::clone(recorder), handle.state.clone()));
+
+        let source = Arc::new(config.ssh.clone());
+        let clock = Arc::new(self.session.client.clock().clone());
+        let hooks = Arc::clone(&self.session.final_logs);
+        Some(record_live(Arc::clone(recorder), handle.state.clone(), (source, clock, hooks)))
+    }
+
+    /// Stops all control loops. Returns a line for each operation that remains unfinished.
     pub async fn stop(self) -> Vec<String> {
         let running = self.running.borrow().clone();
         let stop = async |cluster: &Arc<Running>| {
@@ -216,7 +234,7 @@ impl<'a> Clusters<'a> {
         self.running.borrow().iter().map(|cluster| cluster.summary()).collect::<Vec<_>>().join(", ")
     }
 
-    /// Returns true if a worker no longer works.
+    /// Returns true if a control loop no longer works.
     pub fn is_any_stuck(&self) -> bool {
         self.running.borrow().iter().any(|cluster| cluster.is_stuck(self.now()))
     }

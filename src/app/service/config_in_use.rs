@@ -10,24 +10,22 @@ use std::path::{Path, PathBuf};
 use crate::config::{Config, Environment};
 use crate::util::hang::{FILE_LIMIT, block_unless_hanging};
 
-/// It has the ID of the service's process, a space, and the path.
+/// Returns the file that holds the ID of the service's process, a space, and the path.
 fn file(environment: &Environment) -> Option<PathBuf> {
-    Some(
-        Path::new(environment.variable("STATE_DIRECTORY")?.split(':').next()?)
-            .join("config-in-use"),
-    )
+    let state_folder = environment.variable("STATE_DIRECTORY")?.split(':').next()?;
+    Some(Path::new(state_folder).join("config-in-use"))
 }
 
 /// Does nothing without systemd. If it fails, a reload checks the file that the unit names.
 pub fn publish(config: &Config, environment: &Environment) {
-    let path = config.file.as_ref().and_then(|path| std::path::absolute(path).ok());
-    if let Some((file, path)) = file(environment).zip(path) {
-        let content =
-            [format!("{} ", std::process::id()).as_bytes(), path.as_os_str().as_bytes()].concat();
-        let _ = block_unless_hanging(file.display().to_string(), FILE_LIMIT, move || {
-            fs::write(file, content)
-        });
-    }
+    let Some(file) = file(environment) else { return };
+    let Some(config_file) = &config.file else { return };
+    let Ok(config_path) = std::path::absolute(config_file) else { return };
+
+    let mut content = format!("{} ", std::process::id()).into_bytes();
+    content.extend(config_path.as_os_str().as_bytes());
+    let name = file.display().to_string();
+    let _ = block_unless_hanging(name, FILE_LIMIT, move || fs::write(file, content));
 }
 
 /// Returns the file of the service, if systemd runs this process for its reload.

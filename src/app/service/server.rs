@@ -4,13 +4,14 @@
 //! `/metrics` and `/healthz` are for monitoring. Every other path is the function's URL.
 
 use std::convert::Infallible;
-use std::net::{IpAddr, SocketAddr};
+use std::io;
+use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use http_body_util::{BodyExt, Collected, Full, Limited};
+use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName, HeaderValue, WWW_AUTHENTICATE};
 use hyper::http::request::Parts;
@@ -31,6 +32,7 @@ use super::function::{Function, parameters};
 use super::{AutoArgs, metrics};
 use crate::app::program::console::{Console, pretty};
 use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::session::Session;
 use crate::config::{read_text, warn_if_readable};
 use crate::io::cloud::DynCloud;
 use crate::io::cloud::digitalocean::Client;
@@ -49,7 +51,21 @@ const MAX_BODY_BYTES: usize = 64 << 10;
 const MIN_SECRET_LENGTH: usize = 16;
 const MAX_SECRET_BYTES: u64 = 4096;
 
-pub struct Server {
+/// An open address that is not served yet.
+pub struct Listener {
+    socket: TcpListener,
+    secret: Option<SecretString>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SentSecret {
+    Right,
+    Wrong,
+    /// The client has sent none, or none is configured.
+    Missing,
+}
+
+struct Server {
     clusters: watch::Receiver<Vec<Arc<Running>>>,
     client: Arc<Client>,
     function: Function,
@@ -59,25 +75,25 @@ pub struct Server {
 }
 
 /// Opens the address, if there is one. Other machines may only connect if there is a secret.
-pub async fn listen(
-    args: &AutoArgs,
-    console: Console,
-) -> Result<Option<(TcpListener, Option<SecretString>)>, Failure> {
+pub async fn listen(args: &AutoArgs, console: Console) -> Result<Option<Listener>, Failure> {
     let Some(address) = args.listen else { return Ok(None) };
-    let secret = args.secret_file.as_deref().map(|path| {
-        let failed =
-            |error| Failure::new(Exit::Usage, format!("--secret-file {}: {error}", path.display()));
-        read_secret(path, console).map_err(failed)
-    });
-    let secret = secret.transpose()?;
+    let secret = match &args.secret_file {
+        Some(path) => Some(read_secret(path, console).map_err(|error| {
+            Failure::new(Exit::Usage, format!("--secret-file {}: {error}", path.display()))
+        })?),
+        None => None,
+    };
+
     if !address.ip().is_loopback() && secret.is_none() {
         let text = format!(
             "other machines can reach {address}. Pass --secret-file, or listen on 127.0.0.1"
         );
         return Err(Failure::new(Exit::Usage, text));
     }
+
     let failed = |error| Failure::new(Exit::Failed, format!("cannot listen on {address}: {error}"));
-    Ok(Some((TcpListener::bind(address).await.map_err(failed)?, secret)))
+    let socket = TcpListener::bind(address).await.map_err(failed)?;
+    Ok(Some(Listener { socket, secret }))
 }
 
 fn read_secret(path: &Path, console: Console) -> Result<SecretString, String> {
@@ -94,20 +110,30 @@ fn read_secret(path: &Path, console: Console) -> Result<SecretString, String> {
     Ok(text.into())
 }
 
-impl Server {
-    pub fn new(
+impl Listener {
+    pub fn start_serving(
+        self,
         clusters: watch::Receiver<Vec<Arc<Running>>>,
-        client: Arc<Client>,
-        token_origin: String,
-        secret: Option<SecretString>,
-        address: SocketAddr,
-    ) -> Self {
-        let function = Function::new(Arc::clone(&client), token_origin);
-        Self { clusters, client, function, secret, is_public: !address.ip().is_loopback() }
-    }
+        session: &Session,
+    ) -> io::Result<()> {
+        let address = self.socket.local_addr()?;
+        let server = Server {
+            clusters,
+            client: Arc::clone(&session.client),
+            function: Function::new(Arc::clone(&session.client), session.token_origin.clone()),
+            secret: self.secret,
+            is_public: !address.ip().is_loopback(),
+        };
 
+        tokio::spawn(server.serve(self.socket));
+        tracing::info!("Listening on http://{address}");
+        Ok(())
+    }
+}
+
+impl Server {
     /// Serves until the process ends.
-    pub async fn serve(self, listener: TcpListener) {
+    async fn serve(self, listener: TcpListener) {
         let server = Arc::new(self);
         let mut connections: Vec<HttpConnection> = Vec::new();
         loop {
@@ -116,50 +142,55 @@ impl Server {
                 sleep(Duration::from_millis(50)).await;
                 continue;
             };
+
             connections.retain(|connection| !connection.task.is_finished());
             connections.push(Arc::clone(&server).connect(stream));
             if connections.len() > MAX_CONNECTIONS {
-                // Clients with the secret may be waiting for the end of an operation.
-                let oldest = connections
+                // Clients with the secret are dropped last, since they may be waiting for the end
+                // of an operation.
+                let oldest_untrusted = connections
                     .iter()
                     .position(|connection| !connection.is_trusted.load(Ordering::Relaxed));
-                connections.remove(oldest.unwrap_or_default()).task.abort();
+                connections.remove(oldest_untrusted.unwrap_or(0)).task.abort();
             }
         }
     }
 
     fn connect(self: Arc<Self>, stream: TcpStream) -> HttpConnection {
         let is_trusted = Arc::new(AtomicBool::new(false));
-        let proven = Arc::clone(&is_trusted);
+        let trust_flag = Arc::clone(&is_trusted);
         let service = service_fn(move |request| {
-            let (server, proven) = (Arc::clone(&self), Arc::clone(&proven));
-            async move { Ok::<_, Infallible>(server.respond(request, &proven).await) }
+            let server = Arc::clone(&self);
+            let trust_flag = Arc::clone(&trust_flag);
+            async move { Ok::<_, Infallible>(server.respond(request, &trust_flag).await) }
         });
+
         let mut builder = http1::Builder::new();
         builder.timer(TokioTimer::new()).header_read_timeout(REQUEST_TIMEOUT).keep_alive(false);
         let connection = builder.serve_connection(TokioIo::new(stream), service);
-        // It fails if the client disconnects or is too slow.
+        // The connection fails if the client disconnects or is too slow, which needs no report.
         let task = tokio::spawn(async { drop(timeout(RESPONSE_TIMEOUT, connection).await) });
         HttpConnection { task, is_trusted }
     }
 
-    /// Responds to a request with any method, as the function did. Sets `proven` if the client
+    /// Responds to a request with any method, as the function did. Sets `trust_flag` if the client
     /// knows the secret.
     async fn respond(
         &self,
         request: Request<Incoming>,
-        proven: &AtomicBool,
+        trust_flag: &AtomicBool,
     ) -> Response<Full<Bytes>> {
         let (request, body) = request.into_parts();
         let secret = self.check_secret(&request);
-        let is_trusted = secret == Some(true);
-        proven.store(is_trusted, Ordering::Relaxed);
+        let is_trusted = secret == SentSecret::Right;
+        trust_flag.store(is_trusted, Ordering::Relaxed);
+
         // Some clients only read the response after they have sent the whole body.
-        let body = timeout(REQUEST_TIMEOUT, Limited::new(body, MAX_BODY_BYTES).collect()).await;
-        let body = body.ok().and_then(Result::ok).map(Collected::to_bytes).unwrap_or_default();
+        let body = read_body(body).await;
         if let Some(refusal) = self.refuse(&request, secret) {
             return refusal;
         }
+
         let clusters = self.clusters.borrow().clone();
         match request.uri.path() {
             "/healthz" => self.health(&clusters),
@@ -179,26 +210,30 @@ impl Server {
     }
 
     /// Returns the response to a client that may not even read.
-    fn refuse(&self, request: &Parts, secret: Option<bool>) -> Option<Response<Full<Bytes>>> {
+    fn refuse(&self, request: &Parts, secret: SentSecret) -> Option<Response<Full<Bytes>>> {
         // The health reveals no more than the names of clusters, and load balancers ask for it by
         // any name.
-        if secret == Some(true) || request.uri.path() == "/healthz" {
+        if secret == SentSecret::Right || request.uri.path() == "/healthz" {
             return None;
         }
-        if self.is_public || is_forwarded(request) || secret == Some(false) {
+        if self.is_public || is_forwarded(request) || secret == SentSecret::Wrong {
             return Some(unauthorized());
         }
         // A web page could otherwise reach this address through a domain name of its own.
-        let advice = "Use an IP address or localhost in the URL, or send the secret\n";
-        (!has_local_host(request)).then(|| text(StatusCode::FORBIDDEN, advice))
+        if !has_local_host(request) {
+            let advice = "Use an IP address or localhost in the URL, or send the secret\n";
+            return Some(text(StatusCode::FORBIDDEN, advice));
+        }
+        None
     }
 
     fn health(&self, clusters: &[Arc<Running>]) -> Response<Full<Bytes>> {
         let now = self.client.clock().now();
-        let outdated = clusters
+        let outdated: Vec<&str> = clusters
             .iter()
-            .filter(|cluster| !cluster.is_current(&cluster.state().clusters[0], now));
-        let outdated: Vec<&str> = outdated.map(|cluster| cluster.name()).collect();
+            .filter(|cluster| !cluster.is_current(&cluster.state().clusters[0], now))
+            .map(|cluster| cluster.name())
+            .collect();
         if outdated.is_empty() {
             return text(StatusCode::OK, "ok\n");
         }
@@ -208,16 +243,25 @@ impl Server {
         )
     }
 
-    /// Returns whether the client has sent the right secret, or `None` if it has sent none or none
-    /// is configured.
-    fn check_secret(&self, request: &Parts) -> Option<bool> {
-        let secret = self.secret.as_ref()?.expose_secret().as_bytes();
+    fn check_secret(&self, request: &Parts) -> SentSecret {
+        let Some(secret) = &self.secret else { return SentSecret::Missing };
         let header = request.headers.get("x-require-whisk-auth").map(HeaderValue::as_bytes);
         let bearer = request
             .headers
             .get(AUTHORIZATION)
             .and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
-        header.or(bearer).map(|sent| sent.ct_eq(secret).into())
+        let Some(sent) = header.or(bearer) else { return SentSecret::Missing };
+
+        let is_right: bool = sent.ct_eq(secret.expose_secret().as_bytes()).into();
+        if is_right { SentSecret::Right } else { SentSecret::Wrong }
+    }
+}
+
+/// A body that is too slow or too long counts as empty.
+async fn read_body(body: Incoming) -> Bytes {
+    match timeout(REQUEST_TIMEOUT, Limited::new(body, MAX_BODY_BYTES).collect()).await {
+        Ok(Ok(collected)) => collected.to_bytes(),
+        _ => Bytes::new(),
     }
 }
 
@@ -239,10 +283,10 @@ fn is_forwarded(request: &Parts) -> bool {
 /// Returns true if the request was sent to an IP address or to localhost.
 fn has_local_host(request: &Parts) -> bool {
     let host = request.headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    let name = host
-        .rsplit_once(':')
-        .filter(|(_, port)| port.parse::<u16>().is_ok())
-        .map_or(host, |(name, _)| name);
+    let name = match host.rsplit_once(':') {
+        Some((name, port)) if port.parse::<u16>().is_ok() => name,
+        _ => host,
+    };
     let bare = name.strip_prefix('[').and_then(|name| name.strip_suffix(']')).unwrap_or(name);
     name.eq_ignore_ascii_case("localhost") || bare.parse::<IpAddr>().is_ok()
 }

@@ -23,7 +23,8 @@ pub struct ReloadRequests(Option<Signal>);
 impl ReloadRequests {
     /// Starts listening. The signal no longer counts as one of `signals`.
     pub fn listen(signals: &mut Signals) -> Result<Self, Failure> {
-        if std::env::var_os(SOCKET).is_none() && File::open("/dev/tty").is_ok() {
+        let is_on_terminal = std::env::var_os(SOCKET).is_none() && File::open("/dev/tty").is_ok();
+        if is_on_terminal {
             return Ok(Self(None));
         }
         signals.hangup = None;
@@ -43,7 +44,8 @@ impl ReloadRequests {
 /// Reports the state regularly, so that a lost message does no harm.
 #[derive(Default)]
 pub struct Heartbeat {
-    last: Option<(Instant, String)>,
+    last_message: String,
+    sent_at: Option<Instant>,
 }
 
 impl Heartbeat {
@@ -51,10 +53,11 @@ impl Heartbeat {
     pub fn send(&mut self, status: &str, is_healthy: bool) {
         let watchdog = if is_healthy { "WATCHDOG=1\n" } else { "" };
         let message = format!("READY=1\n{watchdog}STATUS={status}");
-        if self.last.as_ref().is_none_or(|(at, last)| *last != message || at.elapsed() >= HEARTBEAT)
-        {
+        let is_due = self.sent_at.is_none_or(|at| at.elapsed() >= HEARTBEAT);
+        if is_due || message != self.last_message {
             notify(&message);
-            self.last = Some((Instant::now(), message));
+            self.last_message = message;
+            self.sent_at = Some(Instant::now());
         }
     }
 }
