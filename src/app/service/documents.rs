@@ -18,24 +18,26 @@ use crate::model::findings::CertificateProblem;
 pub const NOT_READ: &str = "the cluster was not read yet. Try again in a few seconds";
 pub const STOPPED: &str = "dropscale was stopped. The next run finishes the operation";
 
-/// Prints one line for each evaluation until the worker ends.
+/// Prints one line for each evaluation until the control loop ends.
 pub async fn print(
     config: Arc<Config>,
     mut states: watch::Receiver<Arc<AppState>>,
     console: Console,
 ) {
-    let mut printed = None;
-    while states.wait_for(|state| refreshed_at(&state.clusters[0]) != printed).await.is_ok() {
+    let mut printed_refresh = None;
+    while states.wait_for(|state| refreshed_at(&state.clusters[0]) != printed_refresh).await.is_ok()
+    {
         let connection = states.borrow().clusters[0].connection.clone();
-        let document = match connection {
+        let result = match connection {
             ConnectionState::Failing { error, .. } => Err(error),
             _ => auto(&config, &mut states).await,
         };
-        let mut document = document.unwrap_or_else(|error| json!({ "error": error }));
+        let mut document = result.unwrap_or_else(|error| json!({ "error": error }));
         document["cluster"] = config.cluster().spec.name.as_str().into();
+
         // An error means that the reader has closed the output, which ends the service.
         let _ = console.document_line(&document);
-        printed = refreshed_at(&states.borrow().clusters[0]);
+        printed_refresh = refreshed_at(&states.borrow().clusters[0]);
     }
 }
 
@@ -53,14 +55,13 @@ pub fn status(
     state: &AppState,
     certificates: &[CertificateProblem],
 ) -> Result<Value, String> {
-    let evaluation = &evaluation(&state.clusters[0])?;
-    let (policy, command_flags) = (&config.cluster().policy, &ClusterFlags::default());
+    let cluster = &state.clusters[0];
     Ok(json::status(StatusValues {
-        evaluation,
-        spec: &state.clusters[0].spec,
-        policy,
+        evaluation: &evaluation(cluster)?,
+        spec: &cluster.spec,
+        policy: &config.cluster().policy,
         usage: state.usage,
-        command_flags,
+        command_flags: &ClusterFlags::default(),
         certificates,
     }))
 }
@@ -72,13 +73,14 @@ pub async fn auto(
     states: &mut watch::Receiver<Arc<AppState>>,
 ) -> Result<Value, String> {
     let state = Arc::clone(&states.borrow());
-    let (document, evaluation) = (status(config, &state, &[])?, evaluation(&state.clusters[0])?);
+    let document = status(config, &state, &[])?;
+    let evaluation = evaluation(&state.clusters[0])?;
+
     let result = if is_scaling(&state.clusters[0]) {
         let ended =
             states.wait_for(|state| !is_scaling(&state.clusters[0])).await.map_err(|_| STOPPED)?;
-        AutoResult::Operation(Box::new(
-            ended.clusters[0].operation.as_deref().ok_or(STOPPED)?.clone(),
-        ))
+        let operation = ended.clusters[0].operation.as_deref().ok_or(STOPPED)?;
+        AutoResult::Operation(Box::new(operation.clone()))
     } else if let Some(refusal) = state.refusal() {
         AutoResult::plan(&evaluation, &config.cluster().spec, refusal)
     } else {
@@ -88,21 +90,25 @@ pub async fn auto(
 }
 
 fn evaluation(cluster: &ClusterState) -> Result<Evaluation, String> {
-    let (observation, decision) =
-        cluster.observation.clone().zip(cluster.decision.clone()).ok_or(NOT_READ)?;
-    let (findings, policy) = (Arc::clone(&cluster.findings), Arc::clone(&cluster.policy));
-    Ok(Evaluation { observation, decision, findings, policy })
+    Ok(Evaluation {
+        observation: cluster.observation.clone().ok_or(NOT_READ)?,
+        decision: cluster.decision.clone().ok_or(NOT_READ)?,
+        findings: Arc::clone(&cluster.findings),
+        policy: Arc::clone(&cluster.policy),
+    })
 }
 
 /// Returns true from the start of an operation until its end. `is_operating` is only true after its
 /// first step.
 fn is_scaling(cluster: &ClusterState) -> bool {
-    let last = cluster.events.iter().rev().find_map(|event| match event.kind {
-        EventKind::OperationStarted { .. } => Some(true),
-        EventKind::OperationEnded { .. }
-        | EventKind::OperationCrashed(_)
-        | EventKind::TaskCrashed(_) => Some(false),
-        _ => None,
-    });
-    last == Some(true)
+    for event in cluster.events.iter().rev() {
+        match event.kind {
+            EventKind::OperationStarted { .. } => return true,
+            EventKind::OperationEnded { .. }
+            | EventKind::OperationCrashed(_)
+            | EventKind::TaskCrashed(_) => return false,
+            _ => {}
+        }
+    }
+    false
 }

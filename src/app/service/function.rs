@@ -35,11 +35,11 @@ pub fn parameters(query: &str, body: &[u8]) -> Parameters {
     let mut parameters: Parameters = form(query.as_bytes()).collect();
     match serde_json::from_slice::<Map<String, Value>>(body) {
         Ok(object) => {
-            parameters.extend(
-                object
-                    .into_iter()
-                    .filter_map(|(name, value)| Some((name, value.as_str()?.to_owned()))),
-            );
+            for (name, value) in object {
+                if let Value::String(value) = value {
+                    parameters.insert(name, value);
+                }
+            }
         }
         Err(_) => parameters.extend(form(body)),
     }
@@ -51,7 +51,12 @@ pub struct Function {
     client: Arc<Client>,
     token_origin: String,
     /// What each cluster's last request returned, and when.
-    droplets: Mutex<HashMap<String, (Instant, DropletDocuments)>>,
+    droplets: Mutex<HashMap<String, CachedDroplets>>,
+}
+
+struct CachedDroplets {
+    read_at: Instant,
+    droplets: DropletDocuments,
 }
 
 impl Function {
@@ -83,22 +88,24 @@ impl Function {
                 "unknown operation. Add ?op=info, status, up, down or auto to the URL".to_owned()
             );
         }
+
         let cluster = find(clusters, parameters.get("cluster").map(String::as_str))?;
         if !is_trusted && !["info", "status"].contains(&operation) {
             return Err(
                 "send the secret of --secret-file in the header X-Require-Whisk-Auth".to_owned()
             );
         }
+
         match operation {
             "info" => self.info(cluster).await,
-            "status" => documents::status(
-                &cluster.config,
-                &*self.current_state(cluster)?,
-                &cluster.certificate_problems(),
-            ),
+            "status" => {
+                let state = self.current_state(cluster)?;
+                documents::status(&cluster.config, &state, &cluster.certificate_problems())
+            }
             "auto" => {
+                // The service scales by itself, so this only reports its last evaluation, which has
+                // to be current.
                 self.current_state(cluster)?;
-                // The service scales automatically.
                 documents::auto(&cluster.config, &mut cluster.handle.state.clone()).await
             }
             "up" => Ok(scale(cluster, OperationKind::UP).await),
@@ -116,25 +123,28 @@ impl Function {
     async fn droplets(&self, running: &Running) -> DropletDocuments {
         let spec = &running.config.cluster().spec;
         let mut cache = self.droplets.lock().await;
-        if let Some((_, droplets)) =
-            cache.get(&spec.name).filter(|(at, _)| at.elapsed() < CACHE_TIME)
+        if let Some(cached) = cache.get(&spec.name)
+            && cached.read_at.elapsed() < CACHE_TIME
         {
-            return droplets.clone();
+            return cached.droplets.clone();
         }
+
         let droplets =
             self.client.droplet_documents(&spec.tag).await.map_err(|error| error.explain());
-        cache.insert(spec.name.clone(), (Instant::now(), droplets.clone()));
+        let cached = CachedDroplets { read_at: Instant::now(), droplets: droplets.clone() };
+        cache.insert(spec.name.clone(), cached);
         droplets
     }
 
     /// Returns the state of a cluster, unless the last successful refresh is too old.
     fn current_state(&self, running: &Running) -> Result<Arc<AppState>, String> {
         let state = running.state();
-        match &state.clusters[0] {
-            cluster if running.is_current(cluster, self.client.clock().now()) => Ok(state),
-            ClusterState { connection: ConnectionState::Failing { error, .. }, .. } => {
-                Err(error.clone())
-            }
+        let cluster = &state.clusters[0];
+        if running.is_current(cluster, self.client.clock().now()) {
+            return Ok(state);
+        }
+        match &cluster.connection {
+            ConnectionState::Failing { error, .. } => Err(error.clone()),
             _ => Err(documents::NOT_READ.to_owned()),
         }
     }
@@ -149,12 +159,10 @@ fn find<'a>(clusters: &'a [Arc<Running>], name: Option<&str>) -> Result<&'a Runn
             "several clusters are configured. Add &cluster=NAME to the URL: {}",
             names()
         )),
-        (Some(name), _) => {
-            let cluster = clusters.iter().find(|cluster| cluster.name() == name);
-            cluster
-                .map(AsRef::as_ref)
-                .ok_or_else(|| format!("unknown cluster (configured: {})", names()))
-        }
+        (Some(name), _) => match clusters.iter().find(|cluster| cluster.name() == name) {
+            Some(cluster) => Ok(cluster),
+            None => Err(format!("unknown cluster (configured: {})", names())),
+        },
     }
 }
 
@@ -163,10 +171,11 @@ async fn scale(running: &Running, kind: &OperationKind) -> Value {
     let mut states = running.handle.state.clone();
     let before = Arc::clone(&states.borrow_and_update());
     // Two requests at the same time could not tell their results apart.
-    let request = running.scaling.try_lock();
-    if request.is_err() || before.clusters[0].is_operating() {
+    let guard = running.scaling.try_lock();
+    if guard.is_err() || before.clusters[0].is_operating() {
         return refused(&Refusal::InFlight { host: None, lock_expires_in: None }.to_string());
     }
+
     let command = match plan(&before, kind) {
         Ok(operation) => Command::Run { cluster: 0, operation },
         Err(refusal) => return refused(&refusal),
@@ -174,47 +183,55 @@ async fn scale(running: &Running, kind: &OperationKind) -> Value {
     if running.handle.commands.send(command).await.is_err() {
         return refused(STOPPED);
     }
-    let before = before.clusters[0].events.last().map(|event| (event.id, event.count));
-    let result = states.wait_for(|state| ending(&state.clusters[0], kind, before).is_some()).await;
-    let Ok(state) = result.map(|state| Arc::clone(&state)) else { return refused(STOPPED) };
-    let cluster = &state.clusters[0];
-    match (ending(cluster, kind, before), &cluster.operation) {
-        (Some(Event { kind: EventKind::OperationEnded { .. }, .. }), Some(ended)) => {
-            operation(ended)
-        }
-        (event, _) => refused(&event.map_or_else(String::new, Event::text)),
+
+    let known = before.clusters[0].events.last();
+    let has_ended = |state: &Arc<AppState>| ending(&state.clusters[0], kind, known).is_some();
+    let after = match states.wait_for(has_ended).await {
+        Ok(state) => Arc::clone(&state),
+        Err(_) => return refused(STOPPED),
+    };
+
+    let cluster = &after.clusters[0];
+    let Some(event) = ending(cluster, kind, known) else { return refused("") };
+    match (&event.kind, &cluster.operation) {
+        (EventKind::OperationEnded { .. }, Some(ended)) => operation(ended),
+        _ => refused(&event.text()),
     }
 }
 
 fn plan(state: &AppState, kind: &OperationKind) -> Result<Operation, String> {
-    let cluster = &state.clusters[0];
-    let unknown = || documents::NOT_READ.to_owned();
     if let Some(refusal) = state.refusal() {
         return Err(refusal.to_string());
     }
-    let plan = Change::of_key(kind.key, None)
-        .and_then(|change| cluster.plan_change(&change))
-        .ok_or_else(unknown)?;
-    Ok(Operation::requested(plan.map_err(|refusal| cluster.explain(&refusal))?.change))
+
+    let cluster = &state.clusters[0];
+    let change = Change::of_key(kind.key, None).ok_or(documents::NOT_READ)?;
+    match cluster.plan_change(&change) {
+        Some(Ok(plan)) => Ok(Operation::requested(plan.change)),
+        Some(Err(refusal)) => Err(cluster.explain(&refusal)),
+        None => Err(documents::NOT_READ.to_owned()),
+    }
 }
 
-/// Returns the event that ends an operation, if it is newer than `before`, an event's id and count.
+/// Returns the event that ends an operation, if it is newer than the `known` one.
 fn ending<'a>(
     cluster: &'a ClusterState,
     wanted: &OperationKind,
-    before: Option<(u64, u32)>,
+    known: Option<&Event>,
 ) -> Option<&'a Event> {
-    let is_ending = |event: &&Event| match &event.kind {
+    // A repeated event keeps its ID, and raises its count.
+    let is_new = |event: &&Event| {
+        known.is_none_or(|known| (event.id, event.count) > (known.id, known.count))
+    };
+    cluster.events.iter().rev().take_while(is_new).find(|event| is_end_of(wanted, event))
+}
+
+fn is_end_of(wanted: &OperationKind, event: &Event) -> bool {
+    match &event.kind {
         EventKind::OperationEnded { kind, .. }
         | EventKind::OperationRefused { kind, .. }
         | EventKind::OperationDropped(kind) => *kind == wanted && !kind.is_recovery(),
         EventKind::OperationCrashed(_) => true,
         _ => false,
-    };
-    cluster
-        .events
-        .iter()
-        .rev()
-        .take_while(|event| Some((event.id, event.count)) > before)
-        .find(is_ending)
+    }
 }
