@@ -16,10 +16,9 @@ impl ClusterFlags {
     /// The flags that this command was called with, and the name of the cluster if there are
     /// several.
     pub fn new(global: &Global, config: &Config) -> Self {
-        Self::with_cluster(
-            global,
-            (config.clusters.len() > 1).then(|| config.cluster().spec.name.clone()),
-        )
+        let has_several = config.clusters.len() > 1;
+        let name = has_several.then(|| config.cluster().spec.name.clone());
+        Self::with_cluster(global, name)
     }
 
     /// The flags that this command was called with, but for this cluster.

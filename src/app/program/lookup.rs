@@ -54,28 +54,28 @@ impl Opened {
         environment: &Environment,
         console: Console,
     ) -> Result<Self, Failure> {
-        let group = match (Unconfigured::open(global, environment, console)?, wanted) {
-            (Some(account), _) => {
-                find_in_account(account, wanted, global.flags.cluster.as_deref(), console).await?
+        let cluster_flag = global.flags.cluster.as_deref();
+        if let Some(account) = Unconfigured::open(global, environment, console)? {
+            let group = find_in_account(account, wanted, cluster_flag, console).await?;
+            return Ok(Self::Group(Box::new(group)));
+        }
+
+        match wanted {
+            Lookup::Cluster | Lookup::ClusterOrAccount => {
+                let session = Session::open(global, environment, console)?;
+                Ok(Self::Cluster(Box::new(session)))
             }
-            (None, Lookup::Account) => {
+            Lookup::Account => {
                 let account = Unconfigured::ignoring_clusters(global, environment, console)?;
-                find_in_account(account, wanted, global.flags.cluster.as_deref(), console).await?
+                let group = find_in_account(account, wanted, cluster_flag, console).await?;
+                Ok(Self::Group(Box::new(group)))
             }
-            (None, Lookup::Cluster | Lookup::ClusterOrAccount) => {
-                return Ok(Self::Cluster(Box::new(Session::open(global, environment, console)?)));
+            Lookup::Droplet(name) | Lookup::DropletOrGroup(name) => {
+                let session = Session::open_all(global, environment, console)?;
+                let group = find_beside_clusters(&session, name, wanted, console).await?;
+                Ok(Self::Group(Box::new(group)))
             }
-            (None, Lookup::Droplet(name) | Lookup::DropletOrGroup(name)) => {
-                find_beside_clusters(
-                    &Session::open_all(global, environment, console)?,
-                    name,
-                    wanted,
-                    console,
-                )
-                .await?
-            }
-        };
-        Ok(Self::Group(Box::new(group)))
+        }
     }
 
     pub fn subject(&self) -> Subject<'_> {
@@ -92,12 +92,13 @@ async fn find_in_account(
     cluster: Option<&str>,
     console: Console,
 ) -> Result<WatchedGroup, Failure> {
-    if let (Lookup::Cluster, None) = (wanted, cluster) {
+    if matches!(wanted, Lookup::Cluster) && cluster.is_none() {
         return Err(usage(
             "no configuration found. Name a droplet or a group: `dropscale status` lists them. \
              `dropscale init` sets up a cluster",
         ));
     }
+
     let listing = account.list(console).await?;
     let chosen = cluster.map(|name| listing.find_group(name)).transpose()?;
     let group = match wanted {
@@ -105,9 +106,10 @@ async fn find_in_account(
             chosen.unwrap_or_else(|| listing.resources.group(&GroupId::Account))
         }
         Lookup::Droplet(name) | Lookup::DropletOrGroup(name) => {
-            let members = chosen.iter().flat_map(|group| &group.members);
-            match choose_droplet(members.filter_map(|id| listing.resources.droplets.get(id)), name)?
-            {
+            // The droplets of the chosen group take precedence over the rest of the account.
+            let ids = chosen.iter().flat_map(|group| &group.members);
+            let members = ids.filter_map(|id| listing.resources.droplets.get(id));
+            match choose_droplet(members, name)? {
                 Some(droplet) => listing.resources.group(&GroupId::Droplet(droplet.id)),
                 None => listing.find(name, wanted)?,
             }
@@ -123,52 +125,55 @@ async fn find_beside_clusters(
     wanted: Lookup<'_>,
     console: Console,
 ) -> Result<WatchedGroup, Failure> {
-    let (config, account) = (&session.config, Unconfigured::beside(session));
-    let mut members: Vec<(Droplet, &LogSource)> = Vec::new();
-    for (_, cluster) in config
-        .clusters
-        .iter()
-        .enumerate()
-        .filter(|(index, _)| config.chosen.is_none_or(|it| it == *index))
-    {
-        let mut observer = session.observer_of(&cluster.spec, MetricSelection::default());
-        members.extend(
-            observer
-                .read()
-                .await?
-                .members
-                .into_iter()
-                .map(|member| (member.droplet, &cluster.spec.logs)),
-        );
-    }
-    let found =
-        choose_droplet(members.iter().map(|(droplet, _)| droplet), name)?.map(|droplet| droplet.id);
-    if let Some((droplet, logs)) =
-        members.into_iter().find(|(droplet, _)| Some(droplet.id) == found)
-    {
-        let (id, at) = (droplet.id, session.client.clock().now());
+    let account = Unconfigured::beside(session);
+    if let Some(ClusterDroplet { droplet, logs }) = find_in_clusters(session, name).await? {
+        let id = droplet.id;
+        let at = session.client.clock().now();
         let resources = Resources { at, droplets: [(id, droplet)].into(), ..Resources::default() };
         let group = resources.group(&GroupId::Droplet(id));
-        return Ok(WatchedGroup::new(
-            account,
-            group,
-            AccountListing { resources, gaps: Vec::new() },
-            console,
-        )
-        .with_logs(logs));
+        let listing = AccountListing { resources, gaps: Vec::new() };
+        return Ok(WatchedGroup::new(account, group, listing, console).with_logs(logs));
     }
+
     let listing = account.list(console).await?;
     let is_droplet = listing.resources.droplets.values().any(|droplet| droplet.name == name);
-    // Its tag would bypass the cluster's settings, and its rules for guests.
-    if !is_droplet
-        && config.clusters.iter().any(|cluster| cluster.spec.name.eq_ignore_ascii_case(name))
-    {
+    let is_cluster =
+        session.config.clusters.iter().any(|cluster| cluster.spec.name.eq_ignore_ascii_case(name));
+    // Finding a cluster by its tag would bypass its settings, and its rules for guests.
+    if is_cluster && !is_droplet {
         return Err(usage(format!(
             "{name:?} is a cluster of the configuration. Select it with --cluster"
         )));
     }
+
     let group = listing.find(name, wanted)?;
     Ok(WatchedGroup::new(account, group, listing, console))
+}
+
+struct ClusterDroplet<'a> {
+    droplet: Droplet,
+    logs: &'a LogSource,
+}
+
+async fn find_in_clusters<'a>(
+    session: &'a Session,
+    name: &str,
+) -> Result<Option<ClusterDroplet<'a>>, Failure> {
+    let mut members = Vec::new();
+    for (index, cluster) in session.config.clusters.iter().enumerate() {
+        if session.config.chosen.is_some_and(|chosen| chosen != index) {
+            continue;
+        }
+        let mut observer = session.observer_of(&cluster.spec, MetricSelection::default());
+        for member in observer.read().await?.members {
+            members.push(ClusterDroplet { droplet: member.droplet, logs: &cluster.spec.logs });
+        }
+    }
+
+    let droplets = members.iter().map(|member| &member.droplet);
+    let Some(found) = choose_droplet(droplets, name)? else { return Ok(None) };
+    let id = found.id;
+    Ok(members.into_iter().find(|member| member.droplet.id == id))
 }
 
 /// Returns the droplet with this ID, or else the only one with this name.
@@ -179,6 +184,7 @@ pub fn choose_droplet<'a>(
     if let Some(droplet) = droplets.clone().find(|droplet| droplet.id.to_string() == wanted) {
         return Ok(Some(droplet));
     }
+
     let mut named: Vec<&Droplet> = droplets.filter(|droplet| droplet.name == wanted).collect();
     // A droplet can be in two clusters.
     named.stable_sort_by_key(|droplet| droplet.id);
@@ -186,6 +192,7 @@ pub fn choose_droplet<'a>(
     if named.len() < 2 {
         return Ok(named.pop());
     }
+
     let ids: Vec<String> = named.iter().map(|droplet| droplet.id.to_string()).collect();
     Err(usage(format!(
         "{} droplets are named {wanted:?}. Pass an ID instead: {}",
@@ -203,19 +210,26 @@ pub struct AccountListing {
 impl AccountListing {
     /// Finds what `--cluster` names. A group wins over a droplet.
     pub fn find_group(&self, name: &str) -> Result<Group, Failure> {
-        let found =
-            self.group_named(name).transpose().or_else(|| self.droplet_named(name).transpose());
-        found.unwrap_or_else(|| Err(self.missing(name, true)))
+        if let Some(group) = self.group_named(name)? {
+            return Ok(group);
+        }
+        if let Some(droplet) = self.droplet_named(name)? {
+            return Ok(droplet);
+        }
+        let takes_groups = true;
+        Err(self.missing(name, takes_groups))
     }
 
     /// Finds what an argument names. A droplet wins over a group.
     fn find(&self, name: &str, wanted: Lookup<'_>) -> Result<Group, Failure> {
+        if let Some(droplet) = self.droplet_named(name)? {
+            return Ok(droplet);
+        }
         let takes_groups = matches!(wanted, Lookup::DropletOrGroup(_));
-        let group = || takes_groups.then(|| self.group_named(name).transpose()).flatten();
-        self.droplet_named(name)
-            .transpose()
-            .or_else(group)
-            .unwrap_or_else(|| Err(self.missing(name, takes_groups)))
+        if takes_groups && let Some(group) = self.group_named(name)? {
+            return Ok(group);
+        }
+        Err(self.missing(name, takes_groups))
     }
 
     fn droplet_named(&self, name: &str) -> Result<Option<Group>, Failure> {
@@ -224,33 +238,33 @@ impl AccountListing {
     }
 
     fn group_named(&self, name: &str) -> Result<Option<Group>, Failure> {
-        let balancers = self
+        let balancer_ids: Vec<&str> = self
             .resources
             .balancers
             .iter()
-            .filter(|balancer| balancer.name.eq_ignore_ascii_case(name));
-        match balancers.map(|balancer| balancer.id.0.as_str()).collect::<Vec<_>>() {
-            ids if ids.len() > 1 => Err(usage(format!(
+            .filter(|balancer| balancer.name.eq_ignore_ascii_case(name))
+            .map(|balancer| balancer.id.0.as_str())
+            .collect();
+        if balancer_ids.len() > 1 {
+            return Err(usage(format!(
                 "{} load balancers are named {name:?}. Pass an ID instead: {}",
-                ids.len(),
-                ids.join(", ")
-            ))),
-            _ => Ok(self.resources.find_group(name)),
+                balancer_ids.len(),
+                balancer_ids.join(", ")
+            )));
         }
+
+        Ok(self.resources.find_group(name))
     }
 
     fn missing(&self, name: &str, takes_groups: bool) -> Failure {
         let groups = if takes_groups { self.resources.groups() } else { Vec::new() };
         let droplets = self.resources.droplets.values().map(|droplet| droplet.name.as_str());
-        let hint = match did_you_mean(
-            name,
-            groups.iter().map(|group| group.name.as_str()).chain(droplets),
-        ) {
-            hint if hint.is_empty() && !groups.is_empty() => {
-                format!(". Its groups are {}", short_list(&groups, |it| it.name.clone()))
-            }
-            hint => hint,
-        };
+        let known_names = groups.iter().map(|group| group.name.as_str()).chain(droplets);
+        let mut hint = did_you_mean(name, known_names);
+        if hint.is_empty() && !groups.is_empty() {
+            hint = format!(". Its groups are {}", short_list(&groups, |group| group.name.clone()));
+        }
+
         let account =
             if self.gaps.is_empty() { "the account" } else { "the readable part of the account" };
         let kinds =

@@ -70,12 +70,8 @@ impl Session {
         environment: &Environment,
         console: Console,
     ) -> Result<Self, Failure> {
-        Self::open_with(
-            &Flags { any_cluster: true, ..global.flags.clone() },
-            global,
-            environment,
-            console,
-        )
+        let flags = Flags { any_cluster: true, ..global.flags.clone() };
+        Self::open_with(&flags, global, environment, console)
     }
 
     /// `flags` replace those in `global`.
@@ -85,28 +81,34 @@ impl Session {
         environment: &Environment,
         console: Console,
     ) -> Result<Self, Failure> {
-        let ProgramConfig { config, hooks: of_clusters, retention, subscriptions } =
+        let ProgramConfig { config, hooks: cluster_hooks, retention, subscriptions } =
             ProgramConfig::load(flags, environment)?;
-        let (client, token_origin) =
-            connect(&config, config::token(flags, environment)?, flags, environment, console)?;
-        let hooks = Arc::new(ConfiguredHooks::default());
-        hooks.configure(&config.ssh, &of_clusters);
+        let token = config::token(flags, environment)?;
+        let (client, token_origin) = connect(&config, token, flags, environment, console)?;
+        let spec = &config.cluster().spec;
+        let cloud = Arc::new(ConsistentCloud::new(client.clone(), &spec.timing));
+
+        let api_url = config.api_url.to_string();
         let state_folder = environment.state_folder();
-        let cache =
-            |folder| RequestCache::new(folder, &config.api_url.to_string(), &config.cluster().spec);
-        let request_cache = state_folder.as_deref().map(cache);
-        let folder = state_folder.filter(|_| config.journal);
+        let request_cache =
+            state_folder.as_deref().map(|folder| RequestCache::new(folder, &api_url, spec));
+
         let author = author(environment);
-        let limits = RecordingLimits::new(retention.days, retention.megabytes);
-        let recorder = |folder| {
-            Arc::new(Recorder::new(folder, &config.api_url.to_string(), &author.run, limits))
-        };
-        let recorder = folder.as_deref().map(recorder);
+        let mut recorder = None;
+        let mut journal_writer = None;
+        if config.journal
+            && let Some(folder) = &state_folder
+        {
+            let limits = RecordingLimits::new(retention.days, retention.megabytes);
+            recorder = Some(Arc::new(Recorder::new(folder, &api_url, &author.run, limits)));
+            journal_writer = Some(Arc::new(JournalWriter::new(folder, author)));
+        }
+
+        let hooks = Arc::new(ConfiguredHooks::default());
+        hooks.configure(&config.ssh, &cluster_hooks);
         let final_logs = Arc::new(FinalLogsHooks::new(Arc::clone(&hooks), recorder.clone()));
-        let journal_writer = folder.map(|folder| Arc::new(JournalWriter::new(&folder, author)));
+
         let command_flags = ClusterFlags::new(global, &config);
-        let dry_run = global.dry_run;
-        let cloud = Arc::new(ConsistentCloud::new(client.clone(), &config.cluster().spec.timing));
         Ok(Self {
             config,
             subscriptions,
@@ -116,7 +118,7 @@ impl Session {
             hooks,
             final_logs,
             recorder,
-            dry_run,
+            dry_run: global.dry_run,
             command_flags,
             journal_writer,
             request_cache,
@@ -156,7 +158,7 @@ impl Session {
         )
     }
 
-    /// Reads the selected cluster with what tells sick droplets from others.
+    /// Reads the selected cluster with the metrics that tell unhealthy droplets from others.
     pub async fn observe_symptoms(&self) -> Result<Observation, Failure> {
         let selection = MetricSelection {
             essential: vec![Metric::Cpu],
@@ -167,7 +169,8 @@ impl Session {
     }
 
     pub fn controller(&self) -> ClusterController {
-        let (spec, policy) = (Arc::clone(self.spec()), Arc::clone(self.policy()));
+        let spec = Arc::clone(self.spec());
+        let policy = Arc::clone(self.policy());
         let metrics = SCALE_GO_METRICS.map(|(metric, _)| metric);
         let has_forecast = policy.forecast != ForecastMode::Off;
         let controller = ClusterController::new(
@@ -181,21 +184,21 @@ impl Session {
         )
         .with_writes_of(Arc::clone(&self.cloud))
         .with_journal(self.journal_writer());
-        match self.request_cache.clone().filter(|_| has_forecast) {
-            Some(cache) => {
-                controller.with_cache(cache.load(), Arc::new(move |metrics| cache.save(metrics)))
-            }
-            None => controller,
+
+        if has_forecast && let Some(cache) = self.request_cache.clone() {
+            let cached = cache.load();
+            return controller.with_cache(cached, Arc::new(move |metrics| cache.save(metrics)));
         }
+        controller
     }
 
     /// Returns a controller that also reads what can be a problem.
     pub fn status_controller(&self) -> ClusterController {
+        let mut metrics = SCALE_GO_METRICS.map(|(metric, _)| metric).to_vec();
+        metrics.extend(Metric::WATCHED);
+
         let mut controller = self.controller();
-        controller.show(
-            &[&SCALE_GO_METRICS.map(|(metric, _)| metric)[..], &Metric::WATCHED].concat(),
-            Duration::ZERO,
-        );
+        controller.show(&metrics, Duration::ZERO);
         controller
     }
 
@@ -241,18 +244,19 @@ pub(super) fn connect(
     for warning in config.warnings.iter().chain(&token.warnings) {
         console.warn(warning);
     }
-    // Another context may be current when the token is read again, but its account is not the one
-    // that is managed.
+
+    // The token is always read from the same doctl context. Another one may be current by then, but
+    // its account is not the one that is managed.
     let same_flags = Flags { context: token.context.clone(), ..flags.clone() };
     let same_environment = environment.clone();
     let token_source: TokenSource = Arc::new(move || {
         config::token(&same_flags, &same_environment).ok().map(|token| token.secret)
     });
-    let options = ClientOptions::new(config.api_url.clone(), token.secret);
+
     let options = ClientOptions {
         token_source: Some(token_source),
         only_reads: config.clusters.is_empty(),
-        ..options
+        ..ClientOptions::new(config.api_url.clone(), token.secret)
     };
     Ok((Arc::new(patient_client(options, console)?), token.origin))
 }
@@ -279,7 +283,7 @@ pub fn random_nonces() -> Nonces {
 
 /// Runs a future on a new single-threaded runtime.
 pub fn block_on<T>(future: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    // Otherwise the runtime's loop is compiled for each command.
+    // Without the box, the runtime's loop is compiled for each command.
     let future: LocalBoxFuture<'_, _> = Box::pin(future);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| {

@@ -46,19 +46,7 @@ impl Unconfigured {
         let Some(config) = config::load_without_cluster(&global.flags, environment) else {
             return Ok(None);
         };
-        let token = config::token(&global.flags, environment).map_err(|error| match error {
-            TokenError::Missing { .. } => Failure::new(
-                Exit::Usage,
-                format!(
-                    "no configuration found, and no API token.\nTo try it without an \
-                             account:  dropscale demo\nTo see your droplets:          set \
-                             DIGITALOCEAN_ACCESS_TOKEN, or run `doctl auth init`\nTo set up \
-                             autoscaling:         dropscale init\nA token for looking needs \
-                             {READ_SCOPES}"
-                ),
-            ),
-            error => error.into(),
-        })?;
+        let token = config::token(&global.flags, environment).map_err(explain_token_error)?;
         let (client, _) = connect(&config, token, &global.flags, environment, console)?;
         Ok(Some(Self { config, client, hides_clusters: false }))
     }
@@ -70,12 +58,15 @@ impl Unconfigured {
         console: Console,
     ) -> Result<Self, Failure> {
         let flags = &Flags { cluster: None, any_cluster: true, ..global.flags.clone() };
-        let config = config::load_without_cluster(flags, environment)
-            .map_or_else(|| config::load_ignoring_hooks(flags, environment), Ok)?;
+        let config = match config::load_without_cluster(flags, environment) {
+            Some(config) => config,
+            None => config::load_ignoring_hooks(flags, environment)?,
+        };
         let hides_clusters = !config.clusters.is_empty();
         let config = Config { clusters: Vec::new(), chosen: None, ..config };
-        let (client, _) =
-            connect(&config, config::token(flags, environment)?, flags, environment, console)?;
+
+        let token = config::token(flags, environment)?;
+        let (client, _) = connect(&config, token, flags, environment, console)?;
         Ok(Self { config, client, hides_clusters })
     }
 
@@ -93,6 +84,21 @@ impl Unconfigured {
         }
         Ok(AccountListing { resources, gaps })
     }
+}
+
+/// Someone with neither a configuration nor a token is probably new, and needs the ways to start.
+fn explain_token_error(error: TokenError) -> Failure {
+    if !matches!(error, TokenError::Missing { .. }) {
+        return error.into();
+    }
+    let text = format!(
+        "no configuration found, and no API token.\n\
+         To try it without an account:  dropscale demo\n\
+         To see your droplets:          set DIGITALOCEAN_ACCESS_TOKEN, or run `doctl auth init`\n\
+         To set up autoscaling:         dropscale init\n\
+         A token for looking needs {READ_SCOPES}"
+    );
+    Failure::new(Exit::Usage, text)
 }
 
 /// A group of the account. It can be one droplet, or all.
@@ -118,6 +124,43 @@ struct KnownAccount {
     is_yielding: bool,
 }
 
+impl KnownAccount {
+    /// Lists the account again, unless the first listing is still unused.
+    async fn refresh(&mut self, client: &Client) -> Result<(), CloudError> {
+        if self.is_fresh {
+            self.is_fresh = false;
+        } else {
+            let (resources, _gaps) = read_account(client, &self.resources).await?;
+            self.resources = resources;
+        }
+        self.allowance.spend(listing_requests(&self.resources).into(), client.usage());
+        Ok(())
+    }
+
+    async fn fetch_metrics(&mut self, client: &Client, group: &Group, interest: &Interest) {
+        let observation = self.observe(group);
+        let now = self.resources.at;
+        let batch =
+            self.metrics.due(interest, &observation, now, &mut self.allowance, client.usage());
+        if !batch.is_empty() {
+            self.metrics.store(batch.fetch(client).await, &self.resources, interest.range);
+        }
+    }
+
+    fn warn_of_new_gap(&mut self, console: Console) {
+        if self.reported.is_none()
+            && let Some(gap) = &self.metrics.gap
+        {
+            console.warn(&safe(&gap.to_string(), console.style));
+        }
+        self.reported.clone_from(&self.metrics.gap);
+    }
+
+    fn observe(&self, group: &Group) -> Observation {
+        self.metrics.observation(group, &self.resources, &self.metrics.health(&self.resources))
+    }
+}
+
 impl WatchedGroup {
     pub fn new(
         account: Unconfigured,
@@ -125,10 +168,12 @@ impl WatchedGroup {
         listing: AccountListing,
         console: Console,
     ) -> Self {
-        let (AccountListing { resources, gaps }, timing) = (listing, Timing::default());
+        let AccountListing { resources, gaps } = listing;
         let may_lack_droplets = !group.id.is_droplet() && gaps.iter().any(Gap::hides_droplets);
-        let (spec, policy) =
-            (ClusterSpec::watched(&group.name, timing.clone()), Policy::watched(&group, &timing));
+
+        let timing = Timing::default();
+        let spec = ClusterSpec::watched(&group.name, timing.clone());
+        let policy = Policy::watched(&group, &timing);
         let metrics = WatchedMetrics::new(timing);
         let known = KnownAccount {
             resources,
@@ -160,63 +205,56 @@ impl WatchedGroup {
     pub async fn parts(&self) -> Vec<(Group, Observation)> {
         let KnownAccount { resources, metrics, .. } = &*self.known.lock().await;
         let health = metrics.health(resources);
-        let observe = |group: Group| {
-            let observation = metrics.observation(
-                &Group { members: group.listed.clone(), ..group.clone() },
-                resources,
-                &health,
-            );
-            (group, observation)
-        };
-        resources.groups().into_iter().map(observe).collect()
+
+        let mut parts = Vec::new();
+        for group in resources.groups() {
+            let listed = Group { members: group.listed.clone(), ..group.clone() };
+            parts.push((group, metrics.observation(&listed, resources, &health)));
+        }
+        parts
     }
 
     /// Reads the group with these metrics, as far as the allowance goes. `None` also leaves out the
     /// health checks.
     pub async fn read(&self, metrics: Option<&[Metric]>) -> Result<Observation, CloudError> {
-        let (client, known) = (&*self.account.client, &mut *self.known.lock().await);
-        if !std::mem::take(&mut known.is_fresh) {
-            known.resources = read_account(client, &known.resources).await?.0;
-        }
-        known.allowance.spend(listing_requests(&known.resources).into(), client.usage());
-        let (resources, group) = (&known.resources, known.resources.group(&self.group.id));
-        let observe = |metrics: &WatchedMetrics| {
-            metrics.observation(&group, resources, &metrics.health(resources))
-        };
-        let is_yielding =
-            metrics.is_some_and(|metrics| !metrics.is_empty()) && client.is_minute_half_used();
-        if !std::mem::replace(&mut known.is_yielding, is_yielding) && is_yielding {
+        let client = &*self.account.client;
+        let mut known = self.known.lock().await;
+        known.refresh(client).await?;
+        let group = known.resources.group(&self.group.id);
+
+        let wants_metrics = metrics.is_some_and(|metrics| !metrics.is_empty());
+        let is_yielding = wants_metrics && client.is_minute_half_used();
+        if is_yielding && !known.is_yielding {
             self.console.warn(YIELDING);
         }
-        if let Some(metrics) = metrics.map(|metrics| if is_yielding { &[] } else { metrics }) {
-            let mut interest = Interest::default();
-            let shares_droplets =
-                |other: &Group| other.members.iter().any(|id| group.members.contains(id));
-            let around = if self.is_account() || group.id.is_droplet() {
-                resources.groups()
-            } else {
-                Vec::new()
-            };
-            for group in around.iter().filter(|other| shares_droplets(other)).chain([&group]) {
-                interest.add_balancer(group, metrics);
-            }
-            interest.add_droplets(resources, &group.members, metrics);
-            let batch = known.metrics.due(
-                &interest,
-                &observe(&known.metrics),
-                resources.at,
-                &mut known.allowance,
-                client.usage(),
-            );
-            if !batch.is_empty() {
-                known.metrics.store(batch.fetch(client).await, resources, interest.range);
+        known.is_yielding = is_yielding;
+
+        if let Some(metrics) = metrics {
+            // While the requests are left to others, only the health checks are read.
+            let affordable = if is_yielding { &[] } else { metrics };
+            let interest = self.interest(&group, &known.resources, affordable);
+            known.fetch_metrics(client, &group, &interest).await;
+        }
+
+        known.warn_of_new_gap(self.console);
+        Ok(known.observe(&group))
+    }
+
+    fn interest(&self, group: &Group, resources: &Resources, metrics: &[Metric]) -> Interest {
+        let mut interest = Interest::default();
+        // The account and a single droplet have no load balancer of their own, so they take those
+        // of the groups that their droplets are in.
+        if self.is_account() || group.id.is_droplet() {
+            for other in resources.groups() {
+                if other.members.iter().any(|id| group.members.contains(id)) {
+                    interest.add_balancer(&other, metrics);
+                }
             }
         }
-        if let Some(gap) = known.metrics.gap.as_ref().filter(|_| known.reported.is_none()) {
-            self.console.warn(&safe(&gap.to_string(), self.console.style));
-        }
-        known.reported.clone_from(&known.metrics.gap);
-        Ok(observe(&known.metrics))
+
+        interest.add_balancer(group, metrics);
+        interest.add_droplets(resources, &group.members, metrics);
+        interest
     }
 
     pub async fn is_yielding(&self) -> bool {
@@ -284,7 +322,7 @@ impl<'a> Subject<'a> {
         }
     }
 
-    /// Reads the droplets with what tells sick ones from others.
+    /// Reads the droplets with the metrics that tell unhealthy ones from others.
     pub async fn observe_symptoms(self) -> Result<Observation, Failure> {
         match self {
             Self::Cluster(session) => session.observe_symptoms().await,
