@@ -26,7 +26,11 @@ impl AutoResult {
     /// plan.
     pub fn plan(evaluation: &Evaluation, spec: &ClusterSpec, refusal: Refusal) -> Self {
         if refusal == Refusal::ReadOnly {
-            return evaluation.change().map_or(Self::NoChange, |_| Self::Refused(refusal));
+            return if evaluation.change().is_some() {
+                Self::Refused(refusal)
+            } else {
+                Self::NoChange
+            };
         }
         match plan_dry_run(&evaluation.decision, evaluation.situation(spec)) {
             None => Self::NoChange,
@@ -50,6 +54,8 @@ impl AutoResult {
         if direction != ScalingAction::NoChange {
             return json::auto(status, direction, result);
         }
+
+        // An operation without a direction is a recovery, which has a key of its own.
         let mut document = json::auto(status, direction, Value::Null);
         document["recovery"] = result;
         document

@@ -70,9 +70,30 @@ pub enum Ink {
 }
 
 impl Style {
+    fn detect(
+        global: &Global,
+        environment: &Environment,
+        output: Output,
+        is_terminal: bool,
+    ) -> Self {
+        let color = match global.color {
+            ColorChoice::Always => true,
+            ColorChoice::Never => false,
+            ColorChoice::Auto => is_terminal && environment.variable("NO_COLOR").is_none(),
+        };
+        let ascii = global.ascii || !is_utf8(|name| environment.variable(name).map(str::to_owned));
+
+        // Wide tables are always complete.
+        let wide = output == Output::Wide;
+        let width = if is_terminal && !wide { terminal_width() } else { None };
+        Self { color, ascii, wide, width }
+    }
+
     pub fn paint(self, ink: Ink, text: &str) -> String {
+        if !self.color {
+            return text.to_owned();
+        }
         let code = match ink {
-            _ if !self.color => return text.to_owned(),
             Ink::Strong => "1",
             Ink::Faint => "2",
             Ink::Good => "32",
@@ -80,6 +101,13 @@ impl Style {
             Ink::Bad => "31",
         };
         format!("\x1b[{code}m{text}\x1b[0m")
+    }
+}
+
+fn terminal_width() -> Option<usize> {
+    match crossterm::terminal::size() {
+        Ok((columns, _)) if columns > 0 => Some(columns.into()),
+        _ => None,
     }
 }
 
@@ -107,33 +135,28 @@ impl Console {
     /// The console of this process, set up by flags and environment.
     pub fn new(global: &Global, environment: &Environment) -> Self {
         let out_is_terminal = io::stdout().is_terminal();
-        let output =
-            global.output.unwrap_or(if out_is_terminal { Output::Text } else { Output::Json });
+        let err_is_terminal = io::stderr().is_terminal();
+
+        let default_output = if out_is_terminal { Output::Text } else { Output::Json };
+        let output = global.output.unwrap_or(default_output);
         let format = match output {
             Output::Text | Output::Wide => OutputFormat::Text,
             Output::Json | Output::Yaml => OutputFormat::Json,
         };
-        let color = match global.color {
-            ColorChoice::Always => true,
-            ColorChoice::Never => false,
-            ColorChoice::Auto => out_is_terminal && environment.variable("NO_COLOR").is_none(),
+        let messages = if global.quiet {
+            Messages::Errors
+        } else if err_is_terminal {
+            Messages::Progress
+        } else {
+            Messages::Notes
         };
-        // Wide tables are always complete.
-        let size = (out_is_terminal && output != Output::Wide).then(crossterm::terminal::size);
-        let width =
-            size.and_then(Result::ok).map(|(columns, _)| columns.into()).filter(|width| *width > 0);
-        let ascii = global.ascii || !is_utf8(|name| environment.variable(name).map(str::to_owned));
-        let err_is_terminal = io::stderr().is_terminal();
+
         Self {
             format,
             is_yaml: output == Output::Yaml,
-            style: Style { color, ascii, wide: output == Output::Wide, width },
+            style: Style::detect(global, environment, output, out_is_terminal),
             can_ask: format == OutputFormat::Text && io::stdin().is_terminal() && err_is_terminal,
-            messages: match (global.quiet, err_is_terminal) {
-                (true, _) => Messages::Errors,
-                (false, false) => Messages::Notes,
-                (false, true) => Messages::Progress,
-            },
+            messages,
             out_is_terminal,
             printer: None,
         }
@@ -263,10 +286,13 @@ impl Console {
         let Some(message) = &failure.message else { return failure.exit };
         if self.format == OutputFormat::Json {
             let printed = self.document_line(&json!({ "error": message }));
+            // A terminal would show the message twice.
             if self.out_is_terminal && printed.is_ok() {
                 return failure.exit;
             }
         }
+
+        // The journal needs the priority on each line.
         let priority = Stream::Err.priority(Level::ERROR);
         self.error(&format!(
             "{priority}error: {}",

@@ -49,15 +49,16 @@ pub fn start_file(path: &Path, global: &Global, console: Console) -> Result<Cons
     if let Err(error) = open() {
         console.warn(&format!("cannot write the log file: {error}. Trying again for each line"));
     }
-    let file =
-        console.with_printer(Printer::start(move |_, text| open()?.write_all(text.as_bytes()))?);
+
+    let printer = Printer::start(move |_, text| open()?.write_all(text.as_bytes()))?;
+    let file_console = console.with_printer(printer);
     let format = if global.output.is_some() { console.format } else { OutputFormat::Text };
     start_to(
-        LogWriter { console: file, stream: Stream::Out },
+        LogWriter { console: file_console, stream: Stream::Out },
         global.verbose,
         Lines { format, journal: None },
     );
-    Ok(file)
+    Ok(file_console)
 }
 
 /// The log excludes the HTTP libraries, which could log headers with the token.
@@ -67,9 +68,9 @@ fn start_to(writer: LogWriter, verbose: u8, lines: Lines) {
         1 => LevelFilter::DEBUG,
         _ => LevelFilter::TRACE,
     };
-    let lines = tracing_subscriber::fmt::layer().event_format(lines).with_writer(move || writer);
+    let layer = tracing_subscriber::fmt::layer().event_format(lines).with_writer(move || writer);
     let subscriber = tracing_subscriber::registry()
-        .with(lines)
+        .with(layer)
         .with(Targets::new().with_target("dropscale", level));
     // Fails if a log has already been started, such as the one to a file.
     let _ = subscriber.try_init();
@@ -117,12 +118,13 @@ where
     ) -> fmt::Result {
         let mut fields = Fields::default();
         event.record(&mut fields);
+
         let level = *event.metadata().level();
         let priority = self.journal.map_or("", |stream| stream.priority(level));
         // The journal shows its own time.
-        let now = Some(Timestamp::now())
-            .filter(|_| self.journal.is_none() || self.format == OutputFormat::Json);
-        writeln!(writer, "{priority}{}", line(self.format, now, level.as_str(), fields.0))
+        let needs_time = self.journal.is_none() || self.format == OutputFormat::Json;
+        let now = needs_time.then(Timestamp::now);
+        writeln!(writer, "{priority}{}", line(self.format, now, level.as_str(), fields.values))
     }
 }
 
@@ -130,43 +132,72 @@ fn line(
     format: OutputFormat,
     now: Option<Timestamp>,
     level: &str,
-    mut fields: Map<String, Value>,
+    fields: Map<String, Value>,
 ) -> String {
-    let (cluster, message) = (fields.shift_remove("cluster"), fields.shift_remove("message"));
-    if format == OutputFormat::Json {
-        let level = level.to_lowercase();
-        let start =
-            [("time", now.map(|now| format!("{now:.3}").into())), ("level", Some(level.into()))];
-        let known = start.into_iter().chain([("cluster", cluster), ("message", message)]);
-        let known = known.filter_map(|(name, value)| Some((name.to_owned(), value?)));
-        return Value::Object(known.chain(fields).collect()).to_string();
+    match format {
+        OutputFormat::Json => json_line(now, level, fields),
+        OutputFormat::Text => text_line(now, level, fields),
     }
-    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    let cluster = cluster.map_or_else(String::new, |cluster| format!("{}: ", text(&cluster)));
-    let message = message.as_ref().map(text).unwrap_or_default();
-    let time = now.map_or_else(String::new, |now| format!("{now:.0} "));
-    let mut line = format!("{time}{level:<5} {cluster}{message}");
-    for (name, value) in &fields {
-        line = line + " " + name + "=" + &text(value);
+}
+
+fn json_line(now: Option<Timestamp>, level: &str, mut fields: Map<String, Value>) -> String {
+    let mut line = Map::new();
+    if let Some(now) = now {
+        line.insert("time".to_owned(), format!("{now:.3}").into());
     }
-    clean(&line).into_owned()
+    line.insert("level".to_owned(), level.to_lowercase().into());
+
+    // These two fields come before all others.
+    for name in ["cluster", "message"] {
+        if let Some(value) = fields.shift_remove(name) {
+            line.insert(name.to_owned(), value);
+        }
+    }
+    line.extend(fields);
+    Value::Object(line).to_string()
+}
+
+fn text_line(now: Option<Timestamp>, level: &str, mut fields: Map<String, Value>) -> String {
+    let mut parts = Vec::new();
+    if let Some(now) = now {
+        parts.push(format!("{now:.0}"));
+    }
+    parts.push(format!("{level:<5}"));
+    if let Some(cluster) = fields.shift_remove("cluster") {
+        parts.push(format!("{}:", unquoted(cluster)));
+    }
+    parts.push(fields.shift_remove("message").map(unquoted).unwrap_or_default());
+
+    for (name, value) in fields {
+        parts.push(format!("{name}={}", unquoted(value)));
+    }
+    clean(&parts.join(" ")).into_owned()
+}
+
+fn unquoted(value: Value) -> String {
+    match value {
+        Value::String(text) => text,
+        other => other.to_string(),
+    }
 }
 
 /// Collects the fields of an event.
 #[derive(Default)]
-struct Fields(Map<String, Value>);
+struct Fields {
+    values: Map<String, Value>,
+}
 
 impl Visit for Fields {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        self.0.insert(field.name().to_owned(), format!("{value:?}").into());
+        self.values.insert(field.name().to_owned(), format!("{value:?}").into());
     }
 
     fn record_str(&mut self, field: &Field, value: &str) {
-        self.0.insert(field.name().to_owned(), value.into());
+        self.values.insert(field.name().to_owned(), value.into());
     }
 
     fn record_u64(&mut self, field: &Field, value: u64) {
-        self.0.insert(field.name().to_owned(), value.into());
+        self.values.insert(field.name().to_owned(), value.into());
     }
 }
 

@@ -22,8 +22,10 @@ impl Stream {
     /// Returns the start of a line of this level. It is empty unless the stream leads to the
     /// journal.
     pub fn priority(self, level: Level) -> &'static str {
+        if !self.is_journal() {
+            return "";
+        }
         match level {
-            _ if !self.is_journal() => "",
             Level::ERROR => "<3>",
             Level::WARN => "<4>",
             Level::INFO => "<6>",

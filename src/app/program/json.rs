@@ -13,7 +13,7 @@ use crate::control::scaling::{OperationState, Outcome};
 use crate::control::worker::Evaluation;
 use crate::io::cloud::Usage;
 use crate::model::cluster::{ClusterSpec, Member, Metric, Observation, Reading, seconds_left};
-use crate::model::findings::{CertificateProblem, Finding, SetupMistake};
+use crate::model::findings::{CertificateProblem, SetupMistake};
 use crate::model::policy::{Policy, ScalingAction, Thresholds};
 use crate::model::release::ReleaseProgress;
 
@@ -36,15 +36,16 @@ fn number(value: f64) -> Value {
     Number::from_f64(value).map_or(Value::Null, Value::Number)
 }
 
-/// The metrics object of `scale.go`. It is valid if `is_valid` is true and all metrics are known.
-fn metrics(id: &str, is_valid: bool, value: impl Fn(Metric) -> Option<f64>) -> Map<String, Value> {
-    let known = SCALE_GO_METRICS.map(|(metric, name)| (name, value(metric)));
+/// The metrics object of `scale.go`. It is valid if all metrics are known.
+fn metrics(id: &str, value: impl Fn(Metric) -> Option<f64>) -> Map<String, Value> {
+    let values = SCALE_GO_METRICS.map(|(metric, name)| (name, value(metric)));
     let unknown: Vec<&str> =
-        known.iter().filter(|(_, value)| value.is_none()).map(|(name, _)| *name).collect();
+        values.iter().filter(|(_, value)| value.is_none()).map(|(name, _)| *name).collect();
+
     let mut map = Map::new();
     map.insert("ID".to_owned(), id.into());
-    map.insert("valid".to_owned(), (is_valid && unknown.is_empty()).into());
-    for (name, value) in known {
+    map.insert("valid".to_owned(), unknown.is_empty().into());
+    for (name, value) in values {
         map.insert(name.to_owned(), number(value.unwrap_or(0.0)));
     }
     if !unknown.is_empty() {
@@ -54,7 +55,7 @@ fn metrics(id: &str, is_valid: bool, value: impl Fn(Metric) -> Option<f64>) -> M
 }
 
 fn thresholds(thresholds: &Thresholds) -> Map<String, Value> {
-    let mut map = metrics("", true, |metric| Some(thresholds.get(&metric).copied().unwrap_or(OFF)));
+    let mut map = metrics("", |metric| Some(thresholds.get(&metric).copied().unwrap_or(OFF)));
     map.insert(
         "thresholds".to_owned(),
         named(thresholds.iter().map(|(metric, value)| (*metric, number(*value)))),
@@ -86,72 +87,21 @@ pub struct StatusValues<'a> {
     pub certificates: &'a [CertificateProblem],
 }
 
-pub fn status(
-    StatusValues { evaluation, spec, policy, usage, command_flags, certificates }: StatusValues<'_>,
-) -> Value {
-    let Evaluation { observation, decision, findings, .. } = evaluation;
-    let droplet = |member: &Member| {
-        let mut map = metrics(&member.droplet.name, true, |metric| {
-            member.readings.get(&metric).map(|r| r.value)
-        });
-        map.insert("dropletID".to_owned(), member.droplet.id.0.into());
-        map.insert("role".to_owned(), json!(member.role));
-        map.insert("serves".to_owned(), member.serves().into());
-        map.insert("health".to_owned(), json!(member.health));
-        map.insert(
-            "metrics".to_owned(),
-            readings(member.readings.iter().map(|(metric, r)| (*metric, r))),
-        );
-        Value::from(map)
-    };
-    let finding = |finding: &Finding| {
-        let mut document = json!(finding);
-        document["text"] = command_flags.complete(&finding.text()).into();
-        document
-    };
-    let mut findings: Vec<Value> = findings.iter().map(finding).collect();
-    findings.extend(certificates.iter().map(CertificateProblem::to_json));
-    if let Some(mistake) = evaluation.mistake() {
-        findings.push(json!({
-            "level": SetupMistake::LEVEL,
-            "text": command_flags.complete(&mistake.text()),
-            "droplet": mistake.droplet,
-            "is_wasted": false,
-            "monthly": null,
-        }));
-    }
-    let means: BTreeMap<Metric, (Reading, usize)> = Metric::ALL
-        .into_iter()
-        .chain(
-            observation
-                .cluster_readings
-                .keys()
-                .copied()
-                .filter(|metric| metric.own_kind().is_some()),
-        )
-        .filter_map(|metric| Some((metric, observation.cluster_reading(metric)?)))
-        .collect();
-    // As in `scale.go`: valid if all droplets are, and the cluster is not cooling down.
-    let serving = observation.serving().count();
-    let is_complete = SCALE_GO_METRICS
-        .iter()
-        .all(|(metric, _)| means.get(metric).is_none_or(|(_, n)| *n == serving));
+pub fn status(values: StatusValues<'_>) -> Value {
+    let StatusValues { evaluation, spec, policy, usage, command_flags, .. } = values;
+    let Evaluation { observation, decision, .. } = evaluation;
     let cooldown = observation.cooldown(policy.scaling_interval);
-    let is_valid = is_complete && serving > 0 && cooldown.is_none();
-    let mut cluster =
-        metrics("", is_valid, |metric| means.get(&metric).map(|(reading, _)| reading.value));
-    cluster
-        .insert("metrics".to_owned(), readings(means.iter().map(|(metric, (r, _))| (*metric, r))));
     let situation = evaluation.situation(spec);
     let next = outlook(decision, situation);
-    // Scripts may look for the action at its start, where it has always been.
+    // Scripts may look for the action at the start of this text, where it has always been.
     let recommendation = match decision.action {
         ScalingAction::NoChange => decision.describe(observation),
         action => format!("{action}: {}", decision.describe(observation)),
     };
+
     json!({
-        "dropletMetrics": observation.members.iter().map(droplet).collect::<Vec<_>>(),
-        "clusterMetrics": cluster,
+        "dropletMetrics": observation.members.iter().map(droplet_metrics).collect::<Vec<_>>(),
+        "clusterMetrics": cluster_metrics(observation, policy),
         "scaleUp": decision.action == ScalingAction::Up && !is_held_by_base(decision, situation),
         "scaleDown": decision.action == ScalingAction::Down,
         "recommendation": recommendation,
@@ -161,19 +111,81 @@ pub fn status(
         "pauseRemaining": observation.pause().map_or(0, seconds_left),
         "decision": **decision,
         "next": { "state": next.key(), "text": command_flags.complete(&next.describe(situation)) },
-        "findings": findings,
+        "findings": findings(&values),
         "release": ReleaseProgress::new(observation, spec, &evaluation.policy),
         "usage": usage,
         "at": observation.at,
     })
 }
 
+fn droplet_metrics(member: &Member) -> Map<String, Value> {
+    let value = |metric| member.readings.get(&metric).map(|reading| reading.value);
+    let all_readings = member.readings.iter().map(|(metric, reading)| (*metric, reading));
+
+    let mut map = metrics(&member.droplet.name, value);
+    map.insert("dropletID".to_owned(), member.droplet.id.0.into());
+    map.insert("role".to_owned(), json!(member.role));
+    map.insert("serves".to_owned(), member.serves().into());
+    map.insert("health".to_owned(), json!(member.health));
+    map.insert("metrics".to_owned(), readings(all_readings));
+    map
+}
+
+fn cluster_metrics(observation: &Observation, policy: &Policy) -> Map<String, Value> {
+    let custom_metrics =
+        observation.cluster_readings.keys().copied().filter(|metric| metric.own_kind().is_some());
+    let mut means = BTreeMap::new();
+    for metric in Metric::ALL.into_iter().chain(custom_metrics) {
+        if let Some((mean, _)) = observation.cluster_reading(metric) {
+            means.insert(metric, mean);
+        }
+    }
+
+    let mut map = metrics("", |metric| means.get(&metric).map(|mean| mean.value));
+    if !are_means_valid(observation, policy) {
+        map.insert("valid".to_owned(), false.into());
+    }
+    map.insert("metrics".to_owned(), readings(means.iter().map(|(metric, mean)| (*metric, mean))));
+    map
+}
+
+/// As in `scale.go`, the means have to include all droplets, and the cluster must not be cooling
+/// down.
+fn are_means_valid(observation: &Observation, policy: &Policy) -> bool {
+    let serving = observation.serving().count();
+    let is_complete = SCALE_GO_METRICS
+        .iter()
+        .filter_map(|(metric, _)| observation.cluster_reading(*metric))
+        .all(|(_, droplets)| droplets == serving);
+    is_complete && serving > 0 && observation.cooldown(policy.scaling_interval).is_none()
+}
+
+fn findings(values: &StatusValues<'_>) -> Vec<Value> {
+    let StatusValues { evaluation, command_flags, certificates, .. } = values;
+
+    let mut documents = Vec::new();
+    for finding in evaluation.findings.iter() {
+        let mut document = json!(finding);
+        document["text"] = command_flags.complete(&finding.text()).into();
+        documents.push(document);
+    }
+    documents.extend(certificates.iter().map(CertificateProblem::to_json));
+
+    if let Some(mistake) = evaluation.mistake() {
+        documents.push(json!({
+            "level": SetupMistake::LEVEL,
+            "text": command_flags.complete(&mistake.text()),
+            "droplet": mistake.droplet,
+            "is_wasted": false,
+            "monthly": null,
+        }));
+    }
+    documents
+}
+
 pub fn next_limits(policy: &Policy, observation: &Observation) -> Value {
-    let next = policy.next_limits(observation);
-    next.map_or(
-        Value::Null,
-        |(at, limits)| json!({ "at": at.timestamp(), "min": limits.min, "max": limits.max }),
-    )
+    let Some((at, limits)) = policy.next_limits(observation) else { return Value::Null };
+    json!({ "at": at.timestamp(), "min": limits.min, "max": limits.max })
 }
 
 /// The document of `info`, with the droplets as the API returns them.
@@ -184,10 +196,17 @@ pub fn info(
     droplets: &[Value],
 ) -> Value {
     let cluster = config.cluster();
-    let (spec, policy) = (&cluster.spec, &cluster.policy);
+    let spec = &cluster.spec;
+    let policy = &cluster.policy;
     let base = observation.base_member().map(|member| &member.droplet);
     let is_base =
         |droplet: &&Value| base.is_some_and(|base| droplet["id"].as_u64() == Some(base.id.0));
+    let snapshot_id = match &observation.snapshot {
+        Some(snapshot) => json!(snapshot.id),
+        None => json!(-1),
+    };
+    let balancer_id = observation.load_balancer.as_ref().map_or("", |balancer| &balancer.id.0);
+
     json!({
         "config": {
             "tag": spec.tag,
@@ -207,8 +226,8 @@ pub fn info(
             "baseDroplet": droplets.iter().find(is_base),
             "region": base.map_or("", |base| base.region.as_str()),
             "dropletSize": base.map_or("", |base| base.size.slug.as_str()),
-            "snapshotImageID": observation.snapshot.as_ref().map_or(json!(-1), |snapshot| snapshot.id.into()),
-            "loadBalancerID": observation.load_balancer.as_ref().map_or("", |balancer| balancer.id.0.as_str()),
+            "snapshotImageID": snapshot_id,
+            "loadBalancerID": balancer_id,
             "cost": observation.cost(),
             "dropletLimit": observation.droplet_limit,
             "problems": observation.problems,
@@ -253,7 +272,9 @@ pub fn planned(plan: &impl serde::Serialize) -> Value {
         plan["name"] = name;
     }
     if let Some(Value::Object(clone)) = plan["clones"].get(0).cloned() {
-        clone.into_iter().for_each(|(key, value)| plan[key] = value);
+        for (key, value) in clone {
+            plan[key] = value;
+        }
     }
     json!({ "success": true, "msg": "dry run: nothing was changed", "dryRun": true, "plan": plan })
 }

@@ -73,32 +73,37 @@ impl Printer {
         write: impl Fn(Stream, &str) -> io::Result<()>,
     ) {
         for message in messages {
-            let (stream, text) = match message {
-                PrinterMessage::Text(stream, text) => (stream, text),
-                PrinterMessage::Drain(done) => {
-                    drop(done);
-                    continue;
+            match message {
+                PrinterMessage::Text(stream, text) => {
+                    self.report_lost(&write);
+                    if let Err(error) = write(stream, &text) {
+                        self.handle_error(stream, &error);
+                    }
                 }
-            };
-            let lost = self.lost.swap(0, Ordering::Relaxed);
-            let report = || {
-                format!(
-                    "warning: skipped {}: the output is blocked or cannot be written\n",
-                    plural(lost, "message")
-                )
-            };
-            if lost > 0 && write(Stream::Err, &report()).is_err() {
-                self.lost.fetch_add(lost, Ordering::Relaxed);
+                PrinterMessage::Drain(done) => drop(done),
             }
-            match write(stream, &text) {
-                Ok(()) => {}
-                Err(error)
-                    if stream == Stream::Out && error.kind() == io::ErrorKind::BrokenPipe =>
-                {
-                    self.closed.notify_one();
-                }
-                Err(_) => self.lose(),
-            }
+        }
+    }
+
+    fn report_lost(&self, write: impl Fn(Stream, &str) -> io::Result<()>) {
+        let lost = self.lost.swap(0, Ordering::Relaxed);
+        if lost == 0 {
+            return;
+        }
+
+        let count = plural(lost, "message");
+        let report =
+            format!("warning: skipped {count}: the output is blocked or cannot be written\n");
+        if write(Stream::Err, &report).is_err() {
+            self.lost.fetch_add(lost, Ordering::Relaxed);
+        }
+    }
+
+    fn handle_error(&self, stream: Stream, error: &io::Error) {
+        if stream == Stream::Out && error.kind() == io::ErrorKind::BrokenPipe {
+            self.closed.notify_one();
+        } else {
+            self.lose();
         }
     }
 

@@ -30,13 +30,16 @@ fn write(value: &Value, indent: usize, yaml: &mut String) {
                 write(item, indent + 2, yaml);
             }
         }
-        scalar => {
-            *yaml += " ";
-            // Numbers, literals and empty collections are the same as in JSON.
-            *yaml += &scalar.as_str().map_or_else(|| scalar.to_string(), text);
-            *yaml += "\n";
-        }
+        Value::String(string) => end_line(&text(string), yaml),
+        // Numbers, literals and empty collections are the same as in JSON.
+        other => end_line(&other.to_string(), yaml),
     }
+}
+
+fn end_line(scalar: &str, yaml: &mut String) {
+    yaml.push(' ');
+    yaml.push_str(scalar);
+    yaml.push('\n');
 }
 
 /// Starts a line, unless a dash has just started one.
