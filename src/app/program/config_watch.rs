@@ -8,14 +8,19 @@ use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
 
 use crate::config::{Config, ConfigErrors, Environment, Flags, ProgramConfig};
+use crate::model::cluster::ClusterSpec;
 use crate::util::hang::{FILE_LIMIT, unless_hanging};
 
 /// A changed file is read after this time without further changes, because editors and deployments
 /// write in several steps.
 const CALM: Duration = Duration::from_secs(5);
 
-/// The version of a file: when it was modified, its size and its number.
-type FileVersion = (SystemTime, u64, u64);
+#[derive(Debug, PartialEq)]
+struct FileVersion {
+    modified: SystemTime,
+    bytes: u64,
+    inode: u64,
+}
 
 /// Watches the configuration file, and reads it again. A file that hangs delays neither for more
 /// than a few seconds.
@@ -36,16 +41,18 @@ impl ConfigWatch {
     /// Returns true once after each change. Call it every second.
     pub async fn is_changed(&mut self) -> bool {
         let Some(path) = self.path.clone() else { return false };
-        let Some(version) = self
-            .run(format!("the version of {}", path.display()), move || read_version(&path))
-            .await
-        else {
-            return false;
-        };
+        let name = format!("the version of {}", path.display());
+        let Some(version) = self.run(name, move || read_version(&path)).await else { return false };
         if version != self.version {
-            (self.version, self.changed_at) = (version, Some(Instant::now()));
+            self.version = version;
+            self.changed_at = Some(Instant::now());
         }
-        self.changed_at.take_if(|at| at.elapsed() >= CALM).is_some()
+
+        let is_ready = self.changed_at.is_some_and(|at| at.elapsed() >= CALM);
+        if is_ready {
+            self.changed_at = None;
+        }
+        is_ready
     }
 
     /// Reads the configuration with the files that it names. If one hangs, it counts as changed
@@ -55,8 +62,9 @@ impl ConfigWatch {
         flags: &Flags,
         environment: &Environment,
     ) -> Option<Result<ProgramConfig, ConfigErrors>> {
-        let (flags, environment) = (flags.clone(), environment.clone());
-        // Another version may be readable.
+        let flags = flags.clone();
+        let environment = environment.clone();
+        // The name has the version, so that a read that hangs does not block that of the next one.
         let name = format!("the configuration {:?}", self.version);
         let loaded = self.run(name, move || ProgramConfig::load(&flags, &environment)).await;
         self.is_hanging = loaded.is_none();
@@ -72,8 +80,11 @@ impl ConfigWatch {
             Ok(result) => return Some(result),
             Err(error) => error,
         };
+
+        // Counting the file as changed leads to another attempt.
         self.changed_at = Some(Instant::now());
-        if !std::mem::replace(&mut self.is_hanging, true) {
+        if !self.is_hanging {
+            self.is_hanging = true;
             tracing::warn!("Keeping the old configuration, because it cannot be read: {error}");
         }
         None
@@ -81,35 +92,45 @@ impl ConfigWatch {
 }
 
 fn read_version(path: &Path) -> Option<FileVersion> {
-    let about = std::fs::metadata(path).ok()?;
-    Some((about.modified().ok()?, about.len(), about.ino()))
+    let metadata = std::fs::metadata(path).ok()?;
+    Some(FileVersion {
+        modified: metadata.modified().ok()?,
+        bytes: metadata.len(),
+        inode: metadata.ino(),
+    })
 }
 
 /// Restores the settings that decide which account and which droplets are managed: a mistake in
 /// them should not take effect by itself. Returns the names of those that differ.
-pub fn keep_identity(new: &mut Config, current: &Config) -> Vec<String> {
+pub fn keep_identity(loaded: &mut Config, current: &Config) -> Vec<String> {
     let mut kept = Vec::new();
-    if new.api_url != current.api_url {
+    if loaded.api_url != current.api_url {
         kept.push("api_url".to_owned());
-        new.api_url = current.api_url.clone();
+        loaded.api_url = current.api_url.clone();
     }
-    for cluster in &mut new.clusters {
+
+    for cluster in &mut loaded.clusters {
         let same = current.clusters.iter().find(|other| other.spec.name == cluster.spec.name);
-        let (Some(old), spec) =
-            (same.map(|cluster| &cluster.spec), Arc::make_mut(&mut cluster.spec))
-        else {
-            continue;
-        };
-        for (name, value, old) in [
-            ("tag", &mut spec.tag, &old.tag),
-            ("clone_prefix", &mut spec.clone_prefix, &old.clone_prefix),
-            ("base_droplet", &mut spec.base_droplet, &old.base_droplet),
-            ("load_balancer", &mut spec.load_balancer, &old.load_balancer),
-        ] {
-            if value != old {
-                kept.push(format!("clusters.{}.{name}", spec.name));
-                value.clone_from(old);
-            }
+        if let Some(same) = same {
+            kept.extend(keep_cluster_identity(Arc::make_mut(&mut cluster.spec), &same.spec));
+        }
+    }
+    kept
+}
+
+fn keep_cluster_identity(loaded: &mut ClusterSpec, current: &ClusterSpec) -> Vec<String> {
+    let settings = [
+        ("tag", &mut loaded.tag, &current.tag),
+        ("clone_prefix", &mut loaded.clone_prefix, &current.clone_prefix),
+        ("base_droplet", &mut loaded.base_droplet, &current.base_droplet),
+        ("load_balancer", &mut loaded.load_balancer, &current.load_balancer),
+    ];
+
+    let mut kept = Vec::new();
+    for (name, loaded_value, current_value) in settings {
+        if loaded_value != current_value {
+            kept.push(format!("clusters.{}.{name}", loaded.name));
+            loaded_value.clone_from(current_value);
         }
     }
     kept

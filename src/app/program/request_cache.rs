@@ -83,8 +83,8 @@ pub struct RequestCache {
 impl RequestCache {
     /// The cache of a cluster in the state folder.
     pub fn new(folder: &std::path::Path, api_url: &str, spec: &ClusterSpec) -> Self {
-        let is_plain = |c: char| if c.is_ascii_alphanumeric() || c == '-' { c } else { '_' };
-        let name: String = spec.name.chars().map(is_plain).collect();
+        let to_plain = |c: char| if c.is_ascii_alphanumeric() || c == '-' { c } else { '_' };
+        let name: String = spec.name.chars().map(to_plain).collect();
         Self {
             path: folder.join(format!("requests-{name}.json")),
             source: format!("{api_url} {} {}", spec.tag, spec.load_balancer),
@@ -128,6 +128,7 @@ impl RequestCache {
         if !is_worth_writing(metrics, &self.read().unwrap_or_default()) {
             return;
         }
+
         let round =
             |sample: &Sample| (sample.at.as_second(), (sample.value * 100.0).round() / 100.0);
         let cached = CachedRequests {
@@ -146,12 +147,12 @@ impl RequestCache {
         if let Some(folder) = self.path.parent() {
             fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
         }
+
         let temporary = self.path.with_extension(format!("{}.tmp", std::process::id()));
         let mut file =
             fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
-        let written = file
-            .write_all(&serde_json::to_vec(cached)?)
-            .and_then(|()| fs::rename(&temporary, &self.path));
+        let content = serde_json::to_vec(cached)?;
+        let written = file.write_all(&content).and_then(|()| fs::rename(&temporary, &self.path));
         if written.is_err() {
             let _ = fs::remove_file(&temporary);
         }
@@ -159,17 +160,27 @@ impl RequestCache {
     }
 }
 
-fn is_worth_writing(new: &CachedMetrics, stored: &CachedMetrics) -> bool {
-    if let Some(until) = new.complete_until {
-        let last_fetch =
-            |metrics: &CachedMetrics| metrics.shown.iter().map(|series| series.fetched_at).max();
-        return last_fetch(new) > last_fetch(stored)
-            || stored.complete_until.is_none_or(|stored| elapsed(stored, until) >= MAX_AGE);
+fn is_worth_writing(fetched: &CachedMetrics, stored: &CachedMetrics) -> bool {
+    match (fetched.complete_until, stored.complete_until) {
+        (Some(fetched_until), Some(stored_until)) => {
+            has_newer_shown_metrics(fetched, stored)
+                || elapsed(stored_until, fetched_until) >= MAX_AGE
+        }
+        // Complete requests replace those with gaps, and never the other way round.
+        (Some(_), None) => true,
+        (None, Some(_)) => false,
+        (None, None) => {
+            let Some(newest) = fetched.requests.last() else { return false };
+            stored.requests.last().is_none_or(|last| elapsed(last.at, newest.at) >= MAX_AGE)
+        }
     }
-    let Some(newest) = new.requests.last() else { return false };
-    let is_outdated =
-        stored.requests.last().is_none_or(|stored| elapsed(stored.at, newest.at) >= MAX_AGE);
-    is_outdated && stored.complete_until.is_none()
+}
+
+fn has_newer_shown_metrics(fetched: &CachedMetrics, stored: &CachedMetrics) -> bool {
+    let last_fetch =
+        |metrics: &CachedMetrics| metrics.shown.iter().map(|series| series.fetched_at).max();
+    let Some(fetched_at) = last_fetch(fetched) else { return false };
+    last_fetch(stored).is_none_or(|stored_at| fetched_at > stored_at)
 }
 
 #[cfg(test)]

@@ -38,6 +38,7 @@ pub async fn settle(cloud: &ConsistentCloud, spec: &ClusterSpec, console: Consol
         return;
     }
     let Ok(mut signals) = Signals::listen() else { return };
+
     let problem = tokio::select! {
         () = signals.receive() => "stopped before the change was visible".to_owned(),
         missing = noting_delay(cloud.settle(spec), cloud, SETTLING, console) => match missing {
@@ -89,9 +90,11 @@ mod tests {
             SharedWorld::new(&scenario, seed, clock.clone()).unwrap(),
             clock,
         ));
-        let (spec, base) = (scenario.cluster_spec(), client.droplets("web").await.unwrap()[0].id);
+        let spec = scenario.cluster_spec();
+        let base = client.droplets("web").await.unwrap()[0].id;
         sleep(Duration::from_secs(60)).await;
-        let (cloud, started) = (ConsistentCloud::new(client.clone(), &spec.timing), Instant::now());
+        let cloud = ConsistentCloud::new(client.clone(), &spec.timing);
+        let started = Instant::now();
         cloud.add_tag("new", base).await.unwrap();
         assert_eq!(cloud.settle(&spec).await.unwrap(), [""; 0]);
         (started.elapsed(), client.droplets("web").await.unwrap()[0].has_tag("new"))

@@ -51,9 +51,9 @@ impl Signals {
         let failed =
             |error| Failure::new(Exit::Failed, format!("cannot listen to signals: {error}"));
         let listen = |kind| signal(kind).map_err(failed);
-        let (interrupt, terminate) =
-            (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
-        let hangup = (!*IS_HANGUP_IGNORED).then(|| listen(SignalKind::hangup())).transpose()?;
+        let interrupt = listen(SignalKind::interrupt())?;
+        let terminate = listen(SignalKind::terminate())?;
+        let hangup = if *IS_HANGUP_IGNORED { None } else { Some(listen(SignalKind::hangup())?) };
         Ok(Self { interrupt, terminate, hangup, was_received: false })
     }
 
@@ -63,7 +63,7 @@ impl Signals {
             _ = self.terminate.recv() => {}
             Some(_) = OptionFuture::from(self.hangup.as_mut().map(Signal::recv)) => {}
         }
-        // A closed terminal can send several, which must not count as further signals.
+        // A closed terminal can send several hangups, which must not count as further signals.
         self.hangup = None;
         self.was_received = true;
         IS_STOPPING.store(true, Ordering::Relaxed);

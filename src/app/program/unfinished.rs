@@ -4,51 +4,59 @@ use crate::control::scaling::{OperationState, Outcome};
 use crate::control::worker::{AppState, ClusterState, EventKind, cluster_flag};
 use crate::util::text::add_flags;
 
-/// Describes the operations that were running or waiting when the worker was stopped.
+/// Describes the operations that were running or waiting when the control loop was stopped.
 pub fn unfinished(before: &AppState, after: &AppState) -> Vec<String> {
-    let is_done = |operation: &OperationState| {
-        let same = after
-            .clusters
-            .iter()
-            .filter_map(|c| c.operation.as_ref())
-            .find(|o| o.nonce == operation.nonce);
-        same.and_then(|same| same.outcome.as_ref()).is_some_and(Outcome::is_done)
+    let mut lines = Vec::new();
+    for cluster in &before.clusters {
+        if let Some(operation) = cluster.running()
+            && !has_succeeded(operation, after)
+        {
+            lines.push(describe(operation, cluster, before));
+        }
+    }
+    for (cluster_before, cluster_after) in before.clusters.iter().zip(&after.clusters) {
+        lines.extend(not_started(cluster_before, cluster_after));
+    }
+    lines
+}
+
+fn has_succeeded(operation: &OperationState, state: &AppState) -> bool {
+    let mut operations = state.clusters.iter().filter_map(|cluster| cluster.operation.as_ref());
+    let Some(same) = operations.find(|other| other.nonce == operation.nonce) else { return false };
+    same.outcome.as_ref().is_some_and(Outcome::is_done)
+}
+
+fn describe(operation: &OperationState, cluster: &ClusterState, state: &AppState) -> String {
+    let activity = operation.kind.activity.to_lowercase();
+    let names = operation.names().join(", ");
+    let droplet = if names.is_empty() { String::new() } else { format!(", droplet {names}") };
+    let phase = match operation.current() {
+        Some(current) => format!(" ({})", operation.describe(current.phase)),
+        None => String::new(),
     };
-    let line = |(cluster, operation): (&ClusterState, &OperationState)| {
-        let what = operation.kind.activity.to_lowercase();
-        let names = operation.names().join(", ");
-        let droplet = if names.is_empty() { names } else { format!(", droplet {names}") };
-        let phase = operation
-            .current()
-            .map_or_else(String::new, |phase| format!(" ({})", operation.describe(phase.phase)));
-        let next = if before.demo {
-            "The demo's cloud is gone"
-        } else {
-            "The next scaling operation will finish or undo this. To do it now, run `dropscale \
-             doctor --fix`"
-        };
-        let next = add_flags(next, &cluster_flag(before, cluster));
-        format!("Unfinished: {what} of {}{droplet}{phase}. {next}", cluster.spec.name)
+
+    let advice = if state.demo {
+        "The demo's cloud is gone"
+    } else {
+        "The next scaling operation will finish or undo this. To do it now, run `dropscale \
+         doctor --fix`"
     };
-    let running = before.clusters.iter().filter_map(|cluster| Some((cluster, cluster.running()?)));
-    let dropped = before
-        .clusters
-        .iter()
-        .zip(&after.clusters)
-        .flat_map(|(before, after)| not_started(before, after));
-    running.filter(|(_, operation)| !is_done(operation)).map(line).chain(dropped).collect()
+    let advice = add_flags(advice, &cluster_flag(state, cluster));
+    format!("Unfinished: {activity} of {}{droplet}{phase}. {advice}", cluster.spec.name)
 }
 
 /// Describes the confirmed operations that were still waiting.
 fn not_started(before: &ClusterState, after: &ClusterState) -> Vec<String> {
-    let known = before.events.last().map(|event| (event.id, event.count));
-    let new = after.events.iter().filter(|event| Some((event.id, event.count)) > known);
-    let kinds = new.filter_map(|event| {
-        if let EventKind::OperationDropped(kind) = event.kind { Some(kind) } else { None }
-    });
-    kinds
-        .map(|kind| format!("Not started: {} of {}", kind.name.to_lowercase(), after.spec.name))
-        .collect()
+    let known = before.events.last();
+    let mut lines = Vec::new();
+    for event in after.events.iter() {
+        // A repeated event keeps its ID, and raises its count.
+        let is_new = known.is_none_or(|known| (event.id, event.count) > (known.id, known.count));
+        if is_new && let EventKind::OperationDropped(kind) = event.kind {
+            lines.push(format!("Not started: {} of {}", kind.name.to_lowercase(), after.spec.name));
+        }
+    }
+    lines
 }
 
 #[cfg(test)]
@@ -63,7 +71,8 @@ mod tests {
     #[test]
     fn unfinished_operations_are_listed_with_the_command_that_finishes_them() {
         let fixture = || Fixture::new(3).scaling_up();
-        let (before, mut after) = (fixture().build(), fixture().build());
+        let before = fixture().build();
+        let mut after = fixture().build();
         let lines = unfinished(&before, &after);
         assert_eq!(
             lines,
