@@ -10,21 +10,27 @@ use tokio::time::{Instant, timeout_at};
 use super::ClusterController;
 use crate::control::next::clones_to_drain;
 use crate::control::scaling::{DrainAnswer, ask_if_idle};
-use crate::model::cluster::{Droplet, DropletId, Observation};
+use crate::model::cluster::{Droplet, DropletId, Member, Observation};
 
 /// The commands that are running. Dropping this kills them, and the next controller starts them
 /// again.
 #[derive(Default)]
 pub(super) struct Drains {
-    tasks: JoinSet<(Droplet, DrainAnswer)>,
+    tasks: JoinSet<DrainResult>,
     running: BTreeMap<DropletId, AbortHandle>,
     /// The clones whose command has failed when it last ran, with a description.
     errors: BTreeMap<DropletId, String>,
 }
 
+struct DrainResult {
+    droplet: Droplet,
+    answer: DrainAnswer,
+}
+
 impl Drains {
     /// Remembers an answer, and logs an error once. Returns true if the clone is idle.
-    fn record(&mut self, (droplet, answer): (Droplet, DrainAnswer), cluster: &str) -> bool {
+    fn record(&mut self, result: DrainResult, cluster: &str) -> bool {
+        let DrainResult { droplet, answer } = result;
         let previous = self.errors.remove(&droplet.id);
         if let DrainAnswer::Failed(error) = &answer {
             let text = format!("`clone.drain` failed for {}: {error}", droplet.name);
@@ -34,6 +40,21 @@ impl Drains {
             self.errors.insert(droplet.id, text);
         }
         answer == DrainAnswer::Idle
+    }
+
+    /// Forgets the commands that have ended, and kills those that these clones do not need.
+    fn keep_only(&mut self, clones: &[&Member]) {
+        self.errors.retain(|id, _| clones.iter().any(|clone| clone.droplet.id == *id));
+
+        self.running.retain(|id, task| {
+            // A command that waits for a droplet would not notice that it was powered off.
+            let is_on = clones.iter().any(|clone| clone.droplet.id == *id && !clone.is_off());
+            let is_needed = is_on && !task.is_finished();
+            if !is_needed {
+                task.abort();
+            }
+            is_needed
+        });
     }
 
     fn record_finished(&mut self, cluster: &str) {
@@ -50,30 +71,27 @@ impl ClusterController {
     pub(crate) fn start_drains(&mut self, observation: &Observation) {
         let clones = clones_to_drain(observation, &self.spec);
         self.drains.record_finished(&self.spec.name);
-        let Drains { tasks, running, errors } = &mut self.drains;
-        errors.retain(|id, _| clones.iter().any(|clone| clone.droplet.id == *id));
-        running.retain(|id, task| {
-            // A command that waits for a droplet would not notice that it was powered off.
-            let is_needed = !task.is_finished()
-                && clones.iter().any(|clone| clone.droplet.id == *id && !clone.is_off());
-            if !is_needed {
-                task.abort();
-            }
-            is_needed
-        });
+        self.drains.keep_only(&clones);
+
         for clone in clones {
-            let (cloud, spec, droplet) =
-                (Arc::clone(self.observer.cloud()), Arc::clone(&self.spec), clone.droplet.clone());
-            let hooks = Arc::clone(&self.observer.hooks);
-            // After an error of the API, the next refresh asks again.
-            let ask = async move {
-                let answer = ask_if_idle(&*cloud, &*hooks, &spec, &droplet)
-                    .await
-                    .unwrap_or(DrainAnswer::Busy);
-                (droplet, answer)
-            };
-            running.entry(clone.droplet.id).or_insert_with(|| tasks.spawn(ask));
+            if !self.drains.running.contains_key(&clone.droplet.id) {
+                self.start_drain(clone.droplet.clone());
+            }
         }
+    }
+
+    fn start_drain(&mut self, droplet: Droplet) {
+        let id = droplet.id;
+        let cloud = Arc::clone(self.observer.cloud());
+        let hooks = Arc::clone(&self.observer.hooks);
+        let spec = Arc::clone(&self.spec);
+
+        let task = self.drains.tasks.spawn(async move {
+            let answer = ask_if_idle(&*cloud, &*hooks, &spec, &droplet).await;
+            // After an error of the API, the next refresh asks again.
+            DrainResult { droplet, answer: answer.unwrap_or(DrainAnswer::Busy) }
+        });
+        self.drains.running.insert(id, task);
     }
 
     /// Returns the errors of the commands that failed when they last ran.
@@ -85,9 +103,12 @@ impl ClusterController {
     /// Waits this long for the commands. Returns as soon as all have ended, with true if a clone
     /// can be removed now.
     pub(crate) async fn wait_for_drains(&mut self, longest: Duration) -> bool {
-        let (deadline, mut is_any_idle) = (Instant::now() + longest, false);
-        while let Ok(Some(result)) = timeout_at(deadline, self.drains.tasks.join_next()).await {
-            is_any_idle |= result.is_ok_and(|answer| self.drains.record(answer, &self.spec.name));
+        let deadline = Instant::now() + longest;
+        let mut is_any_idle = false;
+        while let Ok(Some(joined)) = timeout_at(deadline, self.drains.tasks.join_next()).await {
+            if let Ok(result) = joined {
+                is_any_idle |= self.drains.record(result, &self.spec.name);
+            }
         }
         is_any_idle
     }

@@ -26,11 +26,14 @@ pub struct OperationRunner {
 impl OperationRunner {
     /// Another runner for the same cluster.
     pub fn fork(&self) -> Self {
-        let (cloud, spec, policy) =
-            (Arc::clone(&self.cloud), Arc::clone(&self.spec), Arc::clone(&self.policy));
-        let (nonces, observer, journal) =
-            (Arc::clone(&self.nonces), self.observer.fork(), self.journal.clone());
-        Self { cloud, spec, policy, nonces, observer, journal }
+        Self {
+            cloud: Arc::clone(&self.cloud),
+            spec: Arc::clone(&self.spec),
+            policy: Arc::clone(&self.policy),
+            nonces: Arc::clone(&self.nonces),
+            observer: self.observer.fork(),
+            journal: self.journal.clone(),
+        }
     }
 
     /// Runs an operation until it ends. When `stop` is cancelled, it releases its lock and ends,
@@ -48,6 +51,7 @@ impl OperationRunner {
             let scaler = ClusterScaler::new(cloud, self.spec, self.policy, self.nonces)
                 .recording_output(self.journal.output_recorder());
             let report = self.journal.record_operation(&operation, recent, report);
+
             let mut running = scaler.run(observer, operation, report);
             tokio::select! {
                 biased;

@@ -18,33 +18,39 @@ pub(super) struct FastPath {
 impl ClusterTask<'_> {
     /// Starts or stops the samples, and tells them which droplets serve.
     pub(super) fn update_fast_path(&mut self) {
-        let source =
-            self.shared.live.as_ref().filter(|_| self.state.auto && self.inbox.policy.fast_path);
-        let Some((source, observation)) = source.zip(self.state.observation.as_ref()) else {
+        let is_enabled = self.state.auto && self.inbox.policy.fast_path;
+        if is_enabled
+            && let Some(source) = &self.shared.live
+            && let Some(observation) = &self.state.observation
+        {
+            let fast_path = self.fast_path.get_or_insert_with(|| {
+                let clock = Arc::new(self.shared.cloud.clock().clone());
+                let watch = LoadWatch::new(Arc::clone(source), clock);
+                FastPath { watch, latest: None, had_surge: false }
+            });
+            fast_path.watch.set_cluster(observation);
+        } else {
             self.fast_path = None;
-            return;
-        };
-        let start = || {
-            let watch =
-                LoadWatch::new(Arc::clone(source), Arc::new(self.shared.cloud.clock().clone()));
-            FastPath { watch, latest: None, had_surge: false }
-        };
-        self.fast_path.get_or_insert_with(start).watch.set_cluster(observation);
+        }
     }
 
     pub(super) fn handle_live_load(&mut self, load: LiveLoad) {
         let Some(fast_path) = &mut self.fast_path else { return };
         let has_surge = Surge::find(&load, load.sampled).is_some();
         fast_path.latest = Some(load);
-        // A load around the trigger must not use up the API's requests.
-        let may_refresh = self.retry_at.is_none()
-            && self.last_refresh.elapsed() >= self.state.spec.timing.step_poll;
-        if has_surge && !fast_path.had_surge && may_refresh {
+
+        // A load that hovers around the trigger must not use up the API's requests.
+        let timing = &self.state.spec.timing;
+        let since_refresh = self.last_refresh.elapsed();
+        let may_refresh = self.retry_at.is_none() && since_refresh >= timing.step_poll;
+        let is_new_surge = has_surge && !fast_path.had_surge;
+        let has_calmed_down = !has_surge && since_refresh >= timing.poll / 2;
+
+        if is_new_surge && may_refresh {
             fast_path.had_surge = true;
             self.refresh_soon();
-        } else {
-            fast_path.had_surge &=
-                has_surge || self.last_refresh.elapsed() < self.state.spec.timing.poll / 2;
+        } else if has_calmed_down {
+            fast_path.had_surge = false;
         }
     }
 }

@@ -11,37 +11,44 @@ use crate::control::scaling::{
     Change, ConfirmedRelease, Operation, OperationKind, OperationState, Outcome, Reporter,
 };
 use crate::control::worker::{ClusterState, Evaluation, EventKind};
+use crate::model::cluster::Observation;
 use crate::model::policy::Refusal;
 
 impl ClusterTask<'_> {
     /// Runs an operation that the user has confirmed. Finishes an interrupted operation first.
     pub(super) fn run_requested(&mut self, operation: Operation) {
-        if operation.kind().is_of_pause() && self.shared.refusal.is_none() {
-            return self.run_beside(operation);
+        if let Some(refusal) = self.shared.refusal.clone() {
+            self.log_refusal(&operation, refusal);
+            return;
         }
-        let is_deployment = operation.kind() == OperationKind::DEPLOY;
+        if operation.kind().is_of_pause() {
+            self.run_beside(operation);
+            return;
+        }
         if let Change::Deploy(deployment) = &operation.change
             && deployment.lacks_snapshot()
-            && self.shared.refusal.is_none()
         {
-            return self.request_snapshot(ConfirmedRelease {
+            self.request_snapshot(ConfirmedRelease {
                 deployment: deployment.clone(),
                 approved_snapshots: operation.approved_snapshots,
             });
+            return;
         }
-        // Autoscaling would often be in the way of a release, so that waits.
-        let is_refused =
-            self.operation.is_some() && !(is_deployment && self.inbox.queued.is_none());
-        let running =
-            || is_refused.then_some(Refusal::InFlight { host: None, lock_expires_in: None });
-        if let Some(refusal) = self.shared.refusal.clone().or_else(running) {
-            return self.log_refusal(&operation, refusal);
+
+        // Autoscaling would often be in the way of a release, so a release may wait for its turn.
+        let is_deployment = operation.kind() == OperationKind::DEPLOY;
+        let may_wait = is_deployment && self.inbox.queued.is_none();
+        if self.operation.is_some() && !may_wait {
+            self.log_refusal(&operation, Refusal::InFlight { host: None, lock_expires_in: None });
+            return;
         }
         if is_deployment {
             self.cancel_snapshot();
+            self.inbox.has_requested_release = true;
         }
-        self.inbox.has_requested_release |= is_deployment;
-        if self.operation.is_some() || (is_deployment && self.is_locked_by_others()) {
+
+        let must_wait = self.operation.is_some() || (is_deployment && self.is_locked_by_others());
+        if must_wait {
             self.queue(operation);
         } else if let Some(recovery) = self.recovery_before(&operation) {
             self.queue(operation);
@@ -59,13 +66,14 @@ impl ClusterTask<'_> {
     }
 
     /// Returns the work of an operation. It holds on to the published state, because a stop of the
-    /// worker waits until nothing does.
+    /// control loop waits until nothing does.
     fn run_operation(
         &self,
         operation: Operation,
         report: Reporter,
     ) -> impl Future<Output = OperationState> + use<> {
-        let (runner, shared) = (self.runner.fork(), Arc::clone(&self.shared));
+        let runner = self.runner.fork();
+        let shared = Arc::clone(&self.shared);
         async move {
             let state = runner.run(operation, report, shared.stopped.clone()).await;
             drop(shared);
@@ -86,16 +94,21 @@ impl ClusterTask<'_> {
     }
 
     fn take_queued(&mut self) -> Option<Operation> {
-        self.inbox.queued.take().inspect(|_| self.publish_queue())
+        let operation = self.inbox.queued.take()?;
+        self.publish_queue();
+        Some(operation)
     }
 
     pub(super) fn publish_queue(&mut self) {
-        let release = || self.awaiting_snapshot.clone().map(Operation::from);
-        self.state.set_queued(self.inbox.queued.clone().or_else(release));
+        let waiting = match &self.inbox.queued {
+            Some(operation) => Some(operation.clone()),
+            None => self.awaiting_snapshot.clone().map(Operation::from),
+        };
+        self.state.set_queued(waiting);
         self.needs_publish = true;
     }
 
-    /// Reports a confirmed operation that will not start, because the worker ends.
+    /// Reports a confirmed operation that will not start, because the control loop ends.
     pub(super) fn drop_queued(&mut self) {
         if let Some(operation) = self.take_queued() {
             self.log(EventKind::OperationDropped(operation.kind()));
@@ -104,10 +117,9 @@ impl ClusterTask<'_> {
     }
 
     fn is_locked_by_others(&self) -> bool {
-        let lock = self.state.observation.as_ref().and_then(|observation| observation.lock());
-        lock.is_some_and(|lock| {
-            self.state.operation.as_ref().is_none_or(|own| own.nonce != lock.nonce)
-        })
+        let Some(observation) = &self.state.observation else { return false };
+        let Some(lock) = observation.lock() else { return false };
+        self.state.operation.as_ref().is_none_or(|operation| operation.nonce != lock.nonce)
     }
 
     /// Starts a release that has waited for the operation of another machine.
@@ -133,55 +145,76 @@ impl ClusterTask<'_> {
     }
 
     /// Without autoscaling, only what a person has requested here is continued: a clone that took
-    /// long to create, a worker that had to finish its jobs, and a release.
+    /// long to create, a queue worker that had to finish its jobs, and a release.
     pub(super) fn continue_requested(&mut self, evaluation: &Evaluation) {
-        let (observation, spec) = (&evaluation.observation, &self.state.spec);
-        let finish = self.state.operation.as_ref().map(|last| {
-            let workers =
-                observation.members.iter().filter(|member| member.droplet.finishing().is_some());
-            let workers = workers.filter(|_| observation.backoff(&spec.timing).is_none());
-            Goal::Finish(
-                workers.map(|member| member.droplet.id).chain(last.left_to_cloud()).collect(),
-            )
-        });
-        let release = self.inbox.has_requested_release.then_some(Goal::Release(None));
-        let due =
-            finish.into_iter().chain(release).find_map(|goal| match self.state.next(&goal)? {
-                Next::Do(due) => {
-                    evaluation.situation(spec).plan(&due.operation).is_ok().then_some(due.operation)
-                }
-                Next::Wait(_) | Next::Blocked(_) | Next::Done => None,
-            });
-        if let Some(operation) = due {
-            self.start(operation);
+        for goal in self.requested_goals(&evaluation.observation) {
+            if let Some(Next::Do(due)) = self.state.next(&goal)
+                && evaluation.situation(&self.state.spec).plan(&due.operation).is_ok()
+            {
+                self.start(due.operation);
+                return;
+            }
         }
     }
 
+    fn requested_goals(&self, observation: &Observation) -> Vec<Goal> {
+        let mut goals = Vec::new();
+
+        if let Some(last_operation) = &self.state.operation {
+            let mut unfinished = Vec::new();
+            if observation.backoff(&self.state.spec.timing).is_none() {
+                let queue_workers = observation
+                    .members
+                    .iter()
+                    .filter(|member| member.droplet.finishing().is_some());
+                unfinished.extend(queue_workers.map(|member| member.droplet.id));
+            }
+            unfinished.extend(last_operation.left_to_cloud());
+            goals.push(Goal::Finish(unfinished));
+        }
+
+        if self.inbox.has_requested_release {
+            goals.push(Goal::Release(None));
+        }
+        goals
+    }
+
     fn log_refusal(&mut self, operation: &Operation, refusal: Refusal) {
-        let (kind, droplet) = (operation.kind(), operation.change.droplet());
+        let kind = operation.kind();
+        let droplet = operation.change.droplet();
         self.log(EventKind::OperationRefused { kind, droplet, refusal });
     }
 
     fn start(&mut self, operation: Operation) {
-        let (droplet, reason) = (operation.change.droplet(), operation.reason());
-        self.changes.is_release_own |= operation.kind() == OperationKind::DEPLOY;
-        // The results of its steps tell the story of a release.
-        if !operation.kind().is_of_release() {
-            self.log(EventKind::OperationStarted { kind: operation.kind(), droplet, reason });
+        let kind = operation.kind();
+        if kind == OperationKind::DEPLOY {
+            self.changes.is_release_own = true;
         }
+        // A release only logs the results of its steps.
+        if !kind.is_of_release() {
+            self.log(EventKind::OperationStarted {
+                kind,
+                droplet: operation.change.droplet(),
+                reason: operation.reason(),
+            });
+        }
+
         let running = self.run_operation(operation, Arc::clone(&self.reporter));
-        // Not one of `jobs`, so that it continues if this task crashes.
+        // The operation is not one of `jobs`, so that it continues if this task crashes.
         self.operation = Some(tokio::spawn(running));
         self.schedule();
     }
 
     pub(super) fn handle_progress(&mut self, operation: OperationState) {
-        operation.droplets().for_each(|droplet| self.changes.ignore(droplet));
+        for droplet in operation.droplets() {
+            self.changes.ignore(droplet);
+        }
         self.state.operation = Some(Arc::new(operation));
         self.needs_publish = true;
     }
 
-    /// Counts and logs an operation that has ended. The two parts of a worker's removal are one.
+    /// Counts and logs an operation that has ended. The two parts of a queue worker's removal are
+    /// one.
     pub(super) fn record_end(&mut self, operation: &OperationState) {
         let Some(outcome) = operation.outcome.clone() else { return };
         let is_counted = match outcome {
@@ -190,64 +223,85 @@ impl ClusterTask<'_> {
             Outcome::Failed(_) => true,
         };
         if is_counted {
-            *self
-                .state
-                .operation_counts
-                .entry((operation.kind.key, outcome.is_done()))
-                .or_default() += 1;
+            let counter = (operation.kind.key, outcome.is_done());
+            *self.state.operation_counts.entry(counter).or_default() += 1;
         }
-        let is_waiting = outcome.is_done() && operation.left_finishing().next().is_some();
-        let record =
-            self.state.observation.as_ref().and_then(|observation| observation.release_record());
-        let kind = match operation.kind {
-            _ if is_waiting => OperationKind::START_DRAINING,
-            kind if kind == OperationKind::REPLACE && record.is_some_and(|it| it.has_failed()) => {
-                OperationKind::GO_BACK
-            }
-            kind => kind,
-        };
-        self.changes.is_release_own &= kind != OperationKind::DEPLOY || outcome.is_done();
+
+        let kind = self.logged_kind(operation, &outcome);
+        if kind == OperationKind::DEPLOY && !outcome.is_done() {
+            self.changes.is_release_own = false;
+        }
         self.log(EventKind::OperationEnded { kind, droplet: operation.droplet(), outcome });
+    }
+
+    /// Returns the kind that describes what an operation has actually done.
+    fn logged_kind(&self, operation: &OperationState, outcome: &Outcome) -> &'static OperationKind {
+        let waits_for_jobs = outcome.is_done() && operation.left_finishing().next().is_some();
+        if waits_for_jobs {
+            return OperationKind::START_DRAINING;
+        }
+
+        if operation.kind == OperationKind::REPLACE
+            && let Some(observation) = &self.state.observation
+            && let Some(release) = observation.release_record()
+            && release.has_failed()
+        {
+            return OperationKind::GO_BACK;
+        }
+        operation.kind
     }
 
     pub(super) fn handle_operation_end(&mut self, result: Result<OperationState, JoinError>) {
         self.operation = None;
-        let mut queued = self.take_queued();
+        let queued = self.take_queued();
+
+        let mut may_start_queued = false;
         let mut was_refused = false;
         match result {
-            Ok(operation) => {
-                self.record_end(&operation);
-                let next =
-                    queued.take_if(|next| next.kind().is_of_release() || allows_next(&operation));
-                was_refused = matches!(operation.outcome, Some(Outcome::Refused(_)));
-                self.handle_progress(operation);
-                if let Some(next) = next {
-                    return self.start(next);
-                }
+            Ok(ended) => {
+                may_start_queued = queued.as_ref().is_some_and(|next| may_follow(next, &ended));
+                was_refused = matches!(ended.outcome, Some(Outcome::Refused(_)));
+                self.record_end(&ended);
+                self.handle_progress(ended);
             }
             Err(error) => {
                 mark_crashed(&mut self.state, self.shared.cloud.clock().now());
                 self.log(EventKind::OperationCrashed(error.to_string()));
             }
         }
-        if let Some(operation) = queued {
-            self.log(EventKind::OperationDropped(operation.kind()));
+
+        if let Some(next) = queued {
+            if may_start_queued {
+                self.start(next);
+                return;
+            }
+            self.log(EventKind::OperationDropped(next.kind()));
         }
-        // Autoscaling would immediately start the refused operation again.
-        self.must_refresh |= !was_refused;
+
+        // After a refresh, autoscaling would immediately start a refused operation again.
+        if !was_refused {
+            self.must_refresh = true;
+        }
         self.schedule();
     }
 }
 
+fn may_follow(next: &Operation, ended: &OperationState) -> bool {
+    next.kind().is_of_release() || allows_next(ended)
+}
+
 /// Marks an operation as failed if its task crashed before it could report the result.
 pub(super) fn mark_crashed(state: &mut ClusterState, now: Timestamp) {
-    let Some(operation) = state.operation.as_mut().filter(|operation| operation.outcome.is_none())
-    else {
+    let Some(operation) = &mut state.operation else { return };
+    if operation.outcome.is_some() {
         return;
-    };
+    }
+
     let operation = Arc::make_mut(operation);
     let text = "Internal error. Check the cluster after the next refresh";
     operation.outcome = Some(Outcome::Failed(text.to_owned()));
     operation.ended_at = Some(now);
-    operation.clones.iter_mut().for_each(|clone| clone.end_phase(now));
+    for clone in &mut operation.clones {
+        clone.end_phase(now);
+    }
 }

@@ -5,13 +5,16 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::ClusterTask;
-use crate::model::cluster::{Timing, elapsed};
+use crate::model::cluster::Timing;
 
 /// Clusters in the background are refreshed at this multiple of the normal interval.
 const BACKGROUND_INTERVAL_FACTOR: u32 = 5;
 
 /// The shortest interval between refreshes during an operation.
 const MIN_OPERATION_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The server's clock and the local one drift apart by a few milliseconds between two readings.
+const CLOCK_TOLERANCE: Duration = Duration::from_millis(500);
 
 impl ClusterTask<'_> {
     pub(super) fn refresh_soon(&mut self) {
@@ -23,25 +26,13 @@ impl ClusterTask<'_> {
     fn refresh_interval(&self) -> Duration {
         let timing = &self.state.spec.timing;
         let interval = if self.operation.is_some() {
-            // An operation on many clones needs the requests itself, and so does a release, whose
-            // steps follow each other for an hour.
-            let is_releasing =
-                self.state.observation.as_ref().is_some_and(|seen| seen.releasing.is_some());
-            let clones = if is_releasing {
-                usize::MAX
-            } else {
-                self.state.running().map_or(1, |operation| operation.clones.len())
-            };
-            timing
-                .step_poll
-                .saturating_mul(u32::try_from(clones).unwrap_or(u32::MAX))
-                .min(timing.poll)
-                .max(MIN_OPERATION_REFRESH_INTERVAL)
+            self.interval_during_operation()
         } else if self.inbox.is_focused || self.state.auto {
             timing.poll
         } else {
             timing.poll * BACKGROUND_INTERVAL_FACTOR
         };
+
         if self.shared.cloud.usage().is_running_short() {
             interval.max(Timing::default().poll)
         } else {
@@ -49,26 +40,56 @@ impl ClusterTask<'_> {
         }
     }
 
-    /// Sets the time of the next refresh.
-    pub(super) fn schedule(&mut self) {
-        let interval = self.refresh_interval();
-        // Refreshing a large cluster takes a good part of its interval.
-        let stretched = self
+    /// An operation on many clones needs the requests itself, and so does a release, whose steps
+    /// follow each other for an hour.
+    fn interval_during_operation(&self) -> Duration {
+        let is_releasing = self
             .state
             .observation
             .as_ref()
-            .map_or(interval, |seen| seen.refresh_interval(interval));
-        let regular = (self.last_refresh + interval).max(self.refresh_started + stretched);
+            .is_some_and(|observation| observation.releasing.is_some());
+        let slowdown = if is_releasing {
+            u32::MAX
+        } else {
+            let clones = self.state.running().map_or(1, |operation| operation.clones.len());
+            u32::try_from(clones).unwrap_or(u32::MAX)
+        };
+
+        let timing = &self.state.spec.timing;
+        let interval = timing.step_poll.saturating_mul(slowdown).min(timing.poll);
+        interval.max(MIN_OPERATION_REFRESH_INTERVAL)
+    }
+
+    /// Sets the time of the next refresh.
+    pub(super) fn schedule(&mut self) {
+        let regular = self.next_regular_refresh();
         let now = Instant::now();
         let due = if self.must_refresh { now } else { self.retry_at.unwrap_or(regular) };
         self.next_refresh = due.max(now);
-        let next = self.shared.cloud.clock().now().checked_add(self.next_refresh - now).ok();
-        // Ignore differences of a few milliseconds between the two clocks.
-        let is_same = matches!((next, self.state.next_refresh), (Some(new), Some(old))
-            if elapsed(old, new).max(elapsed(new, old)) < Duration::from_millis(500));
-        if !is_same {
-            self.state.next_refresh = next;
-            self.needs_publish = true;
+        self.publish_next_refresh(self.next_refresh - now);
+    }
+
+    fn next_regular_refresh(&self) -> Instant {
+        let interval = self.refresh_interval();
+        // Refreshing a large cluster takes a good part of its interval.
+        let stretched = match &self.state.observation {
+            Some(observation) => observation.refresh_interval(interval),
+            None => interval,
+        };
+        (self.last_refresh + interval).max(self.refresh_started + stretched)
+    }
+
+    /// Publishes the time of the next refresh by the server's clock, if it has changed.
+    fn publish_next_refresh(&mut self, delay: Duration) {
+        let next = self.shared.cloud.clock().now().checked_add(delay).ok();
+        if let Some(next) = next
+            && let Some(published) = self.state.next_refresh
+            && next.duration_since(published).unsigned_abs() < CLOCK_TOLERANCE
+        {
+            return;
         }
+
+        self.state.next_refresh = next;
+        self.needs_publish = true;
     }
 }

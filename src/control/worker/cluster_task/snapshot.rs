@@ -10,49 +10,51 @@ use crate::control::scaling::{ConfirmedRelease, OperationKind, Outcome};
 use crate::control::setup::{SNAPSHOT_TIME, SetupError, SnapshotTaker};
 use crate::control::worker::{ClusterState, EventKind, event};
 use crate::io::cloud::ConsistentCloud;
-use crate::model::cluster::Image;
+use crate::model::cluster::{Droplet, Image, Observation};
 use crate::model::findings::Level;
 
 impl ClusterTask<'_> {
-    /// Replaces any release that waits here. Taking this one back only cancels that.
+    /// Starts the snapshot, and replaces any release that waits here. A rollback only cancels the
+    /// release that waits for its snapshot.
     pub(super) fn request_snapshot(&mut self, confirmed: ConfirmedRelease) {
         let deployment = &confirmed.deployment;
         self.cancel_snapshot();
         if deployment.is_undo() {
             return;
         }
-        if self
-            .inbox
-            .queued
-            .take_if(|operation| operation.kind() == OperationKind::DEPLOY)
-            .is_some()
+        if let Some(queued) = &self.inbox.queued
+            && queued.kind() == OperationKind::DEPLOY
         {
+            self.inbox.queued = None;
             self.log(EventKind::OperationDropped(OperationKind::DEPLOY));
         }
-        let Some(base) = self
-            .state
-            .observation
-            .as_ref()
-            .and_then(|seen| Some(seen.base_member()?.droplet.clone()))
+
+        let Some(base) = self.state.observation.as_deref().and_then(Observation::base_member)
         else {
-            return self.log(EventKind::OperationDropped(OperationKind::DEPLOY));
+            self.log(EventKind::OperationDropped(OperationKind::DEPLOY));
+            return;
         };
-        let name = deployment.snapshot.clone();
+        self.start_snapshot(base.droplet.clone(), deployment.snapshot.clone());
+
+        self.awaiting_snapshot = Some(confirmed);
+        self.publish_queue();
+    }
+
+    fn start_snapshot(&mut self, base: Droplet, name: String) {
         let text = format!(
             "Taking snapshot {name} of {}, which takes {SNAPSHOT_TIME}. Then it is released",
             base.name
         );
         self.log(EventKind::Finding { level: Level::Info, droplet: Some(base.id), text });
+
         let cloud =
             ConsistentCloud::new(Arc::clone(&self.shared.cloud), &self.state.spec.timing).strict();
         self.jobs.spawn(async move {
-            let result = SnapshotTaker { cloud: &cloud, report: &|_: &str| {} }
-                .take(&base, &name, false)
-                .await;
+            let taker = SnapshotTaker { cloud: &cloud, report: &|_: &str| {} };
+            let may_reuse = false;
+            let result = taker.take(&base, &name, may_reuse).await;
             ClusterJob::TookSnapshot(name, result)
         });
-        self.awaiting_snapshot = Some(confirmed);
-        self.publish_queue();
     }
 
     pub(super) fn cancel_snapshot(&mut self) {
@@ -64,12 +66,16 @@ impl ClusterTask<'_> {
 
     /// Starts the release, unless another one has taken its place.
     pub(super) fn handle_snapshot(&mut self, name: &str, result: Result<Image, SetupError>) {
-        let Some(mut confirmed) =
-            self.awaiting_snapshot.take_if(|waiting| waiting.deployment.snapshot == name)
-        else {
+        let is_awaited = self
+            .awaiting_snapshot
+            .as_ref()
+            .is_some_and(|awaited| awaited.deployment.snapshot == name);
+        if !is_awaited {
             return;
-        };
+        }
+        let Some(mut confirmed) = self.awaiting_snapshot.take() else { return };
         self.publish_queue();
+
         match result {
             Ok(image) => {
                 confirmed.deployment.release.other.image = image.id;
@@ -77,8 +83,8 @@ impl ClusterTask<'_> {
                 self.run_requested(confirmed.into());
             }
             Err(error) => {
-                let outcome =
-                    Outcome::Failed(error.explain_for_release(&confirmed.deployment.command(None)));
+                let command = confirmed.deployment.command(None);
+                let outcome = Outcome::Failed(error.explain_for_release(&command));
                 self.log(EventKind::OperationEnded {
                     kind: OperationKind::DEPLOY,
                     droplet: None,
