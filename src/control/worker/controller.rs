@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{BoxFuture, OptionFuture};
+use futures::future::BoxFuture;
 use jiff::Timestamp;
 
 use super::drains::Drains;
 use super::operation::OperationRunner;
-use super::presence::announce;
+use super::presence::{Autoscaling, announce};
 use super::upgrade::{Upgrade, adopt_former_clones};
 use crate::control::journal::{Journal, JournalWriter};
 use crate::control::next::{Goal, Situation};
@@ -93,6 +93,7 @@ impl ClusterController {
             ClusterObserver::new(Arc::clone(&cloud), hooks, Arc::clone(&spec), selection)
                 .with_custom_metrics(&policy.own_metrics);
         let journal = Journal::new(&spec.name, cloud.clock().clone(), None);
+
         let mut controller = Self {
             spec,
             policy,
@@ -164,23 +165,23 @@ impl ClusterController {
     /// [`Self::with_upgrade`] adopts.
     pub fn evaluate(&mut self) -> BoxFuture<'_, Result<Evaluation, CloudError>> {
         Box::pin(async move {
-            let mut observation = self.observer.observe().await?;
-            if self.prepare(&observation).await {
-                observation = self.observer.observe().await?;
-            }
-            if self.needs_cpu(&observation) && self.observer.add_shown(Metric::Cpu) {
-                observation = self.observer.observe().await?;
-            }
+            let mut observation = self.observe().await?;
             if let Some(save) = &self.save_cache {
                 save(self.observer.to_cache(&observation));
             }
             observation.live = self.live.take();
+
             let policy = Arc::new(self.policy.in_force(&observation));
             let mut decision = decide(&observation, &self.spec, &policy);
-            if decision.wanted == ScalingAction::Up && policy.room(&observation, &self.spec).0 > 0 {
-                Box::pin(self.observer.count_other_droplets(&mut observation)).await;
-                decision = decide(&observation, &self.spec, &policy);
+            if decision.wanted == ScalingAction::Up {
+                let (room, _) = policy.room(&observation, &self.spec);
+                if room > 0 {
+                    // The account's limit also counts the droplets outside the cluster.
+                    Box::pin(self.observer.count_other_droplets(&mut observation)).await;
+                    decision = decide(&observation, &self.spec, &policy);
+                }
             }
+
             let mut findings = findings(&observation, &self.spec, &policy);
             findings.extend(other_limits(&observation, &self.policy));
             Ok(Evaluation {
@@ -190,6 +191,24 @@ impl ClusterController {
                 policy,
             })
         })
+    }
+
+    /// Reads the cluster, and again if the result shows that one reading is not enough.
+    async fn observe(&mut self) -> Result<Observation, CloudError> {
+        let mut observation = self.observer.observe().await?;
+
+        let has_adopted_clones = self.prepare(&observation).await;
+        if has_adopted_clones {
+            observation = self.observer.observe().await?;
+        }
+
+        if self.needs_cpu(&observation) {
+            let was_missing = self.observer.add_shown(Metric::Cpu);
+            if was_missing {
+                observation = self.observer.observe().await?;
+            }
+        }
+        Ok(observation)
     }
 
     /// Returns true if the policy's own metrics cannot tell overload from a wrong health check.
@@ -225,14 +244,10 @@ impl ClusterController {
         if !self.must_upgrade {
             return false;
         }
-        let upgrade = adopt_former_clones(
-            &self.observer.cloud().strict(),
-            &self.spec,
-            observation,
-            &self.journal,
-            &self.nonces,
-        )
-        .await;
+
+        let cloud = self.observer.cloud().strict();
+        let upgrade =
+            adopt_former_clones(&cloud, &self.spec, observation, &self.journal, &self.nonces).await;
         self.must_upgrade = upgrade == Upgrade::Delayed;
         upgrade == Upgrade::Complete { has_adopted: true }
     }
@@ -242,42 +257,47 @@ impl ClusterController {
         if observation.require_known_tags().is_err() {
             return;
         }
+
         let mut tags = expired_tags(observation, &self.spec, &self.policy);
         if self.next_tag_search.is_none_or(|next| observation.at >= next) {
             tags.extend(self.find_unused_tags(observation.at).await);
         }
-        // The base droplet may have lost it a moment ago.
-        tags.retain(|tag| {
-            observation.releasing.is_none()
-                || parse_releasing(&self.spec.clone_prefix, tag).is_none()
-        });
+        if observation.releasing.is_some() {
+            // The base droplet may have lost the tag of the release a moment ago.
+            tags.retain(|tag| parse_releasing(&self.spec.clone_prefix, tag).is_none());
+        }
         if tags.is_empty() {
             return;
         }
+
         match delete_each_tag(&*self.cloud, &tags).await {
             Ok(()) => tracing::debug!(?tags, "deleted expired tags"),
             Err(error) => {
-                tracing::warn!(cluster = self.spec.name, "Cannot delete expired tags: {error}")
+                tracing::warn!(cluster = self.spec.name, "Cannot delete expired tags: {error}");
             }
         }
     }
 
     async fn find_unused_tags(&mut self, now: Timestamp) -> Vec<String> {
-        let (spec, policy) = (&self.spec, &self.policy);
-        let (mut tags, mut wait) = (Vec::new(), TAG_SEARCH_INTERVAL);
-        match self.cloud.tags().await {
-            Ok(all) => {
-                tags = unused_tags(&all, spec, policy, now);
-                if has_recent_unused_tags(&all, spec) {
-                    wait = spec.timing.longest_operation().max(policy.scaling_interval).min(wait);
-                }
-            }
+        let spec = &self.spec;
+        let all_tags = match self.cloud.tags().await {
+            Ok(tags) => tags,
             Err(error) => {
-                tracing::warn!(cluster = self.spec.name, "Cannot list the account's tags: {error}")
+                tracing::warn!(cluster = spec.name, "Cannot list the account's tags: {error}");
+                self.next_tag_search = now.checked_add(TAG_SEARCH_INTERVAL).ok();
+                return Vec::new();
             }
-        }
+        };
+
+        let wait = if has_recent_unused_tags(&all_tags, spec) {
+            let until_expired = spec.timing.longest_operation().max(self.policy.scaling_interval);
+            until_expired.min(TAG_SEARCH_INTERVAL)
+        } else {
+            TAG_SEARCH_INTERVAL
+        };
         self.next_tag_search = now.checked_add(wait).ok();
-        tags
+
+        unused_tags(&all_tags, spec, &self.policy, now)
     }
 
     /// Returns a runner for an operation, so that this controller can keep refreshing.
@@ -298,8 +318,11 @@ impl ClusterController {
         &self,
         observation: &Observation,
     ) -> Option<impl Future<Output = ()> + use<>> {
-        let (tag, base) = (self.observer.missing_preparation_tag()?.clone(), observation.base?);
-        let (cloud, cluster) = (Arc::clone(self.observer.cloud()), self.spec.name.clone());
+        let tag = self.observer.missing_preparation_tag()?.clone();
+        let base = observation.base?;
+        let cloud = Arc::clone(self.observer.cloud());
+        let cluster = self.spec.name.clone();
+
         Some(async move {
             if let Err(error) = cloud.add_tag(&tag, base).await {
                 tracing::debug!(
@@ -312,10 +335,14 @@ impl ClusterController {
 
     /// Tells other machines that this one scales the cluster, and deletes expired tags.
     pub(crate) async fn start_round(&mut self, observation: &Observation) {
-        if self.policy.mode != ScalingMode::Advise {
-            announce(&*self.cloud, &self.spec, &self.policy, observation, true).await;
-            OptionFuture::from(self.demand_preparation(observation)).await;
-            self.clean_up(observation).await;
+        if self.policy.mode == ScalingMode::Advise {
+            return;
         }
+
+        announce(&*self.cloud, &self.spec, &self.policy, observation, Autoscaling::On).await;
+        if let Some(demand) = self.demand_preparation(observation) {
+            demand.await;
+        }
+        self.clean_up(observation).await;
     }
 }

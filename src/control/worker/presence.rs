@@ -5,16 +5,23 @@ use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{ClusterSpec, Observation, Presence, Problem};
 use crate::model::policy::Policy;
 
+/// What a machine announces about its autoscaling.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Autoscaling {
+    On,
+    Off,
+}
+
 /// Writes this machine's tag if it has changed or has to be renewed, and deletes the ones before
 /// it. After an error, the next evaluation tries again.
-pub async fn announce(
+pub(super) async fn announce(
     cloud: &dyn DynCloud,
     spec: &ClusterSpec,
     policy: &Policy,
     observation: &Observation,
-    is_on: bool,
+    autoscaling: Autoscaling,
 ) {
-    if let Err(error) = write(cloud, spec, policy, observation, is_on).await {
+    if let Err(error) = write(cloud, spec, policy, observation, autoscaling).await {
         tracing::debug!(
             cluster = spec.name,
             "Cannot tell other machines whether this one scales: {error}"
@@ -27,18 +34,26 @@ async fn write(
     spec: &ClusterSpec,
     policy: &Policy,
     observation: &Observation,
-    is_on: bool,
+    autoscaling: Autoscaling,
 ) -> Result<(), CloudError> {
-    let is_scalable = !observation.problems.iter().any(Problem::is_misconfiguration);
-    let Some(base) = observation.base.filter(|_| is_scalable) else { return Ok(()) };
-    let new = Presence::new(cloud.clock().now(), is_on, (policy.min, policy.max), &host_name());
-    let own: Vec<&Presence> =
-        observation.presences.iter().filter(|presence| presence.host == new.host).collect();
-    if own.last().is_some_and(|last| new.is_covered_by(last)) {
+    if observation.problems.iter().any(Problem::is_misconfiguration) {
         return Ok(());
     }
-    cloud.add_tag(&new.tag(&spec.clone_prefix), base).await?;
-    let old: Vec<String> =
-        own.into_iter().filter(|old| **old != new).map(|old| old.tag(&spec.clone_prefix)).collect();
-    delete_each_tag(cloud, &old).await
+    let Some(base) = observation.base else { return Ok(()) };
+
+    let is_on = autoscaling == Autoscaling::On;
+    let current = Presence::new(cloud.clock().now(), is_on, (policy.min, policy.max), &host_name());
+    let earlier: Vec<&Presence> =
+        observation.presences.iter().filter(|presence| presence.host == current.host).collect();
+    if earlier.last().is_some_and(|latest| current.is_covered_by(latest)) {
+        return Ok(());
+    }
+
+    cloud.add_tag(&current.tag(&spec.clone_prefix), base).await?;
+    let outdated_tags: Vec<String> = earlier
+        .into_iter()
+        .filter(|presence| **presence != current)
+        .map(|presence| presence.tag(&spec.clone_prefix))
+        .collect();
+    delete_each_tag(cloud, &outdated_tags).await
 }

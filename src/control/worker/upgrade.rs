@@ -18,7 +18,8 @@ pub(super) enum Upgrade {
     Delayed,
 }
 
-/// Adopts them. Each is adopted only once: a person may disown it later.
+/// Adopts the clones that the journal names. Each is adopted only once: a person may disown it
+/// later.
 pub(super) async fn adopt_former_clones(
     cloud: &ConsistentCloud,
     spec: &ClusterSpec,
@@ -26,35 +27,30 @@ pub(super) async fn adopt_former_clones(
     journal: &Journal,
     nonces: &Nonces,
 ) -> Upgrade {
-    let is_candidate = |droplet: &&Droplet| {
-        clone_number(&spec.clone_prefix, &droplet.name).is_some()
-            && check_adoptable(droplet, observation.base, spec).is_ok()
-    };
-    let guests = observation
-        .members
-        .iter()
-        .filter(|member| member.role == Role::Guest)
-        .map(|member| &member.droplet);
-    let guests: Vec<&Droplet> = guests.filter(is_candidate).collect();
+    let guests = adoptable_guests(observation, spec);
     if guests.is_empty() {
         return Upgrade::Complete { has_adopted: false };
     }
-    let Ok(ours) = journal.try_clones_of_first_release().await else { return Upgrade::Delayed };
+
+    let Ok(journaled) = journal.try_clones_of_first_release().await else {
+        return Upgrade::Delayed;
+    };
     let clones: Vec<&Droplet> =
-        guests.into_iter().filter(|droplet| ours.contains(&droplet.id)).collect();
+        guests.into_iter().filter(|droplet| journaled.contains(&droplet.id)).collect();
     if clones.is_empty() {
         return Upgrade::Complete { has_adopted: false };
     }
+
     let is_ready = observation.base.is_some()
         && observation.require_known_tags().is_ok()
         && observation.lock().is_none();
     if !is_ready {
         return Upgrade::Delayed;
     }
+
     let names = short_list(&clones, |clone| clone.name.clone());
-    match adopt_all(cloud, spec, observation, &clones, |clone| journal.adopted(clone, &nonces()))
-        .await
-    {
+    let record = |clone: &Droplet| journal.adopted(clone, &nonces());
+    match adopt_all(cloud, spec, observation, &clones, record).await {
         Ok(()) => {
             tracing::info!(
                 cluster = spec.name,
@@ -70,6 +66,18 @@ pub(super) async fn adopt_former_clones(
             Upgrade::Delayed
         }
     }
+}
+
+/// Returns the guests that are named like clones, and that could be adopted.
+fn adoptable_guests<'a>(observation: &'a Observation, spec: &ClusterSpec) -> Vec<&'a Droplet> {
+    observation
+        .members
+        .iter()
+        .filter(|member| member.role == Role::Guest)
+        .map(|member| &member.droplet)
+        .filter(|droplet| clone_number(&spec.clone_prefix, &droplet.name).is_some())
+        .filter(|droplet| check_adoptable(droplet, observation.base, spec).is_ok())
+        .collect()
 }
 
 async fn adopt_all(

@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep_until};
 use super::changes::Changes;
 use super::detail_schedule::DetailSchedule;
 use super::operation::OperationRunner;
-use super::presence::announce;
+use super::presence::{Autoscaling, announce};
 use super::start::Shared;
 use super::{
     ClusterController, ClusterSetup, ClusterState, Command, ConnectionState, DropletDetail,
@@ -31,6 +31,7 @@ use super::{
 use crate::control::scaling::{ConfirmedRelease, Operation, OperationState, Reporter};
 use crate::control::setup::SetupError;
 use crate::io::cloud::{CloudError, TagSummary};
+use crate::io::live::LoadWatch;
 use crate::model::cluster::{
     Bill, DropletId, INVOICE_INTERVAL, Image, InvoiceItem, Metric, Observation, ScalingRecord,
 };
@@ -86,8 +87,9 @@ pub(super) struct ClusterTask<'a> {
     outage: Outage,
     /// The last scaling that had a record when the records were read.
     recorded_until: Option<Timestamp>,
-    /// The invoice, if the token may read it, and when to read it again.
-    invoice: (Option<Vec<InvoiceItem>>, Option<Instant>),
+    /// The invoice, if the token may read it.
+    invoice: Option<Vec<InvoiceItem>>,
+    next_invoice_read: Option<Instant>,
     history_range: Duration,
     samples_revision: Option<u64>,
     operation: Option<JoinHandle<OperationState>>,
@@ -105,32 +107,37 @@ impl<'a> ClusterTask<'a> {
     /// Starts from the last published state. The first refresh starts after `delay`.
     pub fn new(shared: Arc<Shared>, index: usize, inbox: &'a mut Inbox, delay: Duration) -> Self {
         let mut state = shared.state.borrow().clusters[index].clone();
-        let (cloud, nonces, journal_writer) =
-            (Arc::clone(&shared.cloud), Arc::clone(&shared.nonces), shared.journal_writer.clone());
-        mark_crashed(&mut state, cloud.clock().now());
-        snapshot::forget_release(&mut state, cloud.clock().now());
-        let (spec, policy, range) =
-            (Arc::clone(&state.spec), Arc::clone(&inbox.policy), state.history.range);
+        mark_crashed(&mut state, shared.cloud.clock().now());
+        snapshot::forget_release(&mut state, shared.cloud.clock().now());
+
+        let range = state.history.range;
+        let may_upgrade = shared.refusal.is_none();
         let controller = ClusterController::new(
-            cloud,
+            Arc::clone(&shared.cloud),
             Arc::clone(&shared.hooks),
-            spec,
-            policy,
+            Arc::clone(&state.spec),
+            Arc::clone(&inbox.policy),
             &[],
             range,
-            nonces,
-        );
-        let controller =
-            controller.with_journal(journal_writer).with_upgrade(shared.refusal.is_none());
-        let controller = Box::new(controller.with_checks_beside_refresh());
-        let (sender, progress) = mpsc::unbounded_channel();
+            Arc::clone(&shared.nonces),
+        )
+        .with_journal(shared.journal_writer.clone())
+        .with_upgrade(may_upgrade)
+        .with_checks_beside_refresh();
+
+        let (progress_sender, progress) = mpsc::unbounded_channel();
+        let reporter = Arc::new(move |operation: &OperationState| {
+            // Sending fails if this task has crashed.
+            let _ = progress_sender.send(operation.clone());
+        });
+
         let start = Instant::now() + delay;
         Self {
             index,
             needs_publish: true,
             changes: Changes::default(),
             runner: controller.runner(),
-            controller: Some(controller),
+            controller: Some(Box::new(controller)),
             jobs: JoinSet::new(),
             refresh_started: start,
             last_refresh: start,
@@ -140,16 +147,14 @@ impl<'a> ClusterTask<'a> {
             must_clear_name_cache: false,
             outage: Outage::default(),
             recorded_until: None,
-            invoice: (None, None),
+            invoice: None,
+            next_invoice_read: None,
             history_range: range,
             samples_revision: None,
             operation: None,
             awaiting_snapshot: None,
             new_setup: None,
-            reporter: Arc::new(move |state: &OperationState| {
-                // Fails if this task has crashed.
-                let _ = sender.send(state.clone());
-            }),
+            reporter,
             progress,
             details: DetailSchedule::new(inbox.inspected, range, start),
             fast_path: None,
@@ -169,25 +174,32 @@ impl<'a> ClusterTask<'a> {
             if self.operation.is_none() && self.new_setup.is_some() {
                 return self.new_setup;
             }
+
+            let operation_end = OptionFuture::from(self.operation.as_mut());
+            let load_watch = self.fast_path.as_mut().map(|fast_path| &mut fast_path.watch);
+            let detail_due = self.details.due();
             tokio::select! {
                 // The progress of an operation must come before its end.
                 biased;
                 command = self.inbox.commands.recv() => {
                     let Some(command) = command else {
                         self.drop_queued();
-                        self.announce(false).await;
+                        self.announce(Autoscaling::Off).await;
                         return None;
                     };
                     self.handle_command(command);
                 }
                 Some(progress) = self.progress.recv() => self.handle_progress(progress),
-                Some(result) = OptionFuture::from(self.operation.as_mut()) => self.handle_operation_end(result),
-                Some(job) = self.jobs.join_next() => self.handle_job(job),
+                Some(result) = operation_end => self.handle_operation_end(result),
+                Some(job) = self.jobs.join_next() => match job {
+                    Ok(job) => self.handle_job(job),
+                    Err(error) => resume_crash(error),
+                },
                 () = sleep_until(self.next_refresh), if self.controller.is_some() => self.refresh(),
-                Some(load) = OptionFuture::from(self.fast_path.as_mut().map(|it| it.watch.next())) => {
+                Some(load) = OptionFuture::from(load_watch.map(LoadWatch::next)) => {
                     self.handle_live_load(load);
                 }
-                Some(()) = OptionFuture::from(self.details.due().map(sleep_until)) => self.fetch_detail(),
+                Some(()) = OptionFuture::from(detail_due.map(sleep_until)) => self.fetch_detail(),
             }
         }
     }
@@ -228,34 +240,43 @@ impl<'a> ClusterTask<'a> {
     }
 
     fn set_autoscaling(&mut self, on: bool) {
-        match self.shared.refusal.clone().filter(|_| on) {
-            Some(refusal) => self.log(EventKind::AutoscalingRefused(refusal)),
-            None if on == self.state.auto => {}
-            None => {
-                if !on {
-                    tokio::spawn(self.announce(false));
-                }
-                self.state.auto = on;
-                self.log(EventKind::Autoscaling { on });
-                self.refresh_soon();
-            }
+        if on && let Some(refusal) = self.shared.refusal.clone() {
+            self.log(EventKind::AutoscalingRefused(refusal));
+            return;
         }
+        if on == self.state.auto {
+            return;
+        }
+
+        // This comes first, because nothing is announced once autoscaling is off.
+        if !on {
+            tokio::spawn(self.announce(Autoscaling::Off));
+        }
+        self.state.auto = on;
+        self.log(EventKind::Autoscaling { on });
+        self.refresh_soon();
+    }
+
+    fn is_autoscaling(&self) -> bool {
+        self.state.auto && self.shared.refusal.is_none()
+    }
+
+    /// Returns true if autoscaling is on here, and does more than give advice.
+    fn may_scale(&self) -> bool {
+        self.is_autoscaling() && self.state.policy.mode != ScalingMode::Advise
     }
 
     /// Tells other machines whether this one scales the cluster, if autoscaling is on here.
-    fn announce(&self, is_on: bool) -> impl Future<Output = ()> + Send + use<> {
-        let is_scaling = self.state.auto
-            && self.shared.refusal.is_none()
-            && self.state.policy.mode != ScalingMode::Advise;
-        let observation = self.state.observation.clone().filter(|_| is_scaling);
-        let (cloud, spec, policy) = (
-            Arc::clone(&self.shared.cloud),
-            Arc::clone(&self.state.spec),
-            Arc::clone(&self.inbox.policy),
-        );
+    fn announce(&self, autoscaling: Autoscaling) -> impl Future<Output = ()> + Send + use<> {
+        let may_scale = self.may_scale();
+        let observation = self.state.observation.clone();
+        let cloud = Arc::clone(&self.shared.cloud);
+        let spec = Arc::clone(&self.state.spec);
+        let policy = Arc::clone(&self.inbox.policy);
+
         async move {
-            if let Some(observation) = observation {
-                announce(&*cloud, &spec, &policy, &observation, is_on).await;
+            if may_scale && let Some(observation) = observation {
+                announce(&*cloud, &spec, &policy, &observation, autoscaling).await;
             }
         }
     }
@@ -264,10 +285,13 @@ impl<'a> ClusterTask<'a> {
         if self.inbox.is_focused {
             return Metric::ALL.to_vec();
         }
+
         let mut metrics = Metric::WATCHED.to_vec();
-        let balancer = self.state.observation.as_ref().and_then(|it| it.load_balancer.as_ref());
         // Without these, the recording could not tell slow responses or a rise in traffic.
-        if balancer.is_some_and(|it| it.forwards_http) {
+        if let Some(observation) = &self.state.observation
+            && let Some(balancer) = &observation.load_balancer
+            && balancer.forwards_http
+        {
             metrics.extend([Metric::Requests, Metric::ResponseTime]);
         }
         metrics
@@ -275,80 +299,88 @@ impl<'a> ClusterTask<'a> {
 
     fn refresh(&mut self) {
         let Some(mut controller) = self.controller.take() else { return };
-        (self.must_refresh, self.refresh_started) = (false, Instant::now());
+        self.must_refresh = false;
+        self.refresh_started = Instant::now();
+
         controller.live = self.fast_path.as_ref().and_then(|fast_path| fast_path.latest.clone());
         controller.show(&self.wanted_metrics(), self.history_range);
         if mem::take(&mut self.must_clear_name_cache) {
             controller.clear_name_cache();
         }
+
         self.jobs.spawn(async move {
             let result = controller.evaluate().await;
             ClusterJob::Refreshed(controller, result)
         });
     }
 
-    fn handle_job(&mut self, job: Result<ClusterJob, JoinError>) {
+    fn handle_job(&mut self, job: ClusterJob) {
         match job {
-            Ok(ClusterJob::Refreshed(controller, result)) => {
-                self.last_refresh = Instant::now();
-                self.runner = controller.runner();
-                match result {
-                    Ok(evaluation) => self.handle_evaluation(controller, &evaluation),
-                    Err(error) => {
-                        self.controller = Some(controller);
-                        self.handle_refresh_error(&error);
-                    }
-                }
-                self.needs_publish = true;
-                self.schedule();
-            }
-            Ok(ClusterJob::CleanedUp(controller)) => self.controller = Some(controller),
-            Ok(ClusterJob::FetchedDetail(detail)) => {
+            ClusterJob::Refreshed(controller, result) => self.handle_refresh(controller, result),
+            ClusterJob::CleanedUp(controller) => self.controller = Some(controller),
+            ClusterJob::FetchedDetail(detail) => {
                 let usage = self.shared.cloud.usage();
                 let detail = self.details.finish(detail, &self.state.spec.timing, usage);
                 self.show_detail(detail);
             }
-            // The next scaling leads to another attempt.
-            Ok(ClusterJob::ReadScalings(tags)) => {
-                let tags = tags.unwrap_or_default();
-                let records = ScalingRecord::parse_all(
-                    &self.state.spec.clone_prefix,
-                    tags.iter().map(|tag| tag.name.as_str()),
-                );
-                if records != *self.state.log {
-                    self.state.log = Arc::new(records);
-                    self.needs_publish = true;
-                }
-            }
-            Ok(ClusterJob::ReadInvoice(invoice)) => {
-                self.invoice.0 = invoice.ok();
+            // After an error, the next scaling leads to another attempt.
+            ClusterJob::ReadScalings(tags) => self.update_scalings(&tags.unwrap_or_default()),
+            ClusterJob::ReadInvoice(invoice) => {
+                self.invoice = invoice.ok();
                 self.update_bill();
             }
-            Ok(ClusterJob::RanBeside(operation)) => {
+            ClusterJob::RanBeside(operation) => {
                 self.record_end(&operation);
                 self.refresh_soon();
             }
-            Ok(ClusterJob::TookSnapshot(name, result)) => self.handle_snapshot(&name, result),
-            // Cancelled jobs are ignored. A crashed one crashes this task, which then restarts.
-            Err(error) => {
-                if let Ok(panic) = error.try_into_panic() {
-                    resume_unwind(panic)
-                }
-            }
+            ClusterJob::TookSnapshot(name, result) => self.handle_snapshot(&name, result),
         }
     }
 
-    fn handle_evaluation(
+    fn handle_refresh(
         &mut self,
-        mut controller: Box<ClusterController>,
-        evaluation: &Evaluation,
+        controller: Box<ClusterController>,
+        result: Result<Evaluation, CloudError>,
     ) {
+        self.last_refresh = Instant::now();
+        self.runner = controller.runner();
+
+        match result {
+            Ok(evaluation) => self.handle_evaluation(controller, &evaluation),
+            Err(error) => {
+                self.controller = Some(controller);
+                self.handle_refresh_error(&error);
+            }
+        }
+
+        self.needs_publish = true;
+        self.schedule();
+    }
+
+    fn handle_evaluation(&mut self, controller: Box<ClusterController>, evaluation: &Evaluation) {
         let observation = &evaluation.observation;
         self.retry_at = None;
         self.state.connection = ConnectionState::Live;
         if let Some(after) = self.outage.end(observation.at) {
             self.log(EventKind::Reconnected { after });
         }
+        self.log_changes(evaluation);
+
+        self.state.observation = Some(Arc::clone(observation));
+        self.state.policy = Arc::clone(&evaluation.policy);
+        self.state.decision = Some(Arc::clone(&evaluation.decision));
+        self.state.findings = Arc::clone(&evaluation.findings);
+
+        self.update_history(&controller);
+        self.update_fast_path();
+        self.read_scalings(observation.last_scaled_at().unwrap_or_default());
+        self.read_invoice();
+        tokio::spawn(self.announce(Autoscaling::On));
+
+        self.start_due_work(controller, evaluation);
+    }
+
+    fn log_changes(&mut self, evaluation: &Evaluation) {
         let decision = &evaluation.decision;
         tracing::debug!(
             cluster = self.state.spec.name,
@@ -356,58 +388,83 @@ impl<'a> ClusterTask<'a> {
             decision.serving,
             decision.count
         );
-        let is_autoscaling = self.state.auto && self.shared.refusal.is_none();
+
+        let is_autoscaling = self.is_autoscaling();
         let mut events = self.changes.find(evaluation, &self.state.spec, is_autoscaling);
         events.extend(self.changes.check_clock(self.shared.cloud.clock().offset()));
         events.extend(self.changes.check_requests(self.shared.cloud.usage()));
-        let error = self.shared.journal_writer.as_ref().and_then(|writer| writer.take_error());
-        events.extend(error.map(|text| EventKind::Finding {
-            level: Level::Warning,
-            droplet: None,
-            text,
-        }));
+        if let Some(writer) = &self.shared.journal_writer
+            && let Some(text) = writer.take_error()
+        {
+            events.push(EventKind::Finding { level: Level::Warning, droplet: None, text });
+        }
+
         for event in events {
             self.log(event);
         }
-        self.state.observation = Some(Arc::clone(observation));
-        self.state.policy = Arc::clone(&evaluation.policy);
-        self.state.decision = Some(Arc::clone(&evaluation.decision));
-        self.state.findings = Arc::clone(&evaluation.findings);
-        self.update_history(&controller);
-        self.update_fast_path();
-        self.read_scalings(observation.last_scaled_at().unwrap_or_default());
-        self.read_invoice();
-        tokio::spawn(self.announce(true));
-        let may_change = is_autoscaling && evaluation.policy.mode != ScalingMode::Advise;
-        controller.demand_preparation(observation).filter(|_| may_change).map(tokio::spawn);
+    }
+
+    /// Starts the drain commands and the next operation. If autoscaling has nothing to do, it
+    /// cleans up instead.
+    fn start_due_work(&mut self, mut controller: Box<ClusterController>, evaluation: &Evaluation) {
+        let observation = &evaluation.observation;
+        let may_scale = self.may_scale();
+        if may_scale && let Some(demand) = controller.demand_preparation(observation) {
+            tokio::spawn(demand);
+        }
         // Without autoscaling, what a person has started here continues.
-        if may_change || self.state.operation.is_some() {
+        if may_scale || self.state.operation.is_some() {
             controller.start_drains(observation);
         }
+
         self.run_queued();
-        if self.operation.is_none() && !may_change {
-            self.continue_requested(evaluation);
-        }
-        if may_change && self.operation.is_none() && !self.run_due(evaluation) {
-            // A separate job, so that this refresh is published first.
-            let observation = Arc::clone(observation);
-            self.jobs.spawn(async move {
-                controller.clean_up(&observation).await;
-                ClusterJob::CleanedUp(controller)
-            });
-        } else {
+        if self.operation.is_some() {
             self.controller = Some(controller);
+            return;
+        }
+        if !may_scale {
+            self.continue_requested(evaluation);
+            self.controller = Some(controller);
+            return;
+        }
+
+        let was_operation_due = self.run_due(evaluation);
+        if was_operation_due {
+            self.controller = Some(controller);
+        } else {
+            self.start_clean_up(controller, Arc::clone(observation));
+        }
+    }
+
+    /// Cleans up in a separate job, so that the refresh is published first.
+    fn start_clean_up(
+        &mut self,
+        mut controller: Box<ClusterController>,
+        observation: Arc<Observation>,
+    ) {
+        self.jobs.spawn(async move {
+            controller.clean_up(&observation).await;
+            ClusterJob::CleanedUp(controller)
+        });
+    }
+
+    fn update_scalings(&mut self, tags: &[TagSummary]) {
+        let names = tags.iter().map(|tag| tag.name.as_str());
+        let records = ScalingRecord::parse_all(&self.state.spec.clone_prefix, names);
+        if records != *self.state.log {
+            self.state.log = Arc::new(records);
+            self.needs_publish = true;
         }
     }
 
     /// Reads the scaling records at the start, and after others have scaled the cluster.
     fn read_scalings(&mut self, last_scaled_at: Timestamp) {
-        // Old markers are deleted.
-        if self.operation.is_some()
-            || self.recorded_until.is_some_and(|known| last_scaled_at <= known)
-        {
+        // The time can go backwards, because old markers are deleted.
+        let is_recorded = self.recorded_until.is_some_and(|until| last_scaled_at <= until);
+        if self.operation.is_some() || is_recorded {
             return;
         }
+
         self.recorded_until = Some(last_scaled_at);
         let cloud = Arc::clone(&self.shared.cloud);
         self.jobs.spawn(async move { ClusterJob::ReadScalings(cloud.tags().await) });
@@ -419,8 +476,8 @@ impl<'a> ClusterTask<'a> {
             return;
         }
         self.update_bill();
-        if self.invoice.1.is_none_or(|next| Instant::now() >= next) {
-            self.invoice.1 = Some(Instant::now() + INVOICE_INTERVAL);
+        if self.next_invoice_read.is_none_or(|next| Instant::now() >= next) {
+            self.next_invoice_read = Some(Instant::now() + INVOICE_INTERVAL);
             let cloud = Arc::clone(&self.shared.cloud);
             self.jobs.spawn(async move { ClusterJob::ReadInvoice(cloud.invoice().await) });
         }
@@ -428,10 +485,9 @@ impl<'a> ClusterTask<'a> {
 
     fn update_bill(&mut self) {
         let billing = |id: &_| self.shared.cloud.load_balancer_billing(id);
-        let bill = |seen: &Arc<Observation>| {
-            Bill::calculate(seen, &self.state.spec, self.invoice.0.as_deref(), billing)
-        };
-        self.state.bill = self.state.observation.as_ref().map(bill);
+        self.state.bill = self.state.observation.as_ref().map(|observation| {
+            Bill::calculate(observation, &self.state.spec, self.invoice.as_deref(), billing)
+        });
         self.needs_publish = true;
     }
 
@@ -478,5 +534,12 @@ impl<'a> ClusterTask<'a> {
     fn log(&mut self, kind: EventKind) {
         event::record(&mut self.state, self.shared.cloud.clock().now(), kind);
         self.needs_publish = true;
+    }
+}
+
+/// Passes the panic of a job on to the task that started it. A cancelled job is ignored.
+pub(super) fn resume_crash(error: JoinError) {
+    if let Ok(panic) = error.try_into_panic() {
+        resume_unwind(panic);
     }
 }
