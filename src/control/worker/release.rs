@@ -93,22 +93,37 @@ impl ClusterController {
 impl Driver<'_> {
     async fn release(&mut self, confirmed: &ConfirmedRelease) -> Result<(), ReleaseError> {
         let deployment = &confirmed.deployment;
-        let (end, mut starts) = self.pursue(&Goal::Deploy(confirmed.clone())).await;
-        let outcome = starts.pop().and_then(|start| start.outcome);
-        if matches!(end, Err(DriverError::Interrupted | DriverError::Abandoned))
-            || outcome.as_ref().is_some_and(Outcome::is_done)
-        {
-            self.assume_started(deployment);
+        self.start_release(confirmed).await?;
+
+        let (end, _steps) = self.pursue(&Goal::Release(Some(deployment.clone()))).await;
+        end?;
+
+        match &self.observation {
+            Some(observation) if deployment.is_fulfilled(observation, &self.controller.spec) => {
+                Ok(())
+            }
+            _ => Err(ReleaseError::NotInUse),
+        }
+    }
+
+    async fn start_release(&mut self, confirmed: &ConfirmedRelease) -> Result<(), ReleaseError> {
+        let (end, mut attempts) = self.pursue(&Goal::Deploy(confirmed.clone())).await;
+        let outcome = attempts.pop().and_then(|attempt| attempt.outcome);
+
+        let has_started = outcome.as_ref().is_some_and(Outcome::is_done);
+        let may_have_started =
+            matches!(end, Err(DriverError::Interrupted | DriverError::Abandoned));
+        if has_started || may_have_started {
+            self.assume_started(&confirmed.deployment);
         }
         end?;
+
         if let Some(Outcome::Failed(text)) = outcome {
+            // The caller reports what the failure has left behind.
             self.read_droplets().await?;
             return Err(ReleaseError::Blocked(text));
         }
-        self.pursue(&Goal::Release(Some(deployment.clone()))).await.0?;
-        let is_in_use =
-            |seen: &Arc<Observation>| deployment.is_fulfilled(seen, &self.controller.spec);
-        self.observation.as_ref().is_some_and(is_in_use).then_some(()).ok_or(ReleaseError::NotInUse)
+        Ok(())
     }
 
     /// Replaces what is known by the cluster right after the start. Even an interrupted start may
@@ -123,21 +138,20 @@ impl Driver<'_> {
         }
     }
 
-    /// Says in what the new droplet is clearly worse than the others.
+    /// Reports the metrics in which the canary is clearly worse than the old droplets.
     pub(super) async fn compare_versions(&mut self, observation: &Observation) {
-        let old = observation
+        let old_members = observation
             .serving()
             .filter(|member| member.replaces.is_none())
             .take(COMPARED_DROPLETS);
-        let few = Observation {
-            members: old.chain(observation.replacements()).cloned().collect(),
+        let compared = Observation {
+            members: old_members.chain(observation.replacements()).cloned().collect(),
             ..observation.clone()
         };
-        let measured = self
-            .controller
-            .observer
-            .measure_once(few, vec![Metric::Cpu, Metric::Load, Metric::Memory]);
-        match Box::pin(measured).await.map(|observation| differences(&observation)) {
+
+        let metrics = vec![Metric::Cpu, Metric::Load, Metric::Memory];
+        let measured = Box::pin(self.controller.observer.measure_once(compared, metrics)).await;
+        match measured.map(|observation| differences(&observation)) {
             Ok(found) if found.is_empty() => {}
             Ok(found) => (self.say)(&format!("The new version differs: {}", found.join(", "))),
             Err(error) => (self.say)(&format!("Cannot compare the load of both versions: {error}")),

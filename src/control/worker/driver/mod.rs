@@ -72,8 +72,7 @@ pub(crate) struct Driver<'a> {
     attempts: Attempts,
     /// The lock of the last operation, which lists may still show.
     own_lock: Option<Nonce>,
-    /// What the last message was about, and its time.
-    last_message: Option<(String, Instant)>,
+    last_message: Option<Message>,
     stalled_since: Option<Instant>,
     /// The start of the current outage.
     unread_since: Option<Instant>,
@@ -82,8 +81,19 @@ pub(crate) struct Driver<'a> {
     refusal: Option<String>,
     /// Why the last step of a release was refused. It is only reported if that step stays due.
     refused_step: Option<String>,
-    /// The highest number of a release so far, and when it was first read.
-    newest_release: (Option<u32>, Instant),
+    newest_release: Option<NewestRelease>,
+}
+
+struct Message {
+    topic: String,
+    at: Instant,
+}
+
+/// The release with the highest number that any response has shown.
+#[derive(Clone, Copy)]
+struct NewestRelease {
+    number: u32,
+    first_read_at: Instant,
 }
 
 impl<'a> Driver<'a> {
@@ -107,7 +117,7 @@ impl<'a> Driver<'a> {
             unread_since: None,
             refusal: None,
             refused_step: None,
-            newest_release: (None, Instant::now()),
+            newest_release: None,
         }
     }
 
@@ -126,7 +136,8 @@ impl<'a> Driver<'a> {
 
     fn follow<'b>(&'b mut self, goal: &'b Goal) -> BoxFuture<'b, Result<(), DriverError>> {
         Box::pin(async move {
-            let (spec, mut last) = (Arc::clone(&self.controller.spec), None);
+            let spec = Arc::clone(&self.controller.spec);
+            let mut just_ran = None;
             loop {
                 let Some(observation) = self.read(goal).await? else { continue };
                 let policy = self.controller.policy.in_force(&observation);
@@ -135,28 +146,24 @@ impl<'a> Driver<'a> {
                 if goal.asks_workers(situation, &self.attempts) {
                     self.controller.start_drains(&observation);
                 }
+
                 let answer = next(goal, situation, &self.attempts);
-                let due = match (answer.clone(), last.take()) {
-                    (answer, _) if goal.is_ended_at(&answer) => return Ok(()),
-                    // An operation that has not changed anything is repeated only after a while.
-                    (Next::Do(due), last) if last.as_ref() != Some(&due) => due,
-                    // It plans again with the lock, and the journal gets its refusal.
-                    (Next::Blocked(BlockReason::Refused(Some(operation), _)), _)
-                        if matches!(goal, Goal::Autoscale(_)) =>
-                    {
-                        operation.into()
-                    }
-                    _ => {
-                        let since = Instant::now();
-                        self.wait(answer.clone(), situation).await?;
-                        self.attempts.record_wait(&answer, since.elapsed());
-                        continue;
-                    }
-                };
-                if self.run(goal, &due, &observation).await? {
+                if goal.is_ended_at(&answer) {
                     return Ok(());
                 }
-                last = Some(due);
+
+                let due = operation_to_run(goal, &answer, just_ran.as_ref());
+                if let Some(due) = &due {
+                    let has_goal_ended = self.run(goal, due, &observation).await?;
+                    if has_goal_ended {
+                        return Ok(());
+                    }
+                } else {
+                    let waiting_since = Instant::now();
+                    self.wait(answer.clone(), situation).await?;
+                    self.attempts.record_wait(&answer, waiting_since.elapsed());
+                }
+                just_ran = due;
             }
         })
     }
@@ -167,8 +174,9 @@ impl<'a> Driver<'a> {
         if std::mem::take(&mut self.is_current) {
             return Ok(self.observation.clone());
         }
+
         let controller = &mut *self.controller;
-        let read = async {
+        let request = async {
             match goal {
                 Goal::Deploy(_) => controller.read_for_release().await,
                 Goal::Autoscale(_) | Goal::Roll(_) | Goal::Release(_) => {
@@ -181,7 +189,7 @@ impl<'a> Driver<'a> {
                 | Goal::Idle => controller.observer.read().await,
             }
         };
-        let read = unless_stopped(&self.stop, Box::pin(read)).await?;
+        let read = unless_stopped(&self.stop, Box::pin(request)).await?;
         self.accept(read).await
     }
 
@@ -191,42 +199,65 @@ impl<'a> Driver<'a> {
         self.accept(read).await
     }
 
+    /// Stores a current observation. Otherwise, waits for the next attempt and returns `None`.
     async fn accept(
         &mut self,
         read: Result<Observation, CloudError>,
     ) -> Result<Option<Arc<Observation>>, DriverError> {
-        let timing = &self.controller.spec.timing;
-        let (step_poll, poll) = (timing.step_poll, timing.poll);
-        self.unread_since.take_if(|_| read.is_ok());
-        match read {
-            Ok(observation) if self.is_outdated(&observation) => {
-                self.sleep(step_poll).await.map(|()| None)
-            }
-            Ok(observation) => {
-                let refusal = self.refusal.take().filter(|_| observation.lock().is_none());
-                self.observation = Some(Arc::new(observation));
-                refusal
-                    .map_or(Ok(()), |why| self.check_patience(why))
-                    .map(|()| self.observation.clone())
-            }
-            Err(error) if error.is_unauthorized() => Err(DriverError::Unauthorized(error)),
+        let observation = match read {
+            Ok(observation) => observation,
             Err(error) => {
-                self.report_once("unread", &format!("{}. Retrying", error.explain()));
-                check_patience(&mut self.unread_since, error.explain())?;
-                self.sleep(poll).await.map(|()| None)
+                self.wait_after_error(error).await?;
+                return Ok(None);
             }
+        };
+        self.unread_since = None;
+
+        self.note_release(&observation);
+        if self.is_outdated(&observation) {
+            self.sleep(self.controller.spec.timing.step_poll).await?;
+            return Ok(None);
+        }
+
+        let is_locked = observation.lock().is_some();
+        self.observation = Some(Arc::new(observation));
+
+        // A refusal is no obstacle if another machine was only faster to take the lock.
+        if let Some(why) = self.refusal.take()
+            && !is_locked
+        {
+            self.check_patience(why)?;
+        }
+        Ok(self.observation.clone())
+    }
+
+    /// Waits until the cluster may be read again, or gives up.
+    async fn wait_after_error(&mut self, error: CloudError) -> Result<(), DriverError> {
+        if error.is_unauthorized() {
+            return Err(DriverError::Unauthorized(error));
+        }
+
+        self.report_once("unread", &format!("{}. Retrying", error.explain()));
+        check_patience(&mut self.unread_since, error.explain())?;
+        self.sleep(self.controller.spec.timing.poll).await
+    }
+
+    fn note_release(&mut self, observation: &Observation) {
+        if let Some(release) = &observation.release
+            && self.newest_release.is_none_or(|newest| release.number > newest.number)
+        {
+            self.newest_release =
+                Some(NewestRelease { number: release.number, first_read_at: Instant::now() });
         }
     }
 
     /// Returns true for a response that is older than an earlier one. In it, a release could seem
     /// to have ended.
-    fn is_outdated(&mut self, observation: &Observation) -> bool {
-        let number = observation.release.as_ref().map(|release| release.number);
-        if number > self.newest_release.0 {
-            self.newest_release = (number, Instant::now());
-        }
-        let (newest, read_at) = self.newest_release;
-        number < newest && read_at.elapsed() < self.controller.spec.timing.longest_lag()
+    fn is_outdated(&self, observation: &Observation) -> bool {
+        let Some(newest) = self.newest_release else { return false };
+        let lacks_newest =
+            observation.release.as_ref().is_none_or(|release| release.number < newest.number);
+        lacks_newest && newest.first_read_at.elapsed() < self.controller.spec.timing.longest_lag()
     }
 
     /// Runs an operation. Returns true if that ends the goal.
@@ -240,39 +271,62 @@ impl<'a> Driver<'a> {
             self.report_once(text, text);
         }
         unless_stopped(&self.stop.clone(), Box::pin(self.prepare(goal, due, observation))).await?;
-        let running = self.controller.runner().run(
-            due.operation.clone(),
-            Arc::clone(&self.report),
-            self.stop.clone(),
-        );
-        let state = tokio::select! {
-            biased;
-            state = running => state,
-            () = self.stop.cancelled().then(|()| sleep(STOP_TIMEOUT)) => return Err(DriverError::Abandoned),
-        };
-        let (is_end, outcome) = (goal.is_ended_by(&due.operation, &state), state.outcome.clone());
+
+        let state = self.run_unless_abandoned(due).await?;
+        let ends_goal = goal.is_ended_by(&due.operation, &state);
+        let outcome = state.outcome.clone();
         self.own_lock = Some(state.nonce.clone());
         self.attempts.operations.push(state);
-        let Some(outcome) = outcome.filter(|_| !self.stop.is_cancelled()) else {
+
+        if self.stop.is_cancelled() {
             return Err(DriverError::Interrupted);
-        };
-        // The caller reports the end, and all results of the other goals.
-        let is_reported =
-            matches!(goal, Goal::Roll(_) | Goal::Deploy(_) | Goal::Release(_) | Goal::Discard(..));
-        let is_last = if outcome.is_done() { due.step == Some(StepAction::Finish) } else { is_end };
-        // Autoscaling makes the same steps, and is often faster.
-        let is_refused_step = matches!((goal, &outcome), (Goal::Release(_), Outcome::Refused(_)));
-        self.refused_step = is_refused_step.then(|| outcome.text().to_owned());
-        if is_reported && !is_last && !is_refused_step {
-            self.report_once(outcome.text(), outcome.text());
         }
+        let outcome = outcome.ok_or(DriverError::Interrupted)?;
+
+        let is_last_step =
+            if outcome.is_done() { due.step == Some(StepAction::Finish) } else { ends_goal };
+        self.report_step(goal, &outcome, is_last_step);
+
         match outcome {
             Outcome::Done(_) => self.stalled_since = None,
-            _ if is_end => {}
+            Outcome::Refused(_) | Outcome::Failed(_) if ends_goal => {}
             Outcome::Refused(text) => self.refusal = Some(text),
             Outcome::Failed(text) => self.check_patience(text)?,
         }
-        Ok(is_end)
+        Ok(ends_goal)
+    }
+
+    /// Runs an operation to its end, but for at most [`STOP_TIMEOUT`] after a stop.
+    async fn run_unless_abandoned(
+        &mut self,
+        due: &NextOperation,
+    ) -> Result<OperationState, DriverError> {
+        let runner = self.controller.runner();
+        let running =
+            runner.run(due.operation.clone(), Arc::clone(&self.report), self.stop.clone());
+        let overdue = self.stop.cancelled().then(|()| sleep(STOP_TIMEOUT));
+
+        tokio::select! {
+            biased;
+            state = running => Ok(state),
+            () = overdue => Err(DriverError::Abandoned),
+        }
+    }
+
+    fn report_step(&mut self, goal: &Goal, outcome: &Outcome, is_last_step: bool) {
+        // Autoscaling makes the steps of a release too, and is often faster.
+        if matches!(goal, Goal::Release(_)) && matches!(outcome, Outcome::Refused(_)) {
+            self.refused_step = Some(outcome.text().to_owned());
+            return;
+        }
+        self.refused_step = None;
+
+        // The caller reports the last step, and all results of the other goals.
+        let has_steps =
+            matches!(goal, Goal::Roll(_) | Goal::Deploy(_) | Goal::Release(_) | Goal::Discard(..));
+        if has_steps && !is_last_step {
+            self.report_once(outcome.text(), outcome.text());
+        }
     }
 
     async fn prepare(&mut self, goal: &Goal, due: &NextOperation, observation: &Observation) {
@@ -283,68 +337,87 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Says why no operation runs, and waits until it is time to look again.
+    /// Says why no operation runs, and waits until it is time to read the cluster again.
     async fn wait(&mut self, answer: Next, situation: Situation<'_>) -> Result<(), DriverError> {
-        let (observation, timing) = (situation.observation, &situation.spec.timing);
-        let has_own_lock =
+        let observation = situation.observation;
+        let timing = &situation.spec.timing;
+
+        // Lists may still show the lock of our last operation, which is not worth a message.
+        let shows_own_lock =
             observation.lock().is_some_and(|lock| Some(&lock.nonce) == self.own_lock.as_ref());
-        if has_own_lock
-            && self.last_message.as_ref().is_some_and(|(_, at)| at.elapsed() < timing.poll)
-        {
+        let has_just_reported =
+            self.last_message.as_ref().is_some_and(|message| message.at.elapsed() < timing.poll);
+        if shows_own_lock && has_just_reported {
             return self.sleep(observation.refresh_interval(timing.step_poll)).await;
         }
+
         let text = answer.describe(situation);
         match answer {
+            Next::Wait(delay) => {
+                if is_progress(&delay, observation) {
+                    self.stalled_since = None;
+                }
+                self.report_once(topic(&delay).unwrap_or(&text), &text);
+                return self.wait_for_delay(&delay, situation).await;
+            }
             Next::Blocked(BlockReason::Release(blockage)) => {
                 self.report_once(&blockage.way_out(), &text);
                 self.check_patience(blockage.to_string())?;
             }
             Next::Blocked(reason) => return Err(DriverError::Blocked(Box::new(reason))),
-            Next::Wait(delay) => {
-                self.stalled_since.take_if(|_| is_progress(&delay, observation));
-                self.report_once(topic(&delay).unwrap_or(&text), &text);
-                match delay {
-                    Delay::Lock(_) => return self.wait_for_lock().await,
-                    Delay::DrainCommand(_) => {
-                        self.controller.start_drains(observation);
-                        self.attempts.has_asked_workers = true;
-                        self.is_current = !self.wait_for_drains(DRAIN_PATIENCE).await?;
-                        return Ok(());
-                    }
-                    // If another machine has reported it idle, late lists do not show that yet.
-                    Delay::Jobs(_) if self.wait_for_drains(timing.poll).await? => {
-                        return self.sleep(timing.step_poll).await;
-                    }
-                    Delay::Jobs(_) => return self.sleep(timing.poll / 3).await,
-                    Delay::Continuation(_) => {
-                        return self
-                            .sleep(observation.refresh_interval(timing.step_poll * 2))
-                            .await;
-                    }
-                    Delay::Autoscaling(_)
-                    | Delay::Creation(_)
-                    | Delay::HealthChecks(_)
-                    | Delay::Release(_) => {}
-                }
-            }
             Next::Do(_) | Next::Done => {
-                self.refused_step.take().iter().for_each(|why| self.report_once(why, why))
+                if let Some(why) = self.refused_step.take() {
+                    self.report_once(&why, &why);
+                }
             }
         }
         self.sleep(observation.refresh_interval(timing.poll)).await
     }
 
-    /// Looks often, because autoscaling may soon take the lock again.
+    async fn wait_for_delay(
+        &mut self,
+        delay: &Delay,
+        situation: Situation<'_>,
+    ) -> Result<(), DriverError> {
+        let observation = situation.observation;
+        let timing = &situation.spec.timing;
+
+        match delay {
+            Delay::Lock(_) => self.wait_for_lock().await,
+            Delay::DrainCommand(_) => {
+                self.controller.start_drains(observation);
+                self.attempts.has_asked_workers = true;
+                let is_any_idle = self.wait_for_drains(DRAIN_PATIENCE).await?;
+                // If all clones are still busy, there is no need to read the cluster again.
+                self.is_current = !is_any_idle;
+                Ok(())
+            }
+            Delay::Jobs(_) => {
+                let is_any_idle = self.wait_for_drains(timing.poll).await?;
+                // If another machine has reported a clone as idle, lists need a moment to show it.
+                let pause = if is_any_idle { timing.step_poll } else { timing.poll / 3 };
+                self.sleep(pause).await
+            }
+            Delay::Continuation(_) => {
+                self.sleep(observation.refresh_interval(timing.step_poll * 2)).await
+            }
+            Delay::Autoscaling(_)
+            | Delay::Creation(_)
+            | Delay::HealthChecks(_)
+            | Delay::Release(_) => self.sleep(observation.refresh_interval(timing.poll)).await,
+        }
+    }
+
+    /// Polls often, because autoscaling may soon take the lock again.
     async fn wait_for_lock(&mut self) -> Result<(), DriverError> {
         while let Some(observation) = self.observation.clone()
             && let Some(lock) = observation.lock()
         {
-            self.report_once(
-                "lock",
-                &format!("Waiting: {}", Refusal::in_flight(lock, observation.at)),
-            );
-            self.sleep(observation.refresh_interval(self.controller.spec.timing.step_poll * 2))
-                .await?;
+            let refusal = Refusal::in_flight(lock, observation.at);
+            self.report_once("lock", &format!("Waiting: {refusal}"));
+
+            let interval = observation.refresh_interval(self.controller.spec.timing.step_poll * 2);
+            self.sleep(interval).await?;
             self.read_droplets().await?;
         }
         Ok(())
@@ -355,9 +428,8 @@ impl<'a> Driver<'a> {
     }
 
     async fn sleep(&mut self, duration: Duration) -> Result<(), DriverError> {
-        timeout(duration, self.stop.cancelled())
-            .await
-            .map_or(Ok(()), |()| Err(DriverError::Stopped))
+        let was_stopped = timeout(duration, self.stop.cancelled()).await.is_ok();
+        if was_stopped { Err(DriverError::Stopped) } else { Ok(()) }
     }
 
     fn check_patience(&mut self, why: String) -> Result<(), DriverError> {
@@ -366,14 +438,33 @@ impl<'a> Driver<'a> {
 
     /// Says something, unless the last message was recent and had the same topic.
     fn report_once(&mut self, topic: &str, text: &str) {
-        if self
-            .last_message
-            .as_ref()
-            .is_none_or(|(last, at)| last != topic || at.elapsed() >= REMINDER_INTERVAL)
+        if let Some(last) = &self.last_message
+            && last.topic == topic
+            && last.at.elapsed() < REMINDER_INTERVAL
         {
-            (self.say)(text);
-            self.last_message = Some((topic.to_owned(), Instant::now()));
+            return;
         }
+
+        (self.say)(text);
+        self.last_message = Some(Message { topic: topic.to_owned(), at: Instant::now() });
+    }
+}
+
+/// Returns the operation to run for this answer, or `None` if the driver has to wait.
+fn operation_to_run(
+    goal: &Goal,
+    answer: &Next,
+    just_ran: Option<&NextOperation>,
+) -> Option<NextOperation> {
+    let is_autoscaling = matches!(goal, Goal::Autoscale(_));
+    match answer {
+        // An operation that has not changed anything is repeated only after a wait.
+        Next::Do(due) if just_ran != Some(due) => Some(due.clone()),
+        // The operation plans again with the lock, and the journal gets its refusal.
+        Next::Blocked(BlockReason::Refused(Some(operation), _)) if is_autoscaling => {
+            Some(operation.clone().into())
+        }
+        _ => None,
     }
 }
 

@@ -7,7 +7,7 @@ use super::{Driver, DriverError};
 use crate::control::next::{Goal, Situation, allows_next};
 use crate::control::scaling::{Change, Operation, OperationState, Outcome};
 use crate::io::cloud::RebootMethod;
-use crate::model::cluster::{Droplet, Member};
+use crate::model::cluster::{Droplet, Member, Observation};
 
 /// How often a reboot is tried if other operations keep taking the lock first.
 const MAX_ATTEMPTS: u32 = 5;
@@ -101,31 +101,41 @@ impl Driver<'_> {
                 series.skip(droplet, reason);
                 return Ok(None);
             }
-            let policy = self.controller.policy.in_force(&observation);
-            let situation = Situation {
-                observation: &observation,
-                spec: &self.controller.spec,
-                policy: &policy,
-            };
-            let was_possible = situation.plan(&operation).is_ok();
 
-            self.is_current = true;
-            let (end, mut operations) = self.pursue(&Goal::Request(operation.clone())).await;
-            // An interrupted operation says what it has left.
-            if end != Err(DriverError::Interrupted) {
-                end?;
-            }
-            let state = operations.pop().ok_or(DriverError::Stopped)?;
-            if state.kind.is_recovery() && allows_next(&state) {
-                return Err(DriverError::Stopped);
-            }
-
+            let was_possible = self.is_possible(&operation, &observation);
+            let state = self.run_reboot(&operation).await?;
             attempts += 1;
+
+            // If a possible reboot was refused, another operation has taken the lock first.
             let was_overtaken = was_possible && state.was_refused_at_start();
             if !was_overtaken || attempts == MAX_ATTEMPTS {
                 return Ok(Some(state));
             }
             self.yield_to_autoscaling().await?;
         }
+    }
+
+    fn is_possible(&self, operation: &Operation, observation: &Observation) -> bool {
+        let policy = self.controller.policy.in_force(observation);
+        let situation = Situation { observation, spec: &self.controller.spec, policy: &policy };
+        situation.plan(operation).is_ok()
+    }
+
+    /// Runs a reboot on the cluster as it was just read. Returns the last operation that this took.
+    async fn run_reboot(&mut self, reboot: &Operation) -> Result<OperationState, DriverError> {
+        self.is_current = true;
+        let (end, mut operations) = self.pursue(&Goal::Request(reboot.clone())).await;
+        match end {
+            // The state of an interrupted operation says what it has left behind.
+            Ok(()) | Err(DriverError::Interrupted) => {}
+            Err(error) => return Err(error),
+        }
+
+        let last = operations.pop().ok_or(DriverError::Stopped)?;
+        let was_stopped_after_recovery = last.kind.is_recovery() && allows_next(&last);
+        if was_stopped_after_recovery {
+            return Err(DriverError::Stopped);
+        }
+        Ok(last)
     }
 }

@@ -19,11 +19,8 @@ impl Driver<'_> {
         let Some(observation) = self.observation.clone() else { return Ok(()) };
         let Some(scaler) = observation.scaled_by() else { return Ok(()) };
         (self.say)(&format!("Giving autoscaling on {} time to act", scaler.host));
-        self.sleep(
-            observation.refresh_interval(self.controller.spec.timing.poll)
-                * REFRESHES_FOR_AUTOSCALING,
-        )
-        .await
+        let interval = observation.refresh_interval(self.controller.spec.timing.poll);
+        self.sleep(interval * REFRESHES_FOR_AUTOSCALING).await
     }
 
     /// Waits until these droplets may be taken out, and returns the cluster at that time.
@@ -35,7 +32,8 @@ impl Driver<'_> {
         let patience = PATIENCE + self.controller.policy.scaling_interval;
         let mut grown_at = Instant::now();
         let mut most_serving = 0;
-        let mut overload = None;
+        let mut last_overload = None;
+
         loop {
             let evaluation = self.evaluate_when_idle().await?;
             if evaluation.decision.serving > most_serving {
@@ -43,29 +41,28 @@ impl Driver<'_> {
                 grown_at = Instant::now();
             }
 
-            let text = match turn(
-                droplets,
-                &evaluation.decision,
-                evaluation.situation(&spec),
-                &self.controller.policy,
-            ) {
+            let situation = evaluation.situation(&spec);
+            let verdict = turn(droplets, &evaluation.decision, situation, &self.controller.policy);
+            let text = match verdict {
                 Turn::Go => return Ok(evaluation.observation),
                 Turn::Stop(overload) => return Err(overloaded(overload)),
-                Turn::Unmeasured if overload.is_none() => {
+                Turn::Unmeasured if last_overload.is_none() => {
                     (self.say)("Metrics are missing, so an overload may go unnoticed");
                     return Ok(evaluation.observation);
                 }
-                // Silence does not end an overload.
+                // Missing metrics do not end an overload.
                 Turn::Unmeasured | Turn::AwaitSamples => {
                     "Waiting for new samples of the load".to_owned()
                 }
                 Turn::AwaitScaleUp { host, load } => {
-                    overload = load;
+                    last_overload = load;
                     format!("Waiting for autoscaling on {host} to scale up first")
                 }
             };
+
+            // The wait goes on for as long as the cluster keeps growing.
             if grown_at.elapsed() >= patience {
-                let Some(load) = overload else { return Ok(evaluation.observation) };
+                let Some(load) = last_overload else { return Ok(evaluation.observation) };
                 return Err(overloaded(Overload { load, obstacle: Obstacle::Overdue }));
             }
             self.report_once(&text, &text);
@@ -77,7 +74,9 @@ impl Driver<'_> {
         self.controller.observer.add_shown(Metric::Cpu);
         let mut failing_since = None;
         loop {
-            self.pursue(&Goal::Idle).await.0?;
+            let (end, _operations) = self.pursue(&Goal::Idle).await;
+            end?;
+
             match unless_stopped(&self.stop, self.controller.evaluate()).await? {
                 Ok(evaluation) if evaluation.observation.lock().is_none() => {
                     self.observation = Some(Arc::clone(&evaluation.observation));
@@ -87,7 +86,7 @@ impl Driver<'_> {
                 Err(error) => {
                     // The reads in between may succeed, which restarts the driver's own patience.
                     super::check_patience(&mut failing_since, error.explain())?;
-                    self.accept(Err(error)).await?;
+                    self.wait_after_error(error).await?;
                 }
             }
         }
