@@ -12,7 +12,7 @@ use super::{ClusterState, ConnectionState};
 use crate::control::scaling::{OperationKind, Outcome};
 use crate::io::cloud::{CloudError, Usage, WrongClock};
 use crate::model::cluster::{DropletId, Sample, ScalingRecord, elapsed, format_duration, plural};
-use crate::model::findings::{Finding, Level};
+use crate::model::findings::Level;
 use crate::model::policy::{Decision, Refusal};
 use crate::util::sort::Sort;
 use crate::util::text::clean;
@@ -126,8 +126,8 @@ pub enum EventKind {
 impl EventKind {
     /// [`Self::DropletsRemoved`] is a warning, and this is the routine of a release or of scaling.
     pub(super) fn removed_elsewhere(droplets: &[DropletId], names: &str) -> Self {
-        let (droplet, was) =
-            if let [only] = droplets { (Some(*only), "was") } else { (None, "were") };
+        let droplet = only_droplet(droplets);
+        let was = if droplet.is_some() { "was" } else { "were" };
         let text = format!("{} {was} removed by another dropscale", describe(droplets, names));
         Self::Finding { level: Level::Done, droplet, text }
     }
@@ -136,31 +136,13 @@ impl EventKind {
     pub fn level(&self) -> Level {
         match self {
             Self::Finding { level, .. } => *level,
-            // Another controller was faster.
-            Self::OperationEnded { kind, outcome: Outcome::Refused(_), .. }
-            | Self::OperationRefused { kind, .. }
-                if kind.is_recovery() || *kind == OperationKind::REPLACE =>
-            {
-                Level::Info
-            }
-            Self::OperationEnded { kind, outcome: Outcome::Done(_), .. }
-                if kind.only_starts_draining() =>
-            {
-                Level::Info
-            }
-            // The steps succeed, but the release has not.
-            Self::OperationEnded { kind, outcome: Outcome::Done(_), droplet }
-                if kind.is_going_back() =>
-            {
-                if droplet.is_some() {
-                    Level::Info
-                } else {
-                    Level::Warning
-                }
-            }
-            Self::OperationEnded { outcome: Outcome::Done(_), .. }
-            | Self::Reconnected { .. }
-            | Self::FindingResolved { .. } => Level::Done,
+            Self::OperationEnded { kind, droplet, outcome } => match outcome {
+                Outcome::Done(_) => success_level(kind, *droplet),
+                Outcome::Refused(_) => refusal_level(kind),
+                Outcome::Failed(_) => Level::Error,
+            },
+            Self::OperationRefused { kind, .. } => refusal_level(kind),
+            Self::Reconnected { .. } | Self::FindingResolved { .. } => Level::Done,
             Self::Autoscaling { .. }
             | Self::Recommendation { .. }
             | Self::OperationStarted { .. }
@@ -170,16 +152,13 @@ impl EventKind {
             | Self::ServingChanged { .. } => Level::Info,
             Self::AutoscalingRefused(_)
             | Self::ConfigurationProblem(_)
-            | Self::OperationEnded { outcome: Outcome::Refused(_), .. }
-            | Self::OperationRefused { .. }
             | Self::OperationDropped(_)
             | Self::DropletsRemoved { .. }
             | Self::ClockOff(_)
             | Self::FewRequestsLeft(_) => Level::Warning,
-            Self::OperationEnded { outcome: Outcome::Failed(_), .. }
-            | Self::OperationCrashed(_)
-            | Self::TaskCrashed(_)
-            | Self::Disconnected(_) => Level::Error,
+            Self::OperationCrashed(_) | Self::TaskCrashed(_) | Self::Disconnected(_) => {
+                Level::Error
+            }
         }
     }
 
@@ -192,13 +171,7 @@ impl EventKind {
                 *kind == OperationKind::REPLACE
             }
             Self::Recommendation { decision, is_autoscaling } => {
-                let is_reported = |refusal: &Refusal| match refusal {
-                    // A finding says the same.
-                    Refusal::Incomplete { .. } => false,
-                    Refusal::AdviseOnly => true,
-                    _ => refusal.needs_attention(),
-                };
-                *is_autoscaling && !decision.blocked_by.iter().any(is_reported)
+                *is_autoscaling && !decision.blocked_by.iter().any(is_worth_logging)
             }
             _ => false,
         }
@@ -223,10 +196,7 @@ impl EventKind {
             | Self::Finding { droplet, .. }
             | Self::FindingResolved { droplet, .. } => *droplet,
             Self::DropletsAdded { droplets, .. } | Self::DropletsRemoved { droplets, .. } => {
-                match droplets[..] {
-                    [droplet] => Some(droplet),
-                    _ => None,
-                }
+                only_droplet(droplets)
             }
             Self::Recommendation { decision, .. } => decision.target(),
             _ => None,
@@ -245,32 +215,10 @@ impl EventKind {
                 format!("Autoscaling is off here. Recommended: {decision}")
             }
             Self::OperationStarted { kind, reason, .. } => {
-                format!(
-                    "{} {}: {reason}",
-                    kind.name,
-                    if kind.removes_idle() { "continues" } else { "started" }
-                )
+                let verb = if kind.removes_idle() { "continues" } else { "started" };
+                format!("{} {verb}: {reason}", kind.name)
             }
-            Self::OperationEnded { kind, outcome: Outcome::Done(text), .. }
-                if kind.is_of_release() || kind.is_of_pause() =>
-            {
-                text.clone()
-            }
-            // The step that rejects a version has done its job, and its text says what has failed.
-            Self::OperationEnded { kind, outcome: Outcome::Failed(text), .. }
-                if *kind == OperationKind::REPLACE =>
-            {
-                text.clone()
-            }
-            Self::OperationEnded { kind, outcome, .. } => {
-                let result = match outcome {
-                    Outcome::Done(_) if kind.only_starts_draining() => "is waiting",
-                    Outcome::Done(_) => "finished",
-                    Outcome::Refused(_) => "refused",
-                    Outcome::Failed(_) => "failed",
-                };
-                format!("{} {result}: {}", kind.name, outcome.text())
-            }
+            Self::OperationEnded { kind, outcome, .. } => describe_outcome(kind, outcome),
             Self::OperationRefused { kind, refusal, .. } => {
                 format!("{} refused: {refusal}", kind.name)
             }
@@ -313,6 +261,51 @@ impl EventKind {
     }
 }
 
+fn success_level(kind: &'static OperationKind, droplet: Option<DropletId>) -> Level {
+    if kind.only_starts_draining() {
+        return Level::Info;
+    }
+    // The steps of a rollback succeed, but the release has failed.
+    if kind.is_going_back() {
+        return if droplet.is_some() { Level::Info } else { Level::Warning };
+    }
+    Level::Done
+}
+
+fn refusal_level(kind: &'static OperationKind) -> Level {
+    // These are refused when another controller was faster.
+    if kind.is_recovery() || kind == OperationKind::REPLACE { Level::Info } else { Level::Warning }
+}
+
+fn is_worth_logging(refusal: &Refusal) -> bool {
+    match refusal {
+        // A finding says the same.
+        Refusal::Incomplete { .. } => false,
+        Refusal::AdviseOnly => true,
+        _ => refusal.needs_attention(),
+    }
+}
+
+fn describe_outcome(kind: &'static OperationKind, outcome: &Outcome) -> String {
+    let result = match outcome {
+        Outcome::Done(text) if kind.is_of_release() || kind.is_of_pause() => return text.clone(),
+        // The step that rejects a version has done its job, and its text says what has failed.
+        Outcome::Failed(text) if kind == OperationKind::REPLACE => return text.clone(),
+        Outcome::Done(_) if kind.only_starts_draining() => "is waiting",
+        Outcome::Done(_) => "finished",
+        Outcome::Refused(_) => "refused",
+        Outcome::Failed(_) => "failed",
+    };
+    format!("{} {result}: {}", kind.name, outcome.text())
+}
+
+fn only_droplet(droplets: &[DropletId]) -> Option<DropletId> {
+    match droplets {
+        [only] => Some(*only),
+        _ => None,
+    }
+}
+
 /// Returns the name of a droplet, or the number of several with the names of the first and last
 /// ones.
 fn describe(droplets: &[DropletId], names: &str) -> String {
@@ -350,18 +343,22 @@ impl ClusterState {
     /// Returns all events, the newest first. What others did, and what happened before the first
     /// refresh, is known from the scaling records and from the load balancer.
     pub fn all_events(&self) -> impl Iterator<Item = Cow<'_, Event>> {
-        let first = self.events.first().map(|event| event.at);
-        let changes = changes(self.history.serving.samples());
-        let earlier = changes.filter(|change| {
-            first.is_none_or(|first| change.at < first) && !self.is_recorded(change)
-        });
-        let recorded = self.log.iter().filter(|entry| !self.was_operating(entry.at)).map(|entry| {
-            // These ids never collide with those of other events.
-            let id = entry.at.as_millisecond().unsigned_abs() + 1;
-            Event { id, at: entry.at, kind: EventKind::Scaled(entry.clone()), count: 1 }
-        });
         let mut all: Vec<Cow<Event>> = self.events.iter().rev().map(Cow::Borrowed).collect();
-        all.extend(recorded.chain(earlier).map(Cow::Owned));
+
+        for record in self.log.iter().filter(|record| !self.was_operating(record.at)) {
+            // These ids never collide with those of other events.
+            let id = record.at.as_millisecond().unsigned_abs() + 1;
+            let kind = EventKind::Scaled(record.clone());
+            all.push(Cow::Owned(Event { id, at: record.at, kind, count: 1 }));
+        }
+
+        for change in changes(self.history.serving.samples()) {
+            let precedes_events = self.events.first().is_none_or(|first| change.at < first.at);
+            if precedes_events && !self.is_recorded(&change) {
+                all.push(Cow::Owned(change));
+            }
+        }
+
         // Events of the same second keep their order.
         all.stable_sort_by_key(|event| Reverse(event.at.as_second()));
         all.into_iter()
@@ -372,11 +369,12 @@ impl ClusterState {
     pub fn is_ongoing(&self, event: &Event) -> bool {
         match &event.kind {
             EventKind::Finding { droplet, level, .. } => {
-                // The text contains times, which have changed since. Without a droplet, it is about
-                // several, or about none.
-                let is_about = |finding: &Finding| droplet.is_none() || finding.droplet == *droplet;
-                let is_same = |finding: &Finding| finding.level() == *level && is_about(finding);
-                self.findings.iter().any(is_same)
+                // Texts cannot be compared, because they contain times. An event without a droplet
+                // is about several, or about none.
+                self.findings.iter().any(|finding| {
+                    let is_same_droplet = droplet.is_none() || finding.droplet == *droplet;
+                    is_same_droplet && finding.level() == *level
+                })
             }
             EventKind::Disconnected(_) => {
                 matches!(self.connection, ConnectionState::Failing { .. })
@@ -391,22 +389,25 @@ impl ClusterState {
     /// Returns true if a scaling record explains a change in the number of serving droplets.
     fn is_recorded(&self, change: &Event) -> bool {
         let EventKind::ServingChanged { from, to } = change.kind else { return false };
-        let is_same = |entry: &ScalingRecord| {
-            (entry.from < entry.to) == (from < to) && elapsed(entry.at, change.at) <= SAME_CHANGE
-        };
-        self.log.iter().any(|entry| entry.at <= change.at && is_same(entry))
+        self.log.iter().any(|record| {
+            let has_same_direction = (record.from < record.to) == (from < to);
+            let is_shortly_before =
+                record.at <= change.at && elapsed(record.at, change.at) <= SAME_CHANGE;
+            has_same_direction && is_shortly_before
+        })
     }
 
     /// Returns true if an operation of this process was running then.
     fn was_operating(&self, at: Timestamp) -> bool {
-        let mut known =
-            self.events.iter().rev().filter(|event| event.at.as_second() <= at.as_second());
-        let state = known.find_map(|event| match event.kind {
-            EventKind::OperationStarted { .. } => Some(true),
-            EventKind::OperationEnded { .. } => Some(event.at.as_second() == at.as_second()),
-            _ => None,
-        });
-        state.unwrap_or(false)
+        let second = at.as_second();
+        for event in self.events.iter().rev().filter(|event| event.at.as_second() <= second) {
+            match event.kind {
+                EventKind::OperationStarted { .. } => return true,
+                EventKind::OperationEnded { .. } => return event.at.as_second() == second,
+                _ => {}
+            }
+        }
+        false
     }
 }
 
@@ -414,12 +415,17 @@ impl ClusterState {
 /// when samples come and go.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "numbers of droplets")]
 fn changes(counts: &[Sample]) -> impl Iterator<Item = Event> {
-    let steps =
-        counts.windows(2).map(|pair| (pair[0].value as usize, pair[1].value as usize, pair[1].at));
-    steps.filter(|(from, to, _)| from != to).map(|(from, to, at)| {
+    counts.windows(2).filter_map(|pair| {
+        let from = pair[0].value as usize;
+        let to = pair[1].value as usize;
+        if from == to {
+            return None;
+        }
+
+        let at = pair[1].at;
         // These ids never collide with those of recorded events, which start at 0.
         let id = at.as_millisecond().unsigned_abs();
-        Event { id, at, kind: EventKind::ServingChanged { from, to }, count: 1 }
+        Some(Event { id, at, kind: EventKind::ServingChanged { from, to }, count: 1 })
     })
 }
 
@@ -433,16 +439,16 @@ pub(super) fn record(cluster: &mut ClusterState, at: Timestamp, kind: EventKind)
 
 fn add(events: &mut Arc<Vec<Event>>, at: Timestamp, kind: EventKind) {
     let events = Arc::make_mut(events);
-    match events.last_mut() {
-        Some(last) if last.kind == kind => {
-            last.count = last.count.saturating_add(1);
-            last.at = at;
-        }
-        last => {
-            let id = last.map_or(0, |last| last.id + 1);
-            events.push(Event { id, at, kind, count: 1 });
-        }
+    if let Some(last) = events.last_mut()
+        && last.kind == kind
+    {
+        last.count = last.count.saturating_add(1);
+        last.at = at;
+    } else {
+        let id = events.last().map_or(0, |last| last.id + 1);
+        events.push(Event { id, at, kind, count: 1 });
     }
+
     let surplus = events.len().saturating_sub(MAX_EVENTS);
     events.drain(..surplus);
 }

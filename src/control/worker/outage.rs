@@ -9,6 +9,8 @@ use crate::io::cloud::{CloudError, CloudErrorKind, Usage};
 use crate::model::cluster::elapsed;
 
 const MAX_DELAY: Duration = Duration::from_secs(300);
+const MAX_DOUBLINGS: u32 = 16;
+const MIN_RATE_LIMIT_DELAY: Duration = Duration::from_secs(1);
 
 /// The longest delay while the token is rejected. The missing scope may be added at any moment.
 const MAX_UNAUTHORIZED_DELAY: Duration = Duration::from_secs(60);
@@ -47,34 +49,47 @@ impl Outage {
         interval: Duration,
     ) -> Retry {
         let since = *self.since.get_or_insert(now);
-        let doubled = interval.saturating_mul(2_u32.saturating_pow(self.failures.min(16)));
+        let delay = match rate_limit_delay(error, now, usage) {
+            Some(delay) => delay,
+            None => self.backoff(error, interval),
+        };
         self.failures = self.failures.saturating_add(1);
-        let is_passing =
+
+        let may_be_glitch =
             self.was_read && !error.is_unauthorized() && elapsed(since, now) < MIN_REPORTED;
-        let is_new = !is_passing
-            && !self.reported.as_ref().is_some_and(|known| known.is_same_problem(&error.kind));
+        let is_reported =
+            self.reported.as_ref().is_some_and(|reported| reported.is_same_problem(&error.kind));
+        let is_new = !may_be_glitch && !is_reported;
         if is_new {
             self.reported = Some(error.kind.clone());
         }
-        let delay = match &error.kind {
-            CloudErrorKind::RateLimited { retry_after } => {
-                let pause = usage
-                    .paused_until
-                    .map(|until| elapsed(now, until))
-                    .filter(|pause| !pause.is_zero());
-                pause.or(*retry_after).map(|pause| pause.max(Duration::from_secs(1)))
-            }
-            _ if error.is_unauthorized() => Some(doubled.min(MAX_UNAUTHORIZED_DELAY)),
-            _ => None,
-        };
-        Retry { since, delay: delay.unwrap_or(doubled.min(MAX_DELAY.max(interval))), is_new }
+
+        Retry { since, delay, is_new }
+    }
+
+    fn backoff(&self, error: &CloudError, interval: Duration) -> Duration {
+        let factor = 2_u32.saturating_pow(self.failures.min(MAX_DOUBLINGS));
+        let longest =
+            if error.is_unauthorized() { MAX_UNAUTHORIZED_DELAY } else { MAX_DELAY.max(interval) };
+        interval.saturating_mul(factor).min(longest)
     }
 
     /// Records a successful refresh. Returns the duration of the outage, if one was reported.
     pub fn end(&mut self, now: Timestamp) -> Option<Duration> {
         let ended = mem::replace(self, Self { was_read: true, ..Self::default() });
-        ended.reported.and(ended.since).map(|since| elapsed(since, now))
+        let since = ended.since?;
+        ended.reported.is_some().then(|| elapsed(since, now))
     }
+}
+
+/// Returns how long the server has asked to wait, if the error is a rate limit.
+fn rate_limit_delay(error: &CloudError, now: Timestamp, usage: Usage) -> Option<Duration> {
+    let CloudErrorKind::RateLimited { retry_after } = error.kind else { return None };
+    let delay = match usage.paused_until {
+        Some(until) if until > now => elapsed(now, until),
+        _ => retry_after?,
+    };
+    Some(delay.max(MIN_RATE_LIMIT_DELAY))
 }
 
 #[cfg(test)]
@@ -88,7 +103,8 @@ mod tests {
     }
 
     fn fail(outage: &mut Outage, kind: CloudErrorKind, usage: Usage) -> (u64, bool) {
-        let (request, message) = ("GET /v2/droplets".to_owned(), "no response".to_owned());
+        let request = "GET /v2/droplets".to_owned();
+        let message = "no response".to_owned();
         let error = CloudError { kind, request, status: None, message };
         let retry = outage.fail(&error, now(), usage, INTERVAL);
         (retry.delay.as_secs(), retry.is_new)

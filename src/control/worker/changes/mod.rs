@@ -31,7 +31,7 @@ pub struct Changes {
     droplets: Option<BTreeMap<DropletId, Member>>,
     /// Droplets that our operations have added or removed, which these operations report
     /// themselves.
-    own: BTreeSet<DropletId>,
+    ignored: BTreeSet<DropletId>,
     /// The number of the last release that was seen to have ended.
     ended_release: Option<u32>,
     /// When the cluster was last scaled, as of the last refresh without an operation.
@@ -39,19 +39,51 @@ pub struct Changes {
     /// Whether the next release was started here, so that its operation reports it.
     pub is_release_own: bool,
     findings: Vec<Finding>,
-    /// Failed requests for a part of the cluster, with the times of the first and last failure.
-    failed_requests: HashMap<FindingKey, (Timestamp, Timestamp, Finding)>,
-    recommendation: Option<(ScalingAction, ScalingAction, Vec<Discriminant<Refusal>>)>,
+    failed_requests: HashMap<FindingKey, FailedRequest>,
+    recommendation: Option<Recommendation>,
     mistake: Option<MistakeKind>,
     is_held_by_base: bool,
     is_clock_off: bool,
     are_requests_low: bool,
 }
 
+/// A request for a part of the cluster that has failed recently.
+#[derive(Debug)]
+struct FailedRequest {
+    first_at: Timestamp,
+    last_at: Timestamp,
+    finding: Finding,
+}
+
+/// A decision without its numbers.
+#[derive(Debug)]
+struct Recommendation {
+    wanted: ScalingAction,
+    action: ScalingAction,
+    refusals: Vec<Discriminant<Refusal>>,
+}
+
+impl Recommendation {
+    fn new(decision: &Decision) -> Self {
+        Self {
+            wanted: decision.wanted,
+            action: decision.action,
+            refusals: decision.blocked_by.iter().map(discriminant).collect(),
+        }
+    }
+
+    /// Returns true if `other` says nothing that this one does not.
+    fn covers(&self, other: &Self) -> bool {
+        self.wanted == other.wanted
+            && self.action == other.action
+            && other.refusals.iter().all(|refusal| self.refusals.contains(refusal))
+    }
+}
+
 impl Changes {
     /// Stops reporting changes of this droplet, because one of our operations works on it.
     pub fn ignore(&mut self, droplet: DropletId) {
-        self.own.insert(droplet);
+        self.ignored.insert(droplet);
     }
 
     /// Returns what has changed since the last evaluation.
@@ -61,24 +93,26 @@ impl Changes {
         spec: &ClusterSpec,
         is_autoscaling: bool,
     ) -> Vec<EventKind> {
-        let mut events = self.compare_droplets(&evaluation.observation, spec);
-        let findings =
-            self.without_single_failures(&evaluation.findings, evaluation.observation.at);
-        events.extend(self.compare_findings(&findings, evaluation.situation(spec)));
+        let Evaluation { observation, decision, .. } = evaluation;
+        let situation = evaluation.situation(spec);
+
+        let mut events = self.compare_droplets(observation, spec);
+        let findings = self.without_single_failures(&evaluation.findings, observation.at);
+        events.extend(self.compare_findings(&findings, situation));
         events.extend(self.compare_mistake(evaluation));
         if is_autoscaling {
-            events.extend(self.compare_hold(&evaluation.decision, evaluation.situation(spec)));
+            events.extend(self.compare_hold(decision, situation));
         }
-        if let Some(recommendation) = self.compare_decision(&evaluation.decision, is_autoscaling) {
-            let mut refusals = evaluation.decision.blocked_by.iter();
-            let leavers =
-                refusals.find_map(|refusal| refusal.describe_leavers(&evaluation.observation));
+
+        if let Some(recommendation) = self.compare_decision(decision, is_autoscaling) {
             events.push(recommendation);
-            events.extend(leavers.map(|text| EventKind::Finding {
-                level: Level::Warning,
-                droplet: None,
-                text,
-            }));
+            let leavers = decision
+                .blocked_by
+                .iter()
+                .find_map(|refusal| refusal.describe_leavers(observation));
+            if let Some(text) = leavers {
+                events.push(EventKind::Finding { level: Level::Warning, droplet: None, text });
+            }
         }
         events
     }
@@ -89,11 +123,9 @@ impl Changes {
         situation: Situation<'_>,
         findings: &[Finding],
     ) -> Vec<EventKind> {
-        [
-            self.compare_droplets(situation.observation, situation.spec),
-            self.compare_findings(findings, situation),
-        ]
-        .concat()
+        let mut events = self.compare_droplets(situation.observation, situation.spec);
+        events.extend(self.compare_findings(findings, situation));
+        events
     }
 
     /// Finds droplets that were added or removed by others.
@@ -102,81 +134,87 @@ impl Changes {
         observation: &Observation,
         spec: &ClusterSpec,
     ) -> Vec<EventKind> {
+        let has_scaled = self.has_scaled(observation);
+        let has_released = self.has_released(observation);
+
         // Clones that are still being added are reported when they are ready.
-        let members = observation.members.iter().filter(|member| !member.is_pending());
-        let before = self
-            .droplets
-            .replace(members.map(|member| (member.droplet.id, member.clone())).collect());
-        let (has_scaled, has_released) =
-            (self.has_scaled(observation), self.has_released(observation));
-        let (Some(before), Some(now)) = (before, &self.droplets) else { return Vec::new() };
-        let only_in = |one: &BTreeMap<DropletId, Member>, other: &BTreeMap<DropletId, Member>| {
-            let is_new = |id: &DropletId| !other.contains_key(id) && !self.own.contains(id);
-            one.values().filter(|member| is_new(&member.droplet.id)).cloned().collect::<Vec<_>>()
+        let ready = observation.members.iter().filter(|member| !member.is_pending());
+        let current = ready.map(|member| (member.droplet.id, member.clone())).collect();
+        let Some(previous) = &self.droplets else {
+            self.droplets = Some(current);
+            return Vec::new();
         };
-        let added = only_in(now, &before);
+        let added = self.only_in(&current, previous);
+        let missing = self.only_in(previous, &current);
+        self.droplets = Some(current);
+
         // A whole removal can fit between two refreshes.
-        let is_scale_down =
-            has_scaled && added.is_empty() && !observation.members.iter().any(Member::is_pending);
-        let is_replaced =
-            |old: &Member| observation.is_outdated(old, spec) || observation.renewal().is_some();
-        let (removed, lost) = only_in(&before, now).into_iter().partition(|old| {
-            old.is_draining()
-                || (old.role == Role::Clone
-                    && (is_scale_down || (has_released && is_replaced(old))))
+        let is_growing = !added.is_empty() || observation.members.iter().any(Member::is_pending);
+        let has_scaled_down = has_scaled && !is_growing;
+        let (removed, lost): (Vec<_>, Vec<_>) = missing.into_iter().partition(|member| {
+            let was_replaced = has_released && is_due_for_replacement(member, observation, spec);
+            let was_surplus = member.role == Role::Clone && (has_scaled_down || was_replaced);
+            member.is_draining() || was_surplus
         });
-        let [added, removed, lost] = [added, removed, lost].map(|members: Vec<Member>| {
-            let droplets: Vec<DropletId> = members.iter().map(|member| member.droplet.id).collect();
-            (!droplets.is_empty())
-                .then(|| (droplets, short_list(&members, |member| member.droplet.name.clone())))
-        });
-        let events = [
-            added.map(|(droplets, names)| EventKind::DropletsAdded { droplets, names }),
-            removed.map(|(droplets, names)| EventKind::removed_elsewhere(&droplets, &names)),
-            lost.map(|(droplets, names)| EventKind::DropletsRemoved { droplets, names }),
-        ];
-        events.into_iter().flatten().collect()
+
+        droplet_events(&added, &removed, &lost)
+    }
+
+    /// Returns the members that `other` lacks, apart from those of our own operations.
+    fn only_in(
+        &self,
+        members: &BTreeMap<DropletId, Member>,
+        other: &BTreeMap<DropletId, Member>,
+    ) -> Vec<Member> {
+        members
+            .values()
+            .filter(|member| !other.contains_key(&member.droplet.id))
+            .filter(|member| !self.ignored.contains(&member.droplet.id))
+            .cloned()
+            .collect()
     }
 
     /// Returns true if scaling has started since the last refresh without an operation.
     fn has_scaled(&mut self, observation: &Observation) -> bool {
-        let (before, newest) =
-            (self.scaled_at, observation.markers.iter().map(|marker| marker.at).max());
+        let previous = self.scaled_at;
+        let newest = observation.markers.iter().map(|marker| marker.at).max();
         if observation.lock().is_none() {
             self.scaled_at = newest;
         }
-        newest > before
+
+        let Some(newest) = newest else { return false };
+        previous.is_none_or(|previous| newest > previous)
     }
 
     /// Returns true if a release has run since the last refresh.
     fn has_released(&mut self, observation: &Observation) -> bool {
-        let ended = observation
-            .release
-            .as_ref()
-            .filter(|_| observation.releasing.is_none())
-            .map(|it| it.number);
-        mem::replace(&mut self.ended_release, ended) != ended || observation.releasing.is_some()
+        if observation.releasing.is_some() {
+            self.ended_release = None;
+            return true;
+        }
+
+        let previous = self.ended_release;
+        self.ended_release = observation.release.as_ref().map(|release| release.number);
+        self.ended_release != previous
     }
 
     /// Replaces failed requests by those that fail again and again.
     fn without_single_failures(&mut self, findings: &[Finding], now: Timestamp) -> Vec<Finding> {
-        let is_failed_request = |finding: &Finding| {
-            use Problem::{MetricsUnread, SnapshotsUnread};
-            matches!(
-                finding.kind,
-                FindingKind::Problem(MetricsUnread { .. } | SnapshotsUnread { .. })
-            )
-        };
         let (failed, mut lasting): (Vec<_>, Vec<_>) =
             findings.iter().cloned().partition(is_failed_request);
-        self.failed_requests.retain(|_, (_, last, _)| elapsed(*last, now) < CALM);
+
+        self.failed_requests.retain(|_, request| elapsed(request.last_at, now) < CALM);
         for finding in failed {
-            let first = self.failed_requests.get(&finding.key()).map_or(now, |(first, ..)| *first);
-            self.failed_requests.insert(finding.key(), (first, now, finding));
+            let key = finding.key();
+            let first_at = self.failed_requests.get(&key).map_or(now, |request| request.first_at);
+            self.failed_requests.insert(key, FailedRequest { first_at, last_at: now, finding });
         }
-        let repeated =
-            self.failed_requests.values().filter(|(first, last, _)| elapsed(*first, *last) >= CALM);
-        lasting.extend(repeated.map(|(.., finding)| finding.clone()));
+
+        for request in self.failed_requests.values() {
+            if elapsed(request.first_at, request.last_at) >= CALM {
+                lasting.push(request.finding.clone());
+            }
+        }
         lasting
     }
 
@@ -186,55 +224,84 @@ impl Changes {
         findings: &[Finding],
         situation: Situation<'_>,
     ) -> Vec<EventKind> {
+        let previous = mem::replace(&mut self.findings, findings.to_vec());
+        let mut events = self.find_new_problems(&previous, findings);
+        events.extend(self.find_ended_problems(&previous, findings, situation));
+        events
+    }
+
+    fn find_new_problems(&mut self, previous: &[Finding], current: &[Finding]) -> Vec<EventKind> {
+        let known: HashSet<FindingKey> = previous.iter().map(Finding::key).collect();
+        let mut unreported: Vec<&Finding> =
+            current.iter().filter(|finding| !known.contains(&finding.key())).collect();
+
+        // A release that was started here is reported by its operation.
+        if self.is_release_own && current.iter().any(is_release) {
+            self.is_release_own = false;
+            unreported.retain(|finding| !is_release(finding));
+        }
+
+        group_findings(unreported)
+            .iter()
+            .map(|group| EventKind::Finding {
+                level: group.level(),
+                droplet: only_droplet(group),
+                text: group.text(),
+            })
+            .collect()
+    }
+
+    fn find_ended_problems(
+        &mut self,
+        previous: &[Finding],
+        current: &[Finding],
+        situation: Situation<'_>,
+    ) -> Vec<EventKind> {
         let Situation { observation, spec, policy } = situation;
-        let keys = |findings: &[Finding]| {
-            findings.iter().map(Finding::key).collect::<HashSet<FindingKey>>()
-        };
-        let before = mem::replace(&mut self.findings, findings.to_vec());
-        let (known, current) = (keys(&before), keys(findings));
-        let is_release = |finding: &Finding| matches!(finding.kind, FindingKind::Releasing { .. });
-        let is_own = findings.iter().any(is_release) && mem::take(&mut self.is_release_own);
-        let new = group_findings(
-            findings.iter().filter(|it| !(known.contains(&it.key()) || (is_own && is_release(it)))),
-        );
-        let (mut resolved, mut gone) = (Vec::new(), Vec::new());
-        for finding in
-            before.iter().filter(|it| it.level() >= Level::Warning && !current.contains(&it.key()))
-        {
-            if finding.droplet.is_some_and(|id| observation.member(id).is_none()) {
+        let current_keys: HashSet<FindingKey> = current.iter().map(Finding::key).collect();
+
+        let mut resolved = Vec::new();
+        let mut gone = Vec::new();
+        for finding in previous {
+            if finding.level() < Level::Warning || current_keys.contains(&finding.key()) {
+                continue;
+            }
+            let is_droplet_gone =
+                finding.droplet.is_some_and(|id| observation.member(id).is_none());
+            if is_droplet_gone {
                 gone.push(finding);
             } else if finding.has_ended(observation, spec, policy) {
                 resolved.push(finding);
-            } else if !findings.iter().any(|other| other.continues(finding)) {
+            } else if !current.iter().any(|other| other.continues(finding)) {
+                // The problem is only hidden, so its end is reported later.
                 self.findings.push(finding.clone());
             }
         }
-        let (resolved, gone) = (group_findings(resolved), group_findings(gone));
-        let droplet =
-            |group: &FindingGroup| if let [only] = group.findings() { only.droplet } else { None };
-        let new = new.iter().map(|group| EventKind::Finding {
-            level: group.level(),
-            droplet: droplet(group),
-            text: group.text(),
-        });
-        let resolved = resolved.iter().map(|group| EventKind::FindingResolved {
-            droplet: droplet(group),
-            text: group.describe_end(),
-        });
-        let gone = gone.iter().map(|group| EventKind::Finding {
-            level: Level::Info,
-            droplet: droplet(group),
-            text: format!("{GONE}: {}", group.what()),
-        });
-        new.chain(resolved).chain(gone).collect()
+
+        let mut events = Vec::new();
+        for group in group_findings(resolved) {
+            events.push(EventKind::FindingResolved {
+                droplet: only_droplet(&group),
+                text: group.describe_end(),
+            });
+        }
+        for group in group_findings(gone) {
+            events.push(EventKind::Finding {
+                level: Level::Info,
+                droplet: only_droplet(&group),
+                text: format!("{GONE}: {}", group.what()),
+            });
+        }
+        events
     }
 
     /// Reports a mistake once. A gap in the metrics does not end it.
     fn compare_mistake(&mut self, evaluation: &Evaluation) -> Option<EventKind> {
         if let Some(mistake) = evaluation.mistake() {
-            if self.mistake.replace(mistake.kind) == Some(mistake.kind) {
+            if self.mistake == Some(mistake.kind) {
                 return None;
             }
+            self.mistake = Some(mistake.kind);
             return Some(EventKind::Finding {
                 level: SetupMistake::LEVEL,
                 droplet: mistake.droplet,
@@ -260,11 +327,13 @@ impl Changes {
 
     /// Reports that no clone is added for a busy base droplet, before that counts as a mistake.
     fn compare_hold(&mut self, decision: &Decision, situation: Situation<'_>) -> Option<EventKind> {
-        let was_held =
-            mem::replace(&mut self.is_held_by_base, is_held_by_base(decision, situation));
-        if was_held || !self.is_held_by_base || self.mistake.is_some() {
+        let was_held = self.is_held_by_base;
+        self.is_held_by_base = is_held_by_base(decision, situation);
+        let is_newly_held = self.is_held_by_base && !was_held;
+        if !is_newly_held || self.mistake.is_some() {
             return None;
         }
+
         let text = BlockReason::BusyBase.to_string();
         Some(EventKind::Finding {
             level: Level::Warning,
@@ -279,25 +348,31 @@ impl Changes {
         decision: &Arc<Decision>,
         is_autoscaling: bool,
     ) -> Option<EventKind> {
-        let (wanted, action) = (decision.wanted, decision.action);
-        let reasons: Vec<_> = decision.blocked_by.iter().map(discriminant).collect();
-        let before = self.recommendation.replace((wanted, action, reasons.clone()));
-        let is_known = before.is_some_and(|(known_wanted, known_action, known)| {
-            (known_wanted, known_action) == (wanted, action)
-                && reasons.iter().all(|reason| known.contains(reason))
-        });
+        let current = Recommendation::new(decision);
+        let is_known = self.recommendation.as_ref().is_some_and(|known| known.covers(&current));
+        self.recommendation = Some(current);
+        if is_known || decision.wanted == ScalingAction::NoChange {
+            return None;
+        }
+
+        let is_carried_out = is_autoscaling && decision.action == decision.wanted;
         let waits_for_operation =
             decision.blocked_by.iter().any(|refusal| matches!(refusal, Refusal::InFlight { .. }));
-        let is_done = wanted == ScalingAction::NoChange || (is_autoscaling && action == wanted);
-        let recommendation =
-            || EventKind::Recommendation { decision: Arc::clone(decision), is_autoscaling };
-        (!is_known && !waits_for_operation && !is_done).then(recommendation)
+        if is_carried_out || waits_for_operation {
+            return None;
+        }
+
+        Some(EventKind::Recommendation { decision: Arc::clone(decision), is_autoscaling })
     }
 
     /// Reports once that the local clock is wrong.
     pub fn check_clock(&mut self, offset: Option<SignedDuration>) -> Option<EventKind> {
         let clock = WrongClock::check(offset)?;
-        (!mem::replace(&mut self.is_clock_off, true)).then_some(EventKind::ClockOff(clock))
+        if self.is_clock_off {
+            return None;
+        }
+        self.is_clock_off = true;
+        Some(EventKind::ClockOff(clock))
     }
 
     /// Reports once that less than a tenth of the hour's requests is left, until a fifth is
@@ -307,6 +382,51 @@ impl Changes {
         self.are_requests_low =
             usage.is_scarce() || (was_low && usage.hour_left <= usage.hour_limit / 5);
         (self.are_requests_low && !was_low).then_some(EventKind::FewRequestsLeft(usage))
+    }
+}
+
+fn is_due_for_replacement(member: &Member, observation: &Observation, spec: &ClusterSpec) -> bool {
+    observation.is_outdated(member, spec) || observation.renewal().is_some()
+}
+
+/// Reports droplets that were added, `removed` by another dropscale, or `lost` in any other way.
+fn droplet_events(added: &[Member], removed: &[Member], lost: &[Member]) -> Vec<EventKind> {
+    let mut events = Vec::new();
+    if !added.is_empty() {
+        events.push(EventKind::DropletsAdded { droplets: ids(added), names: names(added) });
+    }
+    if !removed.is_empty() {
+        events.push(EventKind::removed_elsewhere(&ids(removed), &names(removed)));
+    }
+    if !lost.is_empty() {
+        events.push(EventKind::DropletsRemoved { droplets: ids(lost), names: names(lost) });
+    }
+    events
+}
+
+fn ids(members: &[Member]) -> Vec<DropletId> {
+    members.iter().map(|member| member.droplet.id).collect()
+}
+
+fn names(members: &[Member]) -> String {
+    short_list(members, |member| member.droplet.name.clone())
+}
+
+fn is_failed_request(finding: &Finding) -> bool {
+    matches!(
+        finding.kind,
+        FindingKind::Problem(Problem::MetricsUnread { .. } | Problem::SnapshotsUnread { .. })
+    )
+}
+
+fn is_release(finding: &Finding) -> bool {
+    matches!(finding.kind, FindingKind::Releasing { .. })
+}
+
+fn only_droplet(group: &FindingGroup) -> Option<DropletId> {
+    match group.findings() {
+        [only] => only.droplet,
+        _ => None,
     }
 }
 

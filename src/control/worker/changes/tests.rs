@@ -37,7 +37,8 @@ fn compare(changes: &mut Changes, observation: &Observation) -> Vec<EventKind> {
 
 #[test]
 fn the_problem_of_a_deleted_droplet_is_gone_and_not_resolved() {
-    let (mut changes, mut seen) = (Changes::default(), observation(1..=2, DropletStatus::Active));
+    let mut changes = Changes::default();
+    let mut seen = observation(1..=2, DropletStatus::Active);
     seen.members[1].droplet.status = DropletStatus::Off;
     compare(&mut changes, &seen);
     seen.members[1]
@@ -67,8 +68,8 @@ fn droplets_that_others_add_or_remove_are_one_event() {
 #[test]
 fn a_removal_by_another_dropscale_is_no_warning() {
     let removal = |prepare: fn(&mut Observation), markers| {
-        let (mut changes, mut seen) =
-            (Changes::default(), observation(1..=3, DropletStatus::Active));
+        let mut changes = Changes::default();
+        let mut seen = observation(1..=3, DropletStatus::Active);
         prepare(&mut seen);
         droplets(&mut changes, &seen);
         let events = droplets(
@@ -137,7 +138,8 @@ fn healthy() -> Observation {
 
 #[test]
 fn a_rebooted_droplet_is_healthy_again_when_it_passes_the_check() {
-    let (mut changes, mut seen) = (Changes::default(), healthy());
+    let mut changes = Changes::default();
+    let mut seen = healthy();
     seen.members[1].health = Health::Unhealthy;
     assert_eq!(compare(&mut changes, &seen).len(), 1);
     seen.locks.push(Lock::new(seen.at, Nonce::new(1)));
@@ -158,7 +160,8 @@ fn a_rebooted_droplet_is_healthy_again_when_it_passes_the_check() {
 
 #[test]
 fn a_problem_does_not_end_because_a_worse_one_hides_it() {
-    let (mut changes, mut seen) = (Changes::default(), healthy());
+    let mut changes = Changes::default();
+    let mut seen = healthy();
     seen.members[1].attached = false;
     compare(&mut changes, &seen);
     seen.members[1].droplet.status = DropletStatus::Off;
@@ -172,7 +175,8 @@ fn a_problem_does_not_end_because_a_worse_one_hides_it() {
 
 #[test]
 fn an_interrupted_operation_has_not_ended_when_its_recovery_starts() {
-    let (mut changes, mut seen) = (Changes::default(), healthy());
+    let mut changes = Changes::default();
+    let mut seen = healthy();
     seen.members[1].droplet.tags.push(OperationTag { at: seen.at, nonce: Nonce::new(1) }.pending());
     assert_eq!(compare(&mut changes, &seen).len(), 1);
     seen.locks.push(Lock::new(seen.at, Nonce::new(2)));
