@@ -1,4 +1,4 @@
-//! Commands from the user to the worker.
+//! Commands from the user to the control loop.
 
 use std::time::Duration;
 

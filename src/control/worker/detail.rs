@@ -78,23 +78,24 @@ impl DetailSource {
             Some(label) => series.labels = BTreeMap::from([(KIND.to_owned(), label.to_owned())]),
             None => series.labels.retain(|name, _| name != "host_id"),
         }
-        series.samples.iter_mut().for_each(|sample| sample.value = self.convert(sample.value));
+        for sample in &mut series.samples {
+            sample.value = self.convert(sample.value);
+        }
         series
     }
 
-    /// Returns the series that were fetched from this source earlier, and how far back they go.
-    fn find<'a>(
-        &self,
-        detail: &'a DropletDetail,
-    ) -> impl Iterator<Item = (&'a LabelledSeries, Duration)> {
-        let (quantity, label) = (self.quantity, self.label);
-        let is_mine = move |series: &&LabelledSeries| {
-            label.is_none_or(|label| series.labels.get(KIND).is_some_and(|kind| kind == label))
-        };
-        let groups = detail.series.iter().filter(move |group| group.quantity == quantity);
-        groups.flat_map(move |group| {
-            group.all.iter().filter(is_mine).map(|series| (series, group.range))
-        })
+    /// Adds the series that were fetched from this source earlier to `groups`.
+    fn keep_earlier(&self, before: &DropletDetail, groups: &mut Vec<DetailSeries>) {
+        for group in before.series.iter().filter(|group| group.quantity == self.quantity) {
+            for series in group.all.iter().filter(|series| self.matches_label(series)) {
+                add(groups, self, series.clone(), group.range);
+            }
+        }
+    }
+
+    fn matches_label(&self, series: &LabelledSeries) -> bool {
+        let Some(label) = self.label else { return true };
+        series.labels.get(KIND).is_some_and(|kind| kind == label)
     }
 }
 
@@ -110,34 +111,39 @@ pub async fn fetch(
     let window = Window { start: now.checked_sub(range).unwrap_or(now), end: now };
     let series = SOURCES.map(|source| cloud.droplet_series(droplet, source.series, window));
     let (actions, responses) = future::join(cloud.actions(droplet), future::join_all(series)).await;
+
     let mut detail = DropletDetail::empty(droplet);
     let mut failures = Vec::new();
     match actions {
-        Ok(actions) => (detail.actions, detail.actions_at) = (actions, Some(now)),
+        Ok(actions) => {
+            detail.actions = actions;
+            detail.actions_at = Some(now);
+        }
         Err(error) => {
             failures.push(("its actions", error));
             if let Some(before) = before {
-                (detail.actions, detail.actions_at) = (before.actions.clone(), before.actions_at);
+                detail.actions.clone_from(&before.actions);
+                detail.actions_at = before.actions_at;
             }
         }
     }
+
     for (source, response) in SOURCES.into_iter().zip(responses) {
         match response {
-            Ok(series) => {
-                let series = series.into_iter().filter(|series| !series.samples.is_empty());
-                series.for_each(|series| {
-                    add(&mut detail.series, &source, source.label(series), range)
-                });
+            Ok(fetched) => {
+                for series in fetched.into_iter().filter(|series| !series.samples.is_empty()) {
+                    add(&mut detail.series, &source, source.label(series), range);
+                }
             }
             Err(error) => {
                 failures.push((source.name, error));
-                let known = before.into_iter().flat_map(|before| source.find(before));
-                known.for_each(|(series, range)| {
-                    add(&mut detail.series, &source, series.clone(), range)
-                });
+                if let Some(before) = before {
+                    source.keep_earlier(before, &mut detail.series);
+                }
             }
         }
     }
+
     detail.problems = describe(&failures);
     detail
 }
@@ -148,12 +154,12 @@ fn add(
     series: LabelledSeries,
     range: Duration,
 ) {
-    match groups.last_mut().filter(|group| group.quantity == source.quantity) {
-        Some(group) => {
+    match groups.last_mut() {
+        Some(group) if group.quantity == source.quantity => {
             group.all.push(series);
             group.range = group.range.min(range);
         }
-        None => groups.push(DetailSeries {
+        _ => groups.push(DetailSeries {
             quantity: source.quantity,
             unit: source.unit,
             range,
@@ -171,10 +177,13 @@ fn describe(failures: &[(&str, CloudError)]) -> Vec<String> {
             None => kinds.push((error, vec![name])),
         }
     }
-    let line = |(error, names): &(&CloudError, Vec<&str>)| {
-        clean(&format!("Cannot read {}: {error}", short_list(names, |name| *name))).into_owned()
-    };
-    kinds.iter().map(line).collect()
+
+    let mut lines = Vec::new();
+    for (error, names) in kinds {
+        let line = format!("Cannot read {}: {error}", short_list(&names, |name| *name));
+        lines.push(clean(&line).into_owned());
+    }
+    lines
 }
 
 #[cfg(test)]

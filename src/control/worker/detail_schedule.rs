@@ -75,11 +75,10 @@ impl DetailSchedule {
         if self.running.as_ref().is_some_and(|fetch| fetch.droplet == droplet) {
             return None;
         }
-        let due = self
-            .fetched
-            .get(&droplet)
-            .map(|f| if f.range == self.range { f.due } else { f.due_for_range });
-        Some(due.map_or(self.not_before, |due| due.max(self.not_before)))
+
+        let Some(fetched) = self.fetched.get(&droplet) else { return Some(self.not_before) };
+        let due = if fetched.range == self.range { fetched.due } else { fetched.due_for_range };
+        Some(due.max(self.not_before))
     }
 
     /// Fetches the details with `spawn`, and cancels the fetch for another droplet. If there are no
@@ -91,19 +90,23 @@ impl DetailSchedule {
     ) -> Option<Arc<DropletDetail>> {
         let droplet = self.droplet?;
         let known = self.fetched.get(&droplet).map(|fetched| Arc::clone(&fetched.detail));
+
         if let Err(reason) = detail_interval(REQUESTS, usage) {
             self.not_before = Instant::now() + RETRY_INTERVAL;
-            let known =
-                known.map_or_else(|| DropletDetail::empty(droplet), |known| (*known).clone());
-            let problems = vec![format!("Details are not updated: {reason}")];
-            return Some(Arc::new(DropletDetail { problems, ..known }));
+            let mut notice = match known {
+                Some(known) => Arc::unwrap_or_clone(known),
+                None => DropletDetail::empty(droplet),
+            };
+            notice.problems = vec![format!("Details are not updated: {reason}")];
+            return Some(Arc::new(notice));
         }
+
         self.not_before = Instant::now() + MIN_PAGE_INTERVAL;
         if let Some(other) = self.running.take() {
             other.job.abort();
         }
-        self.running =
-            Some(Fetch { droplet, range: self.range, job: spawn(droplet, self.range, known) });
+        let job = spawn(droplet, self.range, known);
+        self.running = Some(Fetch { droplet, range: self.range, job });
         None
     }
 
@@ -115,15 +118,22 @@ impl DetailSchedule {
         usage: Usage,
     ) -> Option<Arc<DropletDetail>> {
         let droplet = detail.droplet;
-        let fetch = self.running.take_if(|fetch| fetch.droplet == droplet)?;
+        if self.running.as_ref()?.droplet != droplet {
+            return None;
+        }
+        let fetch = self.running.take()?;
+
         let now = Instant::now();
         let interval = detail_interval(REQUESTS, usage).unwrap_or(RETRY_INTERVAL).max(MIN_INTERVAL);
-        let (due, due_for_range) = (now + interval.max(timing.metrics_step), now + interval);
+        let due = now + interval.max(timing.metrics_step);
+        let due_for_range = now + interval;
+
         let detail = Arc::new(detail);
         self.fetched.retain(|_, known| known.due > now);
         let fetched =
             FetchedDetail { detail: Arc::clone(&detail), range: fetch.range, due, due_for_range };
         self.fetched.insert(droplet, fetched);
+
         (self.droplet == Some(droplet)).then_some(detail)
     }
 }

@@ -33,12 +33,27 @@ struct Reviewer {
     review: Review,
     refreshed_at: Option<Timestamp>,
     certificates: CertificateWatch,
-    /// When the snapshots were read, and the state of the release at that time.
-    snapshots_read: Option<(Timestamp, Option<u32>, Option<u32>)>,
+    snapshots_read: Option<SnapshotReading>,
 }
 
-/// Follows a worker on the current runtime, until it ends. Without the settings, it leaves out the
-/// snapshots.
+/// When the snapshots were read, and the state of the release at that time.
+#[derive(Clone, Copy)]
+struct SnapshotReading {
+    at: Timestamp,
+    release: Option<u32>,
+    releasing: Option<u32>,
+}
+
+impl SnapshotReading {
+    fn is_current_at(self, now: Self) -> bool {
+        elapsed(self.at, now.at) < SNAPSHOT_INTERVAL
+            && self.release == now.release
+            && self.releasing == now.releasing
+    }
+}
+
+/// Follows a control loop on the current runtime, until it ends. Without the settings, it leaves
+/// out the snapshots.
 pub(crate) fn start_reviews(
     client: Arc<Client>,
     settings: Option<Arc<dyn Hooks>>,
@@ -50,19 +65,25 @@ pub(crate) fn start_reviews(
         while states.changed().await.is_ok() {
             let state = Arc::clone(&states.borrow_and_update());
             for cluster in &state.clusters {
-                let (name, settings) = (&cluster.spec.name, settings.as_deref());
+                let name = &cluster.spec.name;
                 let reviewer = reviewers.entry(name.clone()).or_default();
-                if reviewer.follow(cluster, &client, settings).await
-                    && publisher.borrow().get(name) != Some(&reviewer.review)
-                {
-                    publisher.send_modify(|all| {
-                        drop(Arc::make_mut(all).insert(name.clone(), reviewer.review.clone()))
-                    });
+                let was_updated = reviewer.follow(cluster, &client, settings.as_deref()).await;
+                if was_updated {
+                    publish_if_changed(&publisher, name, &reviewer.review);
                 }
             }
         }
     });
     reviews
+}
+
+fn publish_if_changed(publisher: &watch::Sender<Reviews>, cluster: &str, review: &Review) {
+    if publisher.borrow().get(cluster) == Some(review) {
+        return;
+    }
+    publisher.send_modify(|reviews| {
+        Arc::make_mut(reviews).insert(cluster.to_owned(), review.clone());
+    });
 }
 
 impl Reviewer {
@@ -73,17 +94,19 @@ impl Reviewer {
         client: &Client,
         settings: Option<&dyn Hooks>,
     ) -> bool {
-        let Some(seen) =
-            cluster.observation.as_deref().filter(|seen| Some(seen.at) != self.refreshed_at)
-        else {
+        let Some(observation) = cluster.observation.as_deref() else { return false };
+        if self.refreshed_at == Some(observation.at) {
             return false;
-        };
-        self.refreshed_at = Some(seen.at);
-        self.review.certificates = self.certificates.check(client, seen).await;
+        }
+        self.refreshed_at = Some(observation.at);
+
+        self.review.certificates = self.certificates.check(client, observation).await;
         let retention = settings.map(|settings| settings.of_cluster(&cluster.spec.name).snapshots);
-        match retention.filter(|retention| retention.keep.is_some()) {
-            Some(retention) => self.read_snapshots(retention, client, seen).await,
-            None => self.review.snapshots = None,
+        match retention {
+            Some(retention) if retention.keep.is_some() => {
+                self.read_snapshots(retention, client, observation).await;
+            }
+            _ => self.review.snapshots = None,
         }
         true
     }
@@ -92,18 +115,19 @@ impl Reviewer {
         &mut self,
         retention: SnapshotRetention,
         client: &Client,
-        seen: &Observation,
+        observation: &Observation,
     ) {
-        let (number, running) =
-            (seen.release.as_ref().map(|release| release.number), seen.releasing);
-        let is_current = self.snapshots_read.is_some_and(|(at, known_number, was_running)| {
-            elapsed(at, seen.at) < SNAPSHOT_INTERVAL
-                && (known_number, was_running) == (number, running)
-        });
-        let uses = if let Some((_, uses)) = self.review.snapshots.take().filter(|_| is_current) {
-            uses
+        let reading = SnapshotReading {
+            at: observation.at,
+            release: observation.release.as_ref().map(|release| release.number),
+            releasing: observation.releasing,
+        };
+        let is_current = self.snapshots_read.is_some_and(|last| last.is_current_at(reading));
+
+        let uses = if is_current && let Some((_, known_uses)) = self.review.snapshots.take() {
+            known_uses
         } else {
-            self.snapshots_read = Some((seen.at, number, running));
+            self.snapshots_read = Some(reading);
             read_snapshot_uses(client).await
         };
         self.review.snapshots = Some((retention, uses));

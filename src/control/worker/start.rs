@@ -1,5 +1,5 @@
-//! Starts the worker: one task per cluster, which restarts after a crash, and one that forwards
-//! commands to them.
+//! Starts the control loop: one task per cluster, which restarts after a crash, and one that
+//! forwards commands to them.
 
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
@@ -30,7 +30,7 @@ const MAX_WAITING_COMMANDS: usize = 64;
 /// How long a crashed task waits before it refreshes again.
 const RESTART_DELAY: Duration = Duration::from_secs(10);
 
-/// The settings of the worker.
+/// The settings of the control loop.
 pub struct Setup {
     /// The clusters, in the order of the configuration.
     pub clusters: Vec<ClusterSetup>,
@@ -58,19 +58,17 @@ pub struct Setup {
 impl Setup {
     /// Returns the settings for these clusters, with an hour of history.
     pub fn new(clusters: Vec<ClusterSetup>, nonces: Nonces) -> Self {
-        let range = Duration::from_secs(3600);
-        let (read_only, dry_run, is_demo) = (false, false, false);
         Self {
             clusters,
             account: None,
             focus: Some(0),
-            read_only,
-            dry_run,
-            is_demo,
+            read_only: false,
+            dry_run: false,
+            is_demo: false,
             demo: None,
             nonces,
             journal_writer: None,
-            range,
+            range: Duration::from_secs(3600),
             live: None,
         }
     }
@@ -84,7 +82,7 @@ pub struct ClusterSetup {
     pub auto: bool,
 }
 
-/// A running worker. It ends when this is dropped.
+/// A running control loop. It ends when this is dropped.
 pub struct Handle {
     pub state: watch::Receiver<Arc<AppState>>,
     pub commands: mpsc::Sender<Command>,
@@ -92,7 +90,7 @@ pub struct Handle {
 }
 
 impl Handle {
-    /// Ends the worker. A running operation releases its lock, so that it can be continued
+    /// Ends the control loop. A running operation releases its lock, so that it can be continued
     /// immediately. After `longest`, this no longer waits for it.
     pub async fn stop(&self, longest: Duration) {
         self.stop.token().cancel();
@@ -118,7 +116,7 @@ pub(super) struct Shared {
     pub live: Option<Arc<dyn LiveSource>>,
     /// The reason why nothing may be changed, if there is one.
     pub refusal: Option<Refusal>,
-    /// Cancelled when the worker ends.
+    /// Cancelled when the control loop ends.
     pub stopped: CancellationToken,
 }
 
@@ -136,71 +134,88 @@ impl Shared {
     }
 }
 
-/// Starts the worker on the current runtime.
+/// Starts the control loop on the current runtime.
 pub fn start(cloud: Arc<impl Cloud>, hooks: Arc<dyn Hooks>, setup: Setup) -> Handle {
     spawn_tasks(cloud, hooks, setup)
 }
 
 fn spawn_tasks(cloud: Arc<dyn DynCloud>, hooks: Arc<dyn Hooks>, setup: Setup) -> Handle {
-    let (commands, received) = mpsc::channel(MAX_WAITING_COMMANDS);
     let stopped = CancellationToken::new();
     let stop = stopped.clone().drop_guard();
     let refusal = Refusal::from_flags(setup.read_only, setup.dry_run);
-    let (publisher, state) = watch::channel(Arc::new(AppState {
-        clusters: setup
-            .clusters
-            .iter()
-            .map(|cluster| initial_state(&*cloud, &setup, cluster, refusal.as_ref()))
-            .collect(),
-        account: setup
-            .account
-            .as_ref()
-            .map(|account| Arc::new(AccountState::new(account, setup.range))),
+    let initial = initial_app_state(&*cloud, &setup, refusal.as_ref());
+    let (publisher, state) = watch::channel(Arc::new(initial));
+    let shared = Arc::new(Shared {
+        cloud,
+        hooks,
+        state: publisher,
+        nonces: setup.nonces,
+        journal_writer: setup.journal_writer,
+        live: setup.live,
+        refusal,
+        stopped: stopped.clone(),
+    });
+
+    let account = setup.account.map(|account| spawn_account_task(&shared, account, setup.focus));
+    let mut tasks = Vec::new();
+    for (index, cluster) in setup.clusters.iter().enumerate() {
+        tasks.push(spawn_cluster_task(&shared, index, cluster, setup.focus));
+    }
+
+    let (commands, received) = mpsc::channel(MAX_WAITING_COMMANDS);
+    tokio::spawn(forward(received, tasks, account, setup.demo, stopped));
+    Handle { state, commands, stop }
+}
+
+fn spawn_account_task(
+    shared: &Shared,
+    account: AccountSetup,
+    focus: Option<usize>,
+) -> mpsc::UnboundedSender<Command> {
+    let (sender, commands) = mpsc::unbounded_channel();
+    let task = AccountTask::new(Arc::clone(&shared.cloud), shared.state.clone(), account, focus);
+    tokio::spawn(task.run(commands));
+    sender
+}
+
+fn spawn_cluster_task(
+    shared: &Arc<Shared>,
+    index: usize,
+    cluster: &ClusterSetup,
+    focus: Option<usize>,
+) -> mpsc::UnboundedSender<Command> {
+    // The channel has no limit, because a confirmed command must not be lost.
+    let (sender, commands) = mpsc::unbounded_channel();
+    let inbox = Inbox {
+        commands,
+        policy: Arc::clone(&cluster.policy),
+        is_focused: focus == Some(index),
+        inspected: None,
+        queued: None,
+        has_requested_release: false,
+    };
+    tokio::spawn(run_cluster(Arc::clone(shared), index, inbox));
+    sender
+}
+
+fn initial_app_state(cloud: &dyn DynCloud, setup: &Setup, refusal: Option<&Refusal>) -> AppState {
+    let clusters = setup
+        .clusters
+        .iter()
+        .map(|cluster| initial_state(cloud, setup, cluster, refusal))
+        .collect();
+    let account = setup.account.as_ref().map(|account| AccountState::new(account, setup.range));
+
+    AppState {
+        clusters,
+        account: account.map(Arc::new),
         usage: cloud.usage(),
         clock_offset: cloud.clock().offset(),
         read_only: setup.read_only,
         dry_run: setup.dry_run,
         demo: setup.is_demo,
         generation: 0,
-    }));
-    let account = setup.account.map(|account| {
-        let (sender, commands) = mpsc::unbounded_channel();
-        tokio::spawn(
-            AccountTask::new(Arc::clone(&cloud), publisher.clone(), account, setup.focus)
-                .run(commands),
-        );
-        sender
-    });
-    let Setup { nonces, journal_writer, live, .. } = setup;
-    let shared = Shared {
-        cloud,
-        hooks,
-        state: publisher,
-        nonces,
-        journal_writer,
-        live,
-        refusal,
-        stopped: stopped.clone(),
-    };
-    let shared = Arc::new(shared);
-    let start_task = |index: usize| {
-        // Unlimited, because a confirmed command must not be lost.
-        let (sender, commands) = mpsc::unbounded_channel();
-        let policy = Arc::clone(&setup.clusters[index].policy);
-        let inbox = Inbox {
-            commands,
-            policy,
-            is_focused: Some(index) == setup.focus,
-            inspected: None,
-            queued: None,
-            has_requested_release: false,
-        };
-        tokio::spawn(run_cluster(Arc::clone(&shared), index, inbox));
-        sender
-    };
-    let tasks = (0..setup.clusters.len()).map(start_task).collect();
-    tokio::spawn(forward(received, tasks, account, setup.demo, stopped));
-    Handle { state, commands, stop }
+    }
 }
 
 fn initial_state(
@@ -209,15 +224,15 @@ fn initial_state(
     cluster: &ClusterSetup,
     refusal: Option<&Refusal>,
 ) -> ClusterState {
-    let state =
+    let mut state =
         ClusterState::new(Arc::clone(&cluster.spec), Arc::clone(&cluster.policy), setup.range);
-    let mut state = ClusterState { auto: cluster.auto && refusal.is_none(), ..state };
-    if let Some(refusal) = refusal.filter(|_| cluster.auto) {
-        event::record(
-            &mut state,
-            cloud.clock().now(),
-            EventKind::AutoscalingRefused(refusal.clone()),
-        );
+    state.auto = cluster.auto && refusal.is_none();
+
+    if cluster.auto
+        && let Some(refusal) = refusal
+    {
+        let kind = EventKind::AutoscalingRefused(refusal.clone());
+        event::record(&mut state, cloud.clock().now(), kind);
     }
     state
 }
@@ -227,36 +242,48 @@ async fn run_cluster(shared: Arc<Shared>, index: usize, mut inbox: Inbox) {
     let mut delay = Duration::ZERO;
     loop {
         let task = ClusterTask::new(Arc::clone(&shared), index, &mut inbox, delay);
-        let panic = match AssertUnwindSafe(task.run()).catch_unwind().await {
+        match AssertUnwindSafe(task.run()).catch_unwind().await {
             Ok(None) => return,
             Ok(Some(ClusterSetup { spec, policy, .. })) => {
                 inbox.policy = Arc::clone(&policy);
-                shared.update(index, |cluster| (cluster.spec, cluster.policy) = (spec, policy));
+                shared.update(index, |cluster| {
+                    cluster.spec = spec;
+                    cluster.policy = policy;
+                });
                 delay = Duration::ZERO;
-                continue;
             }
-            Err(panic) => panic,
-        };
-        let error = message(&*panic);
-        let now = shared.cloud.clock().now();
-        shared.update(index, |cluster| {
-            event::record(cluster, now, EventKind::TaskCrashed(error.to_owned()));
-            let release = cluster.awaited_snapshot().map(|_| OperationKind::DEPLOY);
-            if let Some(kind) = inbox.queued.take().map(|operation| operation.kind()).or(release) {
-                event::record(cluster, now, EventKind::OperationDropped(kind));
+            Err(panic) => {
+                report_crash(&shared, index, &mut inbox, panic_message(&*panic));
+                delay = RESTART_DELAY;
             }
-            cluster.queued = None;
-        });
-        delay = RESTART_DELAY;
+        }
     }
 }
 
-fn message(panic: &(dyn Any + Send)) -> &str {
-    let text = panic.downcast_ref::<String>().map(String::as_str);
-    text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message")
+/// Reports the crash of a task, and drops the operation that was waiting in it.
+fn report_crash(shared: &Shared, index: usize, inbox: &mut Inbox, error: &str) {
+    let now = shared.cloud.clock().now();
+    shared.update(index, |cluster| {
+        event::record(cluster, now, EventKind::TaskCrashed(error.to_owned()));
+
+        if let Some(operation) = inbox.queued.take() {
+            event::record(cluster, now, EventKind::OperationDropped(operation.kind()));
+        } else if cluster.awaited_snapshot().is_some() {
+            event::record(cluster, now, EventKind::OperationDropped(OperationKind::DEPLOY));
+        }
+        cluster.queued = None;
+    });
 }
 
-/// Forwards commands until the worker is stopped or all senders are gone. The tasks end with it.
+fn panic_message(panic: &(dyn Any + Send)) -> &str {
+    if let Some(text) = panic.downcast_ref::<String>() {
+        return text;
+    }
+    panic.downcast_ref::<&str>().copied().unwrap_or("no message")
+}
+
+/// Forwards commands until the control loop is stopped or all senders are gone. The tasks end with
+/// it.
 async fn forward(
     mut commands: mpsc::Receiver<Command>,
     tasks: Vec<mpsc::UnboundedSender<Command>>,
@@ -271,32 +298,50 @@ async fn forward(
             command = commands.recv() => command,
         };
         let Some(command) = command else { return };
+
         if let Some(account) = &account {
             let _ = account.send(command.clone());
         }
-        let receivers = match command {
-            Command::Demo(command) => {
-                if demo.as_ref().is_none_or(|demo| demo.try_send(command).is_err()) {
-                    tracing::warn!(?command, "there is no simulated cloud to change");
-                }
-                continue;
-            }
-            Command::Show { .. } => continue,
-            Command::Focus { cluster } if cluster < tasks.len() || account.is_some() => &tasks[..],
-            Command::Refresh { cluster }
-            | Command::Auto { cluster, .. }
-            | Command::Run { cluster, .. }
-            | Command::Focus { cluster }
-            | Command::Range { cluster, .. }
-            | Command::Inspect { cluster, .. }
-            | Command::Configure { cluster, .. }
-            | Command::ReportConfiguration { cluster, .. } => {
-                tasks.get(cluster..=cluster).unwrap_or_default()
-            }
-        };
-        for task in receivers {
-            // A task only ends with this function.
+        if let Command::Demo(command) = command {
+            forward_to_demo(command, demo.as_ref());
+        }
+        for task in recipients(&command, &tasks, account.is_some()) {
+            // Sending cannot fail, because a task only ends after this function.
             let _ = task.send(command.clone());
+        }
+    }
+}
+
+fn forward_to_demo(command: DemoCommand, demo: Option<&mpsc::Sender<DemoCommand>>) {
+    if let Some(demo) = demo
+        && demo.try_send(command).is_ok()
+    {
+        return;
+    }
+    tracing::warn!(?command, "there is no simulated cloud to change");
+}
+
+/// Returns the tasks of the clusters that a command concerns.
+fn recipients<'a>(
+    command: &Command,
+    tasks: &'a [mpsc::UnboundedSender<Command>],
+    has_account: bool,
+) -> &'a [mpsc::UnboundedSender<Command>] {
+    match *command {
+        Command::Demo(_) | Command::Show { .. } => &[],
+        // All other clusters lose the focus.
+        Command::Focus { cluster } => {
+            let is_known = cluster < tasks.len() || has_account;
+            if is_known { tasks } else { &[] }
+        }
+        Command::Refresh { cluster }
+        | Command::Auto { cluster, .. }
+        | Command::Run { cluster, .. }
+        | Command::Range { cluster, .. }
+        | Command::Inspect { cluster, .. }
+        | Command::Configure { cluster, .. }
+        | Command::ReportConfiguration { cluster, .. } => {
+            tasks.get(cluster..=cluster).unwrap_or_default()
         }
     }
 }

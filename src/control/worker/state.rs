@@ -1,5 +1,5 @@
-//! The state that the worker publishes: everything that a screen shows. Large parts are shared, so
-//! that publishing does not copy them.
+//! The state that the control loop publishes: everything that a screen shows. Large parts are
+//! shared, so that publishing does not copy them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -46,11 +46,13 @@ pub struct AppState {
 impl AppState {
     /// Returns a cluster by its index. The account and its groups follow the configured ones.
     pub(crate) fn cluster(&self, index: usize) -> &ClusterState {
-        let watched = self
-            .account
-            .as_ref()
-            .and_then(|account| account.watched.get(index.checked_sub(self.clusters.len())?));
-        watched.unwrap_or_else(|| &self.clusters[index])
+        if let Some(account) = &self.account
+            && let Some(place) = index.checked_sub(self.clusters.len())
+            && let Some(watched) = account.watched.get(place)
+        {
+            return watched;
+        }
+        &self.clusters[index]
     }
 
     /// Returns the index of the whole account.
@@ -155,14 +157,10 @@ impl ClusterState {
     /// Plans a change that a person may request now. Data from before the end of our last operation
     /// may still show its lock.
     pub(crate) fn plan_change(&self, change: &Change) -> Option<Result<Plan, Refusal>> {
-        let own = self.operation.as_ref().map(|operation| &operation.nonce);
-        let options = PlanOptions { own, force: true };
-        Some(change.plan(
-            self.observation.as_ref().filter(|_| self.group.is_none())?,
-            &self.spec,
-            &self.policy,
-            options,
-        ))
+        let Situation { observation, spec, policy } = self.situation()?;
+        let own_nonce = self.operation.as_ref().map(|operation| &operation.nonce);
+        let options = PlanOptions { own: own_nonce, force: true };
+        Some(change.plan(observation, spec, policy, options))
     }
 
     /// Returns what comes next for a goal, once the cluster has been read.
@@ -181,7 +179,11 @@ impl ClusterState {
     }
 
     fn situation(&self) -> Option<Situation<'_>> {
-        let observation = self.observation.as_ref().filter(|_| self.group.is_none())?;
+        let is_only_watched = self.group.is_some();
+        if is_only_watched {
+            return None;
+        }
+        let observation = self.observation.as_ref()?;
         Some(Situation { observation, spec: &self.spec, policy: &self.policy })
     }
 
@@ -192,9 +194,10 @@ impl ClusterState {
 
     /// Describes a refusal, with the droplets that are its cause.
     pub(crate) fn explain(&self, refusal: &Refusal) -> String {
-        self.observation
-            .as_ref()
-            .map_or_else(|| refusal.to_string(), |observation| refusal.explain(observation))
+        match &self.observation {
+            Some(observation) => refusal.explain(observation),
+            None => refusal.to_string(),
+        }
     }
 
     /// Returns true while an operation of this process is running.
@@ -303,18 +306,16 @@ impl DropletDetail {
 
     /// Returns the file systems whose size and free space are known.
     pub fn file_systems(&self) -> Vec<FileSystem> {
-        let file_system = |size: &LabelledSeries| {
-            let free = self
-                .series_of(Quantity::FreeDisk)
-                .find(|free| free.labels == size.labels)?
-                .samples
-                .last()?
-                .value;
-            let size_in_gb = size.samples.last()?.value;
-            let path = size.labels.get("mountpoint").cloned().unwrap_or_default();
-            Some(FileSystem { path, used: size_in_gb - free, size: size_in_gb })
-        };
-        self.series_of(Quantity::DiskSize).filter_map(file_system).collect()
+        self.series_of(Quantity::DiskSize).filter_map(|sizes| self.file_system(sizes)).collect()
+    }
+
+    fn file_system(&self, sizes: &LabelledSeries) -> Option<FileSystem> {
+        let free_space =
+            self.series_of(Quantity::FreeDisk).find(|series| series.labels == sizes.labels)?;
+        let free = free_space.samples.last()?.value;
+        let size = sizes.samples.last()?.value;
+        let path = sizes.labels.get("mountpoint").cloned().unwrap_or_default();
+        Some(FileSystem { path, used: size - free, size })
     }
 }
 
