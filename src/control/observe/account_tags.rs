@@ -27,9 +27,8 @@ pub struct AccountTags {
 
 impl AccountTags {
     pub fn is_due(&self, now: Timestamp) -> bool {
-        self.tried_at.is_none_or(|at| {
-            elapsed(at, now) >= if self.is_known { CACHE_DURATION } else { RETRY_INTERVAL }
-        })
+        let interval = if self.is_known { CACHE_DURATION } else { RETRY_INTERVAL };
+        self.tried_at.is_none_or(|at| elapsed(at, now) >= interval)
     }
 
     pub fn expire(&mut self) {
@@ -53,7 +52,9 @@ impl AccountTags {
         cloud: &dyn DynCloud,
         spec: &ClusterSpec,
     ) -> Result<(), CloudError> {
-        (self.tried_at, self.is_known) = (Some(cloud.clock().now()), false);
+        self.tried_at = Some(cloud.clock().now());
+        self.is_known = false;
+
         let state = cloud.tags().await?.into_iter().filter(|tag| is_state(&tag.name, spec));
         self.all = Arc::new(state.map(|tag| (tag.name, tag.droplets > 0)).collect());
         self.is_known = true;
@@ -64,7 +65,8 @@ impl AccountTags {
     pub fn compare(&mut self, droplets: &[Droplet], spec: &ClusterSpec) -> bool {
         let tags =
             droplets.iter().flat_map(|droplet| &droplet.tags).filter(|tag| is_state(tag, spec));
-        std::mem::replace(&mut self.attached, tags.cloned().collect()) != self.attached
+        let previous = std::mem::replace(&mut self.attached, tags.cloned().collect());
+        previous != self.attached
     }
 
     /// The tags among which the records of earlier releases are. Those don't change, so the last
@@ -75,8 +77,10 @@ impl AccountTags {
 
     /// The tags that no droplet has. Empty if they could not be read.
     pub fn unused(&self) -> Vec<String> {
-        let unused =
-            self.all.iter().filter(|(_, is_used)| self.is_known && !**is_used).map(|(tag, _)| tag);
+        if !self.is_known {
+            return Vec::new();
+        }
+        let unused = self.all.iter().filter(|(_, is_used)| !**is_used).map(|(tag, _)| tag);
         unused.filter(|tag| !self.attached.contains(*tag)).cloned().collect()
     }
 

@@ -6,8 +6,9 @@ use jiff::Timestamp;
 
 use super::resolve::Resolved;
 use crate::model::cluster::{
-    ClusterSpec, Droplet, DropletId, Member, Observation, Problem, Release, ReleaseRecord,
-    ReleaseState, Role, Tag, TagValue, is_unknown_tag, legacy, parse_releasing, parse_replaces,
+    ClusterSpec, Droplet, DropletId, LoadBalancer, Member, Observation, Problem, Release,
+    ReleaseRecord, ReleaseState, Role, Tag, TagValue, is_unknown_tag, legacy, parse_releasing,
+    parse_replaces,
 };
 use crate::util::sort::Sort;
 
@@ -21,39 +22,72 @@ pub fn assemble(
     for droplet in &mut droplets {
         droplet.tags.extend(legacy::missing_tags(droplet, spec));
     }
-    let is_tagged = |d: &&Droplet| d.has_tag(&spec.tag);
-    let base = droplets.iter().filter(is_tagged).find(|d| d.id.to_string() == spec.base_droplet);
-    let named = droplets.iter().filter(is_tagged).filter(|d| d.name == spec.base_droplet);
-    // Names are not unique. The oldest droplet with the name is the base, and none of them is ever
-    // removed.
-    let base = base.or_else(|| named.min_by_key(|d| (d.created_at, d.id)));
-    observation.base = base.map(|d| d.id);
-    if base.is_none() {
-        let tag = spec.tag.clone();
-        observation.problems.push(if droplets.iter().any(|droplet| droplet.has_tag(&tag)) {
-            Problem::NoBaseDroplet { name: spec.base_droplet.clone(), tag }
-        } else {
-            Problem::UnusedTag { tag }
-        });
+
+    match find_base(&droplets, spec) {
+        Ok(base) => observation.base = Some(base),
+        Err(problem) => observation.problems.push(problem),
     }
     read_base_tags(&mut observation, &droplets, spec);
-    droplets.stable_sort_by_key(|d| (observation.base != Some(d.id), d.created_at, d.id));
-    let sends_to =
-        |droplet: &Droplet| resolved.load_balancer.as_ref().is_some_and(|lb| lb.sends_to(droplet));
-    observation.members = droplets
+    observation.members =
+        members(droplets, observation.base, resolved.load_balancer.as_ref(), spec);
+    read_release(&mut observation, &[], spec);
+    observation.problems.extend(find_unknown_tag(&observation.members));
+
+    add_resolved(&mut observation, resolved);
+    observation
+}
+
+/// Finds the base droplet by its id or name, among the droplets with the cluster's tag.
+fn find_base(droplets: &[Droplet], spec: &ClusterSpec) -> Result<DropletId, Problem> {
+    let tagged: Vec<&Droplet> =
+        droplets.iter().filter(|droplet| droplet.has_tag(&spec.tag)).collect();
+    if tagged.is_empty() {
+        return Err(Problem::UnusedTag { tag: spec.tag.clone() });
+    }
+    if let Some(base) = tagged.iter().find(|droplet| droplet.id.to_string() == spec.base_droplet) {
+        return Ok(base.id);
+    }
+
+    // Names are not unique. The oldest droplet with the name is the base, and none of them is ever
+    // removed.
+    let named = tagged.iter().filter(|droplet| droplet.name == spec.base_droplet);
+    match named.min_by_key(|droplet| (droplet.created_at, droplet.id)) {
+        Some(base) => Ok(base.id),
+        None => {
+            Err(Problem::NoBaseDroplet { name: spec.base_droplet.clone(), tag: spec.tag.clone() })
+        }
+    }
+}
+
+/// Returns the base droplet first, and then the others from the oldest to the newest.
+fn members(
+    mut droplets: Vec<Droplet>,
+    base: Option<DropletId>,
+    balancer: Option<&LoadBalancer>,
+    spec: &ClusterSpec,
+) -> Vec<Member> {
+    droplets
+        .stable_sort_by_key(|droplet| (base != Some(droplet.id), droplet.created_at, droplet.id));
+
+    droplets
         .into_iter()
         .map(|droplet| {
-            let attached =
-                droplet.has_tag(&spec.tag) && (sends_to(&droplet) || !spec.has_load_balancer());
-            let role = droplet.role(spec, observation.base);
+            let gets_work = !spec.has_load_balancer()
+                || balancer.is_some_and(|balancer| balancer.sends_to(&droplet));
+            let attached = gets_work && droplet.has_tag(&spec.tag);
+            let role = droplet.role(spec, base);
             Member::new(droplet, role, attached)
         })
-        .collect();
-    read_release(&mut observation, &[], spec);
-    let ours = observation.members.iter().filter(|member| member.role != Role::Guest);
-    let unknown_tag =
-        ours.flat_map(|member| &member.droplet.tags).find(|tag| is_unknown_tag(tag)).cloned();
-    observation.problems.extend(unknown_tag.map(|tag| Problem::UnknownTag { tag }));
+        .collect()
+}
+
+fn find_unknown_tag(members: &[Member]) -> Option<Problem> {
+    let managed = members.iter().filter(|member| member.role != Role::Guest);
+    let tag = managed.flat_map(|member| &member.droplet.tags).find(|tag| is_unknown_tag(tag))?;
+    Some(Problem::UnknownTag { tag: tag.clone() })
+}
+
+fn add_resolved(observation: &mut Observation, resolved: Resolved) {
     observation.load_balancer = resolved.load_balancer;
     if let Some(base) = observation.base_member() {
         observation.firewalls = resolved
@@ -62,13 +96,14 @@ pub fn assemble(
             .filter(|firewall| firewall.covers(&base.droplet))
             .collect();
     }
+
     observation.snapshot = resolved.snapshot;
     observation.snapshots = resolved.snapshots;
     if let Some(account) = resolved.account {
-        (observation.account_id, observation.droplet_limit) = (account.id, account.droplet_limit);
+        observation.account_id = account.id;
+        observation.droplet_limit = account.droplet_limit;
     }
     observation.problems.extend(resolved.problems);
-    observation
 }
 
 /// Reads markers, locks, backoffs, pauses and limits. They are written to the base droplet, but
@@ -88,6 +123,7 @@ fn read_base_tags(observation: &mut Observation, droplets: &[Droplet], spec: &Cl
             _ => {}
         }
     }
+
     // Within one second, stopping comes last. If that is wrong, the machine is still there to write
     // a new tag.
     observation.presences.stable_sort_by_key(|presence| (presence.at, !presence.is_on));
@@ -106,26 +142,53 @@ pub fn read_release(observation: &mut Observation, unused: &[String], spec: &Clu
     let attached = observation.members.iter().flat_map(|member| &member.droplet.tags);
     let tags: BTreeSet<&String> = attached.chain(&observation.lost.restorable).collect();
     observation.release = tags.iter().filter_map(|tag| Release::parse(prefix, tag)).max();
-    let trial = observation.release.iter().filter(|release| release.state == ReleaseState::Trial);
-    let started =
-        tags.iter().filter_map(|tag| parse_releasing(prefix, tag)).map(|(number, _)| number);
-    observation.releasing = started.chain(trial.map(|release| release.number)).min();
-    let record = |tag: &String| ReleaseRecord::parse(prefix, tag);
-    let newest = tags.iter().copied().filter_map(record).max_by_key(|record| record.number);
-    if let Some((release, newest)) = observation.release.as_ref().zip(newest) {
-        let records = unused.iter().chain(tags).filter_map(record);
-        observation.release_records = ReleaseRecord::history(records, newest.origin, release);
+    observation.releasing = running_release(&tags, observation.release.as_ref(), prefix);
+
+    let parse_record = |tag: &String| ReleaseRecord::parse(prefix, tag);
+    let newest_record =
+        tags.iter().copied().filter_map(parse_record).max_by_key(|record| record.number);
+    if let Some(release) = &observation.release
+        && let Some(newest_record) = newest_record
+    {
+        let records = unused.iter().chain(tags).filter_map(parse_record);
+        observation.release_records =
+            ReleaseRecord::history(records, newest_record.origin, release);
     }
+
     if observation.releasing.is_some() {
-        // A finishing clone counts as replaced, although it can stay for hours.
-        let staying =
-            observation.members.iter().filter(|member| member.droplet.finishing().is_none());
-        let ids: BTreeSet<DropletId> = staying.map(|member| member.droplet.id).collect();
-        let is_clone =
-            |member: &&mut Member| member.role == Role::Clone && ids.contains(&member.droplet.id);
-        for member in observation.members.iter_mut().filter(is_clone) {
+        link_replacements(&mut observation.members);
+    }
+}
+
+/// Returns the lowest number of a release that has started and not ended.
+fn running_release(
+    tags: &BTreeSet<&String>,
+    release: Option<&Release>,
+    prefix: &str,
+) -> Option<u32> {
+    let started = tags.iter().filter_map(|tag| parse_releasing(prefix, tag));
+    let mut numbers: Vec<u32> = started.map(|(number, _)| number).collect();
+    if let Some(release) = release
+        && release.state == ReleaseState::Trial
+    {
+        numbers.push(release.number);
+    }
+    numbers.into_iter().min()
+}
+
+/// Tells each new clone which droplet it replaces, while both are there.
+fn link_replacements(members: &mut [Member]) {
+    // A finishing clone counts as replaced, although it can stay for hours.
+    let staying: BTreeSet<DropletId> = members
+        .iter()
+        .filter(|member| member.droplet.finishing().is_none())
+        .map(|member| member.droplet.id)
+        .collect();
+
+    for member in members {
+        if member.role == Role::Clone && staying.contains(&member.droplet.id) {
             let replaced = member.droplet.tags.iter().find_map(|tag| parse_replaces(tag));
-            member.replaces = replaced.map(|(id, _)| id).filter(|id| ids.contains(id));
+            member.replaces = replaced.map(|(id, _)| id).filter(|id| staying.contains(id));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The certificates of a cluster's load balancer. They change rarely, so each is read four times a
 //! day.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -28,6 +28,22 @@ struct KnownCertificate {
     due_at: Timestamp,
 }
 
+impl KnownCertificate {
+    fn update(&mut self, response: Result<Certificate, CloudError>, now: Timestamp) {
+        let is_transient = response.as_ref().is_err_and(CloudError::is_transient);
+        let wait = if is_transient { RETRY_INTERVAL } else { INTERVAL };
+        self.due_at = now.checked_add(wait).unwrap_or(now);
+
+        match response {
+            Ok(certificate) => {
+                self.certificate = Some(certificate);
+                self.error = None;
+            }
+            Err(error) => self.error = Some(error),
+        }
+    }
+}
+
 impl CertificateWatch {
     /// Reads what is due. The client has just read the load balancer of the observation.
     pub async fn check(
@@ -35,25 +51,20 @@ impl CertificateWatch {
         client: &Client,
         observation: &Observation,
     ) -> Vec<CertificateProblem> {
-        let balancer = observation.load_balancer.as_ref();
-        let ids = balancer
-            .map(|balancer| client.balancer_details(&balancer.id).certificate_ids)
-            .unwrap_or_default();
+        let ids = match &observation.load_balancer {
+            Some(balancer) => client.balancer_details(&balancer.id).certificate_ids,
+            None => BTreeSet::new(),
+        };
         self.known.retain(|id, _| ids.contains(id));
+
         let now = client.clock().now();
         for id in ids {
             let known = self.known.entry(id.clone()).or_default();
             if now >= known.due_at {
-                known.error =
-                    client.certificate(&id).await.map(|read| known.certificate = Some(read)).err();
-                let wait = if known.error.as_ref().is_some_and(CloudError::is_transient) {
-                    RETRY_INTERVAL
-                } else {
-                    INTERVAL
-                };
-                known.due_at = now.checked_add(wait).unwrap_or(now);
+                known.update(client.certificate(&id).await, now);
             }
         }
+
         self.known
             .values()
             .filter_map(|known| CertificateProblem::find(known.certificate.as_ref()?, now))

@@ -9,10 +9,10 @@ impl ClusterObserver {
     /// preparation has been measured, that tag has the timeout.
     pub(super) fn compare_preparation(&mut self, observation: &mut Observation) {
         self.missing_preparation_tag = None;
-        match (
-            self.hooks.of_cluster(&self.spec.name).prepare,
-            observation.preparation_tag(&self.spec).cloned(),
-        ) {
+        let configured = self.hooks.of_cluster(&self.spec.name).prepare;
+        let tag_on_base = observation.preparation_tag(&self.spec).cloned();
+
+        match (configured, tag_on_base) {
             (None, Some(tag)) => observation.problems.push(Problem::UnknownTag { tag }),
             (Some(preparation), None) => {
                 let base = observation

@@ -41,10 +41,42 @@ pub struct NameCache {
     /// The images of the last release. They take precedence over the configured one.
     released: Vec<u64>,
     load_balancer: Option<LoadBalancerId>,
-    images: Option<(Timestamp, Arc<[Image]>)>,
-    sizes: Option<(Timestamp, Vec<Size>)>,
-    account: Option<(Timestamp, Option<Account>)>,
-    firewalls: Option<(Timestamp, Vec<Firewall>)>,
+    images: Option<Cached<Arc<[Image]>>>,
+    sizes: Option<Cached<Vec<Size>>>,
+    account: Option<Cached<Option<Account>>>,
+    firewalls: Option<Cached<Vec<Firewall>>>,
+}
+
+#[derive(Debug, Clone)]
+struct Cached<T> {
+    at: Timestamp,
+    value: T,
+}
+
+impl<T> Cached<T> {
+    fn expired(self) -> Self {
+        Self { at: Timestamp::UNIX_EPOCH, ..self }
+    }
+}
+
+fn is_stale<T>(cached: Option<&Cached<T>>, now: Timestamp) -> bool {
+    cached.is_none_or(|cached| elapsed(cached.at, now) >= CACHE_DURATION)
+}
+
+fn value_or_default<T: Clone + Default>(cached: Option<&Cached<T>>) -> T {
+    cached.map(|cached| cached.value.clone()).unwrap_or_default()
+}
+
+/// Caches what the token need not be allowed to read. A lasting error counts as an empty response.
+fn store_optional<T: Default>(
+    cached: &mut Option<Cached<T>>,
+    response: Result<T, CloudError>,
+    now: Timestamp,
+) {
+    if response.as_ref().is_err_and(CloudError::is_transient) {
+        return;
+    }
+    *cached = Some(Cached { at: now, value: response.unwrap_or_default() });
 }
 
 #[derive(Debug, Clone)]
@@ -53,12 +85,13 @@ struct Found<T> {
     problem: Option<Problem>,
 }
 
-impl<T> From<Result<T, Problem>> for Found<T> {
-    fn from(result: Result<T, Problem>) -> Self {
-        match result {
-            Ok(value) => Self { value: Some(value), problem: None },
-            Err(problem) => Self { value: None, problem: Some(problem) },
-        }
+impl<T> Found<T> {
+    fn value(value: T) -> Self {
+        Self { value: Some(value), problem: None }
+    }
+
+    fn problem(problem: Problem) -> Self {
+        Self { value: None, problem: Some(problem) }
     }
 }
 
@@ -66,13 +99,13 @@ impl NameCache {
     /// Returns a copy for an operation. It looks up the snapshot again, because clones are created
     /// from the newest one with the configured name.
     pub fn fork(&self) -> Self {
-        let images = self.images.clone().map(|(_, images)| (Timestamp::UNIX_EPOCH, images));
+        let images = self.images.clone().map(Cached::expired);
         Self { images, ..self.clone() }
     }
 
     /// Reads the account again at the next refresh. Its last values count until that works.
     pub fn expire_account(&mut self) {
-        self.account = self.account.take().map(|(_, account)| (Timestamp::UNIX_EPOCH, account));
+        self.account = self.account.take().map(Cached::expired);
     }
 
     /// Finds what the configuration names.
@@ -82,21 +115,13 @@ impl NameCache {
         spec: &ClusterSpec,
     ) -> Result<Resolved, CloudError> {
         let now = cloud.clock().now();
-        let is_fresh = |at: &Timestamp| elapsed(*at, now) < CACHE_DURATION;
-        let is_usable = |images: &[Image]| {
-            !self.released.is_empty() || pick_image(images, &spec.snapshot).is_some()
-        };
-        let needs_images =
-            !self.images.as_ref().is_some_and(|(at, images)| is_fresh(at) && is_usable(images));
-        let needs_account = !self.account.as_ref().is_some_and(|(at, _)| is_fresh(at));
-        let has_sizes = spec.clone.size.is_some()
-            || !spec.clone.fallback_sizes.is_empty()
-            || !self.released.is_empty();
-        let needs_sizes = has_sizes && !self.sizes.as_ref().is_some_and(|(at, _)| is_fresh(at));
-        let needs_firewalls = !self.firewalls.as_ref().is_some_and(|(at, _)| is_fresh(at));
-        let known = self.load_balancer.clone();
+        let needs_images = is_stale(self.images.as_ref(), now) || self.lacks_snapshot(spec);
+        let needs_account = is_stale(self.account.as_ref(), now);
+        let needs_sizes = self.uses_sizes(spec) && is_stale(self.sizes.as_ref(), now);
+        let needs_firewalls = is_stale(self.firewalls.as_ref(), now);
+
         let (balancer, images, account, sizes, firewalls) = future::join5(
-            find_load_balancer(cloud, known.as_ref(), &spec.load_balancer),
+            find_load_balancer(cloud, self.load_balancer.as_ref(), &spec.load_balancer),
             OptionFuture::from(
                 needs_images.then(|| read_images(cloud, &spec.snapshot, &self.released)),
             ),
@@ -105,42 +130,48 @@ impl NameCache {
             OptionFuture::from(needs_firewalls.then(|| cloud.firewalls())),
         )
         .await;
+
         let balancer = balancer?;
-        self.load_balancer = balancer.value.as_ref().map(|lb| lb.id.clone());
+        self.load_balancer = balancer.value.as_ref().map(|balancer| balancer.id.clone());
         let mut problems: Vec<Problem> = balancer.problem.into_iter().collect();
         if let Some(images) = images {
             problems.extend(self.store_images(images, now)?);
         }
-        match account {
-            Some(Ok(account)) => self.account = Some((now, Some(account))),
-            // dropscale also works with a token that may not read the account.
-            Some(Err(error)) if !error.is_transient() => self.account = Some((now, None)),
-            _ => {}
+        if let Some(account) = account {
+            store_optional(&mut self.account, account.map(Some), now);
         }
-        // Only the prices depend on the sizes, so that the rest works without them.
+        if let Some(firewalls) = firewalls {
+            store_optional(&mut self.firewalls, firewalls, now);
+        }
+        // Only the prices depend on the sizes, so the rest works without them.
         if let Some(Ok(sizes)) = sizes {
-            self.sizes = Some((now, sizes));
+            self.sizes = Some(Cached { at: now, value: sizes });
         }
-        match firewalls {
-            Some(Ok(firewalls)) => self.firewalls = Some((now, firewalls)),
-            // The scope for them is optional.
-            Some(Err(error)) if !error.is_transient() => self.firewalls = Some((now, Vec::new())),
-            _ => {}
-        }
-        let snapshots =
-            self.images.as_ref().map(|(_, images)| Arc::clone(images)).unwrap_or_default();
+
+        let snapshots = value_or_default(self.images.as_ref());
         Ok(Resolved {
             load_balancer: balancer.value,
             snapshot: find_snapshot(&snapshots, &spec.snapshot).value,
             snapshots,
-            firewalls: self
-                .firewalls
-                .as_ref()
-                .map(|(_, firewalls)| firewalls.clone())
-                .unwrap_or_default(),
-            account: self.account.as_ref().and_then(|(_, account)| account.clone()),
+            firewalls: value_or_default(self.firewalls.as_ref()),
+            account: value_or_default(self.account.as_ref()),
             problems,
         })
+    }
+
+    /// Returns true if clones need the configured snapshot, and the cache does not have it.
+    fn lacks_snapshot(&self, spec: &ClusterSpec) -> bool {
+        self.released.is_empty()
+            && self
+                .images
+                .as_ref()
+                .is_none_or(|images| pick_image(&images.value, &spec.snapshot).is_none())
+    }
+
+    fn uses_sizes(&self, spec: &ClusterSpec) -> bool {
+        spec.clone.size.is_some()
+            || !spec.clone.fallback_sizes.is_empty()
+            || !self.released.is_empty()
     }
 
     fn store_images(
@@ -149,7 +180,7 @@ impl NameCache {
         now: Timestamp,
     ) -> Result<Option<Problem>, CloudError> {
         match images {
-            Ok(images) => self.images = Some((now, images)),
+            Ok(images) => self.images = Some(Cached { at: now, value: images }),
             Err(error) if error.is_unauthorized() => return Err(error),
             Err(error) => return Ok(Some(Problem::SnapshotsUnread { error: error.to_string() })),
         }
@@ -163,48 +194,84 @@ impl NameCache {
         spec: &ClusterSpec,
         observation: &mut Observation,
     ) -> Result<(), CloudError> {
-        let (now, previous) = (observation.at, observation.previous_version());
-        let pair = observation.release.iter().flat_map(|release| [&release.in_use, &release.other]);
-        let (released, slugs): (Vec<u64>, Vec<String>) =
-            pair.chain(&previous).map(|version| (version.image, version.size.clone())).unzip();
-        let is_new =
-            released != self.released && released.iter().any(|id| observation.image(*id).is_none());
-        let is_old =
-            self.images.as_ref().is_some_and(|(at, _)| elapsed(*at, now) >= RELEASE_CACHE_DURATION);
-        if is_new || (is_old && observation.releasing.is_some()) {
-            // If this fails, an older list must not make a new snapshot look deleted.
-            self.images.take_if(|_| is_new);
+        let previous = observation.previous_version();
+        let mut versions = Vec::new();
+        if let Some(release) = &observation.release {
+            versions.extend([release.in_use.clone(), release.other.clone()]);
+        }
+        versions.extend(previous.clone());
+
+        let released = versions.iter().map(|version| version.image).collect();
+        self.set_released(released, cloud, spec, observation).await?;
+
+        let mut slugs: Vec<&String> = versions.iter().map(|version| &version.size).collect();
+        slugs.extend(&spec.clone.size);
+        slugs.extend(&spec.clone.fallback_sizes);
+        let sizes = self.sizes.iter().flat_map(|sizes| &sizes.value);
+        observation.clone_sizes =
+            sizes.filter(|size| slugs.contains(&&size.slug)).cloned().collect();
+
+        self.fill_in_snapshots(observation, spec, previous.map(|version| version.image));
+        Ok(())
+    }
+
+    /// Remembers the images of the release, and reads what the cache lacks for them.
+    async fn set_released(
+        &mut self,
+        released: Vec<u64>,
+        cloud: &dyn DynCloud,
+        spec: &ClusterSpec,
+        observation: &mut Observation,
+    ) -> Result<(), CloudError> {
+        let now = observation.at;
+        let has_changed = released != self.released;
+        let has_new_image =
+            has_changed && released.iter().any(|id| observation.image(*id).is_none());
+        let is_too_old_for_release = observation.releasing.is_some()
+            && self
+                .images
+                .as_ref()
+                .is_some_and(|images| elapsed(images.at, now) >= RELEASE_CACHE_DURATION);
+
+        if has_new_image {
+            // If the request fails, an older list must not make a new snapshot look deleted.
+            self.images = None;
+        }
+        if has_new_image || is_too_old_for_release {
             let images = read_images(cloud, &spec.snapshot, &released).await;
             observation.problems.extend(self.store_images(images, now)?);
         }
-        if self.sizes.is_none() && released != self.released {
-            self.sizes = cloud.sizes().await.ok().map(|sizes| (now, sizes));
+        if has_changed
+            && self.sizes.is_none()
+            && let Ok(sizes) = cloud.sizes().await
+        {
+            self.sizes = Some(Cached { at: now, value: sizes });
         }
+
         self.released = released;
-        let wanted = || slugs.iter().chain(&spec.clone.size).chain(&spec.clone.fallback_sizes);
-        let sizes = self.sizes.iter().flat_map(|(_, sizes)| sizes);
-        observation.clone_sizes =
-            sizes.filter(|size| wanted().any(|slug| *slug == size.slug)).cloned().collect();
+        Ok(())
+    }
+
+    fn fill_in_snapshots(
+        &self,
+        observation: &mut Observation,
+        spec: &ClusterSpec,
+        previous_image: Option<u64>,
+    ) {
         observation.snapshot = None;
-        let Some((_, images)) = &self.images else { return Ok(()) };
+        let Some(Cached { value: images, .. }) = &self.images else { return };
         observation.snapshots = Arc::clone(images);
+
         let found = match &observation.release {
             Some(release) => {
                 observation.other_snapshot = observation.image(release.other.image).cloned();
                 let is_rejected = |id| observation.rejection(id).is_some();
-                find_released(
-                    images,
-                    release,
-                    previous.map(|version| version.image),
-                    &spec.snapshot,
-                    &is_rejected,
-                )
+                find_released(images, release, previous_image, &spec.snapshot, &is_rejected)
             }
             None => find_snapshot(images, &spec.snapshot),
         };
         observation.snapshot = found.value;
         observation.problems.extend(found.problem);
-        Ok(())
     }
 }
 
@@ -216,31 +283,39 @@ async fn find_load_balancer(
     if name.is_empty() {
         return Ok(Found { value: None, problem: None });
     }
+
     if let Some(id) = known {
         match cloud.load_balancer(id).await {
             Ok(balancer) if balancer.name == name || balancer.id.0 == name => {
-                return Ok(Ok(balancer).into());
+                return Ok(Found::value(balancer));
             }
-            // Another one may have its name now.
+            // The load balancer was renamed or deleted, and another one may have the name now.
             Ok(_) => {}
             Err(error) if error.is_not_found() => {}
             Err(error) => return Err(error),
         }
     }
-    let all = cloud.load_balancers().await?;
-    if let Some(balancer) = all.iter().find(|lb| lb.id.0 == name) {
-        return Ok(Ok(balancer.clone()).into());
+
+    Ok(pick_load_balancer(&cloud.load_balancers().await?, name))
+}
+
+/// Returns the load balancer with this id, or the only one with this name.
+fn pick_load_balancer(all: &[LoadBalancer], name: &str) -> Found<LoadBalancer> {
+    if let Some(balancer) = all.iter().find(|balancer| balancer.id.0 == name) {
+        return Found::value(balancer.clone());
     }
-    let named: Vec<&LoadBalancer> = all.iter().filter(|lb| lb.name == name).collect();
+
+    let named: Vec<&LoadBalancer> = all.iter().filter(|balancer| balancer.name == name).collect();
     let name = name.to_owned();
-    Ok(Found::from(match named.as_slice() {
-        [balancer] => Ok((*balancer).clone()),
+    match named.as_slice() {
+        [balancer] => Found::value((*balancer).clone()),
         [] => {
-            let closest = nearest(&name, all.iter().map(|lb| lb.name.as_str())).map(str::to_owned);
-            Err(Problem::NoLoadBalancer { name, closest })
+            let closest = nearest(&name, all.iter().map(|balancer| balancer.name.as_str()))
+                .map(str::to_owned);
+            Found::problem(Problem::NoLoadBalancer { name, closest })
         }
-        several => Err(Problem::SeveralLoadBalancers { name, count: several.len() }),
-    }))
+        several => Found::problem(Problem::SeveralLoadBalancers { name, count: several.len() }),
+    }
 }
 
 /// Returns the newest snapshot with this name, or the one with this id.
@@ -269,9 +344,9 @@ async fn read_images(
     ids: &[u64],
 ) -> Result<Arc<[Image]>, CloudError> {
     let snapshots = or_none(cloud.snapshots().await)?;
-    if pick_image(&snapshots, name).is_some()
-        && ids.iter().all(|id| snapshots.iter().any(|image| image.id == *id))
-    {
+    let has_name = pick_image(&snapshots, name).is_some();
+    let has_ids = ids.iter().all(|id| snapshots.iter().any(|image| image.id == *id));
+    if has_name && has_ids {
         return Ok(snapshots.into());
     }
     Ok(merge(&snapshots, or_none(cloud.private_images().await)?))
@@ -298,43 +373,43 @@ fn find_released(
 ) -> Found<Image> {
     let find = |id| images.iter().find(|image| image.id == id).cloned();
     let id = release.in_use.image;
-    match (find(id), previous.filter(|id| !is_rejected(*id)).and_then(find)) {
-        (Some(image), _) => {
-            let is_newer = |other: &&Image| {
-                other.name == configured
-                    && other.created_at > image.created_at
-                    && other.id != release.other.image
-                    && !is_rejected(other.id)
-            };
-            let newest =
-                images.iter().filter(is_newer).max_by_key(|image| (image.created_at, image.id));
-            let problem = newest.map(|newest| Problem::NotReleased {
-                name: newest.name.clone(),
-                newest: newest.id,
-            });
-            Found { value: Some(image), problem }
-        }
-        (None, Some(earlier)) => {
-            let problem = Problem::SnapshotDeleted { id, earlier: earlier.name.clone() };
-            Found { value: Some(earlier), problem: Some(problem) }
-        }
-        (None, None) => Err(Problem::NoSnapshot { name: id.to_string(), closest: None }).into(),
+
+    if let Some(in_use) = find(id) {
+        let unreleased = images
+            .iter()
+            .filter(|image| image.name == configured && image.created_at > in_use.created_at)
+            .filter(|image| image.id != release.other.image && !is_rejected(image.id))
+            .max_by_key(|image| (image.created_at, image.id));
+        let problem = unreleased
+            .map(|image| Problem::NotReleased { name: image.name.clone(), newest: image.id });
+        return Found { value: Some(in_use), problem };
     }
+
+    if let Some(previous) = previous
+        && !is_rejected(previous)
+        && let Some(earlier) = find(previous)
+    {
+        let problem = Problem::SnapshotDeleted { id, earlier: earlier.name.clone() };
+        return Found { value: Some(earlier), problem: Some(problem) };
+    }
+
+    Found::problem(Problem::NoSnapshot { name: id.to_string(), closest: None })
 }
 
 fn find_snapshot(images: &[Image], name: &str) -> Found<Image> {
     pick_image(images, name).unwrap_or_else(|| {
         let closest =
             nearest(name, images.iter().map(|image| image.name.as_str())).map(str::to_owned);
-        Err(Problem::NoSnapshot { name: name.to_owned(), closest }).into()
+        Found::problem(Problem::NoSnapshot { name: name.to_owned(), closest })
     })
 }
 
 /// Returns the image with this id, or the newest one with this name.
 fn pick_image(images: &[Image], name: &str) -> Option<Found<Image>> {
     if let Some(image) = images.iter().find(|image| image.id.to_string() == name) {
-        return Some(Ok(image.clone()).into());
+        return Some(Found::value(image.clone()));
     }
+
     let named = || images.iter().filter(|image| image.name == name);
     let newest = named().max_by_key(|image| (image.created_at, image.id))?;
     let count = named().count();

@@ -4,7 +4,7 @@
 use futures::future;
 
 use crate::io::cloud::{CloudError, DropletListing, DynCloud, SnapshotListing};
-use crate::model::cluster::{ClusterSpec, Droplet, Observation};
+use crate::model::cluster::{ClusterSpec, Observation};
 use crate::model::release::{SnapshotRetention, SnapshotUses, UnneededSnapshot};
 
 /// Why it is unknown which snapshots are in use.
@@ -19,20 +19,26 @@ pub(crate) enum SnapshotUsesError {
 pub(crate) async fn read_snapshot_uses(
     cloud: &dyn DynCloud,
 ) -> Result<SnapshotUses, SnapshotUsesError> {
-    let (SnapshotListing { images, sizes_gb, protected }, tags, listing, pool_images) =
-        future::try_join4(
-            cloud.billed_snapshots(),
-            cloud.tags(),
-            cloud.readable_droplets(),
-            cloud.pool_images(),
-        )
-        .await?;
+    let (snapshots, tags, listing, pool_images) = future::try_join4(
+        cloud.billed_snapshots(),
+        cloud.tags(),
+        cloud.readable_droplets(),
+        cloud.pool_images(),
+    )
+    .await?;
+    let SnapshotListing { images, sizes_gb, protected } = snapshots;
     let DropletListing { droplets, gpu_error, hidden_tags: _, invalid } = listing;
-    gpu_error.or(invalid).map_or(Ok(()), Err)?;
-    let image = |Droplet { id, image, name, .. }: Droplet| {
-        image.map(|image| (id, image.id)).ok_or(SnapshotUsesError::UnknownImage(name))
-    };
-    let droplets = droplets.into_iter().map(image).collect::<Result<_, _>>()?;
+    if let Some(error) = gpu_error.or(invalid) {
+        return Err(error.into());
+    }
+
+    let droplets = droplets
+        .into_iter()
+        .map(|droplet| match droplet.image {
+            Some(image) => Ok((droplet.id, image.id)),
+            None => Err(SnapshotUsesError::UnknownImage(droplet.name)),
+        })
+        .collect::<Result<_, _>>()?;
     let tags = tags.into_iter().map(|tag| tag.name).collect();
     Ok(SnapshotUses { snapshots: images, sizes_gb, protected, tags, droplets, pool_images })
 }
