@@ -8,19 +8,22 @@ use crate::model::cluster::{
     ClusterSpec, DropletId, DropletStatus, Health, Member, Observation, Role, elapsed,
 };
 
-/// Returns true if a clone would be judged too early without it: a slow creation makes a clone look
-/// older than it is.
+/// Returns true if a clone would be judged too early without the creation time: a slow creation
+/// makes a clone look older than it is.
 pub(super) fn matters(observation: &Observation, spec: &ClusterSpec) -> bool {
-    let is_suspect = |clone: &Member| {
-        let is_silent = clone.metrics_fetched_at.is_some() && clone.last_sample.is_none();
-        let is_due = elapsed(clone.droplet.created_at, observation.at)
-            > spec.timing.boot.min(spec.timing.metrics_silent);
-        clone.role == Role::Clone && is_due && (is_silent || clone.health == Health::Unhealthy)
-    };
-    has_new_workers(observation, spec) || observation.members.iter().any(is_suspect)
+    has_new_workers(observation, spec)
+        || observation.members.iter().any(|member| seems_broken(member, observation, spec))
 }
 
-/// Returns true if a release has workers on trial, which lasts for a time after their boot.
+fn seems_broken(member: &Member, observation: &Observation, spec: &ClusterSpec) -> bool {
+    let age = elapsed(member.droplet.created_at, observation.at);
+    let should_work = age > spec.timing.boot.min(spec.timing.metrics_silent);
+    let is_silent = member.metrics_fetched_at.is_some() && member.last_sample.is_none();
+    member.role == Role::Clone && should_work && (is_silent || member.health == Health::Unhealthy)
+}
+
+/// Returns true if a release has queue workers as canaries, which are judged for a time after their
+/// boot.
 pub(super) fn has_new_workers(observation: &Observation, spec: &ClusterSpec) -> bool {
     !spec.has_load_balancer() && observation.replacements().next().is_some()
 }
@@ -40,18 +43,23 @@ impl CreationTime {
         cloud: &dyn DynCloud,
         observation: &Observation,
     ) -> Option<Duration> {
-        let is_created = |member: &&Member| {
-            member.role == Role::Clone && member.droplet.status != DropletStatus::New
-        };
-        let clones = observation.members.iter().filter(is_created).map(|member| &member.droplet);
-        let newest = clones.max_by_key(|droplet| (droplet.created_at, droplet.id))?.id;
-        if self.clone != Some(newest)
-            && let Ok(actions) = cloud.actions(newest).await
+        let newest = observation
+            .members
+            .iter()
+            .filter(|member| member.role == Role::Clone)
+            .map(|clone| &clone.droplet)
+            .filter(|droplet| droplet.status != DropletStatus::New)
+            .max_by_key(|droplet| (droplet.created_at, droplet.id))?;
+        if self.clone == Some(newest.id) {
+            return self.duration;
+        }
+
+        let Ok(actions) = cloud.actions(newest.id).await else { return self.duration };
+        self.clone = Some(newest.id);
+        if let Some(creation) = actions.iter().find(|action| action.kind == "create")
+            && let Some(completed_at) = creation.completed_at
         {
-            let creation = actions.iter().find(|action| action.kind == "create");
-            let duration =
-                creation.and_then(|action| Some(elapsed(action.started_at, action.completed_at?)));
-            *self = Self { clone: Some(newest), duration: duration.or(self.duration) };
+            self.duration = Some(elapsed(creation.started_at, completed_at));
         }
         self.duration
     }

@@ -41,11 +41,10 @@ impl HealthChecks {
     /// Adds a response of the API. Returns false if it has results, but none of them belongs to one
     /// of these droplets.
     pub fn add(&mut self, response: &[LabelledSeries], droplets: &[&Droplet]) -> bool {
-        let names: BTreeSet<String> = droplets.iter().flat_map(|droplet| names(droplet)).collect();
-        let mut labels = response.iter().flat_map(|series| &series.labels);
-        let Some((label, _)) = labels.find(|(_, value)| names.contains(*value)) else {
+        let Some(label) = droplet_label(response, droplets) else {
             return response.is_empty();
         };
+
         // There is one series per forwarding rule. A droplet that fails any of them is unhealthy.
         let mut results: BTreeMap<&String, BTreeMap<Timestamp, f64>> = BTreeMap::new();
         for series in response {
@@ -58,6 +57,7 @@ impl HealthChecks {
                     .or_insert(sample.value);
             }
         }
+
         for (name, result) in results {
             let samples = result.into_iter().map(|(at, value)| Sample { at, value });
             self.results.entry(name.clone()).or_default().merge(samples);
@@ -68,12 +68,15 @@ impl HealthChecks {
     /// Records which droplets serve in the current step, where no load balancer does. The past load
     /// needs their number.
     pub fn record(&mut self, observation: &Observation, step: Duration) {
-        let (now_s, step_s) = (observation.at.as_second(), step.as_secs().cast_signed().max(1));
+        let now_s = observation.at.as_second();
+        let step_s = step.as_secs().cast_signed().max(1);
         let Ok(at) = Timestamp::from_second(now_s - now_s.rem_euclid(step_s)) else { return };
+
         for member in &observation.members {
             let results = self.results.entry(member.droplet.id.to_string()).or_default();
             if results.at(at).is_none() {
-                results.merge([Sample { at, value: f64::from(u8::from(member.serves())) }]);
+                let value = if member.serves() { 1.0 } else { 0.0 };
+                results.merge([Sample { at, value }]);
             }
         }
     }
@@ -89,32 +92,49 @@ impl HealthChecks {
         now: Timestamp,
         step: Duration,
     ) -> BTreeMap<DropletId, Checked> {
-        let latest = |droplet: &&Droplet| {
-            let samples = self.results(droplet)?.samples();
-            let at =
-                samples.last().filter(|newest| elapsed(newest.at, now) <= step * MAX_AGE_STEPS)?.at;
-            let failing_since =
-                samples.iter().rev().take_while(|s| s.value <= 0.0).last().map(|s| s.at);
+        let mut latest = BTreeMap::new();
+        for droplet in droplets {
+            let Some(results) = self.results(droplet) else { continue };
+            let Some(newest) = results.last() else { continue };
+            if elapsed(newest.at, now) > step * MAX_AGE_STEPS {
+                continue;
+            }
+
+            let failures = results.samples().iter().rev().take_while(|result| result.value <= 0.0);
+            let failing_since = failures.last().map(|earliest| earliest.at);
             let health = if failing_since.is_some() { Health::Unhealthy } else { Health::Healthy };
-            Some((droplet.id, Checked { health, at, failing_since }))
-        };
-        droplets.iter().filter_map(latest).collect()
+            latest.insert(droplet.id, Checked { health, at: newest.at, failing_since });
+        }
+        latest
     }
 
     /// Returns the number of healthy droplets at each time.
     pub fn count_healthy(&self) -> BTreeMap<Timestamp, usize> {
         let mut counts = BTreeMap::new();
         for sample in self.results.values().flat_map(Series::samples) {
-            *counts.entry(sample.at).or_default() += usize::from(sample.value > 0.0);
+            let count = counts.entry(sample.at).or_default();
+            if sample.value > 0.0 {
+                *count += 1;
+            }
         }
         counts
     }
 
     /// Removes old results.
     pub fn forget_before(&mut self, from: Timestamp) {
-        self.results.values_mut().for_each(|results| results.forget_before(from));
+        for results in self.results.values_mut() {
+            results.forget_before(from);
+        }
         self.results.retain(|_, results| !results.is_empty());
     }
+}
+
+/// Returns the label by which a response names these droplets.
+fn droplet_label<'a>(response: &'a [LabelledSeries], droplets: &[&Droplet]) -> Option<&'a String> {
+    let names: BTreeSet<String> = droplets.iter().flat_map(|droplet| names(droplet)).collect();
+    let mut labels = response.iter().flat_map(|series| &series.labels);
+    let (label, _) = labels.find(|(_, value)| names.contains(*value))?;
+    Some(label)
 }
 
 /// Returns the values that a label can have for this droplet.

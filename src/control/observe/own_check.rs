@@ -36,6 +36,38 @@ struct CheckResult {
     contact: Contact,
 }
 
+impl CheckResult {
+    /// Returns the error if it says nothing about the droplet's health.
+    fn reason_for_no_verdict(&self) -> Option<String> {
+        let error = self.error.as_ref()?;
+        if let HookError::CannotRun(reason) = error {
+            return Some(reason.clone());
+        }
+
+        let is_first_fault =
+            error.is_of_connection() && self.contact.failed_attempts() < FAILURES_IN_A_ROW;
+        is_first_fault.then(|| error.to_string())
+    }
+
+    fn health_after(&self, last: Option<Checked>) -> Checked {
+        let at = self.at;
+        let Some(error) = &self.error else {
+            return Checked { health: Health::Healthy, at, failing_since: None };
+        };
+
+        let failing_since = if let Some(since) = last.and_then(|last| last.failing_since) {
+            Some(since)
+        } else if error.is_of_connection() {
+            // `replace_unhealthy_after` does not count a fault of the connection that may still
+            // pass.
+            self.contact.lasting_fault().and_then(|duration| at.checked_sub(duration).ok())
+        } else {
+            Some(at)
+        };
+        Checked { health: Health::Unhealthy, at, failing_since }
+    }
+}
+
 /// What a check does about a fault of the connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum OnFault {
@@ -45,29 +77,40 @@ pub(super) enum OnFault {
     Wait,
 }
 
-/// As with a load balancer, one failure does not make a droplet unhealthy.
+/// Runs a check, with retries. As with a load balancer, one failure does not make a droplet
+/// unhealthy.
 async fn check(
     hooks: &dyn Hooks,
     call: CloneCall,
     contact: &mut Contact,
     on_fault: OnFault,
 ) -> Result<(), HookError> {
-    let (waits, mut has_failed) = (on_fault == OnFault::Wait, false);
+    let is_patient = on_fault == OnFault::Wait;
+    let mut has_failed_before = false;
+
     loop {
         let result = contact.attempt(async { hooks.run_for(call.clone()).await.result }).await;
-        match &result {
-            Err(error)
-                if waits && error.is_of_connection() && contact.lasting_fault().is_none() =>
-            {
-                sleep(Contact::PAUSE).await;
-            }
-            Err(HookError::NoLogin(_) | HookError::ConnectionLost)
-                if contact.failed_attempts() < FAILURES_IN_A_ROW => {}
-            Err(HookError::Failed { .. }) if !has_failed => has_failed = true,
-            // A connection that stalls looks the same.
-            Err(HookError::TimedOut) if waits && !has_failed => has_failed = true,
-            _ => return result,
+        let Err(error) = result else { return Ok(()) };
+
+        if is_patient && error.is_of_connection() && contact.lasting_fault().is_none() {
+            sleep(Contact::PAUSE).await;
+            continue;
         }
+        let is_unreachable = matches!(error, HookError::NoLogin(_) | HookError::ConnectionLost);
+        if is_unreachable && contact.failed_attempts() < FAILURES_IN_A_ROW {
+            continue;
+        }
+
+        let deserves_second_try = match error {
+            HookError::Failed { .. } => true,
+            // A connection that stalls looks like a timeout.
+            HookError::TimedOut => is_patient,
+            _ => false,
+        };
+        if has_failed_before || !deserves_second_try {
+            return Err(error);
+        }
+        has_failed_before = true;
     }
 }
 
@@ -85,15 +128,13 @@ pub(super) struct OwnChecks {
 
 impl Default for OwnChecks {
     fn default() -> Self {
-        let places = Arc::new(Semaphore::new(PARALLEL_CHECKS));
-        let (tasks, running, contacts) = Default::default();
         Self {
             are_beside_refresh: false,
-            tasks,
+            tasks: JoinSet::new(),
             on_fault: OnFault::Report,
-            running,
-            contacts,
-            places,
+            running: BTreeSet::new(),
+            contacts: BTreeMap::new(),
+            places: Arc::new(Semaphore::new(PARALLEL_CHECKS)),
         }
     }
 }
@@ -116,13 +157,15 @@ impl OwnChecks {
         if !self.running.insert(droplet.id) {
             return;
         }
+
         let places = Arc::clone(&self.places);
-        let (call, droplet) = (CloneCall::check(&*hooks, spec, droplet), droplet.id);
-        let mut contact = self.contacts.get(&droplet).copied().unwrap_or_default();
+        let call = CloneCall::check(&*hooks, spec, droplet);
+        let id = droplet.id;
+        let mut contact = self.contacts.get(&id).copied().unwrap_or_default();
         self.tasks.spawn(async move {
             let _place = places.acquire().await;
             let error = check(&*hooks, call, &mut contact, on_fault).await.err();
-            CheckResult { droplet, at: clock.now(), error, contact }
+            CheckResult { droplet: id, at: clock.now(), error, contact }
         });
     }
 
@@ -145,8 +188,16 @@ impl OwnChecks {
     }
 
     fn accept(&mut self, ended: Result<CheckResult, JoinError>) -> Option<CheckResult> {
-        let result =
-            ended.map_err(|error| error.try_into_panic().map(|panic| resume_unwind(panic))).ok()?;
+        let result = match ended {
+            Ok(result) => result,
+            Err(error) => {
+                if let Ok(panic) = error.try_into_panic() {
+                    resume_unwind(panic);
+                }
+                return None;
+            }
+        };
+
         self.running.remove(&result.droplet);
         self.contacts.insert(result.droplet, result.contact);
         Some(result)
@@ -173,73 +224,67 @@ impl ClusterObserver {
         if !self.spec.has_own_checks() {
             return;
         }
-        let is_checked = |member: &&Member| {
-            member.is_in_rotation() || observation.may_be_frozen(member, &self.spec)
-        };
-        let checked: Vec<&Member> = observation.members.iter().filter(is_checked).collect();
-        let earlier = self.own_checks.take_results();
-        self.record_checks(earlier);
-        let is_remote = self.hooks.of_cluster(&self.spec.name).remote_check.is_some();
-        for Member { droplet, replaces, .. } in &checked {
-            let on_fault = if is_remote && replaces.is_some() {
-                self.own_checks.on_fault
-            } else {
-                OnFault::Report
-            };
-            let is_due = |last: &Checked| {
-                elapsed(last.at, observation.at) >= self.spec.timing.poll / 2
-                    || (on_fault == OnFault::Wait && last.health == Health::Unhealthy)
-            };
-            if self.health.get(&droplet.id).is_none_or(is_due) {
-                let (hooks, clock) = (Arc::clone(&self.hooks), self.cloud.clock().clone());
-                self.own_checks.start(hooks, clock, &self.spec, droplet, on_fault);
-            }
-        }
+
+        let earlier_results = self.own_checks.take_results();
+        self.record_checks(earlier_results);
+
+        let checked: Vec<&Member> = observation
+            .members
+            .iter()
+            .filter(|member| {
+                member.is_in_rotation() || observation.may_be_frozen(member, &self.spec)
+            })
+            .collect();
+        self.start_due_checks(&checked, observation.at);
         let results = self.own_checks.wait_for_results().await;
         let problem = self.record_checks(results);
+
         let ids: BTreeSet<DropletId> = checked.iter().map(|member| member.droplet.id).collect();
         self.own_checks.contacts.retain(|id, _| ids.contains(id));
         self.health
             .retain(|id, last| ids.contains(id) && elapsed(last.at, observation.at) <= MAX_AGE);
+
         observation.problems.extend(problem);
         self.fill_in_health(observation);
+    }
+
+    fn start_due_checks(&mut self, members: &[&Member], now: Timestamp) {
+        let is_remote = self.hooks.of_cluster(&self.spec.name).remote_check.is_some();
+        for member in members {
+            let is_canary = member.replaces.is_some();
+            let on_fault =
+                if is_remote && is_canary { self.own_checks.on_fault } else { OnFault::Report };
+
+            if self.is_check_due(member.droplet.id, on_fault, now) {
+                let hooks = Arc::clone(&self.hooks);
+                let clock = self.cloud.clock().clone();
+                self.own_checks.start(hooks, clock, &self.spec, &member.droplet, on_fault);
+            }
+        }
+    }
+
+    fn is_check_due(&self, droplet: DropletId, on_fault: OnFault, now: Timestamp) -> bool {
+        let Some(last) = self.health.get(&droplet) else { return true };
+        let must_confirm_failure = on_fault == OnFault::Wait && last.health == Health::Unhealthy;
+        must_confirm_failure || elapsed(last.at, now) >= self.spec.timing.poll / 2
     }
 
     /// Stores results as the health of their droplets. Returns the problem if a check could not be
     /// started.
     fn record_checks(&mut self, results: Vec<CheckResult>) -> Option<Problem> {
         let mut problem = None;
-        for CheckResult { droplet, at, error, contact } in results {
-            let last = self.health.remove(&droplet);
-            let (health, failing_since) = match error {
-                None => (Health::Healthy, None),
-                Some(HookError::CannotRun(error)) => {
-                    problem.get_or_insert(Problem::CheckCannotRun { error });
-                    continue;
-                }
-                Some(error)
-                    if error.is_of_connection()
-                        && contact.failed_attempts() < FAILURES_IN_A_ROW =>
-                {
-                    problem.get_or_insert(Problem::CheckCannotRun { error: error.to_string() });
-                    continue;
-                }
-                Some(error) => {
-                    if last.is_none_or(|last| last.health != Health::Unhealthy) {
-                        tracing::warn!("`clone.check` fails on droplet {droplet}: {error}");
-                    }
-                    // `replace_unhealthy_after` does not count a fault of the connection that may
-                    // still pass.
-                    let time = if error.is_of_connection() {
-                        contact.lasting_fault()
-                    } else {
-                        Some(Duration::ZERO)
-                    };
-                    let since = time.and_then(|time| at.checked_sub(time).ok());
-                    (Health::Unhealthy, last.and_then(|last| last.failing_since).or(since))
-                }
-            };
-            self.health.insert(droplet, Checked { health, at, failing_since });
+        for result in results {
+            let last = self.health.remove(&result.droplet);
+            if let Some(error) = result.reason_for_no_verdict() {
+                problem.get_or_insert(Problem::CheckCannotRun { error });
+                continue;
+            }
+
+            let was_unhealthy = last.is_some_and(|last| last.health == Health::Unhealthy);
+            if !was_unhealthy && let Some(error) = &result.error {
+                tracing::warn!("`clone.check` fails on droplet {}: {error}", result.droplet);
+            }
+            self.health.insert(result.droplet, result.health_after(last));
         }
         problem
     }

@@ -12,7 +12,7 @@ use super::job::{self, Job, Span};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, DropletSeries, Health, LabelledSeries, LoadBalancerSeries,
-    Member, Metric, Observation, Problem, Responses, Role, Series, Trial, elapsed, last,
+    Member, Metric, Observation, Problem, Responses, Role, Sample, Series, Trial, elapsed, last,
 };
 use crate::model::policy::Policy;
 use crate::model::release::{JUDGED_STEPS, Rollout};
@@ -22,6 +22,12 @@ const STEPS_BEFORE: u32 = 180;
 
 /// A sample has arrived after this many steps.
 const LATEST_SAMPLE_STEPS: u32 = 3;
+
+/// The errors and response times of a version are summed up over this many steps.
+const SUMMED_STEPS: usize = 3;
+
+/// The CPU usage of this many steps counts as recent.
+const CPU_STEPS: u32 = 4;
 
 /// The CPU usage of this many droplets stands for all.
 const CPU_SAMPLE: usize = 3;
@@ -57,15 +63,45 @@ impl Unread {
 /// Reads a trial only when there can be something new.
 #[derive(Debug, Clone, Default)]
 pub struct CanaryReader {
-    /// The start of the release and the responses before it, once they are complete.
-    baseline: Option<(Timestamp, Vec<Responses>)>,
-    last: Option<(Timestamp, Judged, Trial)>,
-    /// Since when only the response times cannot be read, and why.
-    unread_times: Option<(Timestamp, Unread)>,
+    baseline: Option<Baseline>,
+    last: Option<LastReading>,
+    unread_times: Option<UnreadTimes>,
 }
 
-/// The release, whether it is judged, and its new droplets.
-type Judged = (u32, bool, BTreeSet<DropletId>);
+/// The responses before the start of a release, once they are complete.
+#[derive(Debug, Clone)]
+struct Baseline {
+    started_at: Timestamp,
+    responses: Vec<Responses>,
+}
+
+#[derive(Debug, Clone)]
+struct LastReading {
+    at: Timestamp,
+    subject: Subject,
+    trial: Trial,
+}
+
+/// What a reading is about.
+#[derive(Debug, Clone, PartialEq)]
+struct Subject {
+    release: u32,
+    is_judged: bool,
+    canaries: BTreeSet<DropletId>,
+}
+
+/// Since when only the response times cannot be read, and why.
+#[derive(Debug, Clone)]
+struct UnreadTimes {
+    since: Timestamp,
+    unread: Unread,
+}
+
+struct TimedResponses {
+    steps: Vec<Responses>,
+    /// The reason why the steps have no response times.
+    times_error: Option<CloudError>,
+}
 
 impl CanaryReader {
     /// Adds the trial to an observation. There is none without a release, and while it adds or
@@ -78,47 +114,57 @@ impl CanaryReader {
         spec: &ClusterSpec,
     ) -> Result<(), Unread> {
         let policy = Policy::default();
-        let rollout = Rollout::running(observation, spec, &policy)
-            .filter(|_| observation.unfinished().next().is_none());
-        let Some(rollout) = rollout else { return Ok(()) };
+        let Some(rollout) = Rollout::running(observation, spec, &policy) else { return Ok(()) };
+        if observation.unfinished().next().is_some() {
+            return Ok(());
+        }
+
         let trial = if spec.has_load_balancer() {
             self.read(cloud, &rollout).await?
         } else {
             own_trial(observation, spec)
         };
         observation.trial = Some(trial);
-        observation.problems.extend(self.unread_times.as_ref().map(|(_, unread)| unread.problem()));
+        if let Some(times) = &self.unread_times {
+            observation.problems.push(times.unread.problem());
+        }
         Ok(())
     }
 
     async fn read(&mut self, cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Result<Trial, Unread> {
         let Rollout { observation, spec, .. } = *rollout;
-        let subject = (
-            rollout.record.id,
-            rollout.is_judged(),
-            observation.replacements().map(|new| new.droplet.id).collect(),
-        );
-        if let Some((at, known, trial)) = &self.last
-            && *known == subject
-            && elapsed(*at, observation.at) < spec.timing.metrics_step / 2
+        let now = observation.at;
+        let subject = Subject {
+            release: rollout.record.id,
+            is_judged: rollout.is_judged(),
+            canaries: observation.replacements().map(|canary| canary.droplet.id).collect(),
+        };
+        if let Some(last) = &self.last
+            && last.subject == subject
+            && elapsed(last.at, now) < spec.timing.metrics_step / 2
         {
-            return Ok(trial.clone());
+            return Ok(last.trial.clone());
         }
+
         self.last = None;
-        let failing_since = self.unread_times.take().map_or(observation.at, |(since, _)| since);
+        let earlier_failure = self.unread_times.take();
         let (trial, times_error) = if rollout.is_judged() {
             self.compare(cloud, rollout).await?
         } else {
-            (read_return(cloud, rollout).await?, None)
+            (read_rollback(cloud, rollout).await?, None)
         };
-        self.unread_times = times_error.map(|error| (failing_since, Unread::times(error)));
-        if let Some((_, unread)) = &self.unread_times
-            && unread.error.is_transient()
-            && elapsed(failing_since, observation.at) < OUTAGE_PATIENCE
-        {
-            return Err(unread.clone());
+
+        // The response times are only left out after a temporary error has had time to pass.
+        if let Some(error) = times_error {
+            let since = earlier_failure.map_or(now, |failure| failure.since);
+            let unread = Unread::times(error);
+            self.unread_times = Some(UnreadTimes { since, unread: unread.clone() });
+            if unread.error.is_transient() && elapsed(since, now) < OUTAGE_PATIENCE {
+                return Err(unread);
+            }
         }
-        self.last = Some((observation.at, subject, trial.clone()));
+
+        self.last = Some(LastReading { at: now, subject, trial: trial.clone() });
         Ok(trial)
     }
 
@@ -128,82 +174,135 @@ impl CanaryReader {
         cloud: &dyn DynCloud,
         rollout: &Rollout<'_>,
     ) -> Result<(Trial, Option<CloudError>), Unread> {
-        let (observation, step, started_at) =
-            (rollout.observation, rollout.spec.timing.metrics_step, rollout.record.at);
-        let is_new = |member: &&Member| member.role == Role::Clone && rollout.has_target(member);
-        let new: Vec<&Droplet> =
-            observation.members.iter().filter(is_new).map(|member| &member.droplet).collect();
-        let Some(balancer) = observation.load_balancer.as_ref().filter(|_| !new.is_empty()) else {
+        let observation = rollout.observation;
+        let Some(balancer) = &observation.load_balancer else {
             return Ok((Trial::default(), None));
         };
-        let window = Window {
-            start: (observation.at - step * JUDGED_STEPS).max(started_at.min(observation.at)),
-            end: observation.at,
-        };
-        let checks =
-            cloud.load_balancer_series(&balancer.id, LoadBalancerSeries::HealthChecks, window);
-        let recent = read_timed_responses(cloud, observation, window, step);
-        let (checks, (mut between, recent_error)) =
-            future::try_join(checks.map_err(Unread::health), recent).await?;
-        let earlier = Window { start: started_at - step * STEPS_BEFORE, end: started_at };
-        let (mut before, earlier_error) =
-            match self.baseline.take().filter(|(at, _)| *at == started_at) {
-                Some((_, known)) => (known, None),
-                None => read_timed_responses(cloud, observation, earlier, step).await?,
-            };
-        // The last samples arrive late. Without requests, they never do.
-        let has_last = before.last().is_some_and(|sample| elapsed(sample.at, started_at) < step);
-        let wait = if has_last { step } else { step * LATEST_SAMPLE_STEPS };
-        let is_complete = earlier_error.is_none() && elapsed(started_at, observation.at) > wait;
-        self.baseline = is_complete.then(|| (started_at, before.clone()));
-        let times_error = recent_error.or(earlier_error);
-        if times_error.is_some() {
-            before.iter_mut().chain(&mut between).for_each(|step| step.p95_ms = None);
+        let new_clones = clones_with_target(rollout);
+        if new_clones.is_empty() {
+            return Ok((Trial::default(), None));
         }
+
+        let step = rollout.spec.timing.metrics_step;
+        let now = observation.at;
+        let release_start = rollout.record.at.min(now);
+        let window = Window { start: release_start.max(now - step * JUDGED_STEPS), end: now };
+        let read_checks = cloud
+            .load_balancer_series(&balancer.id, LoadBalancerSeries::HealthChecks, window)
+            .map_err(Unread::health);
+        let read_recent = read_timed_responses(cloud, observation, window, step);
+        let (checks, mut recent) = future::try_join(read_checks, read_recent).await?;
+        let mut baseline = self.read_baseline(cloud, rollout).await?;
+
+        // Response times can only be compared if both periods have them.
+        let times_error = recent.times_error.or(baseline.times_error);
+        if times_error.is_some() {
+            for responses in baseline.steps.iter_mut().chain(&mut recent.steps) {
+                responses.p95_ms = None;
+            }
+        }
+
         let mut health = HealthChecks::default();
-        health.add(&checks, &new);
-        let passed = |droplet: &Droplet| {
-            let results = health.results(droplet).map(Series::samples).unwrap_or_default();
-            last(results, results.iter().rev().take_while(|result| result.value > 0.0).count())
-        };
-        let first_at = new.iter().filter_map(|droplet| Some(passed(droplet).first()?.at)).min();
-        let since = between.split_off(
-            between.partition_point(|step| first_at.is_none_or(|first| step.at < first)),
-        );
-        let latest = [last(&before, 3), &between].concat();
-        let (earlier, now) = (Responses::sum(last(&latest, 3)), Responses::sum(last(&since, 3)));
-        let trial = Trial {
-            passed_checks: observation
-                .replacements()
-                .map(|new| (new.droplet.id, passed(&new.droplet).len()))
-                .collect(),
-            joined_at: observation
-                .replacements()
-                .filter_map(|new| Some(passed(&new.droplet).first()?.at))
-                .max(),
-            errors_before: earlier.as_ref().map(Responses::error_share),
-            errors_since: now.as_ref().map(Responses::error_share),
-            response_time_before: earlier.and_then(|sum| sum.p95_ms),
-            response_time_since: now.and_then(|sum| sum.p95_ms),
-            before,
-            between,
-            since,
-            good_cpu: None,
-        };
+        health.add(&checks, &new_clones);
+        let trial = summarize(observation, &health, &new_clones, baseline.steps, recent.steps);
         Ok((trial, times_error))
     }
+
+    /// Returns the responses before the release, and keeps them once they are complete.
+    async fn read_baseline(
+        &mut self,
+        cloud: &dyn DynCloud,
+        rollout: &Rollout<'_>,
+    ) -> Result<TimedResponses, Unread> {
+        let step = rollout.spec.timing.metrics_step;
+        let started_at = rollout.record.at;
+        let baseline = if let Some(known) = self.baseline.take()
+            && known.started_at == started_at
+        {
+            TimedResponses { steps: known.responses, times_error: None }
+        } else {
+            let window = Window { start: started_at - step * STEPS_BEFORE, end: started_at };
+            read_timed_responses(cloud, rollout.observation, window, step).await?
+        };
+
+        // The last samples arrive late. Without requests, they never do.
+        let has_last_sample =
+            baseline.steps.last().is_some_and(|sample| elapsed(sample.at, started_at) < step);
+        let wait = if has_last_sample { step } else { step * LATEST_SAMPLE_STEPS };
+        let is_complete =
+            baseline.times_error.is_none() && elapsed(started_at, rollout.observation.at) > wait;
+        if is_complete {
+            self.baseline = Some(Baseline { started_at, responses: baseline.steps.clone() });
+        }
+        Ok(baseline)
+    }
+}
+
+fn clones_with_target<'a>(rollout: &Rollout<'a>) -> Vec<&'a Droplet> {
+    rollout
+        .observation
+        .members
+        .iter()
+        .filter(|member| member.role == Role::Clone && rollout.has_target(member))
+        .map(|member| &member.droplet)
+        .collect()
+}
+
+/// Compares the responses before and after the first of the new clones started to serve.
+fn summarize(
+    observation: &Observation,
+    health: &HealthChecks,
+    new_clones: &[&Droplet],
+    before_release: Vec<Responses>,
+    during_release: Vec<Responses>,
+) -> Trial {
+    let first_joined_at = new_clones.iter().filter_map(|clone| passing_since(health, clone)).min();
+    let (before_joining, after_joining): (Vec<_>, Vec<_>) = during_release
+        .into_iter()
+        .partition(|step| first_joined_at.is_none_or(|joined_at| step.at < joined_at));
+
+    let old_version_steps = [last(&before_release, SUMMED_STEPS), &before_joining].concat();
+    let old_sum = Responses::sum(last(&old_version_steps, SUMMED_STEPS));
+    let new_sum = Responses::sum(last(&after_joining, SUMMED_STEPS));
+
+    let canaries = || observation.replacements().map(|member| &member.droplet);
+    Trial {
+        passed_checks: canaries()
+            .map(|canary| (canary.id, passed_checks(health, canary).len()))
+            .collect(),
+        joined_at: canaries().filter_map(|canary| passing_since(health, canary)).max(),
+        errors_before: old_sum.as_ref().map(Responses::error_share),
+        errors_since: new_sum.as_ref().map(Responses::error_share),
+        response_time_before: old_sum.and_then(|sum| sum.p95_ms),
+        response_time_since: new_sum.and_then(|sum| sum.p95_ms),
+        before: before_release,
+        between: before_joining,
+        since: after_joining,
+        good_cpu: None,
+    }
+}
+
+/// Returns the results of a droplet since its last failure.
+fn passed_checks<'a>(health: &'a HealthChecks, droplet: &Droplet) -> &'a [Sample] {
+    let results = health.results(droplet).map(Series::samples).unwrap_or_default();
+    let passed = results.iter().rev().take_while(|result| result.value > 0.0).count();
+    last(results, passed)
+}
+
+fn passing_since(health: &HealthChecks, droplet: &Droplet) -> Option<Timestamp> {
+    passed_checks(health, droplet).first().map(|result| result.at)
 }
 
 /// Without a load balancer, a new droplet has passed one check for each step since its preparation:
 /// the first failure would have rejected it.
 fn own_trial(observation: &Observation, spec: &ClusterSpec) -> Trial {
-    let passed = |new: &Member| {
-        let age = elapsed(observation.booted_at(new), observation.at)
-            .saturating_sub(observation.preparation_time());
-        let steps = age.as_millis() / spec.timing.metrics_step.as_millis().max(1);
-        (new.droplet.id, usize::try_from(steps).unwrap_or(usize::MAX))
-    };
-    Trial { passed_checks: observation.replacements().map(passed).collect(), ..Trial::default() }
+    let passed_checks = observation.replacements().map(|canary| {
+        let since_boot = elapsed(observation.booted_at(canary), observation.at);
+        let since_preparation = since_boot.saturating_sub(observation.preparation_time());
+        let steps = since_preparation.as_millis() / spec.timing.metrics_step.as_millis().max(1);
+        (canary.droplet.id, usize::try_from(steps).unwrap_or(usize::MAX))
+    });
+    Trial { passed_checks: passed_checks.collect(), ..Trial::default() }
 }
 
 /// Returns the responses in a window, without their times.
@@ -223,21 +322,17 @@ async fn read_timed_responses(
     observation: &Observation,
     window: Window,
     step: Duration,
-) -> Result<(Vec<Responses>, Option<CloudError>), Unread> {
+) -> Result<TimedResponses, Unread> {
     let read = |series| read_http_series(cloud, observation, series, window);
     let (rates, times) = future::join(
         read(LoadBalancerSeries::Responses),
         read(LoadBalancerSeries::ResponseTimeP95),
     )
     .await;
-    Ok((
-        Responses::read(
-            &rates.map_err(Unread::counts)?,
-            times.as_deref().unwrap_or_default(),
-            step,
-        ),
-        times.err(),
-    ))
+
+    let rates = rates.map_err(Unread::counts)?;
+    let steps = Responses::read(&rates, times.as_deref().unwrap_or_default(), step);
+    Ok(TimedResponses { steps, times_error: times.err() })
 }
 
 /// Returns a series, which is empty unless the load balancer forwards HTTP.
@@ -253,12 +348,12 @@ async fn read_http_series(
     }
 }
 
-/// Reads what the return to an earlier version needs. Fails if the health of a new droplet is
+/// Reads what a rollback needs. Fails if the health of a new droplet is
 /// unknown because of an error.
-async fn read_return(cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Result<Trial, Unread> {
+async fn read_rollback(cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Result<Trial, Unread> {
     let Rollout { observation, spec, .. } = *rollout;
     if let Some(balancer) = &observation.load_balancer
-        && observation.replacements().any(|new| new.health == Health::Unknown)
+        && observation.replacements().any(|clone| clone.health == Health::Unknown)
     {
         health::request(cloud, &balancer.id, spec.timing.metrics_step)
             .await
@@ -267,17 +362,23 @@ async fn read_return(cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Result<Tria
     Ok(Trial { good_cpu: read_good_cpu(cloud, rollout).await, ..Trial::default() })
 }
 
-/// Returns the highest recent CPU usage of some droplets with the version to go back to. Failing
+/// Returns the highest recent CPU usage of some droplets with the version to roll back to. Failing
 /// ones do too little to be a measure.
 async fn read_good_cpu(cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Option<f64> {
-    let (observation, step) = (rollout.observation, rollout.spec.timing.metrics_step);
-    rollout.outdated().first()?;
-    let window = Window { start: observation.at - step * 4, end: observation.at };
-    let is_good = |m: &&Member| {
-        observation.image_of(m) == Some(rollout.target().image)
-            && m.droplet.created_at < window.start
-    };
-    let good: Vec<&Member> = observation.serving().filter(is_good).take(CPU_SAMPLE).collect();
+    if rollout.outdated().is_empty() {
+        return None;
+    }
+
+    let observation = rollout.observation;
+    let step = rollout.spec.timing.metrics_step;
+    let window = Window { start: observation.at - step * CPU_STEPS, end: observation.at };
+    let good: Vec<&Member> = observation
+        .serving()
+        .filter(|member| observation.image_of(member) == Some(rollout.target().image))
+        .filter(|member| member.droplet.created_at < window.start)
+        .take(CPU_SAMPLE)
+        .collect();
+
     let mut values = Vec::new();
     for Member { droplet, .. } in good {
         let job = Job::Droplet {
@@ -287,11 +388,8 @@ async fn read_good_cpu(cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Option<f6
             window,
             span: Span::Recent,
         };
-        values.extend(convert::droplet(
-            Metric::Cpu,
-            &job::fetch(cloud, &job).await.ok()?,
-            &droplet.size,
-        ));
+        let fetched = job::fetch(cloud, &job).await.ok()?;
+        values.extend(convert::droplet(Metric::Cpu, &fetched, &droplet.size));
     }
     values.into_iter().map(|sample| sample.value).max_by(f64::total_cmp)
 }
