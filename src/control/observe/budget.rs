@@ -38,7 +38,7 @@ pub fn steps_per_reading(
 /// Returns how often this many requests may be made for a detail page. They get the same share of
 /// the remaining hourly requests as metrics, so that they never use them up.
 pub fn detail_interval(requests: u32, usage: Usage) -> Result<Duration, Scarcity> {
-    let (requests, hour_left) = (f64::from(requests), f64::from(usage.hour_left));
+    let requests = f64::from(requests);
     if usage.paused_until.is_some() {
         return Err(Scarcity::Paused);
     }
@@ -48,7 +48,9 @@ pub fn detail_interval(requests: u32, usage: Usage) -> Result<Duration, Scarcity
     if requests > f64::from(usage.minute_left) * SHARE_OF_MINUTE {
         return Err(Scarcity::Minute);
     }
-    Ok(Duration::from_secs_f64(requests * 3600.0 / (hour_left * SHARE_OF_HOUR)))
+
+    let per_hour = f64::from(usage.hour_left) * SHARE_OF_HOUR;
+    Ok(Duration::from_secs_f64(requests * HOUR.as_secs_f64() / per_hour))
 }
 
 #[cfg(test)]
@@ -85,9 +87,12 @@ mod tests {
     #[test]
     fn an_open_detail_page_never_uses_up_the_hourly_requests() {
         const METRICS: f64 = 5000.0 * SHARE_OF_HOUR / 3600.0;
-        let (mut sent, mut due, mut next, mut most): (VecDeque<(u32, u32)>, f64, f64, u32) =
-            Default::default();
-        let (mut of_hour, mut fetches) = (0, 0);
+        let mut sent: VecDeque<(u32, u32)> = VecDeque::new();
+        let mut due = 0.0;
+        let mut next = 0.0;
+        let mut most = 0_u32;
+        let mut of_hour = 0;
+        let mut fetches = 0;
         for second in 0..86_400 {
             due += METRICS;
             let mut requests = 0;

@@ -16,15 +16,7 @@ pub fn droplet(metric: Metric, fetched: &Fetched, size: &Size) -> Vec<Sample> {
         }
         Metric::Cpu => cpu_percent(fetched.droplet(DropletSeries::Cpu)),
         Metric::FreeMemory => scaled(fetched.droplet(DropletSeries::MemoryAvailable), 1e-6),
-        Metric::Memory => {
-            let total = size.memory_mb() * 1e6;
-            let free = scaled(fetched.droplet(DropletSeries::MemoryAvailable), 1.0);
-            let used = |s: Sample| Sample {
-                value: (100.0 * (1.0 - s.value / total)).clamp(0.0, 100.0),
-                ..s
-            };
-            if total > 0.0 { free.into_iter().map(used).collect() } else { Vec::new() }
-        }
+        Metric::Memory => memory_percent(fetched.droplet(DropletSeries::MemoryAvailable), size),
         Metric::OutboundBandwidth => sum(
             fetched.droplet(DropletSeries::PublicOutbound),
             fetched.droplet(DropletSeries::PrivateOutbound),
@@ -41,29 +33,44 @@ pub fn droplet(metric: Metric, fetched: &Fetched, size: &Size) -> Vec<Sample> {
 /// Rates are added up. Of response times, which the API reports in seconds, the longest counts.
 pub fn load_balancer(metric: Metric, fetched: &Fetched) -> Vec<Sample> {
     let mut merged: BTreeMap<Timestamp, f64> = BTreeMap::new();
-    for sample in fetched.balancer().iter().flat_map(|s| &s.samples) {
-        let value =
-            if metric == Metric::ResponseTime { sample.value * 1000.0 } else { sample.value };
-        let join = |known: &mut f64| {
-            if metric == Metric::ResponseTime { *known = known.max(value) } else { *known += value }
-        };
-        merged.entry(sample.at).and_modify(join).or_insert(value);
+    for sample in fetched.balancer().iter().flat_map(|series| &series.samples) {
+        let entry = merged.entry(sample.at);
+        if metric == Metric::ResponseTime {
+            let time_ms = sample.value * 1000.0;
+            entry.and_modify(|longest| *longest = longest.max(time_ms)).or_insert(time_ms);
+        } else {
+            entry.and_modify(|sum| *sum += sample.value).or_insert(sample.value);
+        }
     }
     merged.into_iter().map(|(at, value)| Sample { at, value }).collect()
+}
+
+fn memory_percent(available: &[LabelledSeries], size: &Size) -> Vec<Sample> {
+    let total = size.memory_mb() * 1e6;
+    if total <= 0.0 {
+        return Vec::new();
+    }
+    first_samples(available)
+        .iter()
+        .map(|free| Sample { at: free.at, value: used_percent(free.value, total) })
+        .collect()
+}
+
+fn used_percent(unused: f64, total: f64) -> f64 {
+    (100.0 * (1.0 - unused / total)).clamp(0.0, 100.0)
 }
 
 /// Returns the usage of the fullest file system. Images such as those of snaps are always full, and
 /// do not count.
 fn disk_percent(free: &[LabelledSeries], sizes: &[LabelledSeries]) -> Vec<Sample> {
-    let is_image = |kind: &String| ["squashfs", "iso9660", "erofs"].contains(&kind.as_str());
     let mut fullest: BTreeMap<Timestamp, f64> = BTreeMap::new();
-    for size in sizes.iter().filter(|size| !size.labels.get("fstype").is_some_and(is_image)) {
-        let total = Series::new(size.samples.iter().copied().filter(|sample| sample.value > 0.0));
-        let free = free
-            .iter()
-            .filter(|free| free.labels.get("mountpoint") == size.labels.get("mountpoint"));
-        for sample in free.flat_map(|free| &free.samples) {
-            let Some(total) = total.at(sample.at) else { continue };
+    for size in sizes.iter().filter(|size| !is_image(size)) {
+        let totals = Series::new(size.samples.iter().copied().filter(|sample| sample.value > 0.0));
+        let mountpoint = size.labels.get("mountpoint");
+        let free_space = free.iter().filter(|series| series.labels.get("mountpoint") == mountpoint);
+
+        for sample in free_space.flat_map(|series| &series.samples) {
+            let Some(total) = totals.at(sample.at) else { continue };
             let known = fullest.entry(sample.at).or_default();
             *known = known.max(100.0 * (1.0 - sample.value / total));
         }
@@ -71,46 +78,77 @@ fn disk_percent(free: &[LabelledSeries], sizes: &[LabelledSeries]) -> Vec<Sample
     fullest.into_iter().map(|(at, value)| Sample { at, value }).collect()
 }
 
+fn is_image(file_system: &LabelledSeries) -> bool {
+    let kind = file_system.labels.get("fstype").map(String::as_str);
+    matches!(kind, Some("squashfs" | "iso9660" | "erofs"))
+}
+
 fn scaled(series: &[LabelledSeries], factor: f64) -> Vec<Sample> {
-    let samples = series.first().map(|s| s.samples.as_slice()).unwrap_or_default();
-    samples.iter().map(|s| Sample { at: s.at, value: s.value * factor }).collect()
+    first_samples(series)
+        .iter()
+        .map(|sample| Sample { at: sample.at, value: sample.value * factor })
+        .collect()
+}
+
+fn first_samples(series: &[LabelledSeries]) -> &[Sample] {
+    series.first().map(|first| first.samples.as_slice()).unwrap_or_default()
+}
+
+/// The sums of the CPU counters at one time.
+#[derive(Default)]
+struct CpuSeconds {
+    all: f64,
+    idle: f64,
+    modes: usize,
 }
 
 /// Calculates the CPU usage in percent between two samples from the cumulative seconds of each
 /// mode. After a reboot the counters start again, and there is no value.
 fn cpu_percent(series: &[LabelledSeries]) -> Vec<Sample> {
-    let mut totals: BTreeMap<Timestamp, (f64, f64, usize)> = BTreeMap::new();
+    let mut totals: BTreeMap<Timestamp, CpuSeconds> = BTreeMap::new();
     for mode in series {
-        let idle = matches!(mode.labels.get("mode").map(String::as_str), Some("idle" | "iowait"));
+        let is_idle =
+            matches!(mode.labels.get("mode").map(String::as_str), Some("idle" | "iowait"));
         for sample in &mode.samples {
-            let (all, idle_seconds, modes) = totals.entry(sample.at).or_default();
-            *all += sample.value;
-            *idle_seconds += if idle { sample.value } else { 0.0 };
-            *modes += 1;
+            let total = totals.entry(sample.at).or_default();
+            total.modes += 1;
+            total.all += sample.value;
+            if is_idle {
+                total.idle += sample.value;
+            }
         }
     }
+
     // With a missing mode the counters would seem to go backwards.
-    let complete: Vec<_> =
-        totals.into_iter().filter(|(_, (_, _, modes))| *modes == series.len()).collect();
-    let rate = |pair: &[(Timestamp, (f64, f64, usize))]| {
-        let [(_, before), (at, after)] = pair else { return None };
-        let (all, idle_seconds) = (after.0 - before.0, after.1 - before.1);
-        (all > 0.0 && idle_seconds >= 0.0).then(|| Sample {
-            at: *at,
-            value: (100.0 * (1.0 - idle_seconds / all)).clamp(0.0, 100.0),
-        })
-    };
-    complete.windows(2).filter_map(rate).collect()
+    totals.retain(|_, total| total.modes == series.len());
+
+    let mut usage = Vec::new();
+    for (previous, (&at, current)) in totals.values().zip(totals.iter().skip(1)) {
+        let all = current.all - previous.all;
+        let idle = current.idle - previous.idle;
+        if all > 0.0 && idle >= 0.0 {
+            usage.push(Sample { at, value: used_percent(idle, all) });
+        }
+    }
+    usage
 }
 
 /// Adds public and private traffic. A droplet without a private interface has no private series.
 fn sum(public: &[LabelledSeries], private: &[LabelledSeries]) -> Vec<Sample> {
-    let Some(private) = private.first().filter(|s| !s.samples.is_empty()) else {
-        return scaled(public, 1.0);
-    };
-    let private = Series::new(private.samples.iter().copied());
-    let both = |s: &Sample| Some(Sample { at: s.at, value: s.value + private.at(s.at)? });
-    public.first().map(|s| s.samples.iter().filter_map(both).collect()).unwrap_or_default()
+    let public = first_samples(public);
+    let private = first_samples(private);
+    if private.is_empty() {
+        return public.to_vec();
+    }
+
+    let private_series = Series::new(private.iter().copied());
+    public
+        .iter()
+        .filter_map(|sample| {
+            let value = sample.value + private_series.at(sample.at)?;
+            Some(Sample { at: sample.at, value })
+        })
+        .collect()
 }
 
 #[cfg(test)]

@@ -62,7 +62,10 @@ pub struct Fetched {
 impl Fetched {
     /// Returns a series of a droplet, or nothing if it was not fetched.
     pub fn droplet(&self, kind: DropletSeries) -> &[LabelledSeries] {
-        self.droplet.iter().find(|(k, _)| *k == kind).map(|(_, s)| s.as_slice()).unwrap_or_default()
+        match self.droplet.iter().find(|(fetched, _)| *fetched == kind) {
+            Some((_, series)) => series,
+            None => &[],
+        }
     }
 
     /// Returns the series of the load balancer.
@@ -73,23 +76,24 @@ impl Fetched {
 
 /// Makes the requests of a job. It fails if one of them fails: half a sum is not a sum.
 pub async fn fetch(cloud: &dyn DynCloud, job: &Job) -> Result<Fetched, CloudError> {
-    let (id, series, window) = match job {
+    let mut fetched = Fetched::default();
+    match job {
         Job::Droplet { id, series, window, .. } => {
             let parts = series.iter().map(|kind| async move {
-                Ok((*kind, cloud.droplet_series(*id, *kind, *window).await?))
+                let response = cloud.droplet_series(*id, *kind, *window).await?;
+                Ok((*kind, response))
             });
-            return Ok(Fetched {
-                droplet: future::try_join_all(parts).await?,
-                ..Fetched::default()
-            });
+            fetched.droplet = future::try_join_all(parts).await?;
         }
-        Job::LoadBalancer { id, series, window, .. } => (id, *series, *window),
-        Job::Health { id, window, .. } => (id, LoadBalancerSeries::HealthChecks, *window),
-    };
-    Ok(Fetched {
-        balancer: cloud.load_balancer_series(id, series, window).await?,
-        ..Fetched::default()
-    })
+        Job::LoadBalancer { id, series, window, .. } => {
+            fetched.balancer = cloud.load_balancer_series(id, *series, *window).await?;
+        }
+        Job::Health { id, window, .. } => {
+            let series = LoadBalancerSeries::HealthChecks;
+            fetched.balancer = cloud.load_balancer_series(id, series, *window).await?;
+        }
+    }
+    Ok(fetched)
 }
 
 impl Job {

@@ -18,27 +18,34 @@ pub struct MemoryTotals {
 
 impl MemoryTotals {
     /// Lets one job for each unknown size read the total memory, too.
-    pub fn request(&mut self, jobs: &mut [Job], observation: &Observation) {
-        let mut sizes = BTreeSet::new();
+    pub fn request<'a>(
+        &mut self,
+        jobs: impl IntoIterator<Item = &'a mut Job>,
+        observation: &Observation,
+    ) {
+        let mut requested_sizes = BTreeSet::new();
         for job in jobs {
-            if let Job::Droplet { id, series, .. } = job
-                && *series == [DropletSeries::MemoryAvailable]
-                && let Some(droplet) = observation.droplet(*id)
-                && !self.by_size.contains_key(&droplet.size.slug)
-                && !self.asked.contains(id)
-                && sizes.insert(&droplet.size.slug)
-            {
-                self.asked.insert(*id);
-                *series = &[DropletSeries::MemoryAvailable, DropletSeries::MemoryTotal];
+            let Job::Droplet { id, series, .. } = job else { continue };
+            if *series != [DropletSeries::MemoryAvailable] || self.asked.contains(id) {
+                continue;
             }
+            let Some(droplet) = observation.droplet(*id) else { continue };
+            let size = &droplet.size.slug;
+            if self.by_size.contains_key(size) || requested_sizes.contains(size) {
+                continue;
+            }
+
+            requested_sizes.insert(size);
+            self.asked.insert(*id);
+            *series = &[DropletSeries::MemoryAvailable, DropletSeries::MemoryTotal];
         }
     }
 
     /// Stores the response of a droplet of this size.
     pub fn add(&mut self, size: &Size, response: &Fetched) {
-        let series = response.droplet(DropletSeries::MemoryTotal).first();
-        if let Some(total) =
-            series.and_then(|series| series.samples.last()).filter(|total| total.value > 0.0)
+        if let Some(series) = response.droplet(DropletSeries::MemoryTotal).first()
+            && let Some(total) = series.samples.last()
+            && total.value > 0.0
         {
             #[expect(
                 clippy::cast_possible_truncation,

@@ -50,35 +50,55 @@ pub async fn read_traffic(
     spec: &ClusterSpec,
     range: Duration,
 ) -> Result<PastTraffic, CloudError> {
-    let balancer = &observation.require_load_balancer(spec).map(|balancer| balancer.id.clone());
-    let Ok(balancer) = balancer else { return Ok(PastTraffic::default()) };
-    let windows = windows(observation.at, range, spec.timing.metrics_step);
-    let (Some(first), Some(last)) = (windows.first(), windows.last()) else {
+    let Ok(balancer) = observation.require_load_balancer(spec) else {
         return Ok(PastTraffic::default());
     };
+    let windows = windows(observation.at, range, spec.timing.metrics_step);
+    let Some(&newest) = windows.last() else { return Ok(PastTraffic::default()) };
+    let whole = Window { start: windows[0].start, end: newest.end };
+
+    let requests = read_requests(cloud, &balancer.id, &windows).await?;
+    // The number of droplets rarely changes, so a few old samples are enough. The newest ones are
+    // needed to compare requests and CPU usage.
+    let healthy = read_healthy_counts(cloud, &balancer.id, observation, &[whole, newest]).await?;
+    let cpu = read_cpu(cloud, observation, newest).await?;
+
+    let capacity =
+        estimate_capacity(&requests, &cpu, |at| count_serving(observation, &healthy, at));
+    let counts = healthy.into_iter().map(|(at, count)| Sample { at, value: count as f64 });
+    Ok(PastTraffic { requests, healthy: Series::new(counts), capacity })
+}
+
+async fn read_requests(
+    cloud: &dyn DynCloud,
+    balancer: &LoadBalancerId,
+    windows: &[Window],
+) -> Result<Series, CloudError> {
     let jobs: Vec<Job> = windows.iter().map(|window| requests_job(balancer, *window)).collect();
-    let responses = stream::iter(jobs).map(|job| async move { fetch(cloud, &job).await });
-    let responses: Vec<_> = responses.buffered(PARALLEL_REQUESTS).try_collect().await?;
+    let fetches = stream::iter(jobs).map(|job| async move { fetch(cloud, &job).await });
+    let responses: Vec<_> = fetches.buffered(PARALLEL_REQUESTS).try_collect().await?;
+
     let samples =
         responses.iter().flat_map(|response| convert::load_balancer(Metric::Requests, response));
-    let requests = Series::new(samples);
+    Ok(Series::new(samples))
+}
 
-    // The number of droplets rarely changes, so that a few old samples are enough. The newest ones
-    // are needed to compare requests and CPU usage.
+async fn read_healthy_counts(
+    cloud: &dyn DynCloud,
+    balancer: &LoadBalancerId,
+    observation: &Observation,
+    windows: &[Window],
+) -> Result<BTreeMap<Timestamp, usize>, CloudError> {
     let droplets: Vec<&Droplet> =
         observation.members.iter().map(|member| &member.droplet).collect();
+
     let mut checks = HealthChecks::default();
-    for window in [Window { end: last.end, ..*first }, *last] {
+    for &window in windows {
         let job =
             Job::Health { id: balancer.clone(), window, serving: Vec::new(), span: Span::Past };
         checks.add(fetch(cloud, &job).await?.balancer(), &droplets);
     }
-    let healthy = checks.count_healthy();
-    let cpu = read_cpu(cloud, observation, *last).await?;
-    let capacity =
-        estimate_capacity(&requests, &cpu, |at| count_serving(observation, &healthy, at));
-    let healthy = healthy.into_iter().map(|(at, count)| Sample { at, value: count as f64 });
-    Ok(PastTraffic { requests, healthy: Series::new(healthy), capacity })
+    Ok(checks.count_healthy())
 }
 
 /// Splits a range into equal windows. They are short enough that the API returns every sample,
@@ -87,15 +107,26 @@ fn windows(now: Timestamp, range: Duration, step: Duration) -> Vec<Window> {
     let step_s = i64::try_from(step.as_secs()).unwrap_or(i64::MAX).max(1);
     let fine_s = step_s * i64::from(FINE_STEPS);
     let range_s = i64::try_from(range.as_secs()).unwrap_or(i64::MAX);
-    let count = ((range_s + fine_s - 1) / fine_s).clamp(1, MAX_WINDOWS.into());
-    // The API may count its steps from the start of the window.
-    let length = (range_s / count + step_s - 1) / step_s * step_s;
-    let end = now.as_second().div_euclid(step_s) * step_s;
-    let window = |back: i64| {
-        let start = Timestamp::from_second(end - back * length).ok()?;
-        Some(Window { start, end: Timestamp::from_second(end - (back - 1) * length).ok()? })
-    };
-    (1..=count).rev().filter_map(window).collect()
+    let count = div_ceil(range_s, fine_s).clamp(1, MAX_WINDOWS.into());
+
+    // The API may count its steps from the start of the window, so all times are whole steps.
+    let length_s = div_ceil(range_s / count, step_s) * step_s;
+    let end_s = now.as_second().div_euclid(step_s) * step_s;
+
+    let mut windows = Vec::new();
+    for age in (1..=count).rev() {
+        let start_s = end_s - age * length_s;
+        if let Ok(start) = Timestamp::from_second(start_s)
+            && let Ok(end) = Timestamp::from_second(start_s + length_s)
+        {
+            windows.push(Window { start, end });
+        }
+    }
+    windows
+}
+
+fn div_ceil(dividend: i64, divisor: i64) -> i64 {
+    (dividend + divisor - 1) / divisor
 }
 
 fn requests_job(id: &LoadBalancerId, window: Window) -> Job {
@@ -115,7 +146,8 @@ async fn read_cpu(
         .take(MEASURED_DROPLETS)
         .map(|member| member.droplet.clone())
         .collect();
-    let responses = stream::iter(droplets).map(|droplet| async move {
+
+    let fetches = stream::iter(droplets).map(|droplet| async move {
         let job = Job::Droplet {
             id: droplet.id,
             metrics: vec![Metric::Cpu],
@@ -123,13 +155,11 @@ async fn read_cpu(
             window,
             span: Span::Past,
         };
-        Ok::<_, CloudError>(convert::droplet(
-            Metric::Cpu,
-            &fetch(cloud, &job).await?,
-            &droplet.size,
-        ))
+        let fetched = fetch(cloud, &job).await?;
+        Ok::<_, CloudError>(convert::droplet(Metric::Cpu, &fetched, &droplet.size))
     });
-    let responses: Vec<Vec<Sample>> = responses.buffered(MEASURED_DROPLETS).try_collect().await?;
+    let responses: Vec<Vec<Sample>> = fetches.buffered(MEASURED_DROPLETS).try_collect().await?;
+
     let mut cpu: BTreeMap<Timestamp, Vec<f64>> = BTreeMap::new();
     for sample in responses.into_iter().flatten() {
         cpu.entry(sample.at).or_default().push(sample.value);
@@ -144,8 +174,17 @@ fn count_serving(
     healthy: &BTreeMap<Timestamp, usize>,
     at: Timestamp,
 ) -> Option<usize> {
+    if let Some(count) = healthy.get(&at) {
+        return Some(*count);
+    }
     let is_unchanged = observation.last_scaled_at().is_none_or(|scaled_at| scaled_at < at);
-    healthy.get(&at).copied().or_else(|| is_unchanged.then(|| observation.serving().count()))
+    is_unchanged.then(|| observation.serving().count())
+}
+
+/// The load of an average droplet at one time.
+struct DropletLoad {
+    requests: f64,
+    cpu: f64,
 }
 
 /// Estimates what a droplet can handle. Only the busiest quarter of the samples counts: in the
@@ -155,15 +194,22 @@ fn estimate_capacity(
     cpu: &BTreeMap<Timestamp, Vec<f64>>,
     serving: impl Fn(Timestamp) -> Option<usize>,
 ) -> Option<Capacity> {
-    let per_droplet = |(at, cpu): (&Timestamp, &Vec<f64>)| {
-        let droplets = serving(*at).filter(|count| *count > 0)?;
-        Some((requests.at(*at)? / droplets as f64, cpu.iter().sum::<f64>() / cpu.len() as f64))
-    };
-    let mut samples: Vec<(f64, f64)> = cpu.iter().filter_map(per_droplet).collect();
-    samples.stable_sort_by(|(a, _), (b, _)| b.total_cmp(a));
+    let mut samples = Vec::new();
+    for (&at, usages) in cpu {
+        if let Some(droplets) = serving(at)
+            && droplets > 0
+            && let Some(rate) = requests.at(at)
+        {
+            let mean_cpu = usages.iter().sum::<f64>() / usages.len() as f64;
+            samples.push(DropletLoad { requests: rate / droplets as f64, cpu: mean_cpu });
+        }
+    }
+
+    samples.stable_sort_by(|left, right| right.requests.total_cmp(&left.requests));
     samples.truncate(samples.len().div_ceil(4));
-    let total_requests: f64 = samples.iter().map(|(requests, _)| requests).sum();
-    let total_cpu: f64 = samples.iter().map(|(_, cpu)| cpu).sum();
+
+    let total_requests: f64 = samples.iter().map(|sample| sample.requests).sum();
+    let total_cpu: f64 = samples.iter().map(|sample| sample.cpu).sum();
     (total_requests > 0.0 && total_cpu > 0.0).then(|| Capacity {
         requests: total_requests / total_cpu * 100.0,
         measured_at: total_cpu / samples.len() as f64,

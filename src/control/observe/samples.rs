@@ -47,7 +47,9 @@ impl Samples {
         }
         let changed =
             self.droplets.entry(id).or_default().entry(metric).or_default().merge(samples);
-        self.revision += u64::from(changed);
+        if changed {
+            self.revision += 1;
+        }
     }
 
     pub(super) fn copy_droplets(&mut self, from: &Self, ids: impl Iterator<Item = DropletId>) {
@@ -56,34 +58,33 @@ impl Samples {
 
     pub(super) fn add_balancer(&mut self, metric: Metric, samples: Vec<Sample>) {
         let changed = self.balancer.entry(metric).or_default().merge(samples);
-        self.revision += u64::from(changed);
+        if changed {
+            self.revision += 1;
+        }
     }
 
     pub(super) fn add_own(&mut self, metric: Metric, samples: Vec<Sample>) {
-        self.revision += u64::from(self.own.entry(metric).or_default().merge(samples));
+        let changed = self.own.entry(metric).or_default().merge(samples);
+        if changed {
+            self.revision += 1;
+        }
     }
 
     pub(super) fn own(&self, metric: Metric) -> &[Sample] {
         self.own.get(&metric).map(Series::samples).unwrap_or_default()
     }
 
-    pub(super) fn add_responses(&mut self, new: Vec<Responses>) {
-        self.add_balancer(
-            Metric::Errors,
-            new.iter()
-                .map(|step| Sample { at: step.at, value: step.error_share() * 100.0 })
-                .collect(),
-        );
-        let all: BTreeMap<Timestamp, Responses> = self
-            .responses
-            .take()
-            .into_iter()
-            .flatten()
-            .chain(new)
-            .map(|step| (step.at, step))
-            .collect();
-        self.responses =
-            Some(last(&all.into_values().collect::<Vec<_>>(), KEPT_RESPONSES).to_vec());
+    pub(super) fn add_responses(&mut self, fetched: Vec<Responses>) {
+        let error_percentages =
+            fetched.iter().map(|step| Sample { at: step.at, value: step.error_share() * 100.0 });
+        self.add_balancer(Metric::Errors, error_percentages.collect());
+
+        // A step that was fetched again replaces the known one.
+        let known = self.responses.take().unwrap_or_default();
+        let by_time: BTreeMap<Timestamp, Responses> =
+            known.into_iter().chain(fetched).map(|step| (step.at, step)).collect();
+        let steps: Vec<Responses> = by_time.into_values().collect();
+        self.responses = Some(last(&steps, KEPT_RESPONSES).to_vec());
     }
 
     /// Adds zeros for the times without requests, for which DigitalOcean reports no samples. A gap
@@ -92,16 +93,27 @@ impl Samples {
     pub(super) fn fill_in_idle_times(&mut self, until: Timestamp) {
         for (at, healthy) in self.checks.count_healthy() {
             let is_missing = self.balancer.values().all(|series| series.at(at).is_none());
-            let requests =
-                self.balancer.get(&Metric::Requests).map(Series::samples).unwrap_or_default();
-            let before = requests[..requests.partition_point(|sample| sample.at < at)].last();
-            let has_faded = before.is_some_and(|sample| sample.value < FADED_REQUESTS_PER_SECOND);
-            if at <= until && healthy > 0 && is_missing && has_faded {
-                for (_, series) in
-                    self.balancer.iter_mut().filter(|(metric, _)| **metric != Metric::Errors)
-                {
-                    self.revision += u64::from(series.merge([Sample { at, value: 0.0 }]));
-                }
+            if at <= until && healthy > 0 && is_missing && self.had_traffic_faded(at) {
+                self.add_zeros(at);
+            }
+        }
+    }
+
+    fn had_traffic_faded(&self, at: Timestamp) -> bool {
+        let Some(requests) = self.balancer(Metric::Requests) else { return false };
+        let samples = requests.samples();
+        let earlier = &samples[..samples.partition_point(|sample| sample.at < at)];
+        earlier.last().is_some_and(|sample| sample.value < FADED_REQUESTS_PER_SECOND)
+    }
+
+    fn add_zeros(&mut self, at: Timestamp) {
+        for (metric, series) in &mut self.balancer {
+            if *metric == Metric::Errors {
+                continue;
+            }
+            let changed = series.merge([Sample { at, value: 0.0 }]);
+            if changed {
+                self.revision += 1;
             }
         }
     }
@@ -112,7 +124,9 @@ impl Samples {
         let is_new =
             self.serving_counts.last().is_none_or(|last| last.value.total_cmp(&value).is_ne());
         self.serving_counts.merge([Sample { at, value }]);
-        self.revision += u64::from(is_new);
+        if is_new {
+            self.revision += 1;
+        }
     }
 
     /// Adds the numbers of healthy droplets before the first refresh to the serving counts.
@@ -124,14 +138,12 @@ impl Samples {
 
     pub(super) fn forget_before(&mut self, from: Timestamp) {
         let droplets = self.droplets.values_mut().flat_map(BTreeMap::values_mut);
-        for series in droplets
-            .chain(self.balancer.values_mut())
-            .chain(self.own.values_mut())
-            .chain([&mut self.serving_counts])
-        {
+        for series in droplets.chain(self.balancer.values_mut()).chain(self.own.values_mut()) {
             series.forget_before(from);
         }
+        self.serving_counts.forget_before(from);
         self.checks.forget_before(from);
+
         self.droplets.retain(|_, metrics| metrics.values().any(|series| !series.is_empty()));
         self.fetched_at.retain(|_, fetched_at| *fetched_at >= from);
     }
@@ -158,15 +170,22 @@ impl Samples {
         since: Timestamp,
         window: Duration,
     ) -> BTreeMap<Metric, Reading> {
-        let metrics = self.droplets.get(&id).into_iter().flatten();
-        let mean = |(metric, series): (&Metric, &Series)| match metric {
-            // It is read rarely, and scaling does not change it.
-            Metric::Disk => series
-                .last()
-                .map(|sample| (*metric, Reading { value: sample.value, at: sample.at })),
-            _ => Some((*metric, series.recent_mean(since, window)?)),
-        };
-        metrics.filter_map(mean).collect()
+        let Some(metrics) = self.droplets.get(&id) else { return BTreeMap::new() };
+
+        let mut readings = BTreeMap::new();
+        for (metric, series) in metrics {
+            let reading = match metric {
+                // The disk is read rarely, and scaling does not change its usage.
+                Metric::Disk => {
+                    series.last().map(|sample| Reading { value: sample.value, at: sample.at })
+                }
+                _ => series.recent_mean(since, window),
+            };
+            if let Some(reading) = reading {
+                readings.insert(*metric, reading);
+            }
+        }
+        readings
     }
 
     /// When the metrics of a droplet's agent were last fetched, even if the response was empty.
@@ -177,7 +196,7 @@ impl Samples {
     /// The time of the newest sample from a droplet's agent.
     pub(super) fn last_agent_sample(&self, id: DropletId) -> Option<Timestamp> {
         let metrics = self.droplets.get(&id)?.iter().filter(|(metric, _)| is_from_agent(**metric));
-        metrics.filter_map(|(_, series)| series.last()).map(|s| s.at).max()
+        metrics.filter_map(|(_, series)| series.last()).map(|sample| sample.at).max()
     }
 
     /// Returns the recent mean of each metric of the load balancer. Requests are divided by the
@@ -188,17 +207,18 @@ impl Samples {
         window: Duration,
         serving: usize,
     ) -> BTreeMap<Metric, Reading> {
-        let mean = |(metric, series): (&Metric, &Series)| {
-            let mut reading = series.recent_mean(since, window)?;
+        let mut readings = BTreeMap::new();
+        for (metric, series) in &self.balancer {
+            let Some(mut reading) = series.recent_mean(since, window) else { continue };
             if *metric == Metric::Requests {
                 if serving == 0 {
-                    return None;
+                    continue;
                 }
                 reading.value /= serving as f64;
             }
-            Some((*metric, reading))
-        };
-        self.balancer.iter().filter_map(mean).collect()
+            readings.insert(*metric, reading);
+        }
+        readings
     }
 
     /// Increases whenever samples change.
@@ -219,49 +239,63 @@ impl Samples {
     /// Returns one series per metric: the mean over all droplets with a sample, or the load
     /// balancer's value.
     pub fn cluster_series(&self) -> BTreeMap<Metric, Series> {
-        let mut cluster: BTreeMap<Metric, Series> = BTreeMap::new();
+        let mut cluster = BTreeMap::new();
         for metric in Metric::ALL {
-            let mut all: Vec<Sample> = self
-                .droplets
-                .values()
-                .filter_map(|m| m.get(&metric))
-                .flat_map(Series::samples)
-                .copied()
-                .collect();
-            // Each droplet's samples are already in order, which makes this sort fast.
-            all.stable_sort_by_key(|sample| sample.at);
-            if !all.is_empty() {
-                cluster.insert(metric, Series::new(all.chunk_by(|a, b| a.at == b.at).map(mean)));
+            if let Some(series) = self.mean_of_droplets(metric) {
+                cluster.insert(metric, series);
             }
         }
+
         for (metric, series) in self.balancer.iter().chain(&self.own) {
-            let per_droplet = |sample: &Sample| {
-                let droplets =
-                    if metric.is_total() { self.serving_count_at(sample.at)? } else { 1.0 };
-                Some(Sample { value: sample.value / droplets, ..*sample })
-            };
-            cluster.insert(*metric, Series::new(series.samples().iter().filter_map(per_droplet)));
+            let samples =
+                series.samples().iter().filter_map(|sample| self.per_droplet(*metric, *sample));
+            cluster.insert(*metric, Series::new(samples));
         }
         cluster
+    }
+
+    fn mean_of_droplets(&self, metric: Metric) -> Option<Series> {
+        let all_series = self.droplets.values().filter_map(|metrics| metrics.get(&metric));
+        let mut samples: Vec<Sample> = all_series.flat_map(Series::samples).copied().collect();
+        if samples.is_empty() {
+            return None;
+        }
+
+        // Each droplet's samples are already in order, which makes this sort fast.
+        samples.stable_sort_by_key(|sample| sample.at);
+        Some(Series::new(samples.chunk_by(|sample, next| sample.at == next.at).map(mean)))
+    }
+
+    /// Divides a total by the number of droplets that were serving. Other values stay as they are.
+    fn per_droplet(&self, metric: Metric, sample: Sample) -> Option<Sample> {
+        if !metric.is_total() {
+            return Some(sample);
+        }
+        Some(Sample { value: sample.value / self.serving_count_at(sample.at)?, ..sample })
     }
 
     /// Returns the number of droplets that were serving at a time. For times before the first
     /// refresh, counts the droplets that have a sample.
     pub(super) fn serving_count_at(&self, at: Timestamp) -> Option<f64> {
         let counts = self.serving_counts.samples();
-        let known = match counts.partition_point(|s| s.at <= at) {
-            0 => {
-                let has_sample = |metrics: &&BTreeMap<Metric, Series>| {
-                    metrics
-                        .values()
-                        .any(|s| s.samples().binary_search_by_key(&at, |s| s.at).is_ok())
-                };
-                self.droplets.values().filter(has_sample).count() as f64
-            }
-            i => counts[i - 1].value,
+        let earlier = &counts[..counts.partition_point(|count| count.at <= at)];
+        let count = match earlier.last() {
+            Some(latest) => latest.value,
+            None => self.count_droplets_with_sample(at) as f64,
         };
-        (known > 0.0).then_some(known)
+        (count > 0.0).then_some(count)
     }
+
+    fn count_droplets_with_sample(&self, at: Timestamp) -> usize {
+        self.droplets
+            .values()
+            .filter(|metrics| metrics.values().any(|series| has_sample(series, at)))
+            .count()
+    }
+}
+
+fn has_sample(series: &Series, at: Timestamp) -> bool {
+    series.samples().binary_search_by_key(&at, |sample| sample.at).is_ok()
 }
 
 /// Returns the mean of samples with the same time. There must be at least one.

@@ -36,6 +36,7 @@ impl Sampling {
         } else {
             (count.min(MIN_SAMPLE) / per_step).ceil().max(2.0)
         };
+
         let affordable = per_step * steps;
         let size = if affordable >= count {
             droplets
@@ -83,6 +84,7 @@ impl Sampling {
         let groups = droplets.len().div_ceil(group_size).max(1) as u64;
         let group = usize::try_from(step % groups).unwrap_or(0);
         let start = (group * group_size).min(droplets.len().saturating_sub(self.size));
+
         let round = step / groups;
         // Numbers from similar seeds are similar, so this is done twice.
         let random = |seed| fastrand::Rng::with_seed(seed).u64(..);
