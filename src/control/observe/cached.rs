@@ -6,6 +6,7 @@ use jiff::Timestamp;
 
 use super::ClusterObserver;
 use super::schedule::is_same_step;
+use crate::io::cloud::Window;
 use crate::model::cluster::{DropletId, Metric, Observation, Series};
 
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -31,7 +32,8 @@ impl ClusterObserver {
         let mut observer = self.with_requests(Arc::unwrap_or_clone(cache.requests));
         if let Some(until) = cache.complete_until {
             // A young load balancer has periods without samples, which stay empty.
-            observer.schedule.set_known_requests(Some((Timestamp::MIN, until)));
+            let known = Window { start: Timestamp::MIN, end: until };
+            observer.schedule.set_known_requests(Some(known));
         }
         observer.cached_series = cache.shown;
         observer
@@ -55,6 +57,7 @@ impl ClusterObserver {
                 }
             }
         }
+
         let complete_until = self.schedule.forecast_known_until(&self.spec.timing);
         CachedMetrics { requests: Arc::clone(&self.requests), complete_until, shown }
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::Samples;
+use crate::io::cloud::Window;
 use crate::model::cluster::{Estimate, LoadSample, Member, Metric, Observation, Scope, Series};
 use crate::model::policy::target::is_saturated;
 
@@ -17,10 +18,12 @@ pub fn calculate(
     samples: &Samples,
     metrics: &[Metric],
     step: Duration,
-    (since, until): (Timestamp, Timestamp),
+    window: Window,
 ) -> Vec<LoadSample> {
-    let members =
-        observation.members.iter().map(|member| (member, samples.checks.results(&member.droplet)));
+    let members = observation
+        .members
+        .iter()
+        .map(|member| CheckedMember { member, results: samples.checks.results(&member.droplet) });
     let past = Past {
         observation,
         samples,
@@ -29,7 +32,7 @@ pub fn calculate(
     };
 
     let mut loads = Vec::new();
-    for at in samples.times(since, until) {
+    for at in samples.times(window.start, window.end) {
         loads.extend(past.load(at, metrics, step, &loads));
     }
     loads
@@ -42,7 +45,10 @@ const TOLERANCE: f64 = 1.1;
 const REFERENCE_SAMPLES: usize = 5;
 
 /// A droplet with the results of its health check.
-type CheckedMember<'a> = (&'a Member, Option<&'a Series>);
+struct CheckedMember<'a> {
+    member: &'a Member,
+    results: Option<&'a Series>,
+}
 
 struct Past<'a> {
     observation: &'a Observation,
@@ -67,28 +73,19 @@ impl Past<'_> {
         {
             return None;
         }
-        let count = self.count(at);
-        let read: Vec<_> =
-            self.members.iter().filter(|m| m.0.is_sampled && self.served(m, at)).collect();
+
+        let sampled: Vec<_> = self
+            .members
+            .iter()
+            .filter(|checked| checked.member.is_sampled && self.served(checked, at))
+            .collect();
         // A droplet that joined during the step would lower the mean.
         let settled: Vec<_> =
-            read.iter().copied().filter(|member| self.served(member, start)).collect();
-        let measured = if settled.is_empty() { &read } else { &settled };
-        let is_whole = self.members.iter().all(|(member, _)| member.is_sampled);
-        let estimate = |metric: &Metric| {
-            let estimate = match metric.scope() {
-                Scope::Droplet => {
-                    let values: Vec<f64> =
-                        measured.iter().filter_map(|(m, _)| self.value(m, *metric, at)).collect();
-                    Estimate::from_sample(&values, if is_whole { 0 } else { count })?
-                }
-                Scope::Own => return None,
-                Scope::LoadBalancer => Estimate::exact(self.samples.balancer(*metric)?.at(at)?),
-            };
-            estimate.value.is_finite().then_some((*metric, estimate))
-        };
-        let mut values: BTreeMap<Metric, Estimate> = metrics.iter().filter_map(estimate).collect();
+            sampled.iter().copied().filter(|checked| self.served(checked, start)).collect();
+        let measured = if settled.is_empty() { &sampled } else { &settled };
+        let mut values = self.estimates(metrics, measured, at);
 
+        // The load balancer reports the requests of all droplets together.
         let serving = self.mean_count(start, at, &values, earlier);
         if let Some(total) = values.remove(&Metric::Requests)
             && serving > 0.0
@@ -96,13 +93,61 @@ impl Past<'_> {
             values.insert(Metric::Requests, Estimate::exact(total.value / serving));
         }
 
-        let is_known = |member: &Member, metric: &Metric| {
-            metric.scope() != Scope::Droplet || self.value(member, *metric, at).is_some()
-        };
+        if values.is_empty() {
+            return None;
+        }
+
         let reporting =
-            read.iter().filter(|(m, _)| metrics.iter().all(|metric| is_known(m, metric))).count();
-        let missing = read.len() - reporting;
-        (!values.is_empty()).then_some(LoadSample { at, serving, reporting, missing, values })
+            sampled.iter().filter(|checked| self.reports_all(checked.member, metrics, at)).count();
+        Some(LoadSample { at, serving, reporting, missing: sampled.len() - reporting, values })
+    }
+
+    /// Returns the value of each metric that is known at a time.
+    fn estimates(
+        &self,
+        metrics: &[Metric],
+        measured: &[&CheckedMember<'_>],
+        at: Timestamp,
+    ) -> BTreeMap<Metric, Estimate> {
+        let mut estimates = BTreeMap::new();
+        for &metric in metrics {
+            let estimate = match metric.scope() {
+                Scope::Droplet => self.estimate_mean(metric, measured, at),
+                Scope::LoadBalancer => {
+                    let value = self.samples.balancer(metric).and_then(|series| series.at(at));
+                    value.map(Estimate::exact)
+                }
+                Scope::Own => None,
+            };
+            if let Some(estimate) = estimate
+                && estimate.value.is_finite()
+            {
+                estimates.insert(metric, estimate);
+            }
+        }
+        estimates
+    }
+
+    fn estimate_mean(
+        &self,
+        metric: Metric,
+        measured: &[&CheckedMember<'_>],
+        at: Timestamp,
+    ) -> Option<Estimate> {
+        let values: Vec<f64> =
+            measured.iter().filter_map(|checked| self.value(checked.member, metric, at)).collect();
+
+        // If all droplets are read, there is no larger population and so no margin of error.
+        let reads_all = self.members.iter().all(|checked| checked.member.is_sampled);
+        let population = if reads_all { 0 } else { self.count(at) };
+        Estimate::from_sample(&values, population)
+    }
+
+    fn reports_all(&self, member: &Member, metrics: &[Metric], at: Timestamp) -> bool {
+        metrics
+            .iter()
+            .filter(|metric| metric.scope() == Scope::Droplet)
+            .all(|metric| self.value(member, *metric, at).is_some())
     }
 
     /// Estimates how many droplets shared the work of a step.
@@ -125,12 +170,9 @@ impl Past<'_> {
 
         let fewest = before.min(after) as f64;
         let most = before.max(after) as f64;
+        let plausible = fewest / TOLERANCE..=most * TOLERANCE;
         match self.explaining_count(at, values, earlier) {
-            Some(count)
-                if fewest > 0.0 && (fewest / TOLERANCE..=most * TOLERANCE).contains(&count) =>
-            {
-                count.clamp(fewest, most)
-            }
+            Some(count) if fewest > 0.0 && plausible.contains(&count) => count.clamp(fewest, most),
             _ => fewest.midpoint(most),
         }
     }
@@ -142,17 +184,19 @@ impl Past<'_> {
         values: &BTreeMap<Metric, Estimate>,
         earlier: &[LoadSample],
     ) -> Option<f64> {
-        let (&metric, mean) =
-            values.get_key_value(&Metric::Cpu).or(values.get_key_value(&Metric::Load))?;
+        let metric = if values.contains_key(&Metric::Cpu) { Metric::Cpu } else { Metric::Load };
+        let mean = values.get(&metric)?;
         if is_saturated(metric, mean.value) {
             return None;
         }
+
         if metric == Metric::Cpu
             && let Some(work) = self.work_by_requests(at, earlier)
         {
             return Some(work / mean.value);
         }
-        Some(total_work(earlier.last()?, metric)? / mean.value)
+        let previous_work = total_work(earlier.last()?, metric)?;
+        Some(previous_work / mean.value)
     }
 
     /// Returns the CPU usage that the requests of a step have probably caused, on all droplets.
@@ -180,11 +224,11 @@ impl Past<'_> {
 
     /// Returns true if a droplet was serving at a time. If there are no health checks from that
     /// time, a droplet that serves now is assumed to have served since its creation.
-    fn served(&self, (member, checks): &CheckedMember<'_>, at: Timestamp) -> bool {
+    fn served(&self, checked: &CheckedMember<'_>, at: Timestamp) -> bool {
         if self.healthy_counts.contains_key(&at) {
-            checks.and_then(|checks| checks.at(at)).is_some_and(|result| result > 0.0)
+            checked.results.and_then(|results| results.at(at)).is_some_and(|result| result > 0.0)
         } else {
-            member.serves() && member.droplet.created_at < at
+            checked.member.serves() && checked.member.droplet.created_at < at
         }
     }
 }

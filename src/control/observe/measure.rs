@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::future;
 use futures::stream::{self, StreamExt};
@@ -10,17 +9,28 @@ use jiff::Timestamp;
 
 use super::health::HealthChecks;
 use super::job::{Fetched, Job, Span};
+use super::schedule::before;
 use super::{
     ClusterObserver, MetricSelection, PARALLEL_REQUESTS, convert, creation, job, load, schedule,
 };
-use crate::io::cloud::{CloudError, DynCloud};
+use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
-    Droplet, Health, LoadSample, Member, Metric, Observation, Problem, Reading, Responses, Scope,
-    elapsed,
+    Droplet, Health, LoadSample, Metric, Observation, Problem, Reading, Responses, Scope, elapsed,
 };
 use crate::model::policy::FORECAST_RANGE;
 use crate::model::policy::target::LOOKBACK_STEPS;
 use crate::util::sort::Sort;
+
+struct FinishedJob {
+    position: usize,
+    job: Job,
+    response: Result<Fetched, CloudError>,
+}
+
+struct FailedJob {
+    job: Job,
+    error: CloudError,
+}
 
 impl ClusterObserver {
     /// Reads these metrics once, for the droplets of an observation.
@@ -29,12 +39,9 @@ impl ClusterObserver {
         observation: Observation,
         essential: Vec<Metric>,
     ) -> Result<Observation, CloudError> {
-        Self {
-            selection: MetricSelection { essential, ..MetricSelection::default() },
-            ..self.fork()
-        }
-        .measure(observation)
-        .await
+        let selection = MetricSelection { essential, ..MetricSelection::default() };
+        let mut observer = Self { selection, ..self.fork() };
+        observer.measure(observation).await
     }
 
     pub(super) async fn measure(
@@ -42,71 +49,78 @@ impl ClusterObserver {
         mut observation: Observation,
     ) -> Result<Observation, CloudError> {
         self.restore_cached_series(observation.at);
-        let mut jobs = self.schedule.due(
-            &mut observation,
-            &self.selection,
-            &self.spec.timing,
-            self.cloud.usage(),
-        );
-        self.memory.request(&mut jobs, &observation);
-        let now = observation.at;
-        let cloud = &*self.cloud;
-        let mut responses: Vec<_> = stream::iter(jobs.into_iter().enumerate())
-            .map(|(turn, job)| async move {
-                // Waiting for the next minute would delay the decision. The job stays due.
-                let is_postponed = cloud.usage().is_minute_full_for_metrics(job.requests());
-                if is_postponed { None } else { Some((turn, job::fetch(cloud, &job).await, job)) }
-            })
-            .buffer_unordered(PARALLEL_REQUESTS)
-            .filter_map(future::ready)
-            .collect()
-            .await;
-        // The reported error must not depend on which request finished first.
-        responses.stable_sort_by_key(|(turn, ..)| *turn);
-        let mut failures = Vec::new();
-        for (_, response, job) in responses {
-            match response {
-                Ok(series) => self.store(&job, &series, &observation, now),
-                Err(error) => failures.push((job, error)),
-            }
-        }
-        if let Some((_, error)) = failures.iter().find(|(_, error)| error.is_unauthorized()) {
-            return Err(error.clone());
+        let failures = self.fetch_due(&mut observation).await;
+        if let Some(failure) = failures.iter().find(|failure| failure.error.is_unauthorized()) {
+            return Err(failure.error.clone());
         }
         observation.problems.extend(metrics_unread(&failures, &observation));
         observation.problems.extend(no_http_metrics(&self.selection.essential, &observation));
-        // Right after all droplets were replaced, only the results of the old ones are known.
-        let is_old = |member: &Member| elapsed(member.droplet.created_at, now) > schedule::HOUR;
-        if self.is_health_unknown && observation.serving().any(is_old) {
-            let error = "its health checks name no droplet of the cluster, so their health is \
-                         unknown"
-                .to_owned();
-            observation.problems.push(Problem::MetricsUnread {
-                sources: vec!["the load balancer".to_owned()],
-                error,
-            });
-        }
-        let needed = schedule::decision_range(&self.spec.timing);
-        let kept = needed.max(self.selection.range).max(self.selection.health_range);
-        self.samples.forget_before(now.checked_sub(kept).unwrap_or(now));
-        if let Some(until) = self.schedule.requests_known_until(&self.spec.timing) {
-            self.samples.fill_in_idle_times(until);
-        }
+        observation.problems.extend(self.unknown_health(&observation));
+
+        self.tidy_samples(observation.at);
         self.fill_in(&mut observation);
-        let is_shown = self.selection.has_forecast || observation.being_created().next().is_some();
-        if is_shown || creation::matters(&observation, &self.spec) {
+
+        let needs_creation_time = self.selection.has_forecast
+            || observation.being_created().next().is_some()
+            || creation::matters(&observation, &self.spec);
+        if needs_creation_time {
             observation.creation_time = self.creation_time.read(&*self.cloud, &observation).await;
         }
-        if let Err(unread) =
-            Box::pin(self.trial.fill_in(&*self.cloud, &mut observation, &self.spec)).await
-        {
+
+        let read_canary = Box::pin(self.canary.fill_in(&*self.cloud, &mut observation, &self.spec));
+        if let Err(unread) = read_canary.await {
             observation.problems.push(unread.problem());
         }
         Ok(observation)
     }
 
+    /// Fetches and stores the metrics that are due. Returns the jobs that have failed.
+    async fn fetch_due(&mut self, observation: &mut Observation) -> Vec<FailedJob> {
+        let usage = self.cloud.usage();
+        let mut jobs = self.schedule.due(observation, &self.selection, &self.spec.timing, usage);
+        self.memory.request(&mut jobs, observation);
+
+        let mut failures = Vec::new();
+        for FinishedJob { job, response, .. } in fetch_all(&*self.cloud, jobs).await {
+            match response {
+                Ok(series) => self.store(&job, &series, observation, observation.at),
+                Err(error) => failures.push(FailedJob { job, error }),
+            }
+        }
+        failures
+    }
+
+    /// Reports health checks that name none of the droplets.
+    fn unknown_health(&self, observation: &Observation) -> Option<Problem> {
+        // Right after all droplets were replaced, only the results of the old ones are known.
+        let has_old_droplet = observation
+            .serving()
+            .any(|member| elapsed(member.droplet.created_at, observation.at) > schedule::HOUR);
+        if !self.is_health_unknown || !has_old_droplet {
+            return None;
+        }
+
+        let error = "its health checks name no droplet of the cluster, so their health is unknown";
+        Some(Problem::MetricsUnread {
+            sources: vec!["the load balancer".to_owned()],
+            error: error.to_owned(),
+        })
+    }
+
+    /// Forgets old samples, and adds those that the API leaves out.
+    fn tidy_samples(&mut self, now: Timestamp) {
+        let needed = schedule::decision_range(&self.spec.timing);
+        let kept = needed.max(self.selection.range).max(self.selection.health_range);
+        self.samples.forget_before(before(now, kept));
+
+        if let Some(until) = self.schedule.requests_known_until(&self.spec.timing) {
+            self.samples.fill_in_idle_times(until);
+        }
+    }
+
     fn store(&mut self, job: &Job, series: &Fetched, observation: &Observation, now: Timestamp) {
         self.schedule.done(job, now);
+
         let samples = &mut self.samples;
         match job {
             Job::Droplet { id, metrics, .. } => {
@@ -114,118 +128,144 @@ impl ClusterObserver {
                 self.memory.add(&member.droplet.size, series);
                 let size = self.memory.reported(&member.droplet.size);
                 for metric in metrics {
-                    samples.add_droplet(
-                        *id,
-                        *metric,
-                        convert::droplet(*metric, series, &size),
-                        now,
-                    );
+                    let values = convert::droplet(*metric, series, &size);
+                    samples.add_droplet(*id, *metric, values, now);
                 }
             }
             Job::LoadBalancer { metric, span: Span::Window(_), .. } => {
                 Arc::make_mut(&mut self.requests).merge(convert::load_balancer(*metric, series));
             }
             Job::LoadBalancer { metric: Metric::Errors, .. } => {
-                samples.add_responses(Responses::read(
-                    series.balancer(),
-                    &[],
-                    self.spec.timing.metrics_step,
-                ));
+                let step = self.spec.timing.metrics_step;
+                samples.add_responses(Responses::read(series.balancer(), &[], step));
             }
             Job::LoadBalancer { metric, .. } => {
                 samples.add_balancer(*metric, convert::load_balancer(*metric, series));
             }
-            Job::Health { span, .. } => {
-                let droplets: Vec<&Droplet> =
-                    observation.members.iter().map(|m| &m.droplet).collect();
-                if *span == Span::Past {
-                    // Coarse results can miss a recovery. They only tell how many droplets there
-                    // were.
-                    let mut past = HealthChecks::default();
-                    past.add(series.balancer(), &droplets);
-                    samples.add_past_serving_counts(past.count_healthy());
-                    return;
-                }
-                let is_known = samples.checks.add(series.balancer(), &droplets);
-                self.is_health_unknown = !is_known;
-                samples.add_past_serving_counts(samples.checks.count_healthy());
-                self.health = samples.checks.latest(&droplets, now, self.spec.timing.metrics_step);
-            }
+            Job::Health { span, .. } => self.store_health(*span, series, observation),
         }
     }
 
-    /// Adds metrics and health to an observation. Samples from before the last scaling say nothing
-    /// about the cluster as it is now, so they are left out.
+    fn store_health(&mut self, span: Span, series: &Fetched, observation: &Observation) {
+        let samples = &mut self.samples;
+        let droplets: Vec<&Droplet> =
+            observation.members.iter().map(|member| &member.droplet).collect();
+
+        if span == Span::Past {
+            // Coarse results can miss a recovery. They only tell how many droplets there
+            // were.
+            let mut past = HealthChecks::default();
+            past.add(series.balancer(), &droplets);
+            samples.add_past_serving_counts(past.count_healthy());
+            return;
+        }
+
+        let is_known = samples.checks.add(series.balancer(), &droplets);
+        self.is_health_unknown = !is_known;
+        samples.add_past_serving_counts(samples.checks.count_healthy());
+        self.health =
+            samples.checks.latest(&droplets, observation.at, self.spec.timing.metrics_step);
+    }
+
+    /// Adds metrics and health to an observation.
     fn fill_in(&mut self, observation: &mut Observation) {
-        let now = observation.at;
-        let timing = &self.spec.timing;
-        let window = timing.metrics_window;
-        let recent = now.checked_sub(window * 2).unwrap_or(now);
-        let since = recent.max(observation.last_scaled_at().unwrap_or_default());
         self.fill_in_health(observation);
+        self.samples.record_serving_count(observation.at, observation.serving().count());
+        if !self.spec.has_load_balancer() {
+            self.samples.checks.record(observation, self.spec.timing.metrics_step);
+        }
+
+        self.fill_in_readings(observation);
+        self.fill_in_responses(observation);
+        observation.history = self.calculate_load(observation);
+        self.fill_in_custom_metrics(observation);
+
+        // Without a forecast, the requests only tell the cause of a scaling.
+        if self.selection.has_forecast || observation.requests.is_empty() {
+            self.update_requests(observation.at);
+            observation.requests = Arc::clone(&self.requests);
+        }
+    }
+
+    /// Adds the recent means. Samples from before the last scaling say nothing about the cluster as
+    /// it is now, so they are left out.
+    fn fill_in_readings(&self, observation: &mut Observation) {
+        let window = self.spec.timing.metrics_window;
+        let recent = before(observation.at, window * 2);
+        let after_scaling = recent.max(observation.last_scaled_at().unwrap_or_default());
+
         for member in &mut observation.members {
             let id = member.droplet.id;
             // A failing droplet is in no mean, and its load tells whether overload is the cause.
-            let since = if member.health == Health::Unhealthy { recent } else { since };
+            let since = if member.health == Health::Unhealthy { recent } else { after_scaling };
             member.readings = self.samples.droplet_means(id, since, window);
             member.last_sample = self.samples.last_agent_sample(id);
             member.metrics_fetched_at = self.samples.fetched_at(id);
         }
+
         let serving = observation.serving().count();
-        self.samples.record_serving_count(now, serving);
-        if !self.spec.has_load_balancer() {
-            self.samples.checks.record(observation, timing.metrics_step);
-        }
-        observation.cluster_readings = self.samples.cluster_means(since, window, serving);
+        observation.cluster_readings = self.samples.cluster_means(after_scaling, window, serving);
+    }
+
+    fn fill_in_responses(&self, observation: &mut Observation) {
         observation.responses.clone_from(&self.samples.responses);
         // Errors matter right after scaling, too.
-        if let Some(newest) = observation.recent_responses(timing).and_then(<[_]>::last).copied() {
-            observation.cluster_readings.insert(
-                Metric::Errors,
-                Reading { value: newest.error_share() * 100.0, at: newest.at },
-            );
-        }
-        observation.history = self.calculate_load(observation);
-        self.fill_in_custom_metrics(observation);
-        // Without a forecast, they only tell the cause of a scaling.
-        if self.selection.has_forecast || observation.requests.is_empty() {
-            self.update_requests(now);
-            observation.requests = Arc::clone(&self.requests);
+        if let Some([.., newest]) = observation.recent_responses(&self.spec.timing) {
+            let reading = Reading { value: newest.error_share() * 100.0, at: newest.at };
+            observation.cluster_readings.insert(Metric::Errors, reading);
         }
     }
 
     /// Adds the latest requests to the earlier ones, which a forecast keeps for two weeks.
     fn update_requests(&mut self, now: Timestamp) {
         let needed = schedule::decision_range(&self.spec.timing);
-        let before = |time: Duration| now.checked_sub(time).unwrap_or(now);
-        let latest =
-            self.samples.balancer(Metric::Requests).map(|series| series.after(before(needed)));
-        // Like in the history, later samples may not have reached another observer.
-        let until = before(self.spec.timing.metrics_step / 2);
-        let latest = latest.into_iter().flatten().filter(|sample| sample.at <= until);
         let requests = Arc::make_mut(&mut self.requests);
-        requests.merge(latest.copied());
-        requests.forget_before(before(if self.selection.has_forecast {
-            FORECAST_RANGE + needed
-        } else {
-            needed
-        }));
+
+        if let Some(series) = self.samples.balancer(Metric::Requests) {
+            // Like in the history, later samples may not have reached another observer.
+            let until = before(now, self.spec.timing.metrics_step / 2);
+            let latest = series.after(before(now, needed));
+            requests.merge(latest.iter().filter(|sample| sample.at <= until).copied());
+        }
+
+        let kept = if self.selection.has_forecast { FORECAST_RANGE + needed } else { needed };
+        requests.forget_before(before(now, kept));
     }
 
     fn calculate_load(&self, observation: &Observation) -> Vec<LoadSample> {
-        let (now, step) = (observation.at, self.spec.timing.metrics_step);
-        let before = |duration| now.checked_sub(duration).unwrap_or(now);
-        // Later samples may not have reached an observer that runs already.
-        let range = (before(step * LOOKBACK_STEPS), before(step / 2));
-        load::calculate(observation, &self.samples, &self.selection.essential, step, range)
+        let step = self.spec.timing.metrics_step;
+        let window = Window {
+            start: before(observation.at, step * LOOKBACK_STEPS),
+            // Later samples may not have reached an observer that runs already.
+            end: before(observation.at, step / 2),
+        };
+        load::calculate(observation, &self.samples, &self.selection.essential, step, window)
     }
 }
 
+/// Runs jobs in parallel, as far as this minute's requests go.
+async fn fetch_all(cloud: &dyn DynCloud, jobs: Vec<Job>) -> Vec<FinishedJob> {
+    let requests = stream::iter(jobs.into_iter().enumerate()).map(|(position, job)| async move {
+        // Waiting for the next minute would delay the decision. The job stays due.
+        if cloud.usage().is_minute_full_for_metrics(job.requests()) {
+            return None;
+        }
+        let response = job::fetch(cloud, &job).await;
+        Some(FinishedJob { position, job, response })
+    });
+    let mut finished: Vec<_> =
+        requests.buffer_unordered(PARALLEL_REQUESTS).filter_map(future::ready).collect().await;
+
+    // The reported error must not depend on which request finished first.
+    finished.stable_sort_by_key(|job| job.position);
+    finished
+}
+
 /// Reports the droplets whose metrics could not be read.
-fn metrics_unread(failures: &[(Job, CloudError)], observation: &Observation) -> Option<Problem> {
-    let (_, error) = failures.first()?;
+fn metrics_unread(failures: &[FailedJob], observation: &Observation) -> Option<Problem> {
+    let error = &failures.first()?.error;
     let mut sources: Vec<String> =
-        failures.iter().map(|(job, _)| job.source(observation)).collect();
+        failures.iter().map(|failure| failure.job.source(observation)).collect();
     let mut known = BTreeSet::new();
     sources.retain(|source| known.insert(source.clone()));
     Some(Problem::MetricsUnread { sources, error: error.to_string() })
@@ -242,7 +282,7 @@ fn no_http_metrics(essential: &[Metric], observation: &Observation) -> Option<Pr
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::cloud::{CloudErrorKind, Window};
+    use crate::io::cloud::CloudErrorKind;
     use crate::model::cluster::{DropletId, LoadBalancerId};
 
     #[test]
@@ -269,7 +309,8 @@ mod tests {
             serving: Vec::new(),
         };
         let jobs = [job(7), job(7), health, job(8), job(9), job(10)];
-        let failures: Vec<_> = jobs.into_iter().map(|job| (job, error.clone())).collect();
+        let failures: Vec<_> =
+            jobs.into_iter().map(|job| FailedJob { job, error: error.clone() }).collect();
         let report = |failures| {
             metrics_unread(failures, &Observation::empty(now)).map(|problem| problem.to_string())
         };

@@ -56,6 +56,7 @@ use futures::future::BoxFuture;
 use health::Checked;
 use jiff::Timestamp;
 use memory::MemoryTotals;
+use other_droplets::OtherDroplets;
 use own_check::OwnChecks;
 pub(crate) use past::read_traffic;
 pub use past::{Capacity, PastTraffic};
@@ -67,7 +68,7 @@ pub(crate) use snapshots::{SnapshotUsesError, read_snapshot_uses, read_unneeded_
 use trial::CanaryReader;
 pub(crate) use watched::{Interest, MetricResponses, WatchedMetrics};
 
-use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
+use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, Window};
 use crate::io::hook::Hooks;
 use crate::model::cluster::{ClusterSpec, DropletId, Metric, Observation, Series};
 
@@ -101,8 +102,7 @@ pub(crate) struct ClusterObserver {
     /// Whether the list of droplets may take several requests. At first that is unknown.
     is_large: bool,
     next_legacy_search: Option<Timestamp>,
-    /// When the droplets outside the cluster were counted, and their number if that worked.
-    other_droplets: Option<(Timestamp, Option<usize>)>,
+    other_droplets: Option<OtherDroplets>,
     creation_time: CreationTime,
     schedule: FetchSchedule,
     samples: Samples,
@@ -116,8 +116,8 @@ pub(crate) struct ClusterObserver {
     missing_preparation_tag: Option<String>,
     /// Whether the last health checks named none of the droplets.
     is_health_unknown: bool,
-    trial: CanaryReader,
-    own: Vec<own::CustomMetricReader>,
+    canary: CanaryReader,
+    custom_metrics: Vec<own::CustomMetricReader>,
 }
 
 impl ClusterObserver {
@@ -147,8 +147,8 @@ impl ClusterObserver {
             own_checks: OwnChecks::default(),
             missing_preparation_tag: None,
             is_health_unknown: false,
-            own: Vec::new(),
-            trial: CanaryReader::default(),
+            custom_metrics: Vec::new(),
+            canary: CanaryReader::default(),
             selection,
         }
     }
@@ -176,8 +176,8 @@ impl ClusterObserver {
             own_checks: self.own_checks.fork(),
             missing_preparation_tag: None,
             is_health_unknown: false,
-            own: Vec::new(),
-            trial: self.trial.clone(),
+            custom_metrics: Vec::new(),
+            canary: self.canary.clone(),
             selection: MetricSelection::default(),
         }
     }
@@ -185,9 +185,11 @@ impl ClusterObserver {
     /// Starts with these requests, which an earlier observer has read.
     #[must_use]
     pub fn with_requests(mut self, requests: Series) -> Self {
-        self.schedule.set_known_requests(
-            requests.samples().first().zip(requests.last()).map(|(a, b)| (a.at, b.at)),
-        );
+        let known = match (requests.samples().first(), requests.last()) {
+            (Some(first), Some(last)) => Some(Window { start: first.at, end: last.at }),
+            _ => None,
+        };
+        self.schedule.set_known_requests(known);
         Self { requests: Arc::new(requests), ..self }
     }
 

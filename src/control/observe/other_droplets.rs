@@ -3,10 +3,11 @@
 
 use std::time::Duration;
 
+use jiff::Timestamp;
 use tokio::time::timeout;
 
 use super::ClusterObserver;
-use crate::model::cluster::{Droplet, Observation, elapsed};
+use crate::model::cluster::{Observation, elapsed};
 
 /// How long the count is used. The list of a large account takes many requests.
 const COUNT_VALID_FOR: Duration = Duration::from_secs(120);
@@ -14,27 +15,44 @@ const COUNT_VALID_FOR: Duration = Duration::from_secs(120);
 /// Scaling up does not wait longer for the count.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The last attempt to count the droplets outside the cluster.
+#[derive(Clone, Copy)]
+pub(super) struct OtherDroplets {
+    at: Timestamp,
+    count: Option<usize>,
+}
+
 impl ClusterObserver {
     /// Adds the number of other droplets to an observation. If it stays unknown, the API still
     /// refuses a droplet too many.
     pub(crate) async fn count_other_droplets(&mut self, observation: &mut Observation) {
         let Some(limit) = observation.droplet_limit else { return };
-        if self.other_droplets.is_none_or(|(at, _)| elapsed(at, observation.at) >= COUNT_VALID_FOR)
+        if let Some(last) = self.other_droplets
+            && elapsed(last.at, observation.at) < COUNT_VALID_FOR
         {
-            // The lists can disagree about a clone that was just created or deleted.
-            let is_other =
-                |it: &&Droplet| observation.member(it.id).is_none() && !it.is_owned(&self.spec);
-            let all = timeout(TIMEOUT, self.cloud.client().all_droplets())
-                .await
-                .ok()
-                .and_then(Result::ok);
-            let count = all.map(|all| all.iter().filter(is_other).count());
-            self.other_droplets = Some((observation.at, count));
-            if (observation.count() + count.unwrap_or_default()) as u64 >= limit {
-                // A person may be about to have it raised.
-                self.names.expire_account();
-            }
+            observation.other_droplets = last.count;
+            return;
         }
-        observation.other_droplets = self.other_droplets.and_then(|(_, count)| count);
+
+        let count = self.fetch_other_count(observation).await;
+        self.other_droplets = Some(OtherDroplets { at: observation.at, count });
+        observation.other_droplets = count;
+
+        let total = observation.count() + count.unwrap_or_default();
+        if total as u64 >= limit {
+            // A person may be about to have the limit raised.
+            self.names.expire_account();
+        }
+    }
+
+    async fn fetch_other_count(&self, observation: &Observation) -> Option<usize> {
+        let Ok(Ok(droplets)) = timeout(TIMEOUT, self.cloud.client().all_droplets()).await else {
+            return None;
+        };
+        // The lists can disagree about a clone that was just created or deleted.
+        let others = droplets.iter().filter(|droplet| {
+            observation.member(droplet.id).is_none() && !droplet.is_owned(&self.spec)
+        });
+        Some(others.count())
     }
 }

@@ -11,22 +11,61 @@ use super::{ClusterObserver, schedule};
 use crate::io::cloud::Window;
 use crate::io::sources::{self, SampleSource, SourceError, SourceValue};
 use crate::model::cluster::{
-    Estimate, LoadSample, Metric, MetricOrigin, Observation, Problem, Reading, Sample, elapsed,
+    Estimate, LoadSample, Metric, MetricOrigin, Observation, Problem, Reading, Sample, Timing,
+    elapsed,
 };
 use crate::util::sort::Sort;
 
 /// The most samples that are requested of the past.
 const MAX_PAST_SAMPLES: u32 = 3000;
 
+/// Samples that are at most this many refreshes apart have no gap between them.
+const MAX_MISSED_POLLS: u32 = 6;
+
 /// One of the user's metrics, with its last result.
 pub(super) struct CustomMetricReader {
     metric: Metric,
     source: Arc<dyn SampleSource>,
-    last: Option<(Timestamp, Result<SourceValue, SourceError>)>,
+    last: Option<LastReading>,
     /// How much of its past has been requested.
     known_range: Duration,
     /// The last time at which two readings in a row had failed or had a warning.
     gap_until: Option<Timestamp>,
+}
+
+struct LastReading {
+    at: Timestamp,
+    result: Result<SourceValue, SourceError>,
+}
+
+impl CustomMetricReader {
+    fn is_due(&self, now: Timestamp, timing: &Timing) -> bool {
+        self.last.as_ref().is_none_or(|last| elapsed(last.at, now) >= timing.poll / 2)
+    }
+
+    /// Returns the current value, after those of the past `range` if they were not read before.
+    async fn read(&mut self, now: Timestamp, range: Duration, timing: &Timing) -> Vec<Sample> {
+        let result = self.source.current().await;
+
+        let mut samples = Vec::new();
+        if let Ok(current) = &result {
+            if self.known_range < range {
+                let window = Window { start: schedule::before(now, range), end: now };
+                let step = timing.poll.max(range / MAX_PAST_SAMPLES);
+                samples = self.source.past(window, step).await;
+                samples.retain(|sample| sample.at < now);
+                self.known_range = range;
+            }
+            samples.push(Sample { at: now, value: current.value });
+        }
+
+        let was_unreliable = self.last.as_ref().is_some_and(|last| !is_reliable(&last.result));
+        if was_unreliable && !is_reliable(&result) {
+            self.gap_until = Some(now);
+        }
+        self.last = Some(LastReading { at: now, result });
+        samples
+    }
 }
 
 fn is_reliable(result: &Result<SourceValue, SourceError>) -> bool {
@@ -36,43 +75,24 @@ fn is_reliable(result: &Result<SourceValue, SourceError>) -> bool {
 impl ClusterObserver {
     /// Reads these metrics, too.
     pub(crate) fn with_custom_metrics(self, origins: &BTreeMap<Metric, MetricOrigin>) -> Self {
-        let reader = |(metric, origin): (&Metric, _)| {
-            let source = sources::open(*metric, origin, Arc::clone(&self.hooks));
-            CustomMetricReader {
-                metric: *metric,
-                source,
-                last: None,
-                known_range: Duration::ZERO,
-                gap_until: None,
-            }
-        };
-        Self { own: origins.iter().map(reader).collect(), ..self }
+        let readers = origins.iter().map(|(metric, origin)| CustomMetricReader {
+            metric: *metric,
+            source: sources::open(*metric, origin, Arc::clone(&self.hooks)),
+            last: None,
+            known_range: Duration::ZERO,
+            gap_until: None,
+        });
+        Self { custom_metrics: readers.collect(), ..self }
     }
 
-    /// Asks the sources. Refreshes during an operation come too often for that.
+    /// Reads the sources that are due. Refreshes during an operation come too often to read all.
     pub(super) async fn read_custom_metrics(&mut self, now: Timestamp) {
         let timing = &self.spec.timing;
         let range = self.selection.range.max(schedule::decision_range(timing));
-        let is_due = |reader: &&mut CustomMetricReader| {
-            reader.last.as_ref().is_none_or(|(at, _)| elapsed(*at, now) >= timing.poll / 2)
-        };
-        let reads = self.own.iter_mut().filter(is_due).map(|reader| async move {
-            let result = reader.source.current().await;
-            let mut samples = Vec::new();
-            if result.is_ok() && reader.known_range < range {
-                let window = Window { start: now.checked_sub(range).unwrap_or(now), end: now };
-                samples =
-                    reader.source.past(window, timing.poll.max(range / MAX_PAST_SAMPLES)).await;
-                samples.retain(|sample| sample.at < now);
-                reader.known_range = range;
-            }
-            samples.extend(result.iter().map(|result| Sample { at: now, value: result.value }));
-            if !is_reliable(&result)
-                && reader.last.as_ref().is_some_and(|(_, last)| !is_reliable(last))
-            {
-                reader.gap_until = Some(now);
-            }
-            reader.last = Some((now, result));
+
+        let due = self.custom_metrics.iter_mut().filter(|reader| reader.is_due(now, timing));
+        let reads = due.map(|reader| async move {
+            let samples = reader.read(now, range, timing).await;
             (reader.metric, samples)
         });
         for (metric, samples) in future::join_all(reads).await {
@@ -83,44 +103,60 @@ impl ClusterObserver {
     /// Adds the metrics whose last reading has succeeded. The others are unknown at once, whatever
     /// was known before.
     pub(super) fn fill_in_custom_metrics(&self, observation: &mut Observation) {
-        // The length of a queue is known even if no worker passes its check.
-        let suspects = observation.mass_failure().filter(|_| observation.is_check_suspect());
-        let serving =
-            suspects.map_or_else(|| observation.serving().count(), |all| all.checked) as f64;
-        for CustomMetricReader { metric, last, gap_until, .. } in &self.own {
-            let Some((at, result)) = last else { continue };
-            let error = result
-                .as_ref()
-                .map_or_else(|error| Some(error.to_string()), |it| it.warning.clone());
-            let is_complete = error.is_none();
-            observation.problems.extend(
-                error.map(|error| Problem::OwnMetric { name: metric.key().to_owned(), error }),
-            );
-            let Some(SourceValue { value, .. }) = result.as_ref().ok().filter(|_| serving > 0.0)
-            else {
-                continue;
+        let serving = match observation.mass_failure() {
+            // The length of a queue is known even if no queue worker passes its check.
+            Some(failure) if observation.is_check_suspect() => failure.checked as f64,
+            _ => observation.serving().count() as f64,
+        };
+
+        for reader in &self.custom_metrics {
+            let metric = reader.metric;
+            let Some(last) = &reader.last else { continue };
+            let error = match &last.result {
+                Ok(current) => current.warning.clone(),
+                Err(error) => Some(error.to_string()),
             };
-            let value = if metric.is_total() { value / serving } else { *value };
-            observation.cluster_readings.insert(*metric, Reading { value, at: *at });
-            // While the warnings last, their values can still add droplets.
-            let gap_until = gap_until.filter(|_| is_complete);
-            let samples =
-                self.unbroken_samples(*metric).iter().filter(|sample| Some(sample.at) > gap_until);
-            let loads = samples.map(|sample| self.own_load(*metric, *sample, serving));
-            observation.history.extend(
-                loads.map(|load| LoadSample { missing: usize::from(!is_complete), ..load }),
-            );
+            if let Some(error) = error {
+                observation
+                    .problems
+                    .push(Problem::OwnMetric { name: metric.key().to_owned(), error });
+            }
+
+            if serving > 0.0
+                && let Ok(current) = &last.result
+            {
+                let value = if metric.is_total() { current.value / serving } else { current.value };
+                observation.cluster_readings.insert(metric, Reading { value, at: last.at });
+                observation.history.extend(self.past_loads(reader, current, serving));
+            }
         }
         observation.history.stable_sort_by_key(|sample| sample.at);
     }
 
+    fn past_loads(
+        &self,
+        reader: &CustomMetricReader,
+        current: &SourceValue,
+        serving_now: f64,
+    ) -> Vec<LoadSample> {
+        let samples = self.unbroken_samples(reader.metric);
+        let loads = samples.iter().map(|sample| self.own_load(reader.metric, *sample, serving_now));
+
+        if current.warning.is_some() {
+            // While the warnings last, the values count as incomplete, but can still add droplets.
+            return loads.map(|load| LoadSample { missing: 1, ..load }).collect();
+        }
+        loads.filter(|load| reader.gap_until.is_none_or(|gap_end| load.at > gap_end)).collect()
+    }
+
     /// Returns the samples since the last gap. What was needed during a gap is unknown.
     fn unbroken_samples(&self, metric: Metric) -> &[Sample] {
-        let (samples, timing) = (self.samples.own(metric), &self.spec.timing);
-        let is_gap = |pair: &[Sample]| {
-            elapsed(pair[0].at, pair[1].at) > timing.metrics_window.max(timing.poll * 6)
-        };
-        &samples[samples.windows(2).rposition(is_gap).map_or(0, |last_before| last_before + 1)..]
+        let timing = &self.spec.timing;
+        let longest_pause = timing.metrics_window.max(timing.poll * MAX_MISSED_POLLS);
+        let samples = self.samples.own(metric);
+        let mut runs =
+            samples.chunk_by(|sample, next| elapsed(sample.at, next.at) <= longest_pause);
+        runs.next_back().unwrap_or_default()
     }
 
     fn own_load(
@@ -130,10 +166,14 @@ impl ClusterObserver {
         serving_now: f64,
     ) -> LoadSample {
         let count = |at| self.samples.serving_count_at(at).unwrap_or(serving_now);
-        // A mean needs time to show that droplets were added.
-        let earlier = at.checked_sub(self.spec.timing.metrics_step).unwrap_or(at);
-        let serving =
-            if metric.is_total() { count(at) } else { f64::midpoint(count(earlier), count(at)) };
+        let serving = if metric.is_total() {
+            count(at)
+        } else {
+            // A mean needs time to show that droplets were added.
+            let earlier = schedule::before(at, self.spec.timing.metrics_step);
+            f64::midpoint(count(earlier), count(at))
+        };
+
         let value = if metric.is_total() { value / serving } else { value };
         LoadSample {
             at,

@@ -1,12 +1,13 @@
 //! Reads droplets, tags, load balancer and health: everything that an operation needs.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{self, BoxFuture, OptionFuture};
+use jiff::Timestamp;
 
 use super::assemble::{assemble, read_release};
+use super::resolve::Resolved;
 use super::trial::Unread;
 use super::{ClusterObserver, creation, health, resolve, trial};
 use crate::io::cloud::{CloudError, DynCloud, Window};
@@ -18,53 +19,74 @@ use crate::model::cluster::{
 /// How often clones are searched for that only a tag of version `2f7c62e` leads to.
 const LEGACY_SEARCH_INTERVAL: Duration = Duration::from_secs(3600);
 
+/// The plan of a release considers the responses of this many steps.
+const PLAN_RESPONSE_STEPS: u32 = 5;
+
 impl ClusterObserver {
     /// Reads droplets, tags and load balancer, without metrics.
     pub fn read(&mut self) -> BoxFuture<'_, Result<Observation, CloudError>> {
         Box::pin(async move {
-            let (cloud, spec) = (Arc::clone(&self.cloud), Arc::clone(&self.spec));
-            let droplets = Box::pin(read_droplets(&*cloud, &spec, self.is_large));
-            let leaving_tag = legacy::leaving_tag(&spec.tag);
-            let is_search_due =
-                self.next_legacy_search.is_none_or(|next| cloud.clock().now() >= next);
-            let leaving = OptionFuture::from(is_search_due.then(|| cloud.droplets(&leaving_tag)));
-            let resolved = Box::pin(self.names.resolve(&*cloud, &spec));
-            let tags = OptionFuture::from(
-                self.tags.is_due(cloud.clock().now()).then(|| self.tags.try_read(&cloud, &spec)),
-            );
-            let (droplets, leaving, resolved, tags) =
-                future::join4(droplets, leaving, resolved, tags).await;
-            let mut droplets = droplets?;
-            if let Some(leaving) = leaving.transpose()? {
-                if leaving.is_empty() {
-                    self.next_legacy_search =
-                        cloud.clock().now().checked_add(LEGACY_SEARCH_INTERVAL).ok();
-                }
-                add_missing(&mut droplets, leaving);
-            }
-            self.is_large = droplets.len() > Observation::DROPLETS_PER_REQUEST;
-            let resolved = resolved?;
-            if self.tags.compare(&droplets, &spec) && tags.is_none() {
-                self.tags.try_read(&cloud, &spec).await;
-            }
-            let mut observation = assemble(&spec, cloud.clock().now(), droplets, resolved);
+            let (droplets, resolved) = self.read_lists().await?;
+            let mut observation =
+                assemble(&self.spec, self.cloud.clock().now(), droplets, resolved);
             if !self.tags.is_known() && may_have_lost_release(&observation) {
-                self.tags.read(&*cloud, &spec).await?;
+                self.tags.read(&*self.cloud, &self.spec).await?;
             }
-            (self.base, observation.requests_left) =
-                (observation.base, Some(cloud.usage().hour_left));
-            let unused = self.tags.unused();
-            observation.lost = LostTags::find(&unused, &observation, &spec);
-            // A loss can be settled without a change on the base droplet.
-            if observation.lost != LostTags::default() || self.tags.is_outdated() {
-                self.tags.expire();
-            }
-            read_release(&mut observation, &self.tags.history(), &spec);
+            self.base = observation.base;
+            observation.requests_left = Some(self.cloud.usage().hour_left);
+
+            self.fill_in_lost_tags(&mut observation);
+            read_release(&mut observation, &self.tags.history(), &self.spec);
             self.compare_preparation(&mut observation);
-            Box::pin(self.names.resolve_version(&*cloud, &spec, &mut observation)).await?;
+            Box::pin(self.names.resolve_version(&*self.cloud, &self.spec, &mut observation))
+                .await?;
             self.fill_in_health(&mut observation);
             Ok(observation)
         })
+    }
+
+    /// Reads the droplets and what the configuration names, and updates the account's tags.
+    async fn read_lists(&mut self) -> Result<(Vec<Droplet>, Resolved), CloudError> {
+        let cloud = &*self.cloud;
+        let spec = &*self.spec;
+        let leaving_tag = legacy::leaving_tag(&spec.tag);
+        let is_legacy_search_due =
+            self.next_legacy_search.is_none_or(|next| cloud.clock().now() >= next);
+        let are_tags_due = self.tags.is_due(cloud.clock().now());
+
+        let (droplets, legacy_clones, resolved, _) = future::join4(
+            Box::pin(read_droplets(cloud, spec, self.is_large)),
+            OptionFuture::from(is_legacy_search_due.then(|| cloud.droplets(&leaving_tag))),
+            Box::pin(self.names.resolve(cloud, spec)),
+            OptionFuture::from(are_tags_due.then(|| self.tags.try_read(cloud, spec))),
+        )
+        .await;
+
+        let mut droplets = droplets?;
+        if let Some(legacy_clones) = legacy_clones.transpose()? {
+            if legacy_clones.is_empty() {
+                self.next_legacy_search =
+                    cloud.clock().now().checked_add(LEGACY_SEARCH_INTERVAL).ok();
+            }
+            add_missing(&mut droplets, legacy_clones);
+        }
+        self.is_large = droplets.len() > Observation::DROPLETS_PER_REQUEST;
+        let resolved = resolved?;
+
+        // New state on the droplets makes the account's tags outdated, unless they were just read.
+        let has_state_changed = self.tags.compare(&droplets, spec);
+        if has_state_changed && !are_tags_due {
+            self.tags.try_read(cloud, spec).await;
+        }
+        Ok((droplets, resolved))
+    }
+
+    fn fill_in_lost_tags(&mut self, observation: &mut Observation) {
+        observation.lost = LostTags::find(&self.tags.unused(), observation, &self.spec);
+        // A loss can be resolved without a change on the base droplet.
+        if observation.lost != LostTags::default() || self.tags.is_outdated() {
+            self.tags.expire();
+        }
     }
 
     /// Reads what the start of a release is checked against: also all sizes and images, and the
@@ -72,20 +94,19 @@ impl ClusterObserver {
     pub fn read_for_release(&mut self) -> BoxFuture<'_, Result<Observation, CloudError>> {
         Box::pin(async move {
             self.names = self.names.fork();
-            // Going back must work while the trial cannot be read.
+            // A rollback must work while the canary cannot be read.
             let (mut observation, _) = self.read_with_canary().await?;
             let cloud = &*self.cloud;
             let (sizes, images, droplets) =
                 future::join3(cloud.sizes(), cloud.private_images(), cloud.all_droplets()).await;
-            let window = Window {
-                start: observation.at - self.spec.timing.metrics_step * 5,
-                end: observation.at,
-            };
-            // Only the plan needs them, so that going back works without.
+
+            // Only the plan needs the responses, so a rollback works without them.
+            let step = self.spec.timing.metrics_step;
+            let window =
+                Window { start: observation.at - step * PLAN_RESPONSE_STEPS, end: observation.at };
             observation.responses =
-                trial::read_responses(cloud, &observation, window, self.spec.timing.metrics_step)
-                    .await
-                    .ok();
+                trial::read_responses(cloud, &observation, window, step).await.ok();
+
             observation.clone_sizes = resolve::or_none(sizes)?;
             observation.snapshots =
                 resolve::merge(&observation.snapshots, resolve::or_none(images)?);
@@ -101,20 +122,23 @@ impl ClusterObserver {
     /// them, the last known ones count, and a running release is blocked.
     pub fn read_with_health(&mut self) -> BoxFuture<'_, Result<Observation, CloudError>> {
         Box::pin(async move {
-            let (observation, trial) = self.read_with_canary().await?;
-            trial.map(|()| observation)
+            let (observation, canary_result) = self.read_with_canary().await?;
+            canary_result?;
+            Ok(observation)
         })
     }
 
-    /// Like [`Self::read_with_health`], but returns a temporary error of the trial beside the
+    /// Like [`Self::read_with_health`], but returns a temporary error of the canary beside the
     /// observation.
     async fn read_with_canary(
         &mut self,
     ) -> Result<(Observation, Result<(), CloudError>), CloudError> {
         let mut observation = self.read().await?;
         Box::pin(self.run_own_checks(&mut observation)).await;
+
         if let Some(balancer) = &observation.load_balancer {
-            let droplets: Vec<&Droplet> = observation.members.iter().map(|m| &m.droplet).collect();
+            let droplets: Vec<&Droplet> =
+                observation.members.iter().map(|member| &member.droplet).collect();
             let step = self.spec.timing.metrics_step;
             match health::fetch(&*self.cloud, &balancer.id, &droplets, step).await {
                 Ok(health) => self.health = health,
@@ -123,29 +147,38 @@ impl ClusterObserver {
                     observation.problems.push(Unread::health(error).problem());
                     return Ok((observation, Ok(())));
                 }
+                // The last known results still count.
                 Err(_) => {}
             }
             self.fill_in_health(&mut observation);
         }
-        if creation::has_new_workers(&observation, &self.spec) {
-            observation.creation_time = self.creation_time.read(&*self.cloud, &observation).await;
+
+        let canary_result = self.fill_in_canary(&mut observation).await;
+        Ok((observation, canary_result))
+    }
+
+    /// Returns a temporary error, and adds a lasting one to the observation as a problem.
+    async fn fill_in_canary(&mut self, observation: &mut Observation) -> Result<(), CloudError> {
+        if creation::has_new_workers(observation, &self.spec) {
+            observation.creation_time = self.creation_time.read(&*self.cloud, observation).await;
         }
-        if observation.require_intake(&self.spec).is_ok() {
-            match Box::pin(self.trial.fill_in(&*self.cloud, &mut observation, &self.spec)).await {
-                Ok(()) => {}
-                Err(unread) if unread.error.is_transient() => {
-                    return Ok((observation, Err(unread.error)));
-                }
-                Err(unread) => observation.problems.push(unread.problem()),
-            }
+        if observation.require_intake(&self.spec).is_err() {
+            return Ok(());
         }
-        Ok((observation, Ok(())))
+
+        match Box::pin(self.canary.fill_in(&*self.cloud, observation, &self.spec)).await {
+            Ok(()) => {}
+            Err(unread) if unread.error.is_transient() => return Err(unread.error),
+            Err(unread) => observation.problems.push(unread.problem()),
+        }
+        Ok(())
     }
 
     /// Adds the health checks to an observation. A clone that is being added has no health yet.
     pub(super) fn fill_in_health(&self, observation: &mut Observation) {
         for member in &mut observation.members {
-            let checked = self.health.get(&member.droplet.id).filter(|_| !member.is_pending());
+            let checked =
+                if member.is_pending() { None } else { self.health.get(&member.droplet.id) };
             member.health = checked.map_or(Health::Unknown, |checked| checked.health);
             member.failing_since = checked.and_then(|checked| checked.failing_since);
         }
@@ -163,17 +196,16 @@ async fn read_droplets(
     let (mut droplets, mut clones) = if is_large {
         // The list of clones takes several requests, and is only needed if some clones are not in
         // the first list.
-        let (tagged, clones) = future::try_join(tagged, cloud.count_tagged(&ownership)).await?;
-        let known = tagged.iter().filter(|droplet| droplet.is_owned(spec)).count();
-        // A count that is late can lack a new clone, and so hide one without the cluster's tag.
-        let is_new = |droplet: &Droplet| {
-            elapsed(droplet.created_at, cloud.clock().now()) < spec.timing.longest_lag()
-        };
-        let is_complete = clones == known as u64 && !tagged.iter().any(is_new);
-        (tagged, if is_complete { Vec::new() } else { cloud.droplets(&ownership).await? })
+        let (droplets, clone_count) =
+            future::try_join(tagged, cloud.count_tagged(&ownership)).await?;
+        if has_all_clones(&droplets, clone_count, spec, cloud.clock().now()) {
+            return Ok(droplets);
+        }
+        (droplets, cloud.droplets(&ownership).await?)
     } else {
         future::try_join(tagged, cloud.droplets(&ownership)).await?
     };
+
     // If the lists disagree about the cluster's tag, one of them is late. Then the clone must not
     // count as serving.
     for clone in clones.iter_mut().filter(|clone| Stage::of_operation(clone).is_none()) {
@@ -181,6 +213,20 @@ async fn read_droplets(
     }
     add_missing(&mut droplets, clones);
     Ok(droplets)
+}
+
+/// Returns true if the number of clones proves that all of them are among these droplets.
+fn has_all_clones(
+    droplets: &[Droplet],
+    clone_count: u64,
+    spec: &ClusterSpec,
+    now: Timestamp,
+) -> bool {
+    let listed = droplets.iter().filter(|droplet| droplet.is_owned(spec)).count();
+    // A count that is late can lack a new clone, and so hide one without the cluster's tag.
+    let may_be_late =
+        droplets.iter().any(|droplet| elapsed(droplet.created_at, now) < spec.timing.longest_lag());
+    clone_count == listed as u64 && !may_be_late
 }
 
 /// Returns true if there is no release, although a clone does not have the configured snapshot.
@@ -193,6 +239,6 @@ fn may_have_lost_release(observation: &Observation) -> bool {
 
 /// Adds the droplets that are not in the list yet.
 fn add_missing(droplets: &mut Vec<Droplet>, others: Vec<Droplet>) {
-    let known: BTreeSet<DropletId> = droplets.iter().map(|d| d.id).collect();
-    droplets.extend(others.into_iter().filter(|d| !known.contains(&d.id)));
+    let known: BTreeSet<DropletId> = droplets.iter().map(|droplet| droplet.id).collect();
+    droplets.extend(others.into_iter().filter(|droplet| !known.contains(&droplet.id)));
 }

@@ -17,8 +17,8 @@ use super::job::{Job, Span};
 use super::sampling::Sampling;
 use crate::io::cloud::{Usage, Window};
 use crate::model::cluster::{
-    Droplet, DropletId, DropletStatus, LoadBalancerSeries, Metric, Observation, Source, Timing,
-    elapsed,
+    Droplet, DropletId, DropletStatus, LoadBalancer, LoadBalancerSeries, Metric, Observation,
+    Source, Timing, elapsed,
 };
 use crate::model::policy::FORECAST_RANGE;
 use crate::model::policy::target::LOOKBACK_STEPS;
@@ -50,6 +50,12 @@ const MAX_SHOWN_STEPS: u32 = 15;
 pub(super) const DISK_STEPS: u32 = 15;
 const MAX_DISKS: usize = 50;
 
+/// A window overlaps with the last one, because rates need the sample before, and samples can be
+/// late.
+pub(super) const OVERLAP_STEPS: u32 = 3;
+
+const EVERY_STEP: u32 = 1;
+
 pub(super) const HOUR: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,7 +74,23 @@ impl FetchKey {
 }
 
 /// A job and the time it was last done.
-type DueJob = (Option<Timestamp>, Job);
+struct DueJob {
+    fetched_at: Option<Timestamp>,
+    job: Job,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct RequestCount {
+    at: Timestamp,
+    requests: f64,
+}
+
+/// The requests that the metrics of droplets may use.
+#[derive(Clone, Copy)]
+struct Budget {
+    per_step: f64,
+    per_refresh: f64,
+}
 
 /// Remembers when each series was fetched.
 #[derive(Debug, Default)]
@@ -77,11 +99,11 @@ pub struct FetchSchedule {
     /// The droplets that were serving when the health checks were fetched.
     checked: Vec<DropletId>,
     /// The period whose requests were known at the start.
-    known_requests: Option<(Timestamp, Timestamp)>,
+    known_requests: Option<Window>,
     /// The numbers of requests in the last hour.
-    sent: VecDeque<(Timestamp, f64)>,
+    sent: VecDeque<RequestCount>,
     /// The time of the first refresh, and the hourly requests that were available then.
-    first_available: Option<(Timestamp, f64)>,
+    first_available: Option<RequestCount>,
     /// The droplets that the last refresh read, unless it kept the sample before.
     last_sample: Option<BTreeSet<DropletId>>,
 }
@@ -98,7 +120,7 @@ impl FetchSchedule {
     }
 
     /// Sets the period whose requests are known already.
-    pub fn set_known_requests(&mut self, known: Option<(Timestamp, Timestamp)>) {
+    pub fn set_known_requests(&mut self, known: Option<Window>) {
         self.known_requests = known;
     }
 
@@ -152,9 +174,9 @@ impl FetchSchedule {
             let span = Span::Window(Reverse(index));
             let is_fetched =
                 self.fetched_at.contains_key(&FetchKey::LoadBalancer(Metric::Requests, span));
-            let is_known = self
-                .known_requests
-                .is_some_and(|(first, last)| first < window.end && last >= window.end.min(latest));
+            let is_known = self.known_requests.is_some_and(|known| {
+                known.start < window.end && known.end >= window.end.min(latest)
+            });
             if !is_fetched && !is_known {
                 missing.push((span, window));
             }
@@ -171,74 +193,102 @@ impl FetchSchedule {
         timing: &Timing,
         usage: Usage,
     ) -> Vec<Job> {
-        let now = observation.at;
+        let due = Due { now: observation.at, range: selection.range, timing };
         let essential = groups(&selection.essential);
-        let shown: Vec<FetchGroup> = groups(&selection.shown)
-            .into_iter()
-            .filter(|g| {
-                g.metrics != [Metric::Disk] && !essential.iter().any(|e| e.source == g.source)
-            })
-            .collect();
-        // A release needs requests, too.
-        let share = if observation.releasing.is_some() { 0.5 } else { 1.0 };
-        let per_step = self.requests_per_step(now, usage, timing) * share;
-        let per_refresh =
-            f64::from(usage.minute_left) * SHARE_OF_MINUTE * share - BALANCER_REQUESTS;
-        let previous = self.sent.back().map(|(at, _)| *at);
-        let steps = choose_sample(observation, timing, |droplets| {
-            let [per_step, per_refresh] =
-                [per_step, per_refresh].map(|budget| budget / requests(&essential));
-            let Some(previous) = previous else {
-                return Sampling::first(droplets, per_step, per_refresh);
-            };
-            let sampling = Sampling::new(droplets, per_step);
-            let is_new =
-                period(previous, sampling.steps, timing) != period(now, sampling.steps, timing);
-            if is_new { sampling.limit(droplets, per_refresh) } else { sampling }
+        let budget = self.budget(observation, usage, timing);
+        let steps = choose_sample(observation, timing, |count| {
+            self.sampling(count, requests(&essential), budget, &due)
         });
-        let ids: BTreeSet<DropletId> = observation.members.iter().map(|m| m.droplet.id).collect();
-        self.fetched_at
-            .retain(|key, _| !matches!(key, FetchKey::Droplet(id, ..) if !ids.contains(id)));
-        let read = observation.members.iter().filter(|m| m.is_sampled).map(|m| &m.droplet);
-        let droplets: Vec<&Droplet> = read.filter(|d| d.status == DropletStatus::Active).collect();
-        let is_whole = observation.members.iter().all(|m| m.is_sampled);
-        let due = Due { now, range: selection.range, timing };
+        self.forget_deleted_droplets(observation);
+
+        let droplets = sampled_droplets(observation);
         let mut jobs = self.balancer_jobs(observation, selection, &due);
         jobs.extend(
             self.droplet_jobs(&essential, &droplets, |span, at| due.window(span, at, steps)),
         );
+
         // A new sample that can't be read in this minute would count as missing data. The last one
         // serves once more.
-        let recent = jobs
-            .iter()
-            .filter(|(_, job)| job.span() == Span::Recent)
-            .map(|(_, job)| job.requests())
-            .sum();
-        if let Some(last) = self
-            .last_sample
-            .take()
-            .filter(|_| !is_whole && usage.is_minute_full_for_metrics(recent))
+        let reads_all = observation.members.iter().all(|member| member.is_sampled);
+        if !reads_all
+            && usage.is_minute_full_for_metrics(recent_requests(&jobs))
+            && let Some(last_sample) = self.last_sample.take()
         {
             for member in &mut observation.members {
-                member.is_sampled = last.contains(&member.droplet.id);
+                member.is_sampled = last_sample.contains(&member.droplet.id);
             }
             return Vec::new();
         }
         self.last_sample = Some(droplets.iter().map(|droplet| droplet.id).collect());
 
-        let left = per_step - count(&droplets) * requests(&essential) / f64::from(steps);
-        if let Some(steps) = shown_steps(count(&droplets) * requests(&shown) / left, timing)
-            && is_whole
-            && !usage.is_scarce()
-        {
-            jobs.extend(
-                self.droplet_jobs(&shown, &droplets, |span, at| due.window(span, at, steps)),
-            );
+        // Metrics that are only displayed get the requests that are left.
+        if reads_all && !usage.is_scarce() {
+            let essential_per_step = count(&droplets) * requests(&essential) / f64::from(steps);
+            let spare_per_step = budget.per_step - essential_per_step;
+            jobs.extend(self.shown_jobs(selection, &droplets, spare_per_step, &due));
         }
         if selection.shown.contains(&Metric::Disk) && !usage.is_scarce() {
             jobs.extend(self.disk_jobs(observation, &due));
         }
-        self.select_affordable(jobs, now, per_refresh + BALANCER_REQUESTS)
+
+        self.select_affordable(jobs, due.now, budget.per_refresh + BALANCER_REQUESTS)
+    }
+
+    fn budget(&mut self, observation: &Observation, usage: Usage, timing: &Timing) -> Budget {
+        // A release needs requests, too.
+        let share = if observation.releasing.is_some() { 0.5 } else { 1.0 };
+        Budget {
+            per_step: self.requests_per_step(observation.at, usage, timing) * share,
+            per_refresh: f64::from(usage.minute_left) * SHARE_OF_MINUTE * share - BALANCER_REQUESTS,
+        }
+    }
+
+    /// Returns how many of the droplets the budget allows to read, and how often.
+    fn sampling(
+        &self,
+        droplets: usize,
+        requests_per_droplet: f64,
+        budget: Budget,
+        due: &Due<'_>,
+    ) -> Sampling {
+        let droplets_per_step = budget.per_step / requests_per_droplet;
+        let droplets_per_refresh = budget.per_refresh / requests_per_droplet;
+        let Some(last_refresh) = self.sent.back() else {
+            return Sampling::first(droplets, droplets_per_step, droplets_per_refresh);
+        };
+
+        let sampling = Sampling::new(droplets, droplets_per_step);
+        let is_new_sample = due.is_due(Some(last_refresh.at), sampling.steps);
+        if is_new_sample { sampling.limit(droplets, droplets_per_refresh) } else { sampling }
+    }
+
+    fn forget_deleted_droplets(&mut self, observation: &Observation) {
+        let ids: BTreeSet<DropletId> =
+            observation.members.iter().map(|member| member.droplet.id).collect();
+        self.fetched_at.retain(|key, _| match key {
+            FetchKey::Droplet(id, ..) => ids.contains(id),
+            FetchKey::LoadBalancer(..) | FetchKey::Health(_) => true,
+        });
+    }
+
+    /// Returns the jobs for the metrics of droplets that are only displayed, apart from disks.
+    fn shown_jobs(
+        &self,
+        selection: &MetricSelection,
+        droplets: &[&Droplet],
+        spare_per_step: f64,
+        due: &Due<'_>,
+    ) -> Vec<DueJob> {
+        let mut shown = groups(&selection.shown);
+        shown.retain(|group| {
+            let is_essential =
+                selection.essential.iter().any(|metric| metric.source() == group.source);
+            !is_essential && group.metrics != [Metric::Disk]
+        });
+
+        let steps_to_read_all = count(droplets) * requests(&shown) / spare_per_step;
+        let Some(steps) = shown_steps(steps_to_read_all, due.timing) else { return Vec::new() };
+        self.droplet_jobs(&shown, droplets, |span, at| due.window(span, at, steps))
     }
 
     /// Disks fill slowly, so they are read rarely, after everything else, and in a large cluster in
@@ -247,21 +297,22 @@ impl FetchSchedule {
         let droplets: Vec<&Droplet> = observation
             .members
             .iter()
-            .filter(|m| m.stage().is_running())
-            .map(|m| &m.droplet)
+            .filter(|member| member.stage().is_running())
+            .map(|member| &member.droplet)
             .collect();
-        let window = |span, at: Option<Timestamp>| {
-            let is_due =
-                at.is_none_or(|at| elapsed(at, due.now) >= due.timing.metrics_step * DISK_STEPS);
-            (span == Span::Recent && is_due).then(|| due.recent(at))
-        };
-        let mut jobs = self.droplet_jobs(&groups(&[Metric::Disk]), &droplets, window);
-        let read = droplets.len() - jobs.len();
-        jobs.stable_sort_by_key(|(fetched_at, _)| *fetched_at);
-        jobs.into_iter()
-            .take(MAX_DISKS.saturating_sub(read))
-            .map(|(_, job)| (Some(due.now), job))
-            .collect()
+        let mut jobs = self.droplet_jobs(&groups(&[Metric::Disk]), &droplets, |span, at| {
+            due.disk_window(span, at)
+        });
+
+        let recently_read = droplets.len() - jobs.len();
+        jobs.stable_sort_by_key(|job| job.fetched_at);
+        jobs.truncate(MAX_DISKS.saturating_sub(recently_read));
+
+        // This makes the disks the least overdue of all jobs.
+        for job in &mut jobs {
+            job.fetched_at = Some(due.now);
+        }
+        jobs
     }
 
     /// Returns the most overdue jobs, as many as may be sent in this minute.
@@ -272,29 +323,38 @@ impl FetchSchedule {
         budget: f64,
     ) -> Vec<Job> {
         // Recent samples, which decisions depend on, come before the history.
-        jobs.stable_sort_by_key(|(fetched_at, job)| (job.span(), *fetched_at));
-        let mut sent = 0.0;
-        let affordable = jobs.into_iter().map(|(_, job)| job).take_while(|job| {
-            sent += job.requests();
-            sent <= budget
-        });
-        let jobs: Vec<Job> = affordable.collect();
-        self.sent.push_back((now, jobs.iter().map(Job::requests).sum()));
-        jobs
+        jobs.stable_sort_by_key(|due| (due.job.span(), due.fetched_at));
+
+        let mut affordable = Vec::new();
+        let mut requests = 0.0;
+        for DueJob { job, .. } in jobs {
+            if requests + job.requests() > budget {
+                break;
+            }
+            requests += job.requests();
+            affordable.push(job);
+        }
+
+        self.sent.push_back(RequestCount { at: now, requests });
+        affordable
     }
 
     /// Returns how many requests metrics may use in each step. Requests that others made in the
     /// last hour are subtracted.
     fn requests_per_step(&mut self, now: Timestamp, usage: Usage, timing: &Timing) -> f64 {
-        self.sent.retain(|(at, _)| elapsed(*at, now) < HOUR);
-        let available = f64::from(usage.hour_left)
-            + self.sent.iter().map(|(_, requests)| requests).sum::<f64>();
+        self.sent.retain(|sent| elapsed(sent.at, now) < HOUR);
+        let sent_by_us: f64 = self.sent.iter().map(|sent| sent.requests).sum();
+        let available = f64::from(usage.hour_left) + sent_by_us;
+
         // A program that has just started will use more in a whole hour than it has so far.
-        let (started_at, at_start) = *self.first_available.get_or_insert((now, available));
-        let expected_of_others = (at_start - available).max(0.0)
-            * HOUR.div_duration_f64(elapsed(started_at, now).max(HOUR / 2));
-        let per_hour = available.min(f64::from(usage.hour_limit) - expected_of_others).max(1.0)
-            * SHARE_OF_HOUR;
+        let first =
+            self.first_available.get_or_insert(RequestCount { at: now, requests: available });
+        let sent_by_others = (first.requests - available).max(0.0);
+        let observed_time = elapsed(first.at, now).max(HOUR / 2);
+        let expected_of_others = sent_by_others * HOUR.div_duration_f64(observed_time);
+
+        let left_by_others = f64::from(usage.hour_limit) - expected_of_others;
+        let per_hour = available.min(left_by_others).max(1.0) * SHARE_OF_HOUR;
         per_hour * timing.metrics_step.div_duration_f64(HOUR)
     }
 
@@ -309,19 +369,15 @@ impl FetchSchedule {
             let Source::Droplet(series) = group.source else { continue };
             for droplet in droplets {
                 for span in Span::ALL {
-                    let fetched_at = self
-                        .fetched_at
-                        .get(&FetchKey::Droplet(droplet.id, group.metrics[0], span))
-                        .copied();
+                    let key = FetchKey::Droplet(droplet.id, group.metrics[0], span);
+                    let fetched_at = self.fetched_at.get(&key).copied();
+                    let Some(window) = window_due(span, fetched_at) else { continue };
+
                     // There are no samples from before the droplet was created.
-                    let window = window_due(span, fetched_at)
-                        .filter(|window| droplet.created_at < window.end);
-                    if let Some(window) = window {
+                    if droplet.created_at < window.end {
                         let metrics = group.metrics.clone();
-                        jobs.push((
-                            fetched_at,
-                            Job::Droplet { id: droplet.id, metrics, series, window, span },
-                        ));
+                        let job = Job::Droplet { id: droplet.id, metrics, series, window, span };
+                        jobs.push(DueJob { fetched_at, job });
                     }
                 }
             }
@@ -336,62 +392,118 @@ impl FetchSchedule {
         due: &Due<'_>,
     ) -> Vec<DueJob> {
         let Some(balancer) = &observation.load_balancer else { return Vec::new() };
+
+        let mut jobs = self.balancer_metric_jobs(balancer, selection, due);
+        if selection.has_forecast {
+            jobs.extend(self.forecast_jobs(balancer, due));
+        }
+        let health_due = Due { range: selection.health_range, ..*due };
+        jobs.extend(self.health_jobs(balancer, observation, &health_due));
+        jobs
+    }
+
+    fn balancer_metric_jobs(
+        &self,
+        balancer: &LoadBalancer,
+        selection: &MetricSelection,
+        due: &Due<'_>,
+    ) -> Vec<DueJob> {
         let mut jobs: Vec<DueJob> = Vec::new();
-        // Without requests there is no response time. They also tell how to read a CPU sample
-        // during which droplets joined or left.
-        let needs_requests = selection.has_forecast
-            || selection.essential.contains(&Metric::ResponseTime)
-            || (selection.essential.contains(&Metric::Cpu) && balancer.forwards_http);
-        let shown = selection
-            .shown
-            .iter()
-            .filter(|metric| **metric != Metric::Errors || balancer.forwards_http);
-        let requests = needs_requests.then_some(&Metric::Requests);
-        for metric in selection.essential.iter().chain(requests).chain(shown) {
-            let Source::LoadBalancer([series, ..]) = metric.source() else { continue };
+        for metric in wanted_metrics(balancer, selection) {
+            let Source::LoadBalancer(&[series, ..]) = metric.source() else { continue };
             for span in Span::ALL {
                 let fetched_at =
-                    self.fetched_at.get(&FetchKey::LoadBalancer(*metric, span)).copied();
-                let Some(window) = due.window(span, fetched_at, 1) else { continue };
-                let (id, metric, series) = (balancer.id.clone(), *metric, *series);
-                let job = Job::LoadBalancer { id, metric, series, window, span };
-                if !jobs.iter().any(|(_, known)| *known == job) {
-                    jobs.push((fetched_at, job));
+                    self.fetched_at.get(&FetchKey::LoadBalancer(metric, span)).copied();
+                let Some(window) = due.window(span, fetched_at, EVERY_STEP) else { continue };
+
+                let job =
+                    Job::LoadBalancer { id: balancer.id.clone(), metric, series, window, span };
+                if !jobs.iter().any(|known| known.job == job) {
+                    jobs.push(DueJob { fetched_at, job });
                 }
             }
         }
-        if selection.has_forecast {
-            for (span, window) in self.missing_forecast_windows(due) {
-                let series = LoadBalancerSeries::RequestsPerSecond;
-                let job = Job::LoadBalancer {
-                    id: balancer.id.clone(),
-                    metric: Metric::Requests,
-                    series,
-                    window,
-                    span,
-                };
-                jobs.push((None, job));
-            }
-        }
-        let in_rotation =
-            observation.members.iter().filter(|m| m.is_in_rotation() && !m.is_rolling());
-        let serving: Vec<DropletId> = in_rotation.map(|m| m.droplet.id).collect();
-        let due = Due { range: selection.health_range, ..*due };
-        for span in Span::ALL {
-            let fetched_at = self.fetched_at.get(&FetchKey::Health(span)).copied();
-            // A droplet that has just joined or rebooted has newer results than the last response.
-            let is_new = span == Span::Recent && serving != self.checked;
-            let window =
-                due.window(span, fetched_at, 1).or_else(|| is_new.then(|| due.recent(fetched_at)));
-            jobs.extend(window.map(|window| {
-                (
-                    fetched_at,
-                    Job::Health { id: balancer.id.clone(), window, span, serving: serving.clone() },
-                )
-            }));
+        jobs
+    }
+
+    fn forecast_jobs(&self, balancer: &LoadBalancer, due: &Due<'_>) -> Vec<DueJob> {
+        let mut jobs = Vec::new();
+        for (span, window) in self.missing_forecast_windows(due) {
+            let job = Job::LoadBalancer {
+                id: balancer.id.clone(),
+                metric: Metric::Requests,
+                series: LoadBalancerSeries::RequestsPerSecond,
+                window,
+                span,
+            };
+            jobs.push(DueJob { fetched_at: None, job });
         }
         jobs
     }
+
+    fn health_jobs(
+        &self,
+        balancer: &LoadBalancer,
+        observation: &Observation,
+        due: &Due<'_>,
+    ) -> Vec<DueJob> {
+        let serving: Vec<DropletId> = observation
+            .members
+            .iter()
+            .filter(|member| member.is_in_rotation() && !member.is_rolling())
+            .map(|member| member.droplet.id)
+            .collect();
+
+        let mut jobs = Vec::new();
+        for span in Span::ALL {
+            let fetched_at = self.fetched_at.get(&FetchKey::Health(span)).copied();
+            // A droplet that has just joined or rebooted has newer results than the last response.
+            let window = if span == Span::Recent && serving != self.checked {
+                Some(due.recent(fetched_at))
+            } else {
+                due.window(span, fetched_at, EVERY_STEP)
+            };
+
+            if let Some(window) = window {
+                let job =
+                    Job::Health { id: balancer.id.clone(), window, span, serving: serving.clone() };
+                jobs.push(DueJob { fetched_at, job });
+            }
+        }
+        jobs
+    }
+}
+
+/// Returns the metrics to read with this load balancer, the essential ones first.
+fn wanted_metrics(balancer: &LoadBalancer, selection: &MetricSelection) -> Vec<Metric> {
+    let mut metrics = selection.essential.clone();
+
+    // Without requests there is no response time. They also tell how to read a CPU sample during
+    // which droplets joined or left.
+    let needs_requests = selection.has_forecast
+        || selection.essential.contains(&Metric::ResponseTime)
+        || (selection.essential.contains(&Metric::Cpu) && balancer.forwards_http);
+    if needs_requests {
+        metrics.push(Metric::Requests);
+    }
+
+    let is_measurable = |metric: &Metric| *metric != Metric::Errors || balancer.forwards_http;
+    metrics.extend(selection.shown.iter().copied().filter(is_measurable));
+    metrics
+}
+
+fn sampled_droplets(observation: &Observation) -> Vec<&Droplet> {
+    observation
+        .members
+        .iter()
+        .filter(|member| member.is_sampled && member.droplet.status == DropletStatus::Active)
+        .map(|member| &member.droplet)
+        .collect()
+}
+
+/// Returns how many requests these jobs need for recent samples.
+fn recent_requests(jobs: &[DueJob]) -> f64 {
+    jobs.iter().filter(|due| due.job.span() == Span::Recent).map(|due| due.job.requests()).sum()
 }
 
 /// Metrics that are calculated from the same series.
@@ -404,9 +516,10 @@ fn groups(metrics: &[Metric]) -> Vec<FetchGroup> {
     let mut groups: Vec<FetchGroup> = Vec::new();
     for metric in metrics {
         let source = metric.source();
-        if !groups.iter().any(|g| g.source == source) {
+        if !groups.iter().any(|group| group.source == source) {
             // All metrics of the same series come with one request.
-            let metrics = Metric::ALL.into_iter().filter(|m| m.source() == source).collect();
+            let metrics =
+                Metric::ALL.into_iter().filter(|other| other.source() == source).collect();
             groups.push(FetchGroup { source, metrics });
         }
     }
@@ -432,17 +545,25 @@ fn requests(groups: &[FetchGroup]) -> f64 {
 fn choose_sample(
     observation: &mut Observation,
     timing: &Timing,
-    sampling: impl FnOnce(usize) -> Sampling,
+    sampling_for: impl FnOnce(usize) -> Sampling,
 ) -> u32 {
-    let active = observation.members.iter().filter(|m| m.droplet.status == DropletStatus::Active);
-    let active: Vec<DropletId> = active.map(|m| m.droplet.id).collect();
-    let count = active.len();
-    let sampling = sampling(count);
-    let step =
-        period(observation.at, sampling.steps, timing).unsigned_abs() * u64::from(sampling.steps);
-    let sample = sampling.choose(active, step);
+    let active: Vec<DropletId> = observation
+        .members
+        .iter()
+        .filter(|member| member.droplet.status == DropletStatus::Active)
+        .map(|member| member.droplet.id)
+        .collect();
+    let active_count = active.len();
+    let sampling = sampling_for(active_count);
+
+    // The sample stays the same for a whole period.
+    let period = period(observation.at, sampling.steps, timing).unsigned_abs();
+    let first_step = period * u64::from(sampling.steps);
+    let sample = sampling.choose(active, first_step);
+
+    let reads_all = sample.len() == active_count;
     for member in &mut observation.members {
-        member.is_sampled = sample.len() == count || sample.contains(&member.droplet.id);
+        member.is_sampled = reads_all || sample.contains(&member.droplet.id);
     }
     sampling.steps
 }
@@ -483,6 +604,11 @@ pub fn decision_range(timing: &Timing) -> Duration {
     (timing.metrics_step * LOOKBACK_STEPS).max(timing.metrics_window * 2) + timing.metrics_step * 2
 }
 
+/// Returns the time that long before `at`, or `at` itself if there is no such time.
+pub(super) fn before(at: Timestamp, duration: Duration) -> Timestamp {
+    at.checked_sub(duration).unwrap_or(at)
+}
+
 /// What is due at a refresh.
 #[derive(Clone, Copy)]
 struct Due<'a> {
@@ -509,33 +635,42 @@ impl Due<'_> {
         }
     }
 
+    fn disk_window(&self, span: Span, fetched_at: Option<Timestamp>) -> Option<Window> {
+        let interval = self.timing.metrics_step * DISK_STEPS;
+        let is_due = fetched_at.is_none_or(|at| elapsed(at, self.now) >= interval);
+        (span == Span::Recent && is_due).then(|| self.recent(fetched_at))
+    }
+
     /// Returns the numbered windows that the forecast needs. The last one is not complete yet:
     /// recent samples continue it.
     fn forecast_windows(&self) -> impl Iterator<Item = (i64, Window)> + use<> {
         let length = self.fine_range().max(FORECAST_RANGE / MAX_FORECAST_WINDOWS);
-        let length = i64::try_from(length.as_secs()).unwrap_or(i64::MAX);
-        let (now, first) = (
-            self.before(self.timing.metrics_step / 2),
-            self.before(FORECAST_RANGE + decision_range(self.timing)),
-        );
-        let start = move |index: i64| Timestamp::from_second(index * length).unwrap_or(now);
-        let window =
-            move |index| (index, Window { start: start(index), end: start(index + 1).min(now) });
-        (first.as_second().div_euclid(length)..=now.as_second().div_euclid(length)).map(window)
+        let length_s = i64::try_from(length.as_secs()).unwrap_or(i64::MAX);
+        let oldest = self.before(FORECAST_RANGE + decision_range(self.timing));
+        let newest = self.before(self.timing.metrics_step / 2);
+
+        let first_index = oldest.as_second().div_euclid(length_s);
+        let last_index = newest.as_second().div_euclid(length_s);
+        (first_index..=last_index).map(move |index| {
+            let start = Timestamp::from_second(index * length_s).unwrap_or(newest);
+            let end = Timestamp::from_second((index + 1) * length_s).unwrap_or(newest);
+            (index, Window { start, end: end.min(newest) })
+        })
     }
 
-    /// Returns the window since the last response, or the whole range at first. It overlaps with
-    /// the last window, because rates need the sample before, and samples can be late.
+    /// Returns the window since the last response, or the whole range at first.
     fn recent(&self, fetched_at: Option<Timestamp>) -> Window {
         let length = match fetched_at {
-            Some(at) => elapsed(at, self.now) + self.timing.metrics_step * 3,
+            Some(at) => elapsed(at, self.now) + self.timing.metrics_step * OVERLAP_STEPS,
             None => self.range.max(decision_range(self.timing)),
         };
-        let start = self.before(length.min(self.fine_range())).as_second();
+        let start_s = self.before(length.min(self.fine_range())).as_second();
+
         // The API may count its steps from the start of the window, so that must be a multiple of
         // the step.
-        let step = i64::try_from(self.timing.metrics_step.as_secs()).unwrap_or(i64::MAX).max(1);
-        let start = Timestamp::from_second(start + (-start).rem_euclid(step)).unwrap_or(self.now);
+        let step_s = i64::try_from(self.timing.metrics_step.as_secs()).unwrap_or(i64::MAX).max(1);
+        let until_next_step_s = (-start_s).rem_euclid(step_s);
+        let start = Timestamp::from_second(start_s + until_next_step_s).unwrap_or(self.now);
         Window { start: start.min(self.now), end: self.now }
     }
 
@@ -544,7 +679,7 @@ impl Due<'_> {
     }
 
     fn before(&self, duration: Duration) -> Timestamp {
-        self.now.checked_sub(duration).unwrap_or(self.now)
+        before(self.now, duration)
     }
 }
 
