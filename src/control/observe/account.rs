@@ -13,6 +13,11 @@ use crate::model::cluster::{Observation, Resources};
 /// The droplets do not wait longer for the other lists.
 const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The lists of GPU droplets, load balancers and pools take at least one request each.
+const OTHER_LISTS: usize = 3;
+
+const BALANCERS_PER_REQUEST: usize = 50;
+
 /// A part of the account that could not be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Gap {
@@ -56,29 +61,39 @@ pub async fn read_account(
     cloud: &dyn DynCloud,
     previous: &Resources,
 ) -> Result<(Resources, Vec<Gap>), CloudError> {
-    let balancers = optional("Load balancers", cloud.load_balancers());
     let (listing, balancers, pools) = future::join3(
         cloud.readable_droplets(),
-        balancers,
+        optional("Load balancers", cloud.load_balancers()),
         optional("Autoscale Pools", cloud.pools()),
     )
     .await;
-    let DropletListing { droplets, gpu_error, hidden_tags, invalid } = listing?;
-    let known_gpus = previous
-        .droplets
-        .values()
-        .filter(|it| gpu_error.is_some() && it.size.slug.starts_with("gpu"));
-    let droplets =
-        known_gpus.cloned().chain(droplets).map(|droplet| (droplet.id, droplet)).collect();
-    let gaps =
-        [(Gap::GPU_DROPLETS, gpu_error), (Gap::SOME_DROPLETS, invalid), ("Tags", hidden_tags)]
-            .into_iter()
-            .filter_map(|(part, error)| Some(Gap { part, error: Some(error?) }))
-            .chain([balancers.as_ref().err(), pools.as_ref().err()].into_iter().flatten().cloned())
-            .collect();
+    let DropletListing { droplets: listed, gpu_error, hidden_tags, invalid } = listing?;
+
+    let mut droplets = Vec::new();
+    let mut gaps = Vec::new();
+    if let Some(error) = gpu_error {
+        let known = previous.droplets.values();
+        droplets.extend(known.filter(|droplet| droplet.size.slug.starts_with("gpu")).cloned());
+        gaps.push(Gap { part: Gap::GPU_DROPLETS, error: Some(error) });
+    }
+    droplets.extend(listed);
+
+    if let Some(error) = invalid {
+        gaps.push(Gap { part: Gap::SOME_DROPLETS, error: Some(error) });
+    }
+    if let Some(error) = hidden_tags {
+        gaps.push(Gap { part: "Tags", error: Some(error) });
+    }
+    if let Err(gap) = &balancers {
+        gaps.push(gap.clone());
+    }
+    if let Err(gap) = &pools {
+        gaps.push(gap.clone());
+    }
+
     let resources = Resources {
         at: cloud.clock().now(),
-        droplets,
+        droplets: droplets.into_iter().map(|droplet| (droplet.id, droplet)).collect(),
         balancers: balancers.unwrap_or_else(|_| previous.balancers.clone()),
         pools: pools.unwrap_or_else(|_| previous.pools.clone()),
     };
@@ -96,6 +111,7 @@ async fn optional<T>(
 /// Returns how many requests it takes to list these resources.
 pub fn listing_requests(resources: &Resources) -> u32 {
     let pages = resources.droplets.len().div_ceil(Observation::DROPLETS_PER_REQUEST).max(1);
-    u32::try_from(pages + resources.balancers.len() / 50 + resources.pools.len() + 3)
+    let more_balancer_pages = resources.balancers.len() / BALANCERS_PER_REQUEST;
+    u32::try_from(pages + OTHER_LISTS + more_balancer_pages + resources.pools.len())
         .unwrap_or(u32::MAX)
 }

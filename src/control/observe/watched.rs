@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use super::health::Checked;
 use super::job::{self, Fetched, Job, Span};
 use super::memory::MemoryTotals;
-use super::schedule::DISK_STEPS;
+use super::schedule::{DISK_STEPS, OVERLAP_STEPS, before};
 use super::{Allowance, Gap, Samples, convert};
 use crate::io::cloud::{CloudError, DynCloud, Usage, Window};
 use crate::model::cluster::{
@@ -22,20 +22,39 @@ use crate::util::sort::Sort;
 /// The first window has at least this many steps, to tell a silent agent from a missing one.
 const MIN_STEPS: u32 = 15;
 
+/// The requests that a batch leaves for the total memory, which takes one for each size of droplet.
+const MEMORY_REQUESTS: f64 = 4.0;
+
 /// What someone looks at, the most important first.
 #[derive(Debug, Default)]
 pub struct Interest {
-    /// `None` stands for the health checks.
-    pub balancers: Vec<(LoadBalancerId, Option<Metric>)>,
-    pub droplets: Vec<(DropletId, Metric)>,
+    series: Vec<SeriesKey>,
     /// How far back their history goes.
     pub range: Duration,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum SeriesKey {
-    Balancer(LoadBalancerId, Option<Metric>),
+    Health(LoadBalancerId),
+    Balancer(LoadBalancerId, Metric),
     Droplet(DropletId, Metric),
+}
+
+impl SeriesKey {
+    fn is_of_droplet(&self) -> bool {
+        matches!(self, Self::Droplet(..))
+    }
+}
+
+struct SeriesRequest {
+    key: SeriesKey,
+    window: Window,
+    job: Job,
+}
+
+struct SeriesResponse {
+    request: SeriesRequest,
+    result: Result<Fetched, CloudError>,
 }
 
 /// When a series was last requested, and the period that is complete.
@@ -45,27 +64,38 @@ struct Coverage {
     known: Option<Window>,
 }
 
+impl Coverage {
+    /// Extends the known period by a fetched window, or replaces it if there is a gap between them.
+    fn add(&mut self, window: Window) {
+        let start = match self.known {
+            Some(known) if known.end >= window.start => known.start.min(window.start),
+            _ => window.start,
+        };
+        self.known = Some(Window { start, end: window.end });
+    }
+}
+
 /// Requests that are sent together.
 pub struct MetricBatch {
-    jobs: Vec<(SeriesKey, Window, Job)>,
+    requests: Vec<SeriesRequest>,
     /// Whether something that is due had to be left out.
     pub is_cut_short: bool,
 }
 
-pub struct MetricResponses(Vec<(SeriesKey, Window, Job, Result<Fetched, CloudError>)>);
+pub struct MetricResponses(Vec<SeriesResponse>);
 
 impl MetricBatch {
     pub fn is_empty(&self) -> bool {
-        self.jobs.is_empty()
+        self.requests.is_empty()
     }
 
     /// Sends all requests at once. The allowance keeps them few.
     pub async fn fetch(self, cloud: &dyn DynCloud) -> MetricResponses {
-        let fetch = |(key, window, job)| async move {
-            let response = job::fetch(cloud, &job).await;
-            (key, window, job, response)
-        };
-        MetricResponses(future::join_all(self.jobs.into_iter().map(fetch)).await)
+        let responses = self.requests.into_iter().map(|request| async move {
+            let result = job::fetch(cloud, &request.job).await;
+            SeriesResponse { request, result }
+        });
+        MetricResponses(future::join_all(responses).await)
     }
 }
 
@@ -83,8 +113,14 @@ pub struct WatchedMetrics {
 
 impl WatchedMetrics {
     pub fn new(timing: Timing) -> Self {
-        let (coverage, droplets, balancers, memory) = Default::default();
-        Self { timing, coverage, droplets, balancers, memory, gap: None }
+        Self {
+            timing,
+            coverage: BTreeMap::new(),
+            droplets: Samples::default(),
+            balancers: BTreeMap::new(),
+            memory: MemoryTotals::default(),
+            gap: None,
+        }
     }
 
     /// Returns what is due, as far as it is allowed: first load balancers, then what was never
@@ -97,85 +133,99 @@ impl WatchedMetrics {
         allowance: &mut Allowance,
         usage: Usage,
     ) -> MetricBatch {
-        let balancers =
-            interest.balancers.iter().map(|(id, metric)| SeriesKey::Balancer(id.clone(), *metric));
-        let keys = balancers
-            .chain(interest.droplets.iter().map(|(id, metric)| SeriesKey::Droplet(*id, *metric)));
-        let is_forbidden = self.gap.as_ref().is_some_and(Gap::is_forbidden);
-        let mut due: Vec<_> = keys
-            .filter(|_| !is_forbidden)
-            .filter_map(|key| Some((self.window(&key, interest.range, now)?, key)))
-            .collect();
-        let is_row = |key: &SeriesKey| matches!(key, SeriesKey::Droplet(..));
-        due.stable_sort_by_key(|(_, key)| {
-            (is_row(key), self.coverage.get(key).map(|coverage| coverage.tried_at))
-        });
-        let (count, mut requests) = (due.len(), 0.0);
-        // One request for each size of droplet may be added below.
-        let [for_new, for_updates] =
-            [false, true].map(|is_update| allowance.available(usage, is_update) - 4.0);
-        let mut chosen = Vec::new();
-        for (window, key) in due {
-            let Some(job) = job_for(&key, window) else { continue };
-            requests += job.requests();
-            if requests
-                > if is_row(&key) && self.coverage.contains_key(&key) {
-                    for_updates
-                } else {
-                    for_new
-                }
-            {
-                break;
-            }
-            self.coverage
-                .entry(key.clone())
-                .or_insert(Coverage { tried_at: now, known: None })
-                .tried_at = now;
-            chosen.push(((key, window), job));
+        if self.gap.as_ref().is_some_and(Gap::is_forbidden) {
+            return MetricBatch { requests: Vec::new(), is_cut_short: false };
         }
-        let (keys, mut jobs): (Vec<_>, Vec<_>) = chosen.into_iter().unzip();
-        self.memory.request(&mut jobs, all);
-        if !jobs.is_empty() {
-            allowance.spend(jobs.iter().map(Job::requests).sum(), usage);
+
+        let due = self.due_requests(interest, now);
+        let due_count = due.len();
+        let mut requests = self.select_allowed(due, now, allowance, usage);
+        self.memory.request(requests.iter_mut().map(|request| &mut request.job), all);
+
+        if !requests.is_empty() {
+            allowance.spend(requests.iter().map(|request| request.job.requests()).sum(), usage);
         }
-        MetricBatch {
-            is_cut_short: jobs.len() < count,
-            jobs: keys
-                .into_iter()
-                .zip(jobs)
-                .map(|((key, window), job)| (key, window, job))
-                .collect(),
-        }
+        MetricBatch { is_cut_short: requests.len() < due_count, requests }
     }
 
-    fn window(&self, key: &SeriesKey, range: Duration, now: Timestamp) -> Option<Window> {
-        let step = self.timing.metrics_step;
-        let before = |at: Timestamp, time| at.checked_sub(time).unwrap_or(at);
-        let is_disk = matches!(key, SeriesKey::Droplet(_, Metric::Disk));
-        let start =
-            before(now, if is_disk { step * MIN_STEPS } else { range.max(step * MIN_STEPS) });
-        let start = match self.coverage.get(key) {
-            None => start,
-            Some(Coverage { known: Some(known), tried_at })
-                if known.start > start && *tried_at <= known.end =>
+    fn due_requests(&self, interest: &Interest, now: Timestamp) -> Vec<SeriesRequest> {
+        let mut due = Vec::new();
+        for key in &interest.series {
+            if let Some(window) = self.window(key, interest.range, now)
+                && let Some(job) = job_for(key, window)
             {
-                start
+                due.push(SeriesRequest { key: key.clone(), window, job });
             }
-            Some(Coverage { known, tried_at }) => {
-                let interval = if is_disk && known.is_some() { step * DISK_STEPS } else { step };
-                // Rates need the sample before, and samples can be late.
-                let continued = known
-                    .filter(|known| known.start <= start)
-                    .map_or(start, |known| before(known.end, step * 3).max(start));
-                Some(continued).filter(|_| elapsed(*tried_at, now) >= interval)?
+        }
+
+        due.stable_sort_by_key(|request| {
+            let tried_at = self.coverage.get(&request.key).map(|coverage| coverage.tried_at);
+            (request.key.is_of_droplet(), tried_at)
+        });
+        due
+    }
+
+    /// Returns the first requests, as far as the allowance goes, and marks them as tried.
+    fn select_allowed(
+        &mut self,
+        due: Vec<SeriesRequest>,
+        now: Timestamp,
+        allowance: &Allowance,
+        usage: Usage,
+    ) -> Vec<SeriesRequest> {
+        let limit_for_new = allowance.available(usage) - MEMORY_REQUESTS;
+        let limit_for_updates = allowance.available_for_updates(usage) - MEMORY_REQUESTS;
+
+        let mut allowed = Vec::new();
+        let mut cost = 0.0;
+        for request in due {
+            let is_update = request.key.is_of_droplet() && self.coverage.contains_key(&request.key);
+            let limit = if is_update { limit_for_updates } else { limit_for_new };
+            cost += request.job.requests();
+            if cost > limit {
+                break;
             }
-        };
+
+            let known = self.coverage.get(&request.key).and_then(|coverage| coverage.known);
+            self.coverage.insert(request.key.clone(), Coverage { tried_at: now, known });
+            allowed.push(request);
+        }
+        allowed
+    }
+
+    /// Returns the window to fetch, if the series is due.
+    fn window(&self, key: &SeriesKey, range: Duration, now: Timestamp) -> Option<Window> {
+        let start = self.due_start(key, range, now)?;
+
         // The API may count its steps from the start of the window.
-        let step_s = i64::try_from(step.as_secs()).unwrap_or(i64::MAX).max(1);
-        Some(Window {
-            start: Timestamp::from_second(start.as_second().div_euclid(step_s) * step_s).ok()?,
-            end: now,
-        })
+        let step_s = i64::try_from(self.timing.metrics_step.as_secs()).unwrap_or(i64::MAX).max(1);
+        let aligned = Timestamp::from_second(start.as_second().div_euclid(step_s) * step_s).ok()?;
+        Some(Window { start: aligned, end: now })
+    }
+
+    fn due_start(&self, key: &SeriesKey, range: Duration, now: Timestamp) -> Option<Timestamp> {
+        let step = self.timing.metrics_step;
+        let is_disk = matches!(key, SeriesKey::Droplet(_, Metric::Disk));
+        let length = if is_disk { step * MIN_STEPS } else { range.max(step * MIN_STEPS) };
+        let full_start = before(now, length);
+
+        let Some(coverage) = self.coverage.get(key) else { return Some(full_start) };
+        let since_attempt = elapsed(coverage.tried_at, now);
+        let Some(known) = coverage.known else {
+            // All attempts have failed so far.
+            return (since_attempt >= step).then_some(full_start);
+        };
+
+        let interval = if is_disk { step * DISK_STEPS } else { step };
+        let is_due = since_attempt >= interval;
+        if known.start > full_start {
+            // A longer history is fetched at once, unless the last attempt has failed.
+            let has_succeeded = coverage.tried_at <= known.end;
+            return (has_succeeded || is_due).then_some(full_start);
+        }
+
+        let continued_start = before(known.end, step * OVERLAP_STEPS).max(full_start);
+        is_due.then_some(continued_start)
     }
 
     /// Stores responses, and forgets what is older than `range`.
@@ -186,29 +236,31 @@ impl WatchedMetrics {
         range: Duration,
     ) {
         self.gap = None;
-        for (key, window, job, response) in responses {
-            match (response, self.coverage.get_mut(&key)) {
-                (Ok(fetched), Some(coverage)) => {
-                    let start = coverage
-                        .known
-                        .filter(|known| known.end >= window.start)
-                        .map_or(window.start, |known| known.start.min(window.start));
-                    coverage.known = Some(Window { start, ..window });
-                    self.add(&job, &fetched, resources, window.end);
+        for SeriesResponse { request, result } in responses {
+            match result {
+                Ok(fetched) => {
+                    let Some(coverage) = self.coverage.get_mut(&request.key) else { continue };
+                    coverage.add(request.window);
+                    self.add(&request.job, &fetched, resources, request.window.end);
                 }
-                // It was deleted a moment ago.
-                (Err(error), _) if !error.is_not_found() => {
+                // The droplet or load balancer was deleted a moment ago.
+                Err(error) if error.is_not_found() => {}
+                Err(error) => {
                     self.gap.get_or_insert(Gap { part: Gap::METRICS, error: Some(error) });
                 }
-                _ => {}
             }
         }
+
         let kept = range.max(self.timing.metrics_step * (MIN_STEPS + DISK_STEPS));
-        let from = resources.at.checked_sub(kept).unwrap_or(resources.at);
-        self.balancers
-            .values_mut()
-            .chain([&mut self.droplets])
-            .for_each(|samples| samples.forget_before(from));
+        self.forget_before(before(resources.at, kept));
+    }
+
+    fn forget_before(&mut self, from: Timestamp) {
+        for samples in self.balancers.values_mut() {
+            samples.forget_before(from);
+        }
+        self.droplets.forget_before(from);
+
         self.coverage.retain(|_, coverage| coverage.tried_at >= from);
         for known in self.coverage.values_mut().filter_map(|coverage| coverage.known.as_mut()) {
             known.start = known.start.max(from);
@@ -222,34 +274,24 @@ impl WatchedMetrics {
                 self.memory.add(&droplet.size, fetched);
                 let size = self.memory.reported(&droplet.size);
                 for metric in metrics {
-                    self.droplets.add_droplet(
-                        *id,
-                        *metric,
-                        convert::droplet(*metric, fetched, &size),
-                        now,
-                    );
+                    let values = convert::droplet(*metric, fetched, &size);
+                    self.droplets.add_droplet(*id, *metric, values, now);
                 }
             }
             Job::LoadBalancer { id, metric, .. } => {
                 let samples = self.balancers.entry(id.clone()).or_default();
                 match metric {
                     Metric::Errors => {
-                        samples.add_responses(Responses::read(
-                            fetched.balancer(),
-                            &[],
-                            self.timing.metrics_step,
-                        ));
+                        let step = self.timing.metrics_step;
+                        samples.add_responses(Responses::read(fetched.balancer(), &[], step));
                     }
                     _ => samples.add_balancer(*metric, convert::load_balancer(*metric, fetched)),
                 }
             }
             Job::Health { id, .. } => {
                 let droplets: Vec<&Droplet> = resources.droplets.values().collect();
-                self.balancers
-                    .entry(id.clone())
-                    .or_default()
-                    .checks
-                    .add(fetched.balancer(), &droplets);
+                let samples = self.balancers.entry(id.clone()).or_default();
+                samples.checks.add(fetched.balancer(), &droplets);
             }
         }
     }
@@ -257,25 +299,27 @@ impl WatchedMetrics {
     /// Returns the results of all health checks that were read. A droplet that fails any of them is
     /// unhealthy.
     pub fn health(&self, resources: &Resources) -> BTreeMap<DropletId, Checked> {
-        let of_pools = resources.pools.iter().flat_map(|pool| &pool.members);
-        let of_pools = of_pools.map(|(id, health)| {
-            (*id, Checked { health: *health, at: resources.at, failing_since: None })
-        });
-        let of_balancers = resources.balancers.iter().filter_map(|balancer| {
+        let mut results = Vec::new();
+        for (id, health) in resources.pools.iter().flat_map(|pool| &pool.members) {
+            results.push((*id, Checked { health: *health, at: resources.at, failing_since: None }));
+        }
+
+        // Results count for longer here, because they may be read as rarely as other metrics.
+        let step = self.timing.metrics_step * 3;
+        for balancer in &resources.balancers {
+            let Some(samples) = self.balancers.get(&balancer.id) else { continue };
             let droplets: Vec<&Droplet> =
                 balancer.members.iter().filter_map(|id| resources.droplets.get(id)).collect();
-            // They may be read as rarely as other metrics.
-            Some(self.balancers.get(&balancer.id)?.checks.latest(
-                &droplets,
-                resources.at,
-                self.timing.metrics_step * 3,
-            ))
+            results.extend(samples.checks.latest(&droplets, resources.at, step));
+        }
+
+        // The map keeps the last result of each droplet, so failures have to come last.
+        results.stable_sort_by_key(|(_, checked)| match checked.health {
+            Health::Unknown => 0,
+            Health::Healthy => 1,
+            Health::Unhealthy => 2,
         });
-        let mut all: Vec<(DropletId, Checked)> = of_pools.chain(of_balancers.flatten()).collect();
-        all.stable_sort_by_key(|(_, checked)| {
-            (checked.health == Health::Unhealthy, checked.health == Health::Healthy)
-        });
-        all.into_iter().collect()
+        results.into_iter().collect()
     }
 
     /// Returns a group as a cluster. All its running droplets count as serving, unless they fail a
@@ -286,61 +330,62 @@ impl WatchedMetrics {
         resources: &Resources,
         health: &BTreeMap<DropletId, Checked>,
     ) -> Observation {
-        let window = self.timing.metrics_window;
-        let since =
-            resources.at.checked_sub(self.timing.metrics_silent * 2).unwrap_or(resources.at);
-        let member = |id: &DropletId| {
-            // A droplet that has been off the screen for a long time counts as unread, not as
-            // silent.
-            let (checked, metrics_fetched_at) =
-                (health.get(id), self.droplets.fetched_at(*id).filter(|at| *at >= since));
-            Some(Member {
-                health: checked.map_or(Health::Unknown, |checked| checked.health),
-                failing_since: checked.and_then(|checked| checked.failing_since),
-                is_sampled: metrics_fetched_at.is_some(),
-                readings: self.droplets.droplet_means(*id, since, window),
-                last_sample: self.droplets.last_agent_sample(*id),
-                metrics_fetched_at,
-                ..Member::new(resources.droplets.get(id)?.clone(), Role::Guest, true)
-            })
-        };
-        let members = group.members.iter().filter_map(member).collect();
+        let since = before(resources.at, self.timing.metrics_silent * 2);
+        let members = group
+            .members
+            .iter()
+            .filter_map(|id| resources.droplets.get(id))
+            .map(|droplet| self.member(droplet, health.get(&droplet.id), since))
+            .collect();
         let mut observation = Observation {
             members,
             load_balancer: group.balancer.clone(),
             ..Observation::empty(resources.at)
         };
-        if let Some(samples) =
-            group.balancer.as_ref().and_then(|balancer| self.balancers.get(&balancer.id))
-        {
+
+        if let Some(samples) = self.balancer_samples(&observation) {
+            let serving = observation.serving().count();
             observation.cluster_readings =
-                samples.cluster_means(since, window, observation.serving().count());
+                samples.cluster_means(since, self.timing.metrics_window, serving);
             observation.responses.clone_from(&samples.responses);
         }
         observation
     }
 
+    fn member(&self, droplet: &Droplet, checked: Option<&Checked>, since: Timestamp) -> Member {
+        // A droplet that has been off the screen for a long time counts as unread, not as silent.
+        let metrics_fetched_at = self.droplets.fetched_at(droplet.id).filter(|at| *at >= since);
+        let is_attached = true;
+
+        Member {
+            health: checked.map_or(Health::Unknown, |checked| checked.health),
+            failing_since: checked.and_then(|checked| checked.failing_since),
+            is_sampled: metrics_fetched_at.is_some(),
+            readings: self.droplets.droplet_means(droplet.id, since, self.timing.metrics_window),
+            last_sample: self.droplets.last_agent_sample(droplet.id),
+            metrics_fetched_at,
+            ..Member::new(droplet.clone(), Role::Guest, is_attached)
+        }
+    }
+
+    fn balancer_samples(&self, observation: &Observation) -> Option<&Samples> {
+        self.balancers.get(&observation.load_balancer.as_ref()?.id)
+    }
+
     /// Returns the history of a group's metrics, and of its number of droplets.
     pub fn samples(&self, observation: &Observation, pool_history: &[PoolEvent]) -> Samples {
-        let of_balancer = observation
-            .load_balancer
-            .as_ref()
-            .and_then(|balancer| self.balancers.get(&balancer.id));
-        let mut samples = of_balancer.cloned().unwrap_or_default();
-        samples.copy_droplets(
-            &self.droplets,
-            observation.members.iter().map(|member| member.droplet.id),
-        );
-        let of_pool = || {
-            pool_history
-                .iter()
-                .filter(|event| !event.has_failed)
-                .map(|event| (event.at, event.to))
-                .collect()
+        let balancer_samples = self.balancer_samples(observation);
+        let mut samples = balancer_samples.cloned().unwrap_or_default();
+        let ids = observation.members.iter().map(|member| member.droplet.id);
+        samples.copy_droplets(&self.droplets, ids);
+
+        let past_counts = if let Some(balancer_samples) = balancer_samples {
+            balancer_samples.checks.count_healthy()
+        } else {
+            let resizes = pool_history.iter().filter(|event| !event.has_failed);
+            resizes.map(|event| (event.at, event.to)).collect()
         };
-        samples.add_past_serving_counts(
-            of_balancer.map_or_else(of_pool, |known| known.checks.count_healthy()),
-        );
+        samples.add_past_serving_counts(past_counts);
         samples.record_serving_count(observation.at, observation.serving().count());
         samples
     }
@@ -349,10 +394,8 @@ impl WatchedMetrics {
 fn job_for(key: &SeriesKey, window: Window) -> Option<Job> {
     let span = Span::Recent;
     Some(match key {
-        SeriesKey::Balancer(id, None) => {
-            Job::Health { id: id.clone(), window, span, serving: Vec::new() }
-        }
-        SeriesKey::Balancer(id, Some(metric)) => {
+        SeriesKey::Health(id) => Job::Health { id: id.clone(), window, span, serving: Vec::new() },
+        SeriesKey::Balancer(id, metric) => {
             let Source::LoadBalancer([series, ..]) = metric.source() else { return None };
             Job::LoadBalancer { id: id.clone(), metric: *metric, series: *series, window, span }
         }
@@ -367,32 +410,34 @@ fn job_for(key: &SeriesKey, window: Window) -> Option<Job> {
 }
 
 impl Interest {
+    pub fn new(range: Duration) -> Self {
+        Self { series: Vec::new(), range }
+    }
+
     /// Adds these metrics of the droplets that are running, one metric after the other.
     pub fn add_droplets(&mut self, resources: &Resources, ids: &[DropletId], metrics: &[Metric]) {
-        let is_running = |id: &&DropletId| {
-            resources.droplets.get(id).is_some_and(|it| it.status == DropletStatus::Active)
-        };
-        let metrics = metrics.iter().filter(|metric| metric.scope() == Scope::Droplet);
-        for wanted in
-            metrics.flat_map(|metric| ids.iter().filter(is_running).map(|id| (*id, *metric)))
-        {
-            if !self.droplets.contains(&wanted) {
-                self.droplets.push(wanted);
+        for metric in metrics.iter().filter(|metric| metric.scope() == Scope::Droplet) {
+            for droplet in ids.iter().filter_map(|id| resources.droplets.get(id)) {
+                let key = SeriesKey::Droplet(droplet.id, *metric);
+                if droplet.status == DropletStatus::Active && !self.series.contains(&key) {
+                    self.series.push(key);
+                }
             }
         }
     }
 
     /// Adds the health checks of a group's load balancer, and these metrics if it has them.
     pub fn add_balancer(&mut self, group: &Group, metrics: &[Metric]) {
-        let Some(balancer) = group.balancer.as_ref().filter(|_| !group.members.is_empty()) else {
+        let Some(balancer) = &group.balancer else { return };
+        if group.members.is_empty() {
             return;
-        };
-        let metrics = metrics
-            .iter()
-            .filter(|metric| balancer.forwards_http && metric.scope() == Scope::LoadBalancer)
-            .copied()
-            .map(Some);
-        self.balancers
-            .extend([None].into_iter().chain(metrics).map(|metric| (balancer.id.clone(), metric)));
+        }
+
+        self.series.push(SeriesKey::Health(balancer.id.clone()));
+        if balancer.forwards_http {
+            for metric in metrics.iter().filter(|metric| metric.scope() == Scope::LoadBalancer) {
+                self.series.push(SeriesKey::Balancer(balancer.id.clone(), *metric));
+            }
+        }
     }
 }

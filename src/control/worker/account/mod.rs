@@ -7,21 +7,19 @@ mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
-use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
-use jiff::Timestamp;
 pub use state::{AccountSetup, AccountState};
 use tokio::sync::{mpsc, watch};
-use tokio::task::{JoinError, JoinSet};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::changes::Changes;
+use super::cluster_task::resume_crash;
 use super::detail_schedule::DetailSchedule;
 use super::{
-    AppState, ClusterState, Command, ConnectionState, DropletDetail, EventKind, Outage,
-    PastMetrics, event,
+    AppState, Command, ConnectionState, DropletDetail, EventKind, Outage, PastMetrics, event,
 };
 use crate::control::backtest::savings::{NoEstimate, Savings};
 use crate::control::next::Situation;
@@ -88,7 +86,9 @@ impl AccountTask {
     ) -> Self {
         let initial = Arc::clone(&publisher.borrow());
         let offset = initial.clusters.len();
-        let (range, now) = (initial.cluster(offset).history.range, Instant::now());
+        let range = initial.cluster(offset).history.range;
+        let now = Instant::now();
+
         Self {
             cloud,
             publisher,
@@ -117,22 +117,25 @@ impl AccountTask {
     /// Runs until all command senders are dropped.
     pub async fn run(mut self, mut commands: mpsc::UnboundedReceiver<Command>) {
         loop {
-            if let Some(focus) = self.focus.filter(|_| commands.is_empty()) {
+            // A waiting command may change what has to be read.
+            if commands.is_empty()
+                && let Some(focus) = self.focus
+            {
                 self.start_due_jobs(focus);
             }
             if mem::take(&mut self.needs_publish) {
                 self.publish();
             }
+
             tokio::select! {
                 biased;
                 command = commands.recv() => match command {
                     Some(command) => self.handle_command(command),
                     None => return,
                 },
-                Some(job) = self.jobs.join_next() => match job.map_err(JoinError::try_into_panic) {
+                Some(job) = self.jobs.join_next() => match job {
                     Ok(job) => self.handle_job(job),
-                    Err(Ok(panic)) => resume_unwind(panic),
-                    Err(Err(_cancelled)) => {}
+                    Err(error) => resume_crash(error),
                 },
                 () = sleep(TICK), if self.focus.is_some() => {}
             }
@@ -143,40 +146,51 @@ impl AccountTask {
         self.publisher.send_modify(|state| {
             let state = Arc::make_mut(state);
             state.account = Some(Arc::new(self.state.clone()));
-            (state.usage, state.clock_offset) = (self.cloud.usage(), self.cloud.clock().offset());
+            state.usage = self.cloud.usage();
+            state.clock_offset = self.cloud.clock().offset();
             state.generation += 1;
         });
     }
 
-    /// It gets all commands. Those that change something are only for configured clusters.
+    /// Converts an index among all clusters to one among the watched groups.
+    fn place_of(&self, cluster: usize) -> Option<usize> {
+        let place = cluster.checked_sub(self.offset)?;
+        (place < self.state.watched.len()).then_some(place)
+    }
+
+    fn watches(&self, cluster: usize) -> bool {
+        self.place_of(cluster).is_some()
+    }
+
+    /// This task gets all commands. Those that change something are only for configured clusters.
     fn handle_command(&mut self, command: Command) {
-        let own = |index: usize| {
-            index.checked_sub(self.offset).filter(|index| *index < self.state.watched.len())
-        };
         match command {
             Command::Focus { cluster } => {
-                self.focus = own(cluster);
+                self.focus = self.place_of(cluster);
                 self.rebuild();
             }
             Command::Show { droplets, groups } => {
-                (self.shown_groups, self.shown_droplets) =
-                    (groups.into_iter().filter_map(own).collect(), droplets);
+                self.shown_groups =
+                    groups.into_iter().filter_map(|group| self.place_of(group)).collect();
+                self.shown_droplets = droplets;
             }
-            Command::Refresh { cluster } if own(cluster).is_some() => {
-                self.next_listing = self.next_listing.map(|_| Instant::now());
+            Command::Refresh { cluster } if self.watches(cluster) => {
+                if let Some(next_listing) = &mut self.next_listing {
+                    *next_listing = Instant::now();
+                }
                 self.metrics.gap = None;
                 self.state.savings.retain(|_, savings| savings.is_ok());
             }
-            Command::Range { cluster, range } if own(cluster).is_some() => {
+            Command::Range { cluster, range } if self.watches(cluster) => {
                 self.range = range;
                 self.details.set_range(range);
             }
-            Command::Inspect { cluster, droplet } if own(cluster).is_some() => {
+            Command::Inspect { cluster, droplet } if self.watches(cluster) => {
                 self.inspected = droplet;
                 let detail = self.details.inspect(droplet);
                 self.show_detail(detail);
             }
-            Command::ReportConfiguration { cluster, problem } if own(cluster).is_some() => {
+            Command::ReportConfiguration { cluster, problem } if self.watches(cluster) => {
                 self.state.warnings.push(problem);
                 self.needs_publish = true;
             }
@@ -186,26 +200,8 @@ impl AccountTask {
 
     fn handle_job(&mut self, job: AccountJob) {
         match job {
-            AccountJob::Listed(Ok((resources, gaps))) => {
-                let requests = listing_requests(&resources);
-                self.allowance.spend(requests.into(), self.cloud.usage());
-                self.next_listing = Some(Instant::now() + self.timing.poll * requests.max(4) / 2);
-                self.outage.end(resources.at);
-                let ids = resources.balancers.iter().map(|balancer| &balancer.id);
-                self.state.balancer_billing =
-                    ids.map(|id| (id.clone(), self.cloud.load_balancer_billing(id))).collect();
-                (self.state.resources, self.listing_gaps) = (Arc::new(resources), gaps);
-                self.regroup();
-            }
-            AccountJob::Listed(Err(error)) => {
-                let (now, usage) = (self.cloud.clock().now(), self.cloud.usage());
-                self.allowance.spend(listing_requests(&self.state.resources).into(), usage);
-                let retry = self.outage.fail(&error, now, usage, self.timing.poll * 2);
-                self.next_listing = Some(Instant::now() + retry.delay);
-                for cluster in &mut self.state.watched {
-                    cluster.connection = ConnectionState::failing(&error, &retry, now);
-                }
-            }
+            AccountJob::Listed(Ok((resources, gaps))) => self.handle_listing(resources, gaps),
+            AccountJob::Listed(Err(error)) => self.handle_listing_error(&error),
             AccountJob::ReadTeam(team) => self.state.team = team,
             AccountJob::Measured(responses) => {
                 self.metrics.store(responses, &self.state.resources, self.range);
@@ -224,50 +220,100 @@ impl AccountTask {
         self.rebuild();
     }
 
+    fn handle_listing(&mut self, resources: Resources, gaps: Vec<Gap>) {
+        let requests = listing_requests(&resources);
+        self.allowance.spend(requests.into(), self.cloud.usage());
+        // Each request adds half a poll interval, so that large accounts are listed less often.
+        let interval = (self.timing.poll * requests / 2).max(self.min_listing_interval());
+        self.next_listing = Some(Instant::now() + interval);
+        self.outage.end(resources.at);
+
+        let ids = resources.balancers.iter().map(|balancer| &balancer.id);
+        self.state.balancer_billing =
+            ids.map(|id| (id.clone(), self.cloud.load_balancer_billing(id))).collect();
+        self.state.resources = Arc::new(resources);
+        self.listing_gaps = gaps;
+        self.regroup();
+    }
+
+    fn handle_listing_error(&mut self, error: &CloudError) {
+        let now = self.cloud.clock().now();
+        let usage = self.cloud.usage();
+        self.allowance.spend(listing_requests(&self.state.resources).into(), usage);
+
+        let retry = self.outage.fail(error, now, usage, self.min_listing_interval());
+        self.next_listing = Some(Instant::now() + retry.delay);
+        for cluster in &mut self.state.watched {
+            cluster.connection = ConnectionState::failing(error, &retry, now);
+        }
+    }
+
+    fn min_listing_interval(&self) -> Duration {
+        self.timing.poll * 2
+    }
+
     /// Groups the new resources. A group that is gone keeps its place, without droplets.
     fn regroup(&mut self) {
-        let AccountState { watched, listed, resources, .. } = &mut self.state;
-        let groups = resources.groups();
-        let id = |cluster: &ClusterState| Some(cluster.group.as_ref()?.id.clone());
-        let mut places: BTreeMap<GroupId, usize> = watched.iter().filter_map(id).zip(0..).collect();
-        let place = |group: &Group| {
-            places.remove(&group.id).unwrap_or_else(|| {
-                watched.push(state::watch(group.clone(), &self.timing, self.range));
-                watched.len() - 1
-            })
-        };
-        *listed = groups.iter().map(place).collect();
-        let unlisted = places.iter().map(|(id, place)| (*place, resources.group(id)));
-        for (place, group) in listed.iter().copied().zip(groups).chain(unlisted) {
-            let ClusterState { spec, policy, group, .. } =
-                state::watch(group, &self.timing, self.range);
-            let cluster = &mut watched[place];
-            (cluster.spec, cluster.policy, cluster.group, cluster.connection) =
-                (spec, policy, group, ConnectionState::Live);
+        let mut unlisted = self.places_by_group();
+
+        self.state.listed.clear();
+        for group in self.state.resources.groups() {
+            let place = match unlisted.remove(&group.id) {
+                Some(place) => place,
+                None => self.add_group(group.clone()),
+            };
+            self.state.listed.push(place);
+            self.update_group(place, group);
         }
+
+        for (id, place) in unlisted {
+            self.update_group(place, self.state.resources.group(&id));
+        }
+    }
+
+    fn places_by_group(&self) -> BTreeMap<GroupId, usize> {
+        let groups = self.state.watched.iter().filter_map(|cluster| cluster.group.as_ref());
+        groups.enumerate().map(|(place, group)| (group.id.clone(), place)).collect()
+    }
+
+    /// Starts to watch a group, and returns its place.
+    fn add_group(&mut self, group: Group) -> usize {
+        self.state.watched.push(state::watch(group, &self.timing, self.range));
+        self.state.watched.len() - 1
+    }
+
+    fn update_group(&mut self, place: usize, group: Group) {
+        let updated = state::watch(group, &self.timing, self.range);
+        let cluster = &mut self.state.watched[place];
+        cluster.spec = updated.spec;
+        cluster.policy = updated.policy;
+        cluster.group = updated.group;
+        cluster.connection = ConnectionState::Live;
     }
 
     /// Combines the groups with their metrics. Only the one with the focus gets a history and
     /// events.
     fn rebuild(&mut self) {
-        let AccountState { watched, resources, gaps, .. } = &mut self.state;
         self.needs_publish = true;
-        if resources.at == Timestamp::default() {
+        if !self.state.was_listed() {
             return;
         }
+
+        let AccountState { watched, resources, gaps, .. } = &mut self.state;
         *gaps = self.listing_gaps.iter().chain(&self.metrics.gap).cloned().collect();
         let health = self.metrics.health(resources);
+
         for (index, cluster) in watched.iter_mut().enumerate() {
             let Some(group) = &cluster.group else { continue };
             let observation = self.metrics.observation(group, resources, &health);
             let findings = watched_findings(&observation, &cluster.spec, &cluster.policy);
+
             cluster.history = Arc::default();
             if self.focus == Some(index) {
                 let memory = self.memories.entry(index).or_default();
-                cluster.history = Arc::new(PastMetrics::new(
-                    &self.metrics.samples(&observation, &memory.pool_history),
-                    self.range,
-                ));
+                let samples = self.metrics.samples(&observation, &memory.pool_history);
+                cluster.history = Arc::new(PastMetrics::new(&samples, self.range));
+
                 let situation = Situation {
                     observation: &observation,
                     spec: &cluster.spec,
@@ -277,43 +323,42 @@ impl AccountTask {
                     event::record(cluster, observation.at, kind);
                 }
             }
-            (cluster.observation, cluster.findings) =
-                (Some(Arc::new(observation)), Arc::new(findings));
+
+            cluster.observation = Some(Arc::new(observation));
+            cluster.findings = Arc::new(findings);
         }
     }
 
     fn add_pool_history(&mut self, index: usize, history: Result<Vec<PoolEvent>, CloudError>) {
-        let (memory, cluster) =
-            (self.memories.entry(index).or_default(), &mut self.state.watched[index]);
-        let mut report = |at, level, text| {
-            event::record(cluster, at, EventKind::Finding { level, droplet: None, text })
-        };
-        match history {
-            Ok(mut history) => {
-                history.stable_sort();
-                for event in
-                    history.iter().filter(|event| memory.pool_history.binary_search(event).is_err())
-                {
-                    report(
-                        event.at,
-                        if event.has_failed { Level::Error } else { Level::Info },
-                        event.to_string(),
-                    );
-                }
-                memory.pool_history = history;
-            }
+        let memory = self.memories.entry(index).or_default();
+        let cluster = &mut self.state.watched[index];
+        let mut history = match history {
+            Ok(history) => history,
             Err(error) => {
-                report(
-                    self.cloud.clock().now(),
-                    Level::Info,
-                    format!("Cannot read the history of the pool: {error}"),
-                );
+                let text = format!("Cannot read the history of the pool: {error}");
+                let kind = EventKind::Finding { level: Level::Info, droplet: None, text };
+                event::record(cluster, self.cloud.clock().now(), kind);
+                return;
             }
+        };
+
+        history.stable_sort();
+        for entry in &history {
+            let is_known = memory.pool_history.binary_search(entry).is_ok();
+            if is_known {
+                continue;
+            }
+            let level = if entry.has_failed { Level::Error } else { Level::Info };
+            let kind = EventKind::Finding { level, droplet: None, text: entry.to_string() };
+            event::record(cluster, entry.at, kind);
         }
+        memory.pool_history = history;
     }
 
     fn show_detail(&mut self, detail: Option<Arc<DropletDetail>>) {
-        if let Some(index) = self.focus.filter(|_| detail.is_some()) {
+        if detail.is_some()
+            && let Some(index) = self.focus
+        {
             self.state.watched[index].detail = detail;
             self.needs_publish = true;
         }

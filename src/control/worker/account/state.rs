@@ -49,18 +49,22 @@ impl AccountState {
         let resources = Arc::<Resources>::default();
         let groups = [resources.group(&GroupId::Account)].into_iter().chain(setup.group.clone());
         let watched = groups.map(|group| watch(group, &setup.timing, range)).collect();
-        let (listed, gaps, savings, team, warnings) = Default::default();
+
         Self {
             watched,
-            listed,
+            listed: Vec::new(),
             resources,
-            gaps,
-            savings,
+            gaps: Vec::new(),
+            savings: BTreeMap::new(),
             is_throttled: false,
-            team,
-            warnings,
+            team: None,
+            warnings: Vec::new(),
             balancer_billing: BTreeMap::new(),
         }
+    }
+
+    pub(super) fn was_listed(&self) -> bool {
+        self.resources.at != jiff::Timestamp::default()
     }
 
     pub(crate) fn balancer_price(&self, balancer: &LoadBalancer) -> Option<Price> {
@@ -84,8 +88,8 @@ impl AccountState {
 
 /// Returns a group that has not been read yet.
 pub(super) fn watch(group: Group, timing: &Timing, range: Duration) -> ClusterState {
-    let (spec, policy) =
-        (ClusterSpec::watched(&group.name, timing.clone()), Policy::watched(&group, timing));
+    let spec = ClusterSpec::watched(&group.name, timing.clone());
+    let policy = Policy::watched(&group, timing);
     ClusterState {
         group: Some(Arc::new(group)),
         ..ClusterState::new(Arc::new(spec), Arc::new(policy), range)
