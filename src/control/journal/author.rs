@@ -27,9 +27,8 @@ impl Author {
 
 impl std::fmt::Display for Author {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let unknown = "?".to_owned();
-        let (user, host) =
-            (self.user.as_ref().unwrap_or(&unknown), self.host.as_ref().unwrap_or(&unknown));
+        let user = self.user.as_deref().unwrap_or("?");
+        let host = self.host.as_deref().unwrap_or("?");
         write!(f, "{user}@{host}[{}]", self.pid)
     }
 }

@@ -45,11 +45,15 @@ pub fn append(path: &Path, line: &str) -> io::Result<()> {
         rotate(path)?;
         file = open(path)?;
     }
+
     // A line that was cut off must not damage this one.
     let start = if ends_with_newline(&mut file)? { "" } else { "\n" };
-    let bytes = format!("{start}{line}\n");
+    write_at_once(&mut file, format!("{start}{line}\n").as_bytes())
+}
+
+fn write_at_once(file: &mut File, bytes: &[u8]) -> io::Result<()> {
     loop {
-        match file.write(bytes.as_bytes()) {
+        match file.write(bytes) {
             Ok(written) if written == bytes.len() => return Ok(()),
             // The rest cannot follow, because another process may have written since.
             Ok(_) => {
@@ -82,6 +86,7 @@ fn rotate(path: &Path) -> io::Result<()> {
     if matches!(lock.try_lock(), Err(TryLockError::WouldBlock)) {
         return Ok(());
     }
+
     let result = rotate_locked(path);
     // Closing is not enough while a program that is just being started has a copy of the file.
     let _ = lock.unlock();
@@ -89,20 +94,27 @@ fn rotate(path: &Path) -> io::Result<()> {
 }
 
 fn rotate_locked(path: &Path) -> io::Result<()> {
-    match fs::metadata(path) {
-        Ok(about) if about.len() >= MAX_BYTES / 2 => {}
-        // Another process has just rotated it.
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => return Ok(()),
+    // If the file is small or missing, another process has just rotated it.
+    let size = match fs::metadata(path) {
+        Ok(metadata) => metadata.len(),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        Err(error) => return Err(error),
+    };
+    if size < MAX_BYTES / 2 {
+        return Ok(());
     }
-    let missing_is_fine = |result: io::Result<()>| match result {
+
+    for age in (1..MAX_OLD_FILES).rev() {
+        rename_if_exists(&old(path, age), &old(path, age + 1))?;
+    }
+    rename_if_exists(path, &old(path, 1))
+}
+
+fn rename_if_exists(from: &Path, to: &Path) -> io::Result<()> {
+    match fs::rename(from, to) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other,
-    };
-    for age in (1..MAX_OLD_FILES).rev() {
-        missing_is_fine(fs::rename(old(path, age), old(path, age + 1)))?;
     }
-    missing_is_fine(fs::rename(path, old(path, 1)))
 }
 
 /// Opens a file that only its owner can read, and creates it if necessary. Through a symbolic link,
@@ -119,10 +131,15 @@ fn open(path: &Path) -> io::Result<File> {
         Some(Errno::LOOP) => io::Error::other("it is a symbolic link"),
         _ => error,
     })?;
-    if file.metadata()?.permissions().mode() & 0o077 != 0 {
+
+    if is_open_to_others(&file.metadata()?) {
         file.set_permissions(fs::Permissions::from_mode(0o600))?;
     }
     Ok(file)
+}
+
+fn is_open_to_others(metadata: &fs::Metadata) -> bool {
+    metadata.permissions().mode() & 0o077 != 0
 }
 
 fn make_folder(path: &Path) -> io::Result<()> {
@@ -135,7 +152,7 @@ fn make_folder(path: &Path) -> io::Result<()> {
 pub fn make_folder_private(path: &Path) {
     let Some(folder) = path.parent() else { return };
     if fs::symlink_metadata(folder)
-        .is_ok_and(|about| about.is_dir() && about.permissions().mode() & 0o077 != 0)
+        .is_ok_and(|metadata| metadata.is_dir() && is_open_to_others(&metadata))
     {
         // If the folder belongs to another user, the file is still private.
         let _ = fs::set_permissions(folder, fs::Permissions::from_mode(0o700));
@@ -199,7 +216,8 @@ mod tests {
     #[test]
     fn symbolic_links_are_not_followed() {
         let home = tempfile::tempdir().unwrap();
-        let (path, other) = (path(home.path()), home.path().join("other"));
+        let path = path(home.path());
+        let other = home.path().join("other");
         fs::write(&other, "unchanged").unwrap();
         fs::set_permissions(&other, fs::Permissions::from_mode(0o644)).unwrap();
         std::os::unix::fs::symlink(&other, &path).unwrap();

@@ -12,26 +12,28 @@ use crate::model::cluster::{Droplet, DropletId, Nonce};
 const ADOPT: &str = "adopt";
 
 /// The phases of its operations that later releases renamed.
-const ITS_PHASES: [&str; 2] = ["claim", "settle"];
+const LEGACY_PHASES: [&str; 2] = ["claim", "settle"];
 
 /// Returns the droplets that version `2f7c62e` created, except those that were adopted before.
 pub(super) fn clones(records: &[Record]) -> BTreeSet<DropletId> {
-    let droplets = |is_wanted: &dyn Fn(&&Record) -> bool| -> BTreeSet<DropletId> {
-        records
-            .iter()
-            .filter(is_wanted)
-            .filter_map(|record| record.droplet)
-            .map(DropletId)
-            .collect()
-    };
-    let has_phase =
-        |record: &&Record| record.phase.as_deref().is_some_and(|phase| ITS_PHASES.contains(&phase));
-    let is_addition =
-        |record: &&Record| record.kind.as_deref() == Some("up") && record.operation.is_some();
-    let additions: BTreeSet<_> =
-        records.iter().filter(is_addition).filter(has_phase).map(|r| &r.operation).collect();
-    let adopted = droplets(&|record| record.kind.as_deref() == Some(ADOPT));
-    &droplets(&|record| additions.contains(&record.operation)) - &adopted
+    let additions: BTreeSet<_> = records
+        .iter()
+        .filter(|record| is_legacy_addition(record))
+        .map(|record| &record.operation)
+        .collect();
+
+    let created = droplets(records.iter().filter(|record| additions.contains(&record.operation)));
+    let adopted = droplets(records.iter().filter(|record| record.kind.as_deref() == Some(ADOPT)));
+    created.difference(&adopted).copied().collect()
+}
+
+fn is_legacy_addition(record: &Record) -> bool {
+    let is_addition = record.kind.as_deref() == Some("up") && record.operation.is_some();
+    is_addition && record.phase.as_deref().is_some_and(|phase| LEGACY_PHASES.contains(&phase))
+}
+
+fn droplets<'a>(records: impl Iterator<Item = &'a Record>) -> BTreeSet<DropletId> {
+    records.filter_map(|record| record.droplet).map(DropletId).collect()
 }
 
 /// The record of an adopted clone.

@@ -50,14 +50,20 @@ impl Journal {
 
     /// Updates the account id. `None` keeps the last known one.
     pub fn set_account(&mut self, account: Option<String>) {
-        self.account = account.or_else(|| self.account.take());
+        if account.is_some() {
+            self.account = account;
+        }
     }
 
     /// Returns the clones that version `2f7c62e` created, as far as the journal names them and they
     /// were not adopted since.
     pub fn clones_of_first_release(&self) -> BTreeSet<DropletId> {
-        let contents = self.writer.as_ref().and_then(|writer| writer.read().ok());
-        contents.map_or_else(BTreeSet::new, |contents| legacy::clones(&contents.records))
+        if let Some(writer) = &self.writer
+            && let Ok(contents) = writer.read()
+        {
+            return legacy::clones(&contents.records);
+        }
+        BTreeSet::new()
     }
 
     /// Like [`Self::clones_of_first_release`], but fails if the file hangs.
@@ -92,8 +98,12 @@ impl Journal {
                 clock.now(),
                 RecordKind::Note,
             );
-            let (phase, text) = (Some(OUTPUT_PHASE.to_owned()), Some(output.to_owned()));
-            writer.write(Record { account: account.clone(), phase, text, ..note });
+            writer.write(Record {
+                account: account.clone(),
+                phase: Some(OUTPUT_PHASE.to_owned()),
+                text: Some(output.to_owned()),
+                ..note
+            });
         }))
     }
 
@@ -105,24 +115,26 @@ impl Journal {
         recent: RecentRequests,
         report: Reporter,
     ) -> Reporter {
-        let Some(writer) = self.writer.clone() else { return report };
-        let (cluster, account, clock) =
-            (self.cluster.clone(), self.account.clone(), self.clock.clone());
-        if let Some((decision, why)) = operation.decision.as_ref().zip(operation.explanation()) {
+        let Self { cluster, account, clock, writer } = self.clone();
+        let Some(writer) = writer else { return report };
+
+        if let Some(decision) = &operation.decision
+            && let Some(why) = operation.explanation()
+        {
             let record = Record::from_decision(&cluster, decision, why, operation.kind());
             writer.write(Record { account: account.clone(), ..record });
         }
-        let (steps, shortfall) = (Mutex::new(Steps::default()), operation.shortfall.clone());
+
+        let steps = Mutex::new(Steps::default());
+        let shortfall = operation.shortfall.clone();
         Arc::new(move |state: &OperationState| {
             let mut steps = steps.lock().unwrap_or_else(PoisonError::into_inner);
-            for record in steps.new_records(&cluster, state, clock.now(), &recent) {
-                let outcome = state.outcome.as_ref().filter(|_| record.event == RecordKind::Ended);
-                let record = match outcome {
-                    Some(outcome) => {
-                        record.outcome(&outcome.clone().short_of(shortfall.as_deref()))
-                    }
-                    None => record,
-                };
+            for mut record in steps.new_records(&cluster, state, clock.now(), &recent) {
+                if record.event == RecordKind::Ended
+                    && let Some(outcome) = state.outcome.clone()
+                {
+                    record = record.outcome(&outcome.short_of(shortfall.as_deref()));
+                }
                 writer.write(Record { account: account.clone(), ..record });
             }
             report(state);

@@ -48,7 +48,7 @@ impl Tail {
     /// Starts at the end of the journal in this folder.
     pub fn new(folder: &Path) -> Self {
         let path = file::path(folder);
-        Self { position: fs::metadata(&path).map_or(0, |about| about.len()), path }
+        Self { position: fs::metadata(&path).map_or(0, |metadata| metadata.len()), path }
     }
 
     /// Returns the records since the last call.
@@ -61,12 +61,17 @@ impl Tail {
             // A new file was started.
             self.position = 0;
         }
+
         file.seek(SeekFrom::Start(self.position))?;
         let mut bytes = Vec::new();
         file.take(MAX_READ_BYTES).read_to_end(&mut bytes)?;
         // The last line may not be complete yet.
-        bytes.truncate(bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1));
+        let Some(last_newline) = bytes.iter().rposition(|byte| *byte == b'\n') else {
+            return Ok(Vec::new());
+        };
+        bytes.truncate(last_newline + 1);
         self.position += bytes.len() as u64;
+
         let mut contents = Contents::default();
         contents.add(&String::from_utf8_lossy(&bytes));
         Ok(contents.records)
@@ -81,6 +86,7 @@ impl Contents {
                 continue;
             }
             self.damaged += 1;
+
             // Another process may have appended a complete line to the damaged one.
             let complete = line
                 .match_indices(LINE_START)

@@ -36,17 +36,18 @@ impl Steps {
     ) -> Vec<Record> {
         let mut records = Vec::new();
         for (index, clone) in state.clones.iter().enumerate() {
-            if index == self.clones.len() {
-                // All clones share the first phase, which is recorded once.
-                let shared = usize::from(index > 0);
-                self.clones.push(Recorded { started: shared, ended: shared, note: None });
+            if self.clones.is_empty() {
+                self.clones.push(Recorded::default());
+            } else if index == self.clones.len() {
+                // All clones share the first phase, which is only recorded for the first clone.
+                self.clones.push(Recorded { started: 1, ended: 1, note: None });
             }
-            let record = |at, event| {
-                Record::from_operation(cluster, state, std::slice::from_ref(clone), at, event)
-            };
-            self.clones[index].add_records(clone, record, now, &mut records);
+            self.clones[index].add_records(cluster, state, clone, now, &mut records);
         }
-        if let Some(outcome) = state.outcome.as_ref().filter(|_| !self.is_finished) {
+
+        if !self.is_finished
+            && let Some(outcome) = &state.outcome
+        {
             let end = state.ended_at.unwrap_or(now);
             let seconds = Some(elapsed(state.started_at, end).as_secs_f64());
             let record =
@@ -54,6 +55,7 @@ impl Steps {
             records.push(Record { seconds, ..record }.outcome(outcome));
             self.is_finished = true;
         }
+
         if let Some(first) = records.first_mut() {
             first.requests = recent.take();
         }
@@ -64,27 +66,30 @@ impl Steps {
 impl Recorded {
     fn add_records(
         &mut self,
+        cluster: &str,
+        state: &OperationState,
         clone: &CloneProgress,
-        record: impl Fn(Timestamp, RecordKind) -> Record,
         now: Timestamp,
         records: &mut Vec<Record>,
     ) {
         for (index, phase) in clone.phases.iter().enumerate().skip(self.ended) {
-            let named = |record: Record| Record { phase: json_name(&phase.phase), ..record };
+            let record = |at, event| Record {
+                phase: json_name(&phase.phase),
+                ..Record::from_operation(cluster, state, std::slice::from_ref(clone), at, event)
+            };
+
             if index >= self.started {
-                records.push(named(record(phase.started_at, RecordKind::PhaseBegun)));
-                (self.started, self.note) = (index + 1, None);
+                records.push(record(phase.started_at, RecordKind::PhaseBegun));
+                self.started = index + 1;
+                self.note = None;
             }
             if phase.note != self.note {
                 self.note.clone_from(&phase.note);
-                records.push(Record {
-                    text: phase.note.clone(),
-                    ..named(record(now, RecordKind::Note))
-                });
+                records.push(Record { text: phase.note.clone(), ..record(now, RecordKind::Note) });
             }
             if let Some(end) = phase.ended_at {
                 let seconds = Some(elapsed(phase.started_at, end).as_secs_f64());
-                records.push(Record { seconds, ..named(record(end, RecordKind::PhaseEnded)) });
+                records.push(Record { seconds, ..record(end, RecordKind::PhaseEnded) });
                 self.ended = index + 1;
             }
         }
@@ -147,8 +152,8 @@ mod tests {
         state.clones[0].droplet = Some(DropletId(3));
         report(&state);
         state.clones[0].phases[1].ended_at = Some(at(6));
-        (state.outcome, state.ended_at) =
-            (Some(Outcome::Done("it serves".to_owned())), Some(at(6)));
+        state.outcome = Some(Outcome::Done("it serves".to_owned()));
+        state.ended_at = Some(at(6));
         report(&state);
         report(&state);
         let expected = [

@@ -45,20 +45,29 @@ impl JournalWriter {
 
     /// Waits up to half a second until all records are written.
     pub fn flush(&self) {
-        self.thread.get().into_iter().flatten().for_each(|thread| thread.flush(FLUSH_TIMEOUT));
+        if let Some(Some(thread)) = self.thread.get() {
+            thread.flush(FLUSH_TIMEOUT);
+        }
     }
 
     fn start_thread(&self) -> Option<WriterThread<String>> {
-        let (path, error, mut is_first) = (self.path.clone(), Arc::clone(&self.error), true);
-        let write = move |line: String| {
-            if std::mem::take(&mut is_first) {
+        let path = self.path.clone();
+        let error = Arc::clone(&self.error);
+        let mut is_first_line = true;
+        let started = WriterThread::start("journal", QUEUE_LENGTH, move |line: String| {
+            if is_first_line {
                 file::make_folder_private(&path);
+                is_first_line = false;
             }
-            file::append(&path, &line).unwrap_or_else(|reason| set_error(&error, &path, &reason));
-        };
-        WriterThread::start("journal", QUEUE_LENGTH, write)
-            .inspect_err(|it| set_error(&self.error, &self.path, it))
-            .ok()
+            if let Err(reason) = file::append(&path, &line) {
+                set_error(&error, &path, &reason);
+            }
+        });
+
+        if let Err(reason) = &started {
+            set_error(&self.error, &self.path, reason);
+        }
+        started.ok()
     }
 
     /// Queues a record. Never blocks.
@@ -66,12 +75,10 @@ impl JournalWriter {
         let Ok(line) = serde_json::to_string(&Record { who: self.author.clone(), ..record }) else {
             return;
         };
-        if self
-            .thread
-            .get_or_init(|| self.start_thread())
-            .as_ref()
-            .is_some_and(|thread| !thread.send(line))
-        {
+        let Some(thread) = self.thread.get_or_init(|| self.start_thread()) else { return };
+
+        let is_queued = thread.send(line);
+        if !is_queued {
             set_error(&self.error, &self.path, &"the disk is too slow");
         }
     }
