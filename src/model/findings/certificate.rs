@@ -29,42 +29,23 @@ pub(crate) struct CertificateProblem {
 
 impl CertificateProblem {
     pub fn find(certificate: &Certificate, now: Timestamp) -> Option<Self> {
-        let Certificate { name, expires_at, is_managed, has_failed } = certificate;
-        let left = expires_at.map(|at| elapsed(now, at));
-        if !has_failed
-            && left.is_none_or(|left| left > if *is_managed { MANAGED_NOTICE } else { NOTICE })
-        {
+        let time_left = certificate.expires_at.map(|at| elapsed(now, at));
+        let notice = if certificate.is_managed { MANAGED_NOTICE } else { NOTICE };
+        let expires_soon = time_left.is_some_and(|left| left <= notice);
+        if !certificate.has_failed && !expires_soon {
             return None;
         }
-        let end = expires_at.map(|at| match (elapsed(now, at), at.strftime("%Y-%m-%d")) {
-            (Duration::ZERO, day) => format!("expired on {day}"),
-            (left, _) if left < DAY => {
-                format!(
-                    "expires in {}",
-                    format_duration(Duration::from_secs(left.as_secs() / 60 * 60))
-                )
-            }
-            (left, day) => format!("expires in {}, on {day}", plural(whole_days(left), "day")),
-        });
-        let cause = match (has_failed, is_managed) {
-            (true, true) => Some("could not be renewed"),
-            (true, false) => Some("is invalid"),
-            (false, true) => Some("was not renewed"),
-            (false, false) => None,
+
+        let is_urgent = time_left.is_none_or(|left| left <= URGENT);
+        let solution = if certificate.is_managed {
+            "check that DigitalOcean still manages the DNS of its domains, or create a new one"
+        } else {
+            "upload a new one, and select it in the load balancer's forwarding rules"
         };
-        let state: Vec<&str> = cause.into_iter().chain(end.as_deref()).collect();
         Some(Self {
-            level: if left.is_none_or(|left| left <= URGENT) {
-                Level::Error
-            } else {
-                Level::Warning
-            },
-            what: format!("the certificate {name} {}", state.join(" and ")),
-            solution: if *is_managed {
-                "check that DigitalOcean still manages the DNS of its domains, or create a new one"
-            } else {
-                "upload a new one, and select it in the load balancer's forwarding rules"
-            },
+            level: if is_urgent { Level::Error } else { Level::Warning },
+            what: describe(certificate, now),
+            solution,
         })
     }
 
@@ -74,7 +55,42 @@ impl CertificateProblem {
 
     /// Returns it with the fields of a [`super::Finding`].
     pub fn to_json(&self) -> Value {
-        json!({ "level": self.level, "text": self.text(), "droplet": null, "is_wasted": false, "monthly": null })
+        json!({
+            "level": self.level,
+            "text": self.text(),
+            "droplet": null,
+            "is_wasted": false,
+            "monthly": null,
+        })
+    }
+}
+
+fn describe(certificate: &Certificate, now: Timestamp) -> String {
+    let mut facts = Vec::new();
+    if certificate.has_failed && certificate.is_managed {
+        facts.push("could not be renewed".to_owned());
+    } else if certificate.has_failed {
+        facts.push("is invalid".to_owned());
+    } else if certificate.is_managed {
+        facts.push("was not renewed".to_owned());
+    }
+    if let Some(expires_at) = certificate.expires_at {
+        facts.push(describe_expiry(expires_at, now));
+    }
+
+    format!("the certificate {} {}", certificate.name, facts.join(" and "))
+}
+
+fn describe_expiry(expires_at: Timestamp, now: Timestamp) -> String {
+    let left = elapsed(now, expires_at);
+    let day = expires_at.strftime("%Y-%m-%d");
+    if left.is_zero() {
+        format!("expired on {day}")
+    } else if left < DAY {
+        let whole_minutes = Duration::from_secs(left.as_secs() / 60 * 60);
+        format!("expires in {}", format_duration(whole_minutes))
+    } else {
+        format!("expires in {}, on {day}", plural(whole_days(left), "day"))
     }
 }
 

@@ -16,44 +16,51 @@ use crate::util::sort::Sort;
 /// Fewer server errors are no problem, whatever their share.
 const FEW_ERRORS: f64 = 10.0;
 
+/// Server errors are reported when this many samples in a row have too many.
+const LASTING_SAMPLES: usize = 3;
+
 /// For this long, a release is the first suspect.
 const RECENT_RELEASE: Duration = Duration::from_secs(3600);
 
 /// Returns everything that is wrong, the most important first.
 pub fn findings(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<Finding> {
-    let problems = observation.problems.iter().cloned().map(FindingKind::Problem);
-    let mut findings: Vec<Finding> = problems
-        .chain(check_cluster(observation, policy))
-        .chain(check_base_tags(observation, spec, policy))
-        .chain(release::check(observation, spec, policy))
-        .chain(check_errors(observation, spec, policy))
-        .chain(check_presences(observation))
-        .chain(check_live(observation))
-        .map(Finding::for_cluster)
-        .chain(check_load_balancer(observation, spec))
-        .chain(check_health(observation))
-        .chain(firewall_gaps(observation, spec))
-        .collect();
-    findings.extend(
-        observation
-            .members
-            .iter()
-            .flat_map(|member| check_droplet(member, observation, spec, policy)),
-    );
-    // One clone may have been taken out in the control panel. Several at once are the work of a
-    // program.
+    let mut kinds: Vec<_> =
+        observation.problems.iter().cloned().map(FindingKind::Problem).collect();
+    kinds.extend(check_cluster(observation, policy));
+    kinds.extend(check_base_tags(observation, spec, policy));
+    kinds.extend(release::check(observation, spec, policy));
+    kinds.extend(check_errors(observation, spec, policy));
+    kinds.extend(check_presences(observation));
+    kinds.extend(check_live(observation));
+
+    let mut findings: Vec<Finding> = kinds.into_iter().map(Finding::for_cluster).collect();
+    findings.extend(check_load_balancer(observation, spec));
+    findings.extend(check_health(observation));
+    findings.extend(firewall_gaps(observation, spec));
+    for member in &observation.members {
+        findings.extend(check_droplet(member, observation, spec, policy));
+    }
+
+    mark_detached_together(&mut findings, observation, spec);
+    findings.stable_sort_by_key(|finding| Reverse(finding.level()));
+    findings
+}
+
+/// One clone may have been taken out in the control panel. Several at once are the work of a
+/// program.
+fn mark_detached_together(findings: &mut [Finding], observation: &Observation, spec: &ClusterSpec) {
     let stray: BTreeSet<DropletId> =
         observation.stray_clones(spec).map(|clone| clone.droplet.id).collect();
-    for finding in findings
-        .iter_mut()
-        .filter(|finding| finding.kind == FindingKind::Detached && stray.len() > 1)
-    {
-        if finding.droplet.is_some_and(|id| stray.contains(&id)) {
+    if stray.len() <= 1 {
+        return;
+    }
+
+    for finding in findings {
+        let is_stray = finding.droplet.is_some_and(|id| stray.contains(&id));
+        if is_stray && finding.kind == FindingKind::Detached {
             finding.kind = FindingKind::DetachedTogether;
         }
     }
-    findings.stable_sort_by_key(|finding| Reverse(finding.level()));
-    findings
 }
 
 /// Returns what is wrong with a group that is only watched. None of the solutions needs a
@@ -63,35 +70,37 @@ pub(crate) fn watched_findings(
     spec: &ClusterSpec,
     policy: &Policy,
 ) -> Vec<Finding> {
-    let of_droplet = |member: &Member| {
-        let droplet = &member.droplet;
-        let kinds = [
-            check_serving(member, observation, spec),
-            check_metrics(member, observation, spec),
-            check_disk(member, policy),
-        ];
-        let finding = |kind| {
-            let command = match kind {
-                FindingKind::Off => Some(power_on_command(droplet.id)),
-                FindingKind::NoMetrics { silent_for: None } => {
-                    Some(droplet.install_agent_command())
-                }
-                _ => None,
-            };
-            Finding { command, ..Finding::for_droplet(kind, droplet, false) }
-        };
-        kinds.into_iter().flatten().map(finding).collect::<Vec<_>>()
+    let mut findings = Vec::new();
+    findings.extend(check_errors(observation, spec, policy).map(Finding::for_cluster));
+
+    for member in &observation.members {
+        let mut kinds = Vec::new();
+        kinds.extend(check_serving(member, observation, spec));
+        kinds.extend(check_metrics(member, observation, spec));
+        kinds.extend(check_disk(member, policy));
+        findings.extend(kinds.into_iter().map(|kind| watched_finding(kind, member)));
+    }
+    findings
+}
+
+fn watched_finding(kind: FindingKind, member: &Member) -> Finding {
+    let droplet = &member.droplet;
+    let command = match kind {
+        FindingKind::Off => Some(power_on_command(droplet.id)),
+        FindingKind::NoMetrics { silent_for: None } => Some(droplet.install_agent_command()),
+        _ => None,
     };
-    let errors = check_errors(observation, spec, policy).map(Finding::for_cluster);
-    errors.into_iter().chain(observation.members.iter().flat_map(of_droplet)).collect()
+    Finding { command, ..Finding::without_removal(kind, droplet) }
 }
 
 fn check_cluster(observation: &Observation, policy: &Policy) -> Vec<FindingKind> {
     let mut found = Vec::new();
     if observation.count() > policy.max + observation.extra_places() {
-        let (count, guests) = (observation.count(), observation.count_guests());
+        let count = observation.count();
+        let guests = observation.count_guests();
         found.push(FindingKind::TooManyDroplets { count, max: policy.max, guests });
     }
+
     let mut names: BTreeMap<&str, usize> = BTreeMap::new();
     for member in &observation.members {
         *names.entry(&member.droplet.name).or_default() += 1;
@@ -104,16 +113,21 @@ fn check_cluster(observation: &Observation, policy: &Policy) -> Vec<FindingKind>
 }
 
 fn check_live(observation: &Observation) -> Option<FindingKind> {
-    let live = observation
-        .live
-        .as_ref()
-        .filter(|live| live.failing * 2 >= live.sampled || live.is_new_silent)?;
+    let live = observation.live.as_ref()?;
+    let do_most_work = live.failing * 2 < live.sampled;
+    if do_most_work && !live.is_new_silent {
+        return None;
+    }
     Some(FindingKind::NoLiveSamples { error: live.error.clone()? })
 }
 
 /// Returns who scaled the cluster last, if nothing does now.
 fn check_presences(observation: &Observation) -> Option<FindingKind> {
-    let last = observation.presences.last().filter(|_| observation.scaled_by().is_none())?;
+    if observation.scaled_by().is_some() {
+        return None;
+    }
+
+    let last = observation.presences.last()?;
     Some(FindingKind::NobodyScales {
         host: last.host.clone(),
         since: last.at,
@@ -123,12 +137,16 @@ fn check_presences(observation: &Observation) -> Option<FindingKind> {
 
 /// Returns the machine that scales the cluster with other limits than this configuration.
 pub fn other_limits(observation: &Observation, configured: &Policy) -> Option<Finding> {
-    let (scaler, own) = (observation.scaled_by()?, (configured.min, configured.max));
-    let limits = (scaler.min, scaler.max);
-    let finding = || {
-        Finding::for_cluster(FindingKind::OtherLimits { host: scaler.host.clone(), limits, own })
-    };
-    (limits != own).then(finding)
+    let scaler = observation.scaled_by()?;
+    if scaler.min == configured.min && scaler.max == configured.max {
+        return None;
+    }
+
+    Some(Finding::for_cluster(FindingKind::OtherLimits {
+        host: scaler.host.clone(),
+        limits: (scaler.min, scaler.max),
+        own: (configured.min, configured.max),
+    }))
 }
 
 /// Finds server errors that have lasted for three samples.
@@ -137,37 +155,49 @@ fn check_errors(
     spec: &ClusterSpec,
     policy: &Policy,
 ) -> Option<FindingKind> {
-    let (recent, limit) =
-        (observation.recent_responses(&spec.timing)?, policy.warn_errors? / 100.0);
-    let is_lasting = recent.len() == 3 && recent.iter().all(|step| step.error_share() > limit);
-    let percent = Responses::sum(recent)
-        .filter(|sum| is_lasting && sum.server_errors >= FEW_ERRORS)?
-        .error_share()
-        * 100.0;
-    let release = observation.release_record().filter(|record| {
-        let is_recent =
-            record.ended_at().is_some_and(|end| elapsed(end, observation.at) <= RECENT_RELEASE);
-        let is_suspect = record.kind == ReleaseKind::Release && !record.has_failed();
-        is_suspect
-            && (is_recent || observation.releasing.is_some())
-            && Deployment::is_undo_advisable(observation)
-    });
+    let recent = observation.recent_responses(&spec.timing)?;
+    let limit = policy.warn_errors? / 100.0;
+    let sum = Responses::sum(recent)?;
+    let is_lasting =
+        recent.len() == LASTING_SAMPLES && recent.iter().all(|step| step.error_share() > limit);
+    if !is_lasting || sum.server_errors < FEW_ERRORS {
+        return None;
+    }
+
     Some(FindingKind::ServerErrors {
-        percent,
-        released: release.map(|record| observation.version_name(&record.version)),
+        percent: sum.error_share() * 100.0,
+        released: suspect_version(observation),
     })
+}
+
+/// Returns the version of a running or recent release, if it can be rolled back.
+fn suspect_version(observation: &Observation) -> Option<String> {
+    let record = observation.release_record()?;
+    if record.kind != ReleaseKind::Release || record.has_failed() {
+        return None;
+    }
+
+    let has_just_ended =
+        record.ended_at().is_some_and(|end| elapsed(end, observation.at) <= RECENT_RELEASE);
+    let is_recent = has_just_ended || observation.releasing.is_some();
+    if !is_recent || !Deployment::is_undo_advisable(observation) {
+        return None;
+    }
+    Some(observation.version_name(&record.version))
 }
 
 fn check_load_balancer(observation: &Observation, spec: &ClusterSpec) -> Option<Finding> {
     let known: BTreeSet<DropletId> =
         observation.members.iter().map(|member| member.droplet.id).collect();
-    let load_balancer_droplets =
-        observation.load_balancer.iter().flat_map(|balancer| &balancer.members);
+    let balancer = observation.load_balancer.as_ref()?;
     let droplets: Vec<DropletId> =
-        load_balancer_droplets.filter(|id| !known.contains(id)).copied().collect();
+        balancer.members.iter().filter(|id| !known.contains(id)).copied().collect();
+    if droplets.is_empty() {
+        return None;
+    }
+
     let command = Some(format!("doctl compute droplet tag ID --tag-name {}", spec.tag));
-    let is_found = !droplets.is_empty();
-    is_found.then(|| Finding {
+    Some(Finding {
         command,
         ..Finding::for_cluster(FindingKind::DropletsOutsideCluster { droplets })
     })
@@ -190,17 +220,19 @@ pub(crate) fn firewall_gaps(
     spec: &ClusterSpec,
 ) -> impl Iterator<Item = Finding> {
     let balancer = observation.load_balancer.as_ref();
-    let open = observation
+    let incomplete = observation
         .firewalls
         .iter()
         .filter(move |firewall| !firewall.covers_clones(spec, balancer));
-    open.map(move |firewall| {
-        let protects_serving = firewall.covers_clones(spec, None)
-            || firewall
-                .tags
-                .iter()
-                .any(|tag| balancer.is_some_and(|balancer| balancer.selects(tag)));
-        let (id, tag) = (&firewall.id, spec.ownership_tag());
+
+    incomplete.map(move |firewall| {
+        let has_balancer_tag =
+            balancer.is_some_and(|balancer| firewall.tags.iter().any(|tag| balancer.selects(tag)));
+        // Without the load balancer, the check assumes that clones never lose a tag.
+        let protects_serving = has_balancer_tag || firewall.covers_clones(spec, None);
+
+        let id = &firewall.id;
+        let tag = spec.ownership_tag();
         let command = format!(
             "doctl compute tag create {tag} && doctl compute firewall add-tags {id} --tag-names \
              {tag}"
@@ -218,24 +250,32 @@ fn check_base_tags(
     let future = observation.markers.iter().filter(|marker| marker.is_in_future(observation.at));
     let mut found: Vec<FindingKind> =
         future.map(|marker| FindingKind::FutureMarker { at: marker.at }).collect();
-    found.extend(observation.pause().map(|remaining| FindingKind::Paused { remaining }));
-    found.extend(observation.temporary_limits().map(|limits| FindingKind::TemporaryLimits {
-        limits: Limits { min: limits.min, max: limits.max },
-        until: policy.schedule.format(limits.until),
-    }));
+
+    if let Some(remaining) = observation.pause() {
+        found.push(FindingKind::Paused { remaining });
+    }
+    if let Some(limits) = observation.temporary_limits() {
+        found.push(FindingKind::TemporaryLimits {
+            limits: Limits { min: limits.min, max: limits.max },
+            until: policy.schedule.format(limits.until),
+        });
+    }
+
     let recent_markers = observation
         .markers
         .iter()
-        .filter(|m| m.remaining(observation.at, policy.scaling_interval).is_some())
+        .filter(|marker| marker.remaining(observation.at, policy.scaling_interval).is_some())
         .count();
     if recent_markers > 1 {
         found.push(FindingKind::ScaledRepeatedly { times: recent_markers });
     }
+
     // A lock that is being renewed exists twice.
     let count = observation.live_locks().map(|lock| &lock.nonce).collect::<BTreeSet<_>>().len();
     if count > 1 {
         found.push(FindingKind::SeveralLocks { count });
     }
+
     let invalid = observation
         .backoffs
         .iter()
@@ -343,7 +383,8 @@ mod tests {
     fn a_detached_droplet_is_reported_with_the_command_that_puts_it_back() {
         let detached = "web007 is not behind the load balancer and still billed";
         let taken_out = "web007 was taken out of the load balancer";
-        let (tags, by_tag) = ([DETACHED_TAG, PROTECT_TAG], Membership::ByTag("lb".to_owned()));
+        let tags = [DETACHED_TAG, PROTECT_TAG];
+        let by_tag = Membership::ByTag("lb".to_owned());
         for (role, tags, membership, level, what, command) in [
             (
                 Role::Clone,

@@ -18,32 +18,33 @@ pub(super) fn check_droplet(
     policy: &Policy,
 ) -> Vec<Finding> {
     let droplet = &member.droplet;
-    let is_drained = || {
-        droplet.is_reported_idle(observation.at)
-            || (member.is_off() && droplet.finishing().is_some())
-    };
     let unfinished = match member.stage() {
-        Stage::Finishing => {
-            let fails_check =
-                member.health == Health::Unhealthy && observation.may_be_frozen(member, spec);
-            let frozen =
-                fails_check.then(|| Finding::for_droplet(FindingKind::FailsCheck, droplet, false));
-            return check_finishing(member, observation, spec).into_iter().chain(frozen).collect();
-        }
+        Stage::Finishing => return check_finishing(member, observation, spec),
         Stage::Creating | Stage::Abandoned if member.is_being_created(observation.at) => {
             let since = Duration::from_secs(elapsed(droplet.created_at, observation.at).as_secs());
             FindingKind::BeingCreated { since, usual: observation.creation_time }
         }
         _ if member.is_rolling() => FindingKind::LeftOut,
         Stage::Creating | Stage::Joining => FindingKind::PartlyCreated,
-        Stage::Leaving | Stage::Abandoned if is_drained() => FindingKind::Drained,
+        Stage::Leaving | Stage::Abandoned if is_drained(member, observation) => {
+            FindingKind::Drained
+        }
         Stage::Leaving | Stage::Abandoned => FindingKind::PartlyRemoved,
         Stage::InService | Stage::Out(_) | Stage::Off => {
             return check_settled(member, observation, spec, policy);
         }
     };
-    let is_interrupted = observation.lock().is_none();
-    is_interrupted.then(|| Finding::for_droplet(unfinished, droplet, false)).into_iter().collect()
+
+    // An unfinished droplet is normal while an operation is running.
+    if observation.lock().is_some() {
+        return Vec::new();
+    }
+    vec![Finding::without_removal(unfinished, droplet)]
+}
+
+fn is_drained(member: &Member, observation: &Observation) -> bool {
+    let is_off_while_finishing = member.is_off() && member.droplet.finishing().is_some();
+    member.droplet.is_reported_idle(observation.at) || is_off_while_finishing
 }
 
 /// Checks a droplet that no operation works on.
@@ -54,32 +55,39 @@ fn check_settled(
     policy: &Policy,
 ) -> Vec<Finding> {
     let droplet = &member.droplet;
-    let kinds = [
-        foreign_operation_tag(droplet),
-        check_serving(member, observation, spec),
-        check_metrics(member, observation, spec),
-        check_disk(member, policy),
-        (member.role == Role::Guest).then_some(FindingKind::Guest),
-        (observation.releasing.is_none() && observation.is_outdated(member, spec))
-            .then_some(FindingKind::Outdated),
-        has_other_version(member, observation, spec).then_some(FindingKind::BaseNotReplaced),
-    ];
-    let finding = |kind| {
-        let is_useless = match kind {
-            FindingKind::Off | FindingKind::NeverActive | FindingKind::Detached => true,
-            // If most droplets fail the health check, the check itself may be wrong.
-            FindingKind::Unhealthy | FindingKind::FailsCheck => {
-                observation.mass_failure().is_none()
-            }
-            _ => false,
-        };
-        let is_removable = is_useless && member.role == Role::Clone && !droplet.is_protected(spec);
-        Finding {
-            command: command(&kind, member, observation),
-            ..Finding::for_droplet(kind, droplet, is_removable)
-        }
-    };
-    kinds.into_iter().flatten().map(finding).collect()
+    let mut kinds = Vec::new();
+    kinds.extend(foreign_operation_tag(droplet));
+    kinds.extend(check_serving(member, observation, spec));
+    kinds.extend(check_metrics(member, observation, spec));
+    kinds.extend(check_disk(member, policy));
+    if member.role == Role::Guest {
+        kinds.push(FindingKind::Guest);
+    }
+    if observation.releasing.is_none() && observation.is_outdated(member, spec) {
+        kinds.push(FindingKind::Outdated);
+    }
+    if has_other_version(member, observation, spec) {
+        kinds.push(FindingKind::BaseNotReplaced);
+    }
+
+    let may_remove = member.role == Role::Clone && !droplet.is_protected(spec);
+    kinds
+        .into_iter()
+        .map(|kind| {
+            let is_removable = may_remove && makes_useless(&kind, observation);
+            let command = command(&kind, member, observation);
+            Finding { command, ..Finding::for_droplet(kind, droplet, is_removable) }
+        })
+        .collect()
+}
+
+fn makes_useless(kind: &FindingKind, observation: &Observation) -> bool {
+    match kind {
+        FindingKind::Off | FindingKind::NeverActive | FindingKind::Detached => true,
+        // If most droplets fail the health check, the check itself may be wrong.
+        FindingKind::Unhealthy | FindingKind::FailsCheck => observation.mass_failure().is_none(),
+        _ => false,
+    }
 }
 
 pub(super) fn check_disk(member: &Member, policy: &Policy) -> Option<FindingKind> {
@@ -87,17 +95,24 @@ pub(super) fn check_disk(member: &Member, policy: &Policy) -> Option<FindingKind
     (percent >= policy.warn_disk?).then_some(FindingKind::DiskFull { percent })
 }
 
-fn check_finishing(
-    member: &Member,
-    observation: &Observation,
-    spec: &ClusterSpec,
-) -> Option<Finding> {
-    let (droplet, id, operation) =
-        (&member.droplet, member.droplet.id, member.droplet.finishing()?);
+fn check_finishing(member: &Member, observation: &Observation, spec: &ClusterSpec) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    findings.extend(check_drain(member, observation, spec));
+    if member.health == Health::Unhealthy && observation.may_be_frozen(member, spec) {
+        findings.push(Finding::without_removal(FindingKind::FailsCheck, &member.droplet));
+    }
+    findings
+}
+
+fn check_drain(member: &Member, observation: &Observation, spec: &ClusterSpec) -> Option<Finding> {
+    let droplet = &member.droplet;
+    let operation = droplet.finishing()?;
     let Some(why) = observation.stuck_drain(member, spec) else {
         let since = Duration::from_secs(elapsed(operation.at, observation.at).as_secs());
-        return Some(Finding::for_droplet(FindingKind::Finishing { since }, droplet, false));
+        return Some(Finding::without_removal(FindingKind::Finishing { since }, droplet));
     };
+
+    let id = droplet.id;
     let command = match why {
         StuckDrain::Kept => {
             format!("doctl compute droplet untag {id} --tag-name {}", operation.finishing())
@@ -106,21 +121,26 @@ fn check_finishing(
     };
     Some(Finding {
         command: Some(command),
-        ..Finding::for_droplet(FindingKind::NotDrained(why), droplet, false)
+        ..Finding::without_removal(FindingKind::NotDrained(why), droplet)
     })
 }
 
 /// Returns the command that solves a droplet's problem. Droplets that dropscale does not manage
 /// need `doctl`.
 fn command(kind: &FindingKind, member: &Member, observation: &Observation) -> Option<String> {
-    let (droplet, id) = (&member.droplet, member.droplet.id);
+    if kind.is_out_of_service() && observation.may_run_rejected(member) {
+        return None;
+    }
+
+    let droplet = &member.droplet;
+    let id = droplet.id;
     let is_guest = member.role == Role::Guest;
     let dropscale = |command: &str| observation.command_for(command, droplet);
     let run = |line: &str| {
         advice::command(["run", "--on", &observation.argument_for(droplet), "--", line])
     };
+
     Some(match kind {
-        _ if kind.is_out_of_service() && observation.may_run_rejected(member) => return None,
         FindingKind::Off if is_guest => power_on_command(id),
         FindingKind::Off => dropscale("power-on"),
         FindingKind::Detached if is_guest => {
@@ -158,9 +178,8 @@ fn has_other_version(member: &Member, observation: &Observation, spec: &ClusterS
         && observation.releasing.is_none()
         && observation.outdated_base().is_some();
     is_other
-        && release::check_base(observation, spec)
-            .or_else(|| release::check_served(observation, spec))
-            .is_none()
+        && release::check_base(observation, spec).is_none()
+        && release::check_served(observation, spec).is_none()
 }
 
 /// Returns why a droplet gets no traffic.
@@ -169,31 +188,19 @@ pub(super) fn check_serving(
     observation: &Observation,
     spec: &ClusterSpec,
 ) -> Option<FindingKind> {
-    let age = elapsed(observation.booted_at(member), observation.at);
-    let unhealthy = || {
-        // A new droplet fails the check until it has booted.
-        let is_failing = member.health == Health::Unhealthy
-            && age > spec.timing.boot + spec.timing.health_known();
-        let is_own_check = !spec.has_load_balancer() && !spec.clone.check.is_empty();
-        is_failing.then_some(if is_own_check {
-            FindingKind::FailsCheck
-        } else {
-            FindingKind::Unhealthy
-        })
-    };
-    let detached = |kind| match &observation.load_balancer {
-        Some(balancer) if !balancer.sends_to(&member.droplet) => Some(kind),
-        None if spec.has_load_balancer() || !member.droplet.is_owned(spec) => unhealthy(),
-        Some(_) | None => Some(FindingKind::Untagged { tag: spec.tag.clone() }),
-    };
     match member.stage() {
-        Stage::InService => unhealthy(),
+        Stage::InService => check_health(member, observation, spec),
         Stage::Off => Some(FindingKind::Off),
-        Stage::Out(Absence::New) => (elapsed(member.droplet.created_at, observation.at)
-            > spec.timing.boot)
-            .then_some(FindingKind::NeverActive),
-        Stage::Out(Absence::TakenOut) => detached(FindingKind::TakenOut),
-        Stage::Out(Absence::Stray) => detached(FindingKind::Detached),
+        Stage::Out(Absence::New) => {
+            let age = elapsed(member.droplet.created_at, observation.at);
+            (age > spec.timing.boot).then_some(FindingKind::NeverActive)
+        }
+        Stage::Out(Absence::TakenOut) => {
+            check_absent(FindingKind::TakenOut, member, observation, spec)
+        }
+        Stage::Out(Absence::Stray) => {
+            check_absent(FindingKind::Detached, member, observation, spec)
+        }
         Stage::Out(Absence::Rolling | Absence::UnknownStatus)
         | Stage::Creating
         | Stage::Joining
@@ -201,6 +208,43 @@ pub(super) fn check_serving(
         | Stage::Leaving
         | Stage::Abandoned => None,
     }
+}
+
+fn check_health(
+    member: &Member,
+    observation: &Observation,
+    spec: &ClusterSpec,
+) -> Option<FindingKind> {
+    // A new droplet fails the check until it has booted.
+    let age = elapsed(observation.booted_at(member), observation.at);
+    let is_new = age <= spec.timing.boot + spec.timing.health_known();
+    if member.health != Health::Unhealthy || is_new {
+        return None;
+    }
+
+    let is_own_check = !spec.has_load_balancer() && !spec.clone.check.is_empty();
+    Some(if is_own_check { FindingKind::FailsCheck } else { FindingKind::Unhealthy })
+}
+
+/// Checks a running droplet that is out of service. Returns `if_detached` if the load balancer
+/// sends it nothing.
+fn check_absent(
+    if_detached: FindingKind,
+    member: &Member,
+    observation: &Observation,
+    spec: &ClusterSpec,
+) -> Option<FindingKind> {
+    let untagged = FindingKind::Untagged { tag: spec.tag.clone() };
+    if let Some(balancer) = &observation.load_balancer {
+        let gets_requests = balancer.sends_to(&member.droplet);
+        return Some(if gets_requests { untagged } else { if_detached });
+    }
+
+    let is_our_queue_worker = !spec.has_load_balancer() && member.droplet.is_owned(spec);
+    if is_our_queue_worker {
+        return Some(untagged);
+    }
+    check_health(member, observation, spec)
 }
 
 /// Checks whether the droplet's agent had stopped sending metrics when they were last fetched.
@@ -214,6 +258,7 @@ pub(super) fn check_metrics(
     let fetched_at = member.metrics_fetched_at?;
     let silent_for = member.last_sample.map(|at| elapsed(at, fetched_at));
     let age = elapsed(observation.booted_at(member), fetched_at);
+
     let is_silent = droplet.status == DropletStatus::Active
         && age > max_silence
         && silent_for.unwrap_or(age) > max_silence;

@@ -18,12 +18,14 @@ impl Finding {
                 .member(id)
                 .is_none_or(|member| self.has_ended_on(member, observation, spec));
         }
+
         match &self.kind {
             FindingKind::MassFailure(_) => observation.members.iter().any(is_healthy),
-            FindingKind::ServerErrors { .. } => policy.warn_errors.is_none_or(|percent| {
-                let last = observation.recent_responses(&spec.timing).and_then(<[_]>::last);
-                last.is_some_and(|step| step.error_share() * 100.0 <= percent)
-            }),
+            FindingKind::ServerErrors { .. } => {
+                let Some(limit_percent) = policy.warn_errors else { return true };
+                let recent = observation.recent_responses(&spec.timing).unwrap_or_default();
+                recent.last().is_some_and(|step| step.error_share() * 100.0 <= limit_percent)
+            }
             FindingKind::NobodyScales { .. } => observation.scaled_by().is_some(),
             FindingKind::Release(ReleaseFinding::BaseServesRejected { .. }) => {
                 release::check_base(observation, spec).is_none()
@@ -37,14 +39,16 @@ impl Finding {
 
     /// Returns true if it is an earlier problem under another name, which must not end twice.
     pub(crate) fn continues(&self, earlier: &Self) -> bool {
-        let is_detached =
-            |it: &Self| matches!(it.kind, FindingKind::Detached | FindingKind::DetachedTogether);
+        let is_detached = |finding: &Self| {
+            matches!(finding.kind, FindingKind::Detached | FindingKind::DetachedTogether)
+        };
         self.droplet == earlier.droplet && is_detached(self) && is_detached(earlier)
     }
 
     fn has_ended_on(&self, member: &Member, observation: &Observation, spec: &ClusterSpec) -> bool {
         match &self.kind {
             FindingKind::NotDrained(_) => true,
+            // Nothing checks a droplet while an operation works on it.
             _ if member.is_unfinished() || member.is_rolling() => false,
             FindingKind::Unhealthy | FindingKind::FailsCheck => is_healthy(member),
             FindingKind::Off | FindingKind::NeverActive => member.is_active(),
@@ -68,8 +72,11 @@ fn is_healthy(member: &Member) -> bool {
 impl FindingGroup<'_> {
     /// Says what is true now that the problem has ended.
     pub(crate) fn describe_end(&self) -> String {
-        let (who, is, has) = (self.who(), self.number("is", "are"), self.number("has", "have"));
-        match &self.0[0].kind {
+        let who = self.who();
+        let is = self.number("is", "are");
+        let has = self.number("has", "have");
+
+        match &self.first().kind {
             FindingKind::Unhealthy | FindingKind::FailsCheck => format!("{who} {is} healthy again"),
             FindingKind::Off => format!("{who} {is} on again"),
             FindingKind::NeverActive => format!("{who} {is} active now"),

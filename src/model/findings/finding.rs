@@ -72,6 +72,12 @@ impl Finding {
         }
     }
 
+    /// A finding about a droplet whose removal is not offered as a solution.
+    pub(super) fn without_removal(kind: FindingKind, droplet: &Droplet) -> Self {
+        let is_removable = false;
+        Self::for_droplet(kind, droplet, is_removable)
+    }
+
     /// Returns what identifies this finding in the next refresh.
     pub fn key(&self) -> FindingKey {
         FindingKey {
@@ -101,15 +107,9 @@ impl Finding {
             FindingKind::Release(found) => found.level(),
             FindingKind::MassFailure(_)
             | FindingKind::DetachedTogether
-            | FindingKind::ServerErrors { .. }
-            | FindingKind::Problem(Problem::UnknownTag { .. } | Problem::SnapshotDeleted { .. }) => {
-                Level::Error
-            }
-            FindingKind::Problem(problem) if problem.is_misconfiguration() => Level::Error,
-            FindingKind::Problem(
-                Problem::SeveralSnapshots { .. } | Problem::NotReleased { .. },
-            )
-            | FindingKind::Paused { .. }
+            | FindingKind::ServerErrors { .. } => Level::Error,
+            FindingKind::Problem(problem) => problem_level(problem),
+            FindingKind::Paused { .. }
             | FindingKind::TemporaryLimits { .. }
             | FindingKind::NobodyScales { has_stopped: true, .. }
             | FindingKind::Releasing { .. }
@@ -143,12 +143,23 @@ impl Finding {
     /// The droplet's price per month, if it is billed without getting traffic and the price is
     /// known.
     pub fn monthly(&self) -> Option<f64> {
-        self.price.filter(|_| self.is_wasted())
+        if self.is_wasted() { self.price } else { None }
     }
 
     /// Describes the problem and the solution.
     pub fn text(&self) -> String {
         FindingGroup(vec![self]).text()
+    }
+}
+
+fn problem_level(problem: &Problem) -> Level {
+    if problem.is_misconfiguration() {
+        return Level::Error;
+    }
+    match problem {
+        Problem::UnknownTag { .. } | Problem::SnapshotDeleted { .. } => Level::Error,
+        Problem::SeveralSnapshots { .. } | Problem::NotReleased { .. } => Level::Info,
+        _ => Level::Warning,
     }
 }
 

@@ -35,32 +35,38 @@ pub(super) fn check(
     policy: &Policy,
 ) -> Vec<FindingKind> {
     let rollout = Rollout::running(observation, spec, policy);
-    // A release that retires the base droplet is about to solve that.
-    let base = check_base(observation, spec)
-        .filter(|_| !rollout.as_ref().is_some_and(Rollout::must_retire_base));
-    let step = match next_step(observation, spec, policy, None) {
+    // A release that retires the base droplet is about to solve its problem.
+    let retires_base = rollout.as_ref().is_some_and(Rollout::must_retire_base);
+    let base_problem = if retires_base { None } else { check_base(observation, spec) };
+
+    let mut problems = Vec::new();
+    match next_step(observation, spec, policy, None) {
         NextStep::Blocked(blockage) if observation.releasing.is_some() => {
-            Some(ReleaseFinding::Blocked(blockage))
+            problems.push(ReleaseFinding::Blocked(blockage));
         }
-        NextStep::Ended if base.is_none() => check_served(observation, spec),
-        _ => None,
-    };
-    let running = rollout.map(|rollout| {
-        let clones = || observation.members.iter().filter(|member| member.role == Role::Clone);
-        let new = clones().filter(|clone| rollout.has_target(clone)).count();
-        FindingKind::Releasing {
-            snapshot: observation.version_name(rollout.target()),
-            new,
-            all: clones().count(),
+        NextStep::Ended if base_problem.is_none() => {
+            problems.extend(check_served(observation, spec));
         }
-    });
-    step.into_iter()
-        .chain(base)
-        .chain(check_new_clones(observation, spec))
-        .chain(check_lost(observation))
-        .map(FindingKind::Release)
-        .chain(running)
-        .collect()
+        _ => {}
+    }
+    problems.extend(base_problem);
+    problems.extend(check_new_clones(observation, spec));
+    problems.extend(check_lost(observation));
+
+    let mut found: Vec<FindingKind> = problems.into_iter().map(FindingKind::Release).collect();
+    if let Some(rollout) = &rollout {
+        found.push(progress(rollout, observation));
+    }
+    found
+}
+
+fn progress(rollout: &Rollout<'_>, observation: &Observation) -> FindingKind {
+    let clones = || observation.members.iter().filter(|member| member.role == Role::Clone);
+    FindingKind::Releasing {
+        snapshot: observation.version_name(rollout.target()),
+        new: clones().filter(|clone| rollout.has_target(clone)).count(),
+        all: clones().count(),
+    }
 }
 
 /// Finds a base droplet that serves a version which was rejected or rolled back.
@@ -78,8 +84,12 @@ pub(super) fn check_served(
     observation: &Observation,
     spec: &ClusterSpec,
 ) -> Option<ReleaseFinding> {
-    let in_use = observation.outdated_base().and(observation.release.as_ref())?.in_use.image;
-    observation.kept_clone(spec).is_none().then(|| ReleaseFinding::NotServed {
+    let in_use = observation.release.as_ref()?.in_use.image;
+    if observation.outdated_base().is_none() || observation.kept_clone(spec).is_some() {
+        return None;
+    }
+
+    Some(ReleaseFinding::NotServed {
         version: observation.image_name(in_use),
         command: deploy_command(in_use, observation),
     })
@@ -88,61 +98,72 @@ pub(super) fn check_served(
 /// Finds an accepted version whose clones do not work. Scaling keeps trying, because the cause may
 /// be elsewhere, such as a database.
 fn check_new_clones(observation: &Observation, spec: &ClusterSpec) -> Option<ReleaseFinding> {
-    let release = observation.release.as_ref().filter(|_| observation.releasing.is_none())?;
-    let backoff = observation.backoffs.last()?;
-    let is_recent = elapsed(backoff.until, observation.at) <= spec.timing.longest_operation();
-    let has_newer_clone = observation.serving().any(|member| {
-        let attempt = Backoff::after(
-            backoff.class,
-            backoff.failures,
-            member.droplet.created_at,
-            &spec.timing,
-        );
-        member.role == Role::Clone && attempt.until > backoff.until
-    });
-    if backoff.class != FailureClass::Health
-        || backoff.failures < SUSPICIOUS_FAILURES
-        || !is_recent
-        || has_newer_clone
-    {
+    let release = observation.release.as_ref()?;
+    if observation.releasing.is_some() || !do_clones_keep_failing(observation, spec) {
         return None;
     }
-    let previous =
-        observation.previous_version().filter(|previous| previous.image != release.in_use.image);
-    let can_undo = previous.and_then(|previous| observation.image(previous.image)).is_some()
-        && Deployment::is_undo_advisable(observation);
-    let command = if can_undo { "dropscale deploy --undo" } else { "dropscale deploy" };
+
+    let has_previous_image = observation.previous_version().is_some_and(|previous| {
+        previous.image != release.in_use.image && observation.image(previous.image).is_some()
+    });
+    let can_roll_back = has_previous_image && Deployment::is_undo_advisable(observation);
+    let command = if can_roll_back { "dropscale deploy --undo" } else { "dropscale deploy" };
     Some(ReleaseFinding::ClonesFail { version: observation.version_name(&release.in_use), command })
 }
 
-fn check_lost(observation: &Observation) -> impl Iterator<Item = ReleaseFinding> {
-    let lost = &observation.lost;
-    let version = lost.version.as_ref().map(|version| ReleaseFinding::VersionLost {
-        version: observation.image_name(version.image),
-        command: match observation.image(version.image) {
-            Some(image) => {
-                format!("{} --size {}", deploy_command(image.id, observation), version.size)
-            }
-            None => "dropscale deploy".to_owned(),
-        },
-        configured: observation
-            .snapshot
-            .as_ref()
-            .map(|image| deploy_command(image.id, observation)),
+fn do_clones_keep_failing(observation: &Observation, spec: &ClusterSpec) -> bool {
+    let Some(backoff) = observation.backoffs.last() else { return false };
+    let is_suspicious =
+        backoff.class == FailureClass::Health && backoff.failures >= SUSPICIOUS_FAILURES;
+    let is_recent = elapsed(backoff.until, observation.at) <= spec.timing.longest_operation();
+
+    // A backoff only records its end. A clone is newer than the last failure if the same backoff
+    // would end later when counted from its creation.
+    let has_newer_clone = observation.serving().any(|member| {
+        let created_at = member.droplet.created_at;
+        let shifted = Backoff::after(backoff.class, backoff.failures, created_at, &spec.timing);
+        member.role == Role::Clone && shifted.until > backoff.until
     });
-    let pause = lost.pauses.iter().max().filter(|_| observation.pause().is_none());
-    let limits = lost.limits.last().filter(|_| observation.temporary_limits().is_none());
-    let found = [
-        (!lost.restorable.is_empty()).then_some(ReleaseFinding::TagsLost),
-        version,
-        pause.map(|pause| ReleaseFinding::PauseLost {
-            remaining: elapsed(observation.at, pause.until),
-        }),
-        limits.map(|limits| ReleaseFinding::LimitsLost {
-            limits: Limits { min: limits.min, max: limits.max },
-        }),
-    ];
-    found.into_iter().flatten()
+    is_suspicious && is_recent && !has_newer_clone
+}
+
+/// Finds the state that the base droplet has lost, unless newer state has replaced it.
+fn check_lost(observation: &Observation) -> Vec<ReleaseFinding> {
+    let lost = &observation.lost;
+    let mut found = Vec::new();
+
+    if !lost.restorable.is_empty() {
+        found.push(ReleaseFinding::TagsLost);
+    }
+    found.extend(check_lost_version(observation));
+    if observation.pause().is_none()
+        && let Some(pause) = lost.pauses.iter().max()
+    {
+        found.push(ReleaseFinding::PauseLost { remaining: elapsed(observation.at, pause.until) });
+    }
+    if observation.temporary_limits().is_none()
+        && let Some(newest) = lost.limits.last()
+    {
+        let limits = Limits { min: newest.min, max: newest.max };
+        found.push(ReleaseFinding::LimitsLost { limits });
+    }
+    found
+}
+
+fn check_lost_version(observation: &Observation) -> Option<ReleaseFinding> {
+    let version = observation.lost.version.as_ref()?;
+    let command = match observation.image(version.image) {
+        Some(image) => format!("{} --size {}", deploy_command(image.id, observation), version.size),
+        None => "dropscale deploy".to_owned(),
+    };
+    let configured =
+        observation.snapshot.as_ref().map(|image| deploy_command(image.id, observation));
+
+    Some(ReleaseFinding::VersionLost {
+        version: observation.image_name(version.image),
+        command,
+        configured,
+    })
 }
 
 impl ReleaseFinding {

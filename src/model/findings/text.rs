@@ -23,26 +23,35 @@ pub fn group_findings<'a>(
 ) -> Vec<FindingGroup<'a>> {
     let mut groups: Vec<FindingGroup> = Vec::new();
     for finding in findings {
-        let is_same = |group: &&mut FindingGroup| {
-            let first = group.0[0];
-            first.droplet.is_some()
-                && finding.droplet.is_some()
-                && discriminant(&first.kind) == discriminant(&finding.kind)
-                && (first.kind == finding.kind || !matches!(first.kind, FindingKind::NotDrained(_)))
-                && first.is_removable == finding.is_removable
-                && first.command.is_some() == finding.command.is_some()
-        };
-        match groups.iter_mut().find(is_same) {
-            Some(group) => group.0.push(finding),
+        match groups.iter_mut().find(|group| belong_together(group.first(), finding)) {
+            Some(FindingGroup(members)) => members.push(finding),
             None => groups.push(FindingGroup(vec![finding])),
         }
     }
     groups
 }
 
+/// Returns true if one line can describe both findings and their solution.
+fn belong_together(first: &Finding, other: &Finding) -> bool {
+    let are_about_droplets = first.droplet.is_some() && other.droplet.is_some();
+    let is_same_problem = match first.kind {
+        // Each reason has its own text.
+        FindingKind::NotDrained(_) => first.kind == other.kind,
+        _ => discriminant(&first.kind) == discriminant(&other.kind),
+    };
+    let is_same_solution = first.is_removable == other.is_removable
+        && first.command.is_some() == other.command.is_some();
+    are_about_droplets && is_same_problem && is_same_solution
+}
+
 impl FindingGroup<'_> {
+    /// Returns the finding that stands for the whole group.
+    pub(super) fn first(&self) -> &Finding {
+        self.findings()[0]
+    }
+
     pub fn level(&self) -> Level {
-        self.0[0].level()
+        self.first().level()
     }
 
     pub fn findings(&self) -> &[&Finding] {
@@ -58,8 +67,7 @@ impl FindingGroup<'_> {
     }
 
     pub fn what(&self) -> String {
-        let first = self.0[0];
-        match &first.kind {
+        match &self.first().kind {
             FindingKind::Problem(problem) => problem.what(),
             FindingKind::Release(found) => found.what(),
             FindingKind::TooManyDroplets { count, max, guests } => {
@@ -142,20 +150,23 @@ impl FindingGroup<'_> {
     }
 
     pub(super) fn who(&self) -> String {
-        match self.0.len() {
-            1 => self.0[0].name.clone(),
+        match self.findings().len() {
+            1 => self.first().name.clone(),
             count => format!(
                 "{count} droplets ({})",
-                short_list(&self.0, |finding| finding.name.clone())
+                short_list(self.findings(), |finding| finding.name.clone())
             ),
         }
     }
 
     fn what_of_droplets(&self) -> String {
-        let (first, who) = (self.0[0], self.who());
-        let (is, was, cost) = (self.number("is", "are"), self.number("was", "were"), self.cost());
-        match &first.kind {
-            FindingKind::DiskFull { percent } if self.0.len() == 1 => {
+        let who = self.who();
+        let is = self.number("is", "are");
+        let was = self.number("was", "were");
+        let cost = self.cost();
+
+        match &self.first().kind {
+            FindingKind::DiskFull { percent } if self.findings().len() == 1 => {
                 format!("the disk of {who} is {percent:.0}% full")
             }
             FindingKind::DiskFull { .. } => format!("the disks of {who} are nearly full"),
@@ -163,9 +174,10 @@ impl FindingGroup<'_> {
                 format!("a reboot or a rolling command was interrupted on {who}")
             }
             FindingKind::BeingCreated { since, usual } => {
-                let usual = usual.map_or_else(String::new, |usual| {
-                    format!(", usually {}", format_duration(usual))
-                });
+                let usual = match usual {
+                    Some(usual) => format!(", usually {}", format_duration(*usual)),
+                    None => String::new(),
+                };
                 format!("{who} {is} being created ({} so far{usual})", format_duration(*since))
             }
             FindingKind::Finishing { since } => {
@@ -188,8 +200,9 @@ impl FindingGroup<'_> {
                 format!("{who} {is} only partly removed and {is} still billed{cost}")
             }
             FindingKind::ForeignOperationTag { .. } => {
-                let (has, it) = (self.number("has", "have"), self.number("it", "them"));
-                format!("{who} {has} the tag of an operation, but dropscale did not create {it}")
+                let has = self.number("has", "have");
+                let them = self.number("it", "them");
+                format!("{who} {has} the tag of an operation, but dropscale did not create {them}")
             }
             FindingKind::FailsCheck => {
                 format!("{who} {} `clone.check`", self.number("fails", "fail"))
@@ -210,7 +223,7 @@ impl FindingGroup<'_> {
             FindingKind::Unhealthy => {
                 format!("{who} {} the load balancer's health check", self.number("fails", "fail"))
             }
-            FindingKind::NoMetrics { silent_for: Some(time) } if self.0.len() == 1 => {
+            FindingKind::NoMetrics { silent_for: Some(time) } if self.findings().len() == 1 => {
                 format!("{who} has sent no metrics for {}", format_duration(*time))
             }
             FindingKind::NoMetrics { .. } => {
@@ -226,7 +239,7 @@ impl FindingGroup<'_> {
 
     /// Describes what follows from the problem. Empty if the problem says it.
     pub fn consequence(&self) -> &'static str {
-        match &self.0[0].kind {
+        match &self.first().kind {
             FindingKind::Problem(problem) => problem.consequence(),
             FindingKind::Release(found) => found.consequence(),
             FindingKind::DetachedTogether => {
@@ -282,7 +295,7 @@ impl FindingGroup<'_> {
             | FindingKind::Unhealthy => {
                 self.number("It gets no requests.", "They get no requests.")
             }
-            FindingKind::TakenOut if self.0[0].command.is_none() => {
+            FindingKind::TakenOut if self.first().command.is_none() => {
                 "A base droplet must not be deleted. Once it is corrected, `dropscale deploy` lets \
                  it return."
             }
@@ -300,7 +313,8 @@ impl FindingGroup<'_> {
 
     /// Describes what to do, with all commands. Empty if there is nothing to do.
     pub fn solution(&self) -> String {
-        let (finding, solution) = (self.0[0], self.short_solution());
+        let finding = self.first();
+        let solution = self.short_solution();
         match (&finding.kind, &finding.command) {
             (FindingKind::NoMetrics { .. }, _) => self.with_command(&solution),
             (FindingKind::Unhealthy | FindingKind::MassFailure(_), Some(check)) => {
@@ -313,29 +327,14 @@ impl FindingGroup<'_> {
     /// Describes what to do, without the commands to run on the droplet itself. They do not fit a
     /// line.
     fn short_solution(&self) -> String {
-        let them = self.number("it", "them");
-        match &self.0[0].kind {
-            kind if kind.is_out_of_service() && self.0[0].command.is_none() => {
-                let runs = self.number("it runs", "they run");
-                self.or_remove(&format!(
-                    "leave {them} out of service while {runs} a version that is not in use"
-                ))
-            }
+        let has_command = self.first().command.is_some();
+        match &self.first().kind {
             FindingKind::Problem(problem) => problem.solution(),
             FindingKind::Release(found) => found.solution(),
-            FindingKind::DetachedTogether => {
-                "put them back with `dropscale attach --all`".to_owned()
-            }
             FindingKind::TooManyDroplets { count, .. } => {
                 format!("to keep them, set `max = {count}` in the configuration")
             }
-            FindingKind::NotDrained(StuckDrain::Kept) => {
-                self.with_command("start the workers again, and end the removal")
-            }
-            FindingKind::NotDrained(_) => self.with_command(&format!(
-                "check the command and the jobs, or give the jobs up by powering {them} off"
-            )),
-            FindingKind::MassFailure(_) if self.0[0].command.is_none() => {
+            FindingKind::MassFailure(_) if !has_command => {
                 "correct `clone.check`, or the droplets. If all fail, a new clone included, only a \
                  metric adds more"
                     .to_owned()
@@ -365,8 +364,6 @@ impl FindingGroup<'_> {
                 "to roll back, run `dropscale deploy --undo`".to_owned()
             }
             FindingKind::ServerErrors { .. } => "find the cause with `dropscale logs`".to_owned(),
-            FindingKind::DiskFull { .. } => self.with_command("free some space"),
-            FindingKind::LeftOut => format!("run `dropscale doctor --fix` to put {them} back"),
             FindingKind::OtherLimits { .. } => {
                 "use the same `min` and `max` on both machines".to_owned()
             }
@@ -374,6 +371,36 @@ impl FindingGroup<'_> {
             FindingKind::TemporaryLimits { .. } => {
                 "run `dropscale limits --end` to end them now".to_owned()
             }
+            FindingKind::NoLiveSamples { .. } => {
+                "check that `dropscale top` works for this user".to_owned()
+            }
+            _ => self.solution_for_droplets(),
+        }
+    }
+
+    fn solution_for_droplets(&self) -> String {
+        let them = self.number("it", "them");
+        let has_command = self.first().command.is_some();
+
+        match &self.first().kind {
+            // A droplet that may run a rejected version gets no command that puts it back.
+            kind if kind.is_out_of_service() && !has_command => {
+                let runs = self.number("it runs", "they run");
+                self.or_remove(&format!(
+                    "leave {them} out of service while {runs} a version that is not in use"
+                ))
+            }
+            FindingKind::DetachedTogether => {
+                "put them back with `dropscale attach --all`".to_owned()
+            }
+            FindingKind::NotDrained(StuckDrain::Kept) => {
+                self.with_command("start the workers again, and end the removal")
+            }
+            FindingKind::NotDrained(_) => self.with_command(&format!(
+                "check the command and the jobs, or give the jobs up by powering {them} off"
+            )),
+            FindingKind::DiskFull { .. } => self.with_command("free some space"),
+            FindingKind::LeftOut => format!("run `dropscale doctor --fix` to put {them} back"),
             FindingKind::PartlyCreated | FindingKind::PartlyRemoved => {
                 format!("run `dropscale doctor --fix` to finish or remove {them}")
             }
@@ -388,18 +415,13 @@ impl FindingGroup<'_> {
             FindingKind::Outdated => {
                 format!(
                     "run `{}` to replace {them}",
-                    self.0[0].command.as_deref().unwrap_or("dropscale deploy")
+                    self.first().command.as_deref().unwrap_or("dropscale deploy")
                 )
             }
             FindingKind::TakenOut => self.with_command(&format!("put {them} back")),
-            FindingKind::BaseNotReplaced if self.0[0].command.is_none() => {
-                "update it by hand".to_owned()
-            }
+            FindingKind::BaseNotReplaced if !has_command => "update it by hand".to_owned(),
             FindingKind::BaseNotReplaced => self.with_command("let a clone take its place"),
             FindingKind::Untagged { .. } => self.with_command("add the tag"),
-            FindingKind::NoLiveSamples { .. } => {
-                "check that `dropscale top` works for this user".to_owned()
-            }
             FindingKind::FailsCheck => {
                 self.or_remove(&format!("check {them} with `dropscale ssh`"))
             }
@@ -419,31 +441,31 @@ impl FindingGroup<'_> {
 
     /// Adds the command for the first droplet.
     fn with_command(&self, solution: &str) -> String {
-        let Some(command) = &self.0[0].command else { return solution.to_owned() };
+        let Some(command) = &self.first().command else { return solution.to_owned() };
         format!("{solution}{} `{command}`", self.number(" with", ", starting with"))
     }
 
     fn or_remove(&self, solution: &str) -> String {
-        match &self.0[..] {
-            [first, ..] if !first.is_removable => solution.to_owned(),
-            [only] => {
-                let clone = only
-                    .droplet
-                    .map_or_else(|| only.name.clone(), |id| advice::name_or_id(&only.name, id));
-                format!("{solution}, or remove it with `{}`", advice::command(["down", &clone]))
-            }
-            _ => format!("{solution}, or remove them"),
+        if !self.first().is_removable {
+            return solution.to_owned();
         }
+        let [only] = self.findings() else { return format!("{solution}, or remove them") };
+
+        let clone = match only.droplet {
+            Some(id) => advice::name_or_id(&only.name, id),
+            None => only.name.clone(),
+        };
+        format!("{solution}, or remove it with `{}`", advice::command(["down", &clone]))
     }
 
     pub(super) fn number(&self, one: &'static str, many: &'static str) -> &'static str {
-        if self.0.len() == 1 { one } else { many }
+        if self.findings().len() == 1 { one } else { many }
     }
 
     /// What the droplets cost together: ` ($24/mo)`.
     fn cost(&self) -> String {
-        let known: Vec<f64> = self.0.iter().filter_map(|finding| finding.price).collect();
-        let at_least = if known.len() < self.0.len() { "at least " } else { "" };
+        let known: Vec<f64> = self.findings().iter().filter_map(|finding| finding.price).collect();
+        let at_least = if known.len() < self.findings().len() { "at least " } else { "" };
         if known.is_empty() {
             String::new()
         } else {
