@@ -57,12 +57,17 @@ pub fn parse_limits(
     [min, max, until]: [&str; 3],
     context: &Context,
 ) -> Result<TemporaryLimits, String> {
-    let count = |text: &str| {
-        let open = text.is_empty().then_some(TemporaryLimits::OPEN);
-        let count = text.parse().ok().filter(|count| (1..=1000).contains(count)).or(open);
-        count.ok_or_else(|| format!("{text:?} is not a number from 1 to 1000"))
-    };
-    limits_until(count(min)?, count(max)?, &When::until(until)?, context)
+    limits_until(parse_limit(min)?, parse_limit(max)?, &When::until(until)?, context)
+}
+
+fn parse_limit(text: &str) -> Result<usize, String> {
+    if text.is_empty() {
+        return Ok(TemporaryLimits::OPEN);
+    }
+    match text.parse() {
+        Ok(count @ 1..=1000) => Ok(count),
+        _ => Err(format!("{text:?} is not a number from 1 to 1000")),
+    }
 }
 
 pub fn limits_until(
@@ -71,32 +76,57 @@ pub fn limits_until(
     until: &When,
     context: &Context,
 ) -> Result<TemporaryLimits, String> {
-    let (at, zone) = (context.now, &context.cluster.policy.schedule.time_zone);
-    let until = until.resolve(at, zone).filter(|until| TemporaryLimits::allows(at, *until));
-    Ok(TemporaryLimits { at, until: until.ok_or(TemporaryLimits::PERIOD)?, min, max })
+    let at = context.now;
+    match until.resolve(at, &context.cluster.policy.schedule.time_zone) {
+        Some(until) if TemporaryLimits::allows(at, until) => {
+            Ok(TemporaryLimits { at, until, min, max })
+        }
+        _ => Err(TemporaryLimits::PERIOD.into()),
+    }
 }
 
 /// Replaces the commands in a message by what does the same here: a key, or a line for the palette.
 /// The others get the flags that they need in a shell.
 pub fn adapt_advice(message: &str, context: &Context) -> String {
     let can_change = context.state.refusal().is_none() && context.cluster.group.is_none();
-    let key = |action| Some(context.key(KeyContext::Page, action)).filter(|key| !key.is_empty());
+    if !can_change {
+        return add_flags(message, &context.command_flags());
+    }
+
     let mut parts: Vec<String> = message.split('`').map(str::to_owned).collect();
-    for index in (1..parts.len()).filter(|_| can_change) {
-        let Some(line) = parts[index].strip_prefix("dropscale ") else { continue };
-        let (verb, keys) = match (context.parse_command)(line, context) {
-            Ok(Request::Press(action)) if key(action).is_some() => ("press ", key(action)),
-            // Also if it would be refused now, so that a past event keeps its words.
-            Ok(_) | Err(CommandError::Refused(_)) => {
-                ("type ", key(KeyAction::Palette).map(|palette| palette + line))
-            }
-            Err(_) => continue,
-        };
-        let Some(keys) = keys else { continue };
+    for index in 1..parts.len() {
+        let Some(command) = parts[index].strip_prefix("dropscale ") else { continue };
+        let Some(Shortcut { verb, keys }) = find_shortcut(command, context) else { continue };
         parts[index] = keys;
         if let Some(start) = parts[index - 1].strip_suffix("run ") {
-            parts[index - 1] = format!("{start}{verb}");
+            parts[index - 1] = format!("{start}{verb} ");
         }
     }
     add_flags(&parts.join("`"), &context.command_flags())
+}
+
+/// How the user does here what a command does in the shell.
+struct Shortcut {
+    verb: &'static str,
+    keys: String,
+}
+
+fn find_shortcut(command: &str, context: &Context) -> Option<Shortcut> {
+    match (context.parse_command)(command, context) {
+        Ok(Request::Press(action)) => {
+            let keys = context.key(KeyContext::Page, action);
+            if !keys.is_empty() {
+                return Some(Shortcut { verb: "press", keys });
+            }
+        }
+        // A command that would be refused now counts too, so that a past event keeps its words.
+        Ok(_) | Err(CommandError::Refused(_)) => {}
+        Err(_) => return None,
+    }
+
+    let palette_key = context.key(KeyContext::Page, KeyAction::Palette);
+    if palette_key.is_empty() {
+        return None;
+    }
+    Some(Shortcut { verb: "type", keys: palette_key + command })
 }

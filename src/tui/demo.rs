@@ -21,7 +21,7 @@ const MAX_STEPS: i32 = 13;
 #[derive(Debug, Clone, Default)]
 pub struct DemoVersions {
     pub working: Vec<Image>,
-    /// Those with a version that does not.
+    /// The snapshots whose version fails.
     pub broken: Vec<Image>,
 }
 
@@ -40,86 +40,90 @@ impl App {
         action: KeyAction,
         droplet: Option<DropletId>,
     ) -> Vec<Effect> {
-        let (command, text) = match action {
-            KeyAction::MoreLoad | KeyAction::LessLoad => {
-                let step = if action == KeyAction::MoreLoad { 1 } else { -1 };
-                self.demo.traffic_steps =
-                    (self.demo.traffic_steps + step).clamp(-MAX_STEPS, MAX_STEPS);
-                let factor = STEP.powi(self.demo.traffic_steps);
-                (DemoCommand::Load(factor), format!("Traffic: {:.0}% of the usual", factor * 100.0))
-            }
-            KeyAction::ToggleOutage => {
-                self.demo.has_outage = !self.demo.has_outage;
-                let text = if self.demo.has_outage {
-                    "The API is failing. Press ! again to end it"
-                } else {
-                    "The API works again"
-                };
-                (DemoCommand::Outage(self.demo.has_outage), text.to_owned())
-            }
+        match action {
+            KeyAction::MoreLoad => self.change_traffic(1),
+            KeyAction::LessLoad => self.change_traffic(-1),
+            KeyAction::ToggleOutage => self.toggle_outage(),
             KeyAction::CrashDroplet | KeyAction::BreakDroplet | KeyAction::Runaway => {
-                let observation = self.context().cluster.observation.clone();
-                let selected = droplet.and_then(|id| observation.as_ref()?.droplet(id).cloned());
-                match selected.filter(|droplet| droplet.status != DropletStatus::Off) {
-                    Some(droplet) if action == KeyAction::BreakDroplet => (
-                        DemoCommand::BreakDroplet(droplet.id),
-                        format!(
-                            "{} is failing. Press {} for the logs",
-                            droplet.name,
-                            self.context().key(KeyContext::Page, KeyAction::Logs)
-                        ),
-                    ),
-                    Some(droplet) if action == KeyAction::Runaway => {
-                        let has_started = !self.demo.runaways.remove(&droplet.id)
-                            && self.demo.runaways.insert(droplet.id);
-                        let text = format!(
-                            "{} a runaway process on {}",
-                            if has_started { "Started" } else { "Stopped" },
-                            droplet.name
-                        );
-                        (DemoCommand::Runaway(droplet.id), text)
-                    }
-                    Some(droplet) => {
-                        self.demo.runaways.remove(&droplet.id);
-                        (
-                            DemoCommand::KillDroplet(droplet.id),
-                            format!("{} has crashed", droplet.name),
-                        )
-                    }
-                    None => {
-                        return vec![Effect::Toast(
-                            Level::Info,
-                            "Select a running droplet first".to_owned(),
-                        )];
-                    }
-                }
+                self.disturb_droplet(action, droplet)
             }
-            KeyAction::Release { works } => return release(&self.context(), works),
-            _ => return Vec::new(),
-        };
-        vec![Command::Demo(command).into(), Effect::Toast(Level::Info, text)]
+            KeyAction::Release { works } => release(&self.context(), works),
+            _ => Vec::new(),
+        }
     }
+
+    fn change_traffic(&mut self, steps: i32) -> Vec<Effect> {
+        self.demo.traffic_steps = (self.demo.traffic_steps + steps).clamp(-MAX_STEPS, MAX_STEPS);
+        let factor = STEP.powi(self.demo.traffic_steps);
+        let text = format!("Traffic: {:.0}% of the usual", factor * 100.0);
+        send_with_toast(DemoCommand::Load(factor), text)
+    }
+
+    fn toggle_outage(&mut self) -> Vec<Effect> {
+        self.demo.has_outage = !self.demo.has_outage;
+        let text = if self.demo.has_outage {
+            "The API is failing. Press ! again to end it"
+        } else {
+            "The API works again"
+        };
+        send_with_toast(DemoCommand::Outage(self.demo.has_outage), text.to_owned())
+    }
+
+    fn disturb_droplet(&mut self, action: KeyAction, selected: Option<DropletId>) -> Vec<Effect> {
+        let selected = selected.and_then(|id| self.context().current_droplet(id));
+        let Some(droplet) = selected.filter(|droplet| droplet.status != DropletStatus::Off) else {
+            return vec![Effect::info("Select a running droplet first")];
+        };
+        let id = droplet.id;
+        let name = droplet.name.clone();
+
+        match action {
+            KeyAction::BreakDroplet => {
+                let key = self.context().key(KeyContext::Page, KeyAction::Logs);
+                let text = format!("{name} is failing. Press {key} for the logs");
+                send_with_toast(DemoCommand::BreakDroplet(id), text)
+            }
+            KeyAction::Runaway => {
+                let was_running = self.demo.runaways.remove(&id);
+                if !was_running {
+                    self.demo.runaways.insert(id);
+                }
+                let verb = if was_running { "Stopped" } else { "Started" };
+                let text = format!("{verb} a runaway process on {name}");
+                send_with_toast(DemoCommand::Runaway(id), text)
+            }
+            _ => {
+                self.demo.runaways.remove(&id);
+                send_with_toast(DemoCommand::KillDroplet(id), format!("{name} has crashed"))
+            }
+        }
+    }
+}
+
+fn send_with_toast(command: DemoCommand, text: String) -> Vec<Effect> {
+    vec![Command::Demo(command).into(), Effect::info(text)]
 }
 
 /// Releases a version that is not in use.
 fn release(context: &Context, works: bool) -> Vec<Effect> {
-    let explain = |text: &str| vec![Effect::Toast(Level::Info, text.to_owned())];
+    const STILL_READING: &str = "The cluster is still being read";
+    let Some(observation) = context.cluster.observation.as_deref() else {
+        return vec![Effect::info(STILL_READING)];
+    };
+    let Ok(in_use) = observation.version_in_use(&context.cluster.spec) else {
+        return vec![Effect::info(STILL_READING)];
+    };
+
     let DemoVersions { working, broken } = &context.options.demo_versions;
-    let cluster = context.cluster;
-    let Some((observation, in_use)) = cluster
-        .observation
-        .as_deref()
-        .and_then(|seen| Some((seen, seen.version_in_use(&cluster.spec).ok()?)))
-    else {
-        return explain("The cluster is still being read");
+    let images = if works { working } else { broken };
+    let Some(image) = images.iter().find(|image| image.id != in_use.image) else {
+        return vec![Effect::info("This scenario has no such version")];
     };
-    let mut images = if works { working } else { broken }.iter();
-    let Some(image) = images.find(|image| image.id != in_use.image) else {
-        return explain("This scenario has no such version");
-    };
+
     let size = in_use.size.clone();
-    // The cluster is often as large as it may be.
-    let change = Change::Deploy(Deployment::start(image, &size, true, in_use, observation));
+    // The demo's cluster is often at its maximum.
+    let allows_extra = true;
+    let change = Change::Deploy(Deployment::start(image, &size, allows_extra, in_use, observation));
     let command =
         Command::Run { cluster: context.settings.cluster, operation: Operation::requested(change) };
     vec![

@@ -38,13 +38,21 @@ impl App {
             MouseEventKind::Down(MouseButton::Left) => self.pointer.pressed = target,
             MouseEventKind::Up(MouseButton::Left) => {
                 let pressed = self.pointer.pressed.take();
-                if let Some(target) = target.filter(|target| pressed == Some(*target)) {
+                if let Some(target) = target
+                    && pressed == Some(target)
+                {
                     self.click_target(target);
                 }
             }
-            MouseEventKind::ScrollUp => (0..WHEEL_ROWS).for_each(|_| self.press(KeyAction::Up)),
-            MouseEventKind::ScrollDown => (0..WHEEL_ROWS).for_each(|_| self.press(KeyAction::Down)),
+            MouseEventKind::ScrollUp => self.scroll(KeyAction::Up),
+            MouseEventKind::ScrollDown => self.scroll(KeyAction::Down),
             _ => {}
+        }
+    }
+
+    fn scroll(&mut self, direction: KeyAction) {
+        for _ in 0..WHEEL_ROWS {
+            self.press(direction);
         }
     }
 

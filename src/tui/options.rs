@@ -44,7 +44,7 @@ pub struct Options {
     pub range: Duration,
     /// The time zone of displayed times.
     pub zone: TimeZone,
-    /// The local clock. The worker reports how far it differs from the server's.
+    /// The local clock. The control loop reports how far it differs from the server's.
     pub clock: Arc<dyn Clock>,
     /// How droplets are reached.
     pub ssh: Ssh,
@@ -78,7 +78,7 @@ impl Options {
             shows_clusters: false,
             first_page: None,
             is_live: false,
-            // The fonts of a text console lack it.
+            // The fonts of a text console lack braille.
             has_braille: variable("TERM").is_none_or(|term| term != "linux"),
             range: Duration::from_secs(3600),
             zone: TimeZone::system(),

@@ -22,7 +22,7 @@ use crate::control::recording::LastWords;
 use crate::control::worker::{AppState, ClusterState, Command, cluster_flag};
 use crate::control::worker::{Review, Reviews};
 use crate::io::logs::LogBatch;
-use crate::model::cluster::{DropletId, Member, Metric};
+use crate::model::cluster::{Droplet, DropletId, Member, Metric};
 use crate::model::findings::CertificateProblem;
 use crate::model::findings::Level;
 use crate::util::text::capitalize;
@@ -153,7 +153,10 @@ impl<'a> Context<'a> {
     }
 
     pub(crate) fn review(&self) -> Option<&'a Review> {
-        self.reviews.get(&self.cluster.spec.name).filter(|_| self.cluster.group.is_none())
+        if self.cluster.group.is_some() {
+            return None;
+        }
+        self.reviews.get(&self.cluster.spec.name)
     }
 
     pub(crate) fn certificate_problems(&self) -> &'a [CertificateProblem] {
@@ -167,15 +170,26 @@ impl<'a> Context<'a> {
 
     /// Returns a droplet of the cluster. In the past, it may have been removed since.
     pub fn member(&self, id: DropletId) -> Option<&'a Member> {
-        let removed = || Some(&*self.past()?.timeline.tracks.get(&id)?.member);
-        self.cluster.observation.as_ref()?.member(id).or_else(removed)
+        if let Some(member) = self.cluster.observation.as_ref()?.member(id) {
+            return Some(member);
+        }
+        let track = self.past()?.timeline.tracks.get(&id)?;
+        Some(&track.member)
     }
 
-    /// Returns the log lines that were kept of a droplet, if nothing else is left of its logs.
+    /// Returns a droplet of the cluster, if it still exists.
+    pub(super) fn current_droplet(&self, id: DropletId) -> Option<&'a Droplet> {
+        self.cluster.observation.as_ref()?.droplet(id)
+    }
+
+    /// Returns the final logs of a droplet that no longer exists.
     pub(crate) fn kept_lines(&self, id: DropletId) -> Option<&'a LastWords> {
         let exists =
             self.cluster.observation.as_ref().is_some_and(|seen| seen.member(id).is_some());
-        self.recorded?.final_logs(id).filter(|_| !exists)
+        if exists {
+            return None;
+        }
+        self.recorded?.final_logs(id)
     }
 
     /// Makes an area clickable, in front of what was there.
@@ -196,12 +210,10 @@ impl<'a> Context<'a> {
                 || seen.snapshots.iter().any(|image| image.name == first)
                 || seen.load_balancer.as_ref().is_some_and(|balancer| balancer.name == first)
         });
-        // A clone may be gone by now.
-        if is_named || first.ends_with(|it: char| it.is_ascii_digit()) {
-            text.to_owned()
-        } else {
-            capitalize(text)
-        }
+        // A clone may be gone by now, but its name ends with a number.
+        let looks_like_clone = first.ends_with(|c: char| c.is_ascii_digit());
+
+        if is_named || looks_like_clone { text.to_owned() } else { capitalize(text) }
     }
 
     /// Returns the flags that a command in the shell needs to reach this cluster.
@@ -259,12 +271,12 @@ impl Settings {
 
     /// Sorts by this column, or reverses the order if it already does.
     pub fn sort_by(&mut self, column: Column) {
-        self.is_reversed = if self.sort == Some(column) {
-            !self.is_reversed
-        } else {
-            matches!(column, Column::Metric(metric) if metric != Metric::FreeMemory)
-                || column == Column::Price
+        let starts_with_highest = match column {
+            Column::Metric(metric) => metric != Metric::FreeMemory,
+            other => other == Column::Price,
         };
+        self.is_reversed =
+            if self.sort == Some(column) { !self.is_reversed } else { starts_with_highest };
         self.sort = Some(column);
     }
 }
@@ -319,6 +331,18 @@ pub enum Effect {
     Toast(Level, String),
     /// Does something outside of the screen.
     Run(Task),
+}
+
+impl Effect {
+    /// Shows a short message that is neither good nor bad news.
+    pub(super) fn info(text: impl Into<String>) -> Self {
+        Self::Toast(Level::Info, text.into())
+    }
+
+    /// Shows a view in front of the page.
+    pub(super) fn overlay(view: impl View + 'static) -> Self {
+        Self::Show(Box::new(view))
+    }
 }
 
 impl From<Task> for Effect {
