@@ -1,6 +1,6 @@
 //! The event loop. It owns the main thread and the terminal, draws when something has changed, and
-//! otherwise waits. The worker has its own thread, so a terminal that does not read stops nothing
-//! else.
+//! otherwise waits. The control loop has its own thread, so a terminal that does not read stops
+//! nothing else.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -63,12 +63,14 @@ pub(crate) fn show(
         .enable_time()
         .build()
         .map_err(TuiError::Terminal)?;
+
     let (send_control, control) = mpsc::channel(16);
     let (send_input, input) = mpsc::channel(256);
     terminal::watch_signals(Arc::clone(&tty), send_control.clone()).map_err(TuiError::Terminal)?;
     let session = TerminalSession::begin(Arc::clone(&tty))?;
     terminal::watch_hangup(Arc::clone(&tty), send_control.clone()).map_err(TuiError::Terminal)?;
     terminal::read_input(tty, send_input, send_control).map_err(TuiError::Terminal)?;
+
     let event_loop = EventLoop::new(session, state, commands, options, parse_command);
     runtime.block_on(EventLoop { replay, ..event_loop }.run(input, control, reviews))
 }
@@ -81,12 +83,13 @@ struct EventLoop {
     session: TerminalSession,
     state: watch::Receiver<Arc<AppState>>,
     commands: mpsc::Sender<Command>,
-    /// Commands that wait until the worker accepts them.
+    /// Commands that wait until the control loop accepts them.
     unsent: VecDeque<Command>,
     options: watch::Receiver<Options>,
     /// The folder for saved files.
     folder: PathBuf,
-    saved: (mpsc::Sender<Saved>, mpsc::Receiver<Saved>),
+    send_saved: mpsc::Sender<Saved>,
+    saved: mpsc::Receiver<Saved>,
     logs: Option<mpsc::Receiver<LogBatch>>,
     live: Option<LiveFeed>,
     replay: Option<ReplayFeed>,
@@ -108,6 +111,8 @@ impl EventLoop {
             options.borrow_and_update().clone(),
             parse_command,
         );
+        let (send_saved, saved) = mpsc::channel(1);
+
         Self {
             app,
             session,
@@ -116,7 +121,8 @@ impl EventLoop {
             unsent: VecDeque::new(),
             options,
             folder: std::env::current_dir().unwrap_or_default(),
-            saved: mpsc::channel(1),
+            send_saved,
+            saved,
             logs: None,
             live: None,
             replay: None,
@@ -134,39 +140,34 @@ impl EventLoop {
         let commands = self.commands.clone();
         loop {
             if self.is_suspended {
-                if let Some(exit) =
-                    control.recv().await.and_then(|control| self.handle_control(control))
+                if let Some(control) = control.recv().await
+                    && let Some(exit) = self.handle_control(control)
                 {
                     return Ok(exit);
                 }
                 continue;
             }
+
             // A terminal that is gone may only be noticed by this error.
             if mem::take(&mut self.needs_redraw)
                 && self.session.draw(|frame| self.app.draw(frame)).is_err()
             {
                 return Ok(TuiExit::Hangup);
             }
-            // Some depend on what was drawn.
-            let tasks = self.app.drain_tasks();
-            self.run_tasks(tasks);
-            if let Some(replay) = &mut self.replay {
-                replay.request(self.app.replay_request());
-            }
+            self.request_what_is_shown();
+
             let redraw_after = self.app.redraw_after();
+            let next_logs = OptionFuture::from(self.logs.as_mut().map(mpsc::Receiver::recv));
+            let next_live = OptionFuture::from(self.live.as_mut().map(LiveFeed::next));
+            let next_past = OptionFuture::from(self.replay.as_mut().map(ReplayFeed::next));
             tokio::select! {
                 biased;
                 Some(control) = control.recv() => if let Some(exit) = self.handle_control(control) {
                     return Ok(exit);
                 },
                 Some(event) = input.recv() => {
-                    let mut next = Some(event);
-                    while let Some(event) = next {
-                        let tasks = self.app.handle_input(&event);
-                        if let Some(exit) = self.run_tasks(tasks) {
-                            return Ok(exit);
-                        }
-                        next = input.try_recv().ok();
+                    if let Some(exit) = self.handle_queued_input(event, &mut input) {
+                        return Ok(exit);
                     }
                     self.needs_redraw = true;
                 }
@@ -176,7 +177,7 @@ impl EventLoop {
                     }
                 }
                 changed = self.state.changed() => {
-                    changed.map_err(|_| self.worker_stopped())?;
+                    changed.map_err(|_| self.control_loop_stopped())?;
                     let state = Arc::clone(&self.state.borrow_and_update());
                     self.needs_redraw = self.app.set_state(state);
                 }
@@ -188,22 +189,19 @@ impl EventLoop {
                     self.app.set_reviews(Arc::clone(&reviews.borrow_and_update()));
                     self.needs_redraw = true;
                 }
-                Some(saved) = self.saved.1.recv() => {
-                    match saved {
-                        Ok(name) => self.app.toast(Level::Done, format!("Saved {name} in {}", self.folder.display())),
-                        Err(error) => self.app.toast(Level::Error, error),
-                    }
+                Some(saved) = self.saved.recv() => {
+                    self.report_saved(saved);
                     self.needs_redraw = true;
                 }
-                Some(Some(batch)) = OptionFuture::from(self.logs.as_mut().map(mpsc::Receiver::recv)) => {
+                Some(Some(batch)) = next_logs => {
                     self.app.add_logs(batch);
                     self.needs_redraw = true;
                 }
-                Some(Some(batches)) = OptionFuture::from(self.live.as_mut().map(LiveFeed::next)) => {
+                Some(Some(batches)) = next_live => {
                     self.app.add_live(batches);
                     self.needs_redraw = true;
                 }
-                Some(Some(past)) = OptionFuture::from(self.replay.as_mut().map(ReplayFeed::next)) => {
+                Some(Some(past)) = next_past => {
                     self.app.set_past(past);
                     self.needs_redraw = true;
                 }
@@ -212,7 +210,42 @@ impl EventLoop {
         }
     }
 
-    fn worker_stopped(&self) -> TuiError {
+    /// Call this after drawing, because some requests depend on what is on the screen.
+    fn request_what_is_shown(&mut self) {
+        let tasks = self.app.drain_tasks();
+        self.run_tasks(tasks);
+        if let Some(replay) = &mut self.replay {
+            replay.request(self.app.replay_request());
+        }
+    }
+
+    /// Handles an event and all that are queued behind it, so that they need only one frame.
+    fn handle_queued_input(
+        &mut self,
+        first: Event,
+        input: &mut mpsc::Receiver<Event>,
+    ) -> Option<TuiExit> {
+        let mut next = Some(first);
+        while let Some(event) = next {
+            let tasks = self.app.handle_input(&event);
+            if let Some(exit) = self.run_tasks(tasks) {
+                return Some(exit);
+            }
+            next = input.try_recv().ok();
+        }
+        None
+    }
+
+    fn report_saved(&mut self, saved: Saved) {
+        match saved {
+            Ok(name) => {
+                self.app.toast(Level::Done, format!("Saved {name} in {}", self.folder.display()));
+            }
+            Err(error) => self.app.toast(Level::Error, error),
+        }
+    }
+
+    fn control_loop_stopped(&self) -> TuiError {
         let panic =
             self.session.last_panic().map(|text| format!(" ({})", text.replace('\n', ": ")));
         TuiError::WorkerStopped { why: panic.unwrap_or_default() }
@@ -233,7 +266,7 @@ impl EventLoop {
                 self.session.resume()
             }
         };
-        result.err().map(|_| TuiExit::Hangup)
+        if result.is_err() { Some(TuiExit::Hangup) } else { None }
     }
 
     /// Restores the terminal and stops the process. This thread may continue for a moment after the
@@ -299,26 +332,38 @@ impl EventLoop {
     fn read_logs(&mut self, request: LogRequest) -> Option<mpsc::Receiver<LogBatch>> {
         let options = self.options.borrow();
         let reader = options.demo_logs.clone().unwrap_or_else(|| Arc::new(options.ssh.clone()));
-        let logs = log_feed::start(reader, request, self.state.clone());
-        logs.inspect_err(|error| self.app.toast(Level::Error, format!("Cannot read logs: {error}")))
-            .ok()
+        match log_feed::start(reader, request, self.state.clone()) {
+            Ok(logs) => Some(logs),
+            Err(error) => {
+                self.app.toast(Level::Error, format!("Cannot read logs: {error}"));
+                None
+            }
+        }
     }
 
     fn read_live(&mut self, request: Option<LiveRequest>) {
-        self.live.take_if(|feed| request.as_ref().is_none_or(|request| !feed.update(request)));
-        if let Some(request) = request.filter(|_| self.live.is_none()) {
-            let feed = LiveFeed::start(request, &self.options.borrow(), self.state.clone());
-            self.live = feed
-                .inspect_err(|error| {
-                    self.app.toast(Level::Error, format!("Cannot read live metrics: {error}"))
-                })
-                .ok();
+        if let Some(request) = &request
+            && let Some(feed) = &self.live
+            && feed.update(request)
+        {
+            return;
+        }
+
+        self.live = None;
+        let Some(request) = request else { return };
+        let started = LiveFeed::start(request, &self.options.borrow(), self.state.clone());
+        match started {
+            Ok(feed) => self.live = Some(feed),
+            Err(error) => {
+                self.app.toast(Level::Error, format!("Cannot read live metrics: {error}"));
+            }
         }
     }
 
     /// Writes a file on another thread, so that a slow disk stops nothing.
     fn save(&mut self, name: String, text: String) {
-        let (folder, sender) = (self.folder.clone(), self.saved.0.clone());
+        let folder = self.folder.clone();
+        let sender = self.send_saved.clone();
         let write = move || drop(sender.blocking_send(export::save(&folder, &name, &text)));
         if let Err(error) = std::thread::Builder::new().name("save".to_owned()).spawn(write) {
             self.app

@@ -39,9 +39,13 @@ impl Live {
             recorded: batches.iter().map(|batch| batch.second).collect(),
             ..Self::default()
         };
-        // With a later second, all of them are in the past.
+        // An empty batch at the end makes all recorded seconds count as the past.
         let end = LiveBatch { second: batches.last()?.second + 1, updates: Vec::new() };
-        batches.iter().cloned().chain([end]).for_each(|batch| live.timeline.add(batch));
+        for batch in batches {
+            live.timeline.add(batch.clone());
+        }
+        live.timeline.add(end);
+
         live.timeline.show(second);
         live.move_by(0, cluster);
         Some(live)
@@ -52,8 +56,8 @@ impl Live {
     }
 
     pub fn receive(&mut self, batch: LiveBatch) {
-        self.waiting
-            .drain(..self.waiting.partition_point(|older| older.second < batch.second - KEPT_S));
+        let expired = self.waiting.partition_point(|older| older.second < batch.second - KEPT_S);
+        self.waiting.drain(..expired);
         self.waiting.push_back(batch);
     }
 
@@ -63,31 +67,41 @@ impl Live {
 
     /// Shows an earlier or a later second, also one that has arrived during the pause.
     pub fn move_by(&mut self, seconds: i64, cluster: &ClusterState) {
-        let second = self.timeline.second.saturating_add(seconds);
-        // A recording has long gaps, which are skipped.
-        let place = if seconds > 0 {
-            self.recorded.partition_point(|it| *it < second)
-        } else {
-            self.recorded.partition_point(|it| *it <= second).saturating_sub(1)
-        };
-        let second = self.recorded.get(place).or(self.recorded.last()).copied().unwrap_or(second);
-        let due = self.waiting.partition_point(|batch| batch.second <= second);
+        let mut second = self.second_after(seconds);
+
+        let mut due_count = self.waiting.partition_point(|batch| batch.second <= second);
         // After a long pause, the next second that was kept is much later.
-        let due =
-            if second > self.timeline.newest() { due.max(1).min(self.waiting.len()) } else { due };
-        let due: Vec<LiveBatch> = self.waiting.drain(..due).collect();
-        let second = due.last().map_or(second, |batch| batch.second);
-        for batch in due {
+        if due_count == 0 && !self.waiting.is_empty() && second > self.timeline.newest() {
+            due_count = 1;
+        }
+        for batch in self.waiting.drain(..due_count) {
+            second = batch.second;
             self.timeline.add(batch);
         }
+
         self.timeline.show(second);
         self.anomalies =
             find_anomalies(&self.timeline, cluster.spec.timing.boot, cluster.policy.warn_disk);
     }
 
+    /// Returns where a move by `seconds` ends. A recording has long gaps, which are skipped.
+    fn second_after(&self, seconds: i64) -> i64 {
+        let wanted = self.timeline.second.saturating_add(seconds);
+        let Some(&last) = self.recorded.last() else { return wanted };
+        let index = if seconds > 0 {
+            self.recorded.partition_point(|second| *second < wanted)
+        } else {
+            self.recorded.partition_point(|second| *second <= wanted).saturating_sub(1)
+        };
+        self.recorded.get(index).copied().unwrap_or(last)
+    }
+
     /// Returns the time of the shown second, once there is one.
     pub fn moment(&self) -> Option<Timestamp> {
-        Timestamp::from_second(self.timeline.second).ok().filter(|_| self.timeline.second > 0)
+        if self.timeline.second <= 0 {
+            return None;
+        }
+        Timestamp::from_second(self.timeline.second).ok()
     }
 
     pub fn anomalies_of(&self, id: DropletId) -> impl Iterator<Item = &Anomaly> {

@@ -39,6 +39,7 @@ impl LiveFeed {
         let clock = Arc::clone(&options.clock);
         let (request, requests) = watch::channel(request);
         let (sender, batches) = broadcast::channel(usize::try_from(KEPT_S).unwrap_or(1));
+
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let run = async move { feed(Sampler::new(source, clock), requests, state, sender).await };
         thread::Builder::new().name("live".to_owned()).spawn(move || runtime.block_on(run))?;
@@ -82,9 +83,10 @@ async fn feed(
                 continue;
             }
         }
-        // The worker cannot publish while the state is borrowed.
-        let (state, request) =
-            (Arc::clone(&state.borrow_and_update()), request.borrow_and_update().clone());
+
+        // The control loop cannot publish while the state is borrowed.
+        let state = Arc::clone(&state.borrow_and_update());
+        let request = request.borrow_and_update().clone();
         let cluster = state.cluster(request.cluster);
         if let Some(observation) = &cluster.observation {
             let outliers = Outliers::of(observation, cluster.policy.stale_after);

@@ -49,7 +49,7 @@ async fn feed(
             biased;
             () = batches.closed() => return,
             Ok(()) = state.changed() => {
-                // The worker cannot publish while the state is borrowed.
+                // The control loop cannot publish while the state is borrowed.
                 let state = Arc::clone(&state.borrow_and_update());
                 if let Some(droplets) = choose_droplets(&state, &request) {
                     collector.set_droplets(&droplets);

@@ -1,10 +1,10 @@
-//! The terminal interface. It draws the worker's state and turns keys into commands.
+//! The terminal interface. It draws the control loop's state and turns keys into commands.
 //!
 //! `app` holds the open `tab` and the overlay in front of it. Each page in `pages` and each overlay
 //! in `overlays` is a `view::View` with its own state, keys and drawing. `widgets` has what they
 //! share, `theme` the colours, and `header` and `frame` the rows around a page. `event_loop`
-//! connects the app to the terminal, the worker, `log_feed`, `live_feed` and `replay_feed`, and
-//! `terminal` writes each frame at once and always restores the terminal.
+//! connects the app to the terminal, the control loop, `log_feed`, `live_feed` and `replay_feed`,
+//! and `terminal` writes each frame at once and always restores the terminal.
 
 mod app;
 mod command;

@@ -17,7 +17,7 @@ use crate::control::recording::{
 };
 use crate::control::worker::{AppState, PastMetrics};
 use crate::io::live::LiveBatch;
-use crate::model::cluster::{DropletId, plural};
+use crate::model::cluster::{DropletId, Observation, plural};
 
 /// How often the files are checked for new lines.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -74,8 +74,9 @@ impl ReplayFeed {
         recorder: Arc<Recorder>,
         state: watch::Receiver<Arc<AppState>>,
     ) -> io::Result<Self> {
-        let ((requests, received), (sender, results)) =
-            (mpsc::channel(), watch::channel(RecordedPast::default()));
+        let (requests, received) = mpsc::channel();
+        let (sender, results) = watch::channel(RecordedPast::default());
+
         let mut folders = vec![recorder.state_folder().to_owned(), SERVICE_FOLDER.into()];
         folders.dedup();
         let reader = PastReader {
@@ -87,6 +88,7 @@ impl ReplayFeed {
             history: Arc::default(),
             moment: None,
         };
+
         thread::Builder::new()
             .name("replay".to_owned())
             .spawn(move || reader.serve(&received, &sender))?;
@@ -94,7 +96,8 @@ impl ReplayFeed {
     }
 
     pub fn request(&mut self, request: ReplayRequest) {
-        if self.requested.replace(request) != Some(request) {
+        if self.requested != Some(request) {
+            self.requested = Some(request);
             let _ = self.requests.send(request);
         }
     }
@@ -105,12 +108,20 @@ impl ReplayFeed {
     }
 }
 
+/// Which part of which recording is in memory.
+#[derive(Clone, Copy, PartialEq)]
+struct Extent {
+    key: RecordingKey,
+    range: Duration,
+    /// The hour in which reading started.
+    hour: i64,
+}
+
 struct PastReader {
     recorder: Arc<Recorder>,
     folders: Vec<PathBuf>,
     state: watch::Receiver<Arc<AppState>>,
-    /// What `recording` has: which cluster, how far back, and since which hour.
-    loaded: Option<(RecordingKey, Duration, i64)>,
+    loaded: Option<Extent>,
     recording: RecordedPeriod,
     history: Arc<PastMetrics>,
     moment: Option<i64>,
@@ -141,28 +152,21 @@ impl PastReader {
         let state = Arc::clone(&self.state.borrow());
         let cluster = state.clusters.get(request.cluster)?;
         let seen = cluster.observation.as_ref()?;
-        let (key, now) = (
-            self.recorder.key(&cluster.spec.name, seen.account_id.as_deref()),
-            seen.at.as_second(),
-        );
+        let key = self.recorder.key(&cluster.spec.name, seen.account_id.as_deref());
+        let now = seen.at.as_second();
         let range = request.range.max(MIN_RANGE);
-        let is_other = self.loaded.replace((key, range, now / RESTART_S)) != self.loaded;
-        if is_other {
-            self.recording = RecordedPeriod::default();
-        }
-        self.recording.identify(seen.members.iter().map(|member| member.droplet.id.0));
-        if is_other {
-            let journals = self.folders.iter().filter_map(|folder| journal::read(folder).ok());
-            let records: Vec<_> = journals.flat_map(|journal| journal.records).collect();
-            self.recording.identify_by_history(&records, seen.account_id.as_deref());
-        }
-        let (has_news, problem) =
-            self.read_files(key, [now - i64::try_from(range.as_secs()).ok()?, now + RESTART_S]);
-        let is_changed = is_other || has_news || !Arc::ptr_eq(&self.history, &cluster.history);
-        let has_moved = std::mem::replace(&mut self.moment, request.moment) != request.moment;
-        if !is_changed && !has_moved && problem == known.problem {
+
+        let has_restarted = self.prepare(Extent { key, range, hour: now / RESTART_S }, seen);
+        let start = now - i64::try_from(range.as_secs()).ok()?;
+        let (has_news, problem) = self.read_files(key, [start, now + RESTART_S]);
+
+        let has_new_history = !Arc::ptr_eq(&self.history, &cluster.history);
+        let is_changed = has_restarted || has_news || has_new_history;
+        if !is_changed && self.moment == request.moment && problem == known.problem {
             return None;
         }
+
+        self.moment = request.moment;
         self.history = Arc::clone(&cluster.history);
         let (replay, incidents) = if is_changed {
             let replay = Playback::new(&self.recording, &self.history, self.recorder.run());
@@ -171,45 +175,68 @@ impl PastReader {
         } else {
             (known.replay, known.incidents)
         };
-        let read = |moment: i64| {
-            let mut batches = read_live(&self.folders, key, [moment - BEFORE_S, moment + AFTER_S]);
-            for batch in &mut batches {
-                batch.updates.retain(|update| {
-                    self.recording.droplets.contains_key(&update.member.droplet.id.0)
-                });
-            }
-            batches
-        };
-        Some(RecordedPast {
-            cluster: request.cluster,
-            replay,
-            incidents,
-            live: Arc::new(request.moment.map(read).unwrap_or_default()),
-            problem,
-        })
+        let live = Arc::new(self.read_live_samples(key));
+        Some(RecordedPast { cluster: request.cluster, replay, incidents, live, problem })
     }
 
+    /// Tells the recording which droplets belong to the cluster. Returns true if reading starts
+    /// over, because the extent has changed.
+    fn prepare(&mut self, extent: Extent, observation: &Observation) -> bool {
+        let droplets = observation.members.iter().map(|member| member.droplet.id.0);
+        if self.loaded == Some(extent) {
+            self.recording.identify(droplets);
+            return false;
+        }
+
+        self.loaded = Some(extent);
+        self.recording = RecordedPeriod::default();
+        self.recording.identify(droplets);
+
+        let journals = self.folders.iter().filter_map(|folder| journal::read(folder).ok());
+        let records: Vec<_> = journals.flat_map(|journal| journal.records).collect();
+        self.recording.identify_by_history(&records, observation.account_id.as_deref());
+        true
+    }
+
+    /// Reads the samples of the cluster's droplets around the requested moment.
+    fn read_live_samples(&self, key: RecordingKey) -> Vec<LiveBatch> {
+        let Some(moment) = self.moment else { return Vec::new() };
+        let droplets = &self.recording.droplets;
+        let mut batches = read_live(&self.folders, key, [moment - BEFORE_S, moment + AFTER_S]);
+        for batch in &mut batches {
+            batch.updates.retain(|update| droplets.contains_key(&update.member.droplet.id.0));
+        }
+        batches
+    }
+
+    /// Returns whether the files had new lines, and the most important problem.
     fn read_files(&mut self, key: RecordingKey, period: [i64; 2]) -> (bool, Option<String>) {
-        let (mut has_news, mut problem) =
-            (false, self.recorder.problem().map(|why| format!("not recording: {why}")));
+        let mut problems = Vec::new();
+        if let Some(why) = self.recorder.problem() {
+            problems.push(format!("not recording: {why}"));
+        }
+
+        let mut has_news = false;
         for (index, folder) in self.folders.iter().enumerate() {
+            let is_service_folder = index > 0;
             match self.recording.read(folder, key, period) {
                 Ok(is_new) => has_news |= is_new,
-                Err(_) if index > 0 => {
-                    problem.get_or_insert_with(|| "the service's recording needs sudo".to_owned());
+                Err(_) if is_service_folder => {
+                    problems.push("the service's recording needs sudo".to_owned());
                 }
-                Err(error) => {
-                    _ = problem.get_or_insert_with(|| format!("cannot read the recording: {error}"))
-                }
+                Err(error) => problems.push(format!("cannot read the recording: {error}")),
             }
         }
+
         if self.recording.count_hidden_final_logs() > 0 {
-            problem.get_or_insert_with(|| "final logs of an unknown account are hidden".to_owned());
+            problems.push("final logs of an unknown account are hidden".to_owned());
         }
-        let damaged = (self.recording.damaged > 0)
-            .then(|| format!("{} skipped", plural(self.recording.damaged, "damaged line")));
-        let oversized =
-            self.recording.oversized.first().map(|_| "a damaged file was skipped".to_owned());
-        (has_news, problem.or(oversized).or(damaged))
+        if !self.recording.oversized.is_empty() {
+            problems.push("a damaged file was skipped".to_owned());
+        }
+        if self.recording.damaged > 0 {
+            problems.push(format!("{} skipped", plural(self.recording.damaged, "damaged line")));
+        }
+        (has_news, problems.into_iter().next())
     }
 }
