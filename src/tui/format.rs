@@ -32,16 +32,22 @@ pub fn date(at: Timestamp, zone: &TimeZone) -> String {
 /// Formats an age in one unit, and below a minute in steps of five seconds, so that it rarely
 /// changes.
 pub fn age(age: Duration) -> String {
+    const MINUTE: u64 = 60;
+    const HOUR: u64 = 60 * MINUTE;
+    const DAY: u64 = 24 * HOUR;
+    const TWO_DAYS: u64 = 2 * DAY;
+
     let seconds = age.as_secs();
-    let rounded = match seconds {
-        0..60 => seconds / 5 * 5,
-        60..3600 => seconds / 60 * 60,
-        3600..172_800 => seconds / 3600 * 3600,
-        _ => seconds / 86_400 * 86_400,
+    let step = match seconds {
+        0..MINUTE => 5,
+        MINUTE..HOUR => MINUTE,
+        HOUR..TWO_DAYS => HOUR,
+        _ => DAY,
     };
+    let rounded = seconds / step * step;
     match rounded {
         0 => "<5s".to_owned(),
-        86_400..172_800 => format!("{}h", rounded / 3600),
+        DAY..TWO_DAYS => format!("{}h", rounded / HOUR),
         _ => format_duration(Duration::from_secs(rounded)),
     }
 }

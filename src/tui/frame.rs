@@ -41,32 +41,58 @@ pub fn draw_footer(
         KeyContext::Page => &[(KeyAction::Help, "help"), (KeyAction::Quit, "quit")],
         _ => &[],
     };
-    let spans = |(action, label): &Hint| {
-        let key = context.key(keys, *action);
-        (!key.is_empty())
-            .then(|| (*action, Line::from(key_hint(context.theme(), &key, label).to_vec())))
-    };
-    let general: Vec<(KeyAction, Line)> = general.iter().filter_map(spans).collect();
-    let mut room =
-        usize::from(area.width).saturating_sub(general.iter().map(|(_, line)| line.width()).sum());
-    let fits = |(_, line): &(KeyAction, Line)| {
-        let left = room.checked_sub(line.width());
-        left.inspect(|left| room = *left).is_some()
-    };
-    let mut useful: Vec<(KeyAction, Line)> =
-        hints.iter().filter_map(spans).take_while(fits).collect();
-    // The first of two keys with one label is useless alone.
-    if hints.get(useful.len().wrapping_sub(1)).is_some_and(|(_, label)| label.is_empty()) {
-        useful.pop();
-    }
-    let mut x = area.x;
-    for (action, line) in useful.into_iter().chain(general) {
-        let width = u16::try_from(line.width()).unwrap_or(u16::MAX);
-        // The spaces after a hint need no room.
-        if width > area.right().saturating_sub(x) + 2 {
+    let general = format_hints(general, keys, context);
+    let reserved = general.iter().map(|hint| hint.line.width()).sum();
+
+    let mut room = usize::from(area.width).saturating_sub(reserved);
+    let mut shown = Vec::new();
+    for hint in format_hints(hints, keys, context) {
+        if hint.line.width() > room {
             break;
         }
-        let width = width.min(area.right().saturating_sub(x));
+        room -= hint.line.width();
+        shown.push(hint);
+    }
+    // The first of two keys with one label is useless alone.
+    if let Some((_, label)) = hints[..shown.len()].last()
+        && label.is_empty()
+    {
+        shown.pop();
+    }
+
+    shown.extend(general);
+    draw_hints(frame, area, context, shown);
+}
+
+struct FooterHint {
+    action: KeyAction,
+    line: Line<'static>,
+}
+
+/// Leaves out the actions that have no key.
+fn format_hints(hints: &[Hint], keys: KeyContext, context: &Context) -> Vec<FooterHint> {
+    let mut formatted = Vec::new();
+    for &(action, label) in hints {
+        let key = context.key(keys, action);
+        if !key.is_empty() {
+            let line = Line::from(key_hint(context.theme(), &key, label).to_vec());
+            formatted.push(FooterHint { action, line });
+        }
+    }
+    formatted
+}
+
+fn draw_hints(frame: &mut Frame, area: Rect, context: &Context, hints: Vec<FooterHint>) {
+    let mut x = area.x;
+    for FooterHint { action, line } in hints {
+        let room = area.right().saturating_sub(x);
+        let width = u16::try_from(line.width()).unwrap_or(u16::MAX);
+        // The spaces after a hint need no room.
+        if width > room + 2 {
+            break;
+        }
+
+        let width = width.min(room);
         let place = Rect { x, width, ..area };
         frame.render_widget(line, place);
         context.target(place, Target::Key(action));
@@ -111,7 +137,8 @@ pub fn style_text(buffer: &mut Buffer, style: Style) {
 pub fn sanitize(buffer: &mut Buffer, ascii: bool) {
     for cell in &mut buffer.content {
         let symbol = cell.symbol();
-        if matches!(symbol.as_bytes(), [b' '..=b'~']) {
+        let is_printable_ascii = matches!(symbol.as_bytes(), [b' '..=b'~']);
+        if is_printable_ascii {
             continue;
         }
         if ascii {

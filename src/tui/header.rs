@@ -45,38 +45,55 @@ pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context, location: &
     let is_narrow = area.width < NARROW;
     // The name of the demo's cluster says less than that it is a demo.
     let is_named_demo = is_narrow && context.state.demo && context.cluster.group.is_none();
-    let (cluster, mut mode) =
-        (describe_cluster(context, is_named_demo), describe_mode(context, is_narrow));
+    let cluster = describe_cluster(context, is_named_demo);
+    let mut mode = describe_mode(context, is_narrow);
+
     let room = usize::from(area.width).saturating_sub(cluster.width() + mode.width());
-    let width = |tabs: &[(Tab, Line)]| tabs.iter().map(|(_, line)| line.width()).sum::<usize>();
-    let mut forms = [TabForm::Spaced, TabForm::Tight, TabForm::WithoutKeys].into_iter();
-    let form = forms
-        .find(|form| width(&tabs(context, location, *form)) <= room)
-        .unwrap_or(TabForm::Hidden);
-    let tabs = tabs(context, location, form);
-    let mut room = room.saturating_sub(width(&tabs) + 1);
-    for extra in extras(context, room).skip(is_named_demo.into()) {
-        let Some(left) = room.checked_sub(extra.width()) else { break };
+    let form = widest_form(context, location, room);
+    let tabs = tab_links(context, location, form);
+
+    let mut room = room.saturating_sub(total_width(&tabs) + 1);
+    for extra in extras(context, room, is_named_demo) {
+        if extra.width() > room {
+            break;
+        }
+        room -= extra.width();
         mode.spans.insert(0, extra);
-        room = left;
     }
-    let mut rest = Rect { width: area.width.saturating_sub(columns(&mode)), ..area };
+
+    let left_part = Rect { width: area.width.saturating_sub(columns(&mode)), ..area };
     frame.render_widget(mode.right_aligned(), area);
-    let above = location
-        .tabs
-        .iter()
-        .all(|tab| Tab::OF_CLUSTER.contains(tab))
-        .then(|| level_above(context))
-        .flatten();
-    for (tab, line) in
-        [(above, cluster)].into_iter().chain(tabs.into_iter().map(|(tab, line)| (Some(tab), line)))
-    {
-        let used = Rect { width: columns(&line).min(rest.width), ..rest };
-        frame.render_widget(line, used);
-        context.target(used, tab.map_or(Target::Nothing, Target::Tab));
-        rest = Rect { x: used.right(), width: rest.width - used.width, ..rest };
-    }
+    let mut links = vec![Link { line: cluster, target: level_above(context, location) }];
+    links.extend(tabs);
+    draw_links(frame, left_part, context, links);
+
     matches!(form, TabForm::Spaced | TabForm::Tight)
+}
+
+/// A part of the header that can be clicked.
+struct Link {
+    line: Line<'static>,
+    target: Target,
+}
+
+fn draw_links(frame: &mut Frame, mut area: Rect, context: &Context, links: Vec<Link>) {
+    for Link { line, target } in links {
+        let used = Rect { width: columns(&line).min(area.width), ..area };
+        frame.render_widget(line, used);
+        context.target(used, target);
+        area = Rect { x: used.right(), width: area.width - used.width, ..area };
+    }
+}
+
+fn widest_form(context: &Context, location: &Location, room: usize) -> TabForm {
+    [TabForm::Spaced, TabForm::Tight, TabForm::WithoutKeys]
+        .into_iter()
+        .find(|form| total_width(&tab_links(context, location, *form)) <= room)
+        .unwrap_or(TabForm::Hidden)
+}
+
+fn total_width(links: &[Link]) -> usize {
+    links.iter().map(|link| link.line.width()).sum()
 }
 
 fn columns(line: &Line) -> u16 {
@@ -84,54 +101,77 @@ fn columns(line: &Line) -> u16 {
 }
 
 /// Returns the tab that lists this cluster among others.
-fn level_above(context: &Context) -> Option<Tab> {
+fn level_above(context: &Context, location: &Location) -> Target {
+    let is_in_cluster = location.tabs.iter().all(|tab| Tab::OF_CLUSTER.contains(tab));
     let has_others = context.state.clusters.len() > 1 && context.cluster.group.is_none();
-    has_others.then_some(Tab::Clusters).or(context.state.account.as_ref().map(|_| Tab::Account))
+    if is_in_cluster && has_others {
+        Target::Tab(Tab::Clusters)
+    } else if is_in_cluster && context.state.account.is_some() {
+        Target::Tab(Tab::Account)
+    } else {
+        Target::Nothing
+    }
 }
 
-fn tabs(context: &Context, location: &Location, form: TabForm) -> Vec<(Tab, Line<'static>)> {
-    let theme = context.theme();
-    let line = |(index, tab): (usize, &Tab)| {
+fn tab_links(context: &Context, location: &Location, form: TabForm) -> Vec<Link> {
+    let spacing = if form == TabForm::Spaced { 3 } else { 2 };
+    let mut links = Vec::new();
+    for (index, &tab) in location.tabs.iter().enumerate() {
+        let is_selected = tab == location.tab;
+        if form == TabForm::Hidden && !is_selected {
+            continue;
+        }
+
         // The selected tab has a space of its own on each side.
         let follows_selected = index > 0 && location.tabs[index - 1] == location.tab;
-        let gap = " ".repeat(
-            if form == TabForm::Spaced { 3 } else { 2 }
-                - usize::from(*tab == location.tab || follows_selected),
-        );
-        let spans = if *tab == location.tab {
-            let detail =
-                location.detail.as_ref().map(|detail| format!(" › {}", fit_name(detail, MAX_NAME)));
-            let title = Span::styled(
-                format!(" {}{} ", tab.title(), detail.unwrap_or_default()),
-                theme.selected,
-            )
-            .bold();
-            let key = |action| Span::styled(context.key(KeyContext::Page, action), theme.label);
-            let [before, after] = [KeyAction::PreviousTab, KeyAction::NextTab]
-                .map(|it| if form == TabForm::Hidden { key(it) } else { Span::default() });
-            vec![gap.into(), before, title, after]
-        } else if form == TabForm::Hidden {
-            return None;
+        let gap = " ".repeat(if is_selected || follows_selected { spacing - 1 } else { spacing });
+        let line = if is_selected {
+            selected_tab(context, location, form, gap)
         } else {
-            let key = context.key(KeyContext::Page, tab.action());
-            // The key that goes back leads to the overview, too.
-            let is_left_out =
-                form == TabForm::WithoutKeys || (form == TabForm::Tight && *tab == Tab::Overview);
-            let key = if key.is_empty() || is_left_out { String::new() } else { format!("{key} ") };
-            let is_logged_in = *tab == Tab::Live && context.live.is_some();
-            vec![
-                format!("{gap}{key}").bold(),
-                Span::styled(tab.title(), if is_logged_in { theme.ok } else { theme.label }),
-            ]
+            other_tab(context, tab, form, &gap)
         };
-        Some((*tab, Line::from(spans)))
+        links.push(Link { line, target: Target::Tab(tab) });
+    }
+    links
+}
+
+fn selected_tab(
+    context: &Context,
+    location: &Location,
+    form: TabForm,
+    gap: String,
+) -> Line<'static> {
+    let theme = context.theme();
+    let text = match &location.detail {
+        Some(detail) => format!(" {} › {} ", location.tab.title(), fit_name(detail, MAX_NAME)),
+        None => format!(" {} ", location.tab.title()),
     };
-    location.tabs.iter().enumerate().filter_map(line).collect()
+    let title = Span::styled(text, theme.selected).bold();
+    if form != TabForm::Hidden {
+        return Line::from(vec![gap.into(), title]);
+    }
+
+    let key = |action| Span::styled(context.key(KeyContext::Page, action), theme.label);
+    Line::from(vec![gap.into(), key(KeyAction::PreviousTab), title, key(KeyAction::NextTab)])
+}
+
+fn other_tab(context: &Context, tab: Tab, form: TabForm, gap: &str) -> Line<'static> {
+    let key = context.key(KeyContext::Page, tab.action());
+    // The key that goes back leads to the overview, too.
+    let hides_key =
+        form == TabForm::WithoutKeys || (form == TabForm::Tight && tab == Tab::Overview);
+    let prefix = if key.is_empty() || hides_key { gap.to_owned() } else { format!("{gap}{key} ") };
+
+    let is_logged_in = tab == Tab::Live && context.live.is_some();
+    let style = if is_logged_in { context.theme().ok } else { context.theme().label };
+    Line::from(vec![prefix.bold(), Span::styled(tab.title(), style)])
 }
 
 /// Returns the name of the cluster, its health, and why that may be outdated.
 fn describe_cluster(context: &Context, is_named_demo: bool) -> Line<'static> {
-    let (theme, cluster, usage) = (context.theme(), context.cluster, &context.state.usage);
+    let theme = context.theme();
+    let cluster = context.cluster;
+    let usage = &context.state.usage;
     let name = match &cluster.group {
         Some(group) if group.id != GroupId::Account => {
             format!("account / {}", fit(&group.name, MAX_NAME))
@@ -144,11 +184,13 @@ fn describe_cluster(context: &Context, is_named_demo: bool) -> Line<'static> {
     } else {
         format!(" {name} ").bold().reversed()
     };
+
     let mut spans = vec![name, " ".into(), Status::of_cluster(context).span(theme)];
     if let Some(stale) = stale_for(cluster, context.now) {
         spans.push(Span::styled(format!("  data from {} ago", age(stale)), theme.warning).bold());
     }
-    if u64::from(usage.hour_left) * 10 < u64::from(usage.hour_limit) {
+    let is_below_a_tenth = u64::from(usage.hour_left) * 10 < u64::from(usage.hour_limit);
+    if is_below_a_tenth {
         spans.push(Span::styled(format!("  {} API requests left", usage.hour_left), theme.warning));
     }
     spans.into()
@@ -160,47 +202,71 @@ fn badge(text: &'static str, style: Style) -> Span<'static> {
 
 /// Returns whether the screen stands still, and whether the cluster scales.
 fn describe_mode(context: &Context, is_narrow: bool) -> Line<'static> {
-    let (theme, cluster) = (context.theme(), context.cluster);
+    let theme = context.theme();
     let mut spans = Vec::new();
     if context.is_paused {
-        let text =
-            if context.live.is_some_and(Live::is_recorded) { " REPLAY " } else { " PAUSED " };
-        spans.extend(live_status(context).into_iter().chain([badge(text, theme.warning)]));
+        let is_replay = context.live.is_some_and(Live::is_recorded);
+        spans.extend(live_status(context));
+        spans.push(badge(if is_replay { " REPLAY " } else { " PAUSED " }, theme.warning));
     }
-    spans.push(match (context.state.read_only, context.state.dry_run, cluster.auto) {
-        _ if cluster.group.is_some() => badge(" WATCHING ", theme.label),
-        (_, true, _) => badge(" DRY RUN ", theme.warning),
-        (true, ..) => badge(" READ-ONLY ", theme.warning),
-        (.., true) if matches!(cluster.connection, ConnectionState::Failing { .. }) => {
-            badge(" AUTO WAITS ", theme.warning)
-        }
-        (.., true) => badge(" AUTO ON ", theme.ok),
-        (.., false) => match cluster.observation.as_ref().and_then(|seen| seen.scaled_by()) {
-            Some(scaler) => {
-                Span::styled(format!(" auto on ({})", fit(&scaler.host, MAX_NAME)), theme.ok)
-            }
-            None if is_narrow => " auto off".into(),
-            None => " auto off here".into(),
-        },
-    });
-    // The configured clusters go on scaling behind this page.
-    let scaled = context.state.clusters.iter().find(|other| other.auto && cluster.group.is_some());
-    spans.extend(scaled.map(|it| {
-        Span::styled(format!(" {} autoscales ", fit(&it.spec.name, MAX_NAME)), theme.ok)
-    }));
+    spans.push(describe_autoscaling(context, is_narrow));
+
+    // The configured clusters go on scaling behind the page of a watched group.
+    if context.cluster.group.is_some()
+        && let Some(scaled) = context.state.clusters.iter().find(|cluster| cluster.auto)
+    {
+        let name = fit(&scaled.spec.name, MAX_NAME);
+        spans.push(Span::styled(format!(" {name} autoscales "), theme.ok));
+    }
     spans.into()
 }
 
-/// Returns what is shown if there is room, the most important first.
-fn extras(context: &Context, room: usize) -> impl Iterator<Item = Span<'static>> {
+fn describe_autoscaling(context: &Context, is_narrow: bool) -> Span<'static> {
     let theme = context.theme();
-    let demo =
-        context.state.demo.then(|| badge(if room < 6 { "DEMO" } else { " DEMO " }, theme.capacity));
+    let cluster = context.cluster;
+    if cluster.group.is_some() {
+        return badge(" WATCHING ", theme.label);
+    }
+    if context.state.dry_run {
+        return badge(" DRY RUN ", theme.warning);
+    }
+    if context.state.read_only {
+        return badge(" READ-ONLY ", theme.warning);
+    }
+    if cluster.auto {
+        return match cluster.connection {
+            ConnectionState::Failing { .. } => badge(" AUTO WAITS ", theme.warning),
+            _ => badge(" AUTO ON ", theme.ok),
+        };
+    }
+
+    match cluster.observation.as_ref().and_then(|seen| seen.scaled_by()) {
+        Some(scaler) => {
+            Span::styled(format!(" auto on ({})", fit(&scaler.host, MAX_NAME)), theme.ok)
+        }
+        None if is_narrow => " auto off".into(),
+        None => " auto off here".into(),
+    }
+}
+
+/// Returns what is shown if there is room, the most important first.
+fn extras(context: &Context, room: usize, is_named_demo: bool) -> Vec<Span<'static>> {
+    let theme = context.theme();
+    let mut spans = Vec::new();
+    if context.state.demo && !is_named_demo {
+        let padded = " DEMO ";
+        spans.push(badge(if room < padded.len() { "DEMO" } else { padded }, theme.capacity));
+    }
+    if !context.is_paused {
+        spans.extend(live_status(context));
+    }
+
     // The page of the account starts with its price.
     let is_account =
         context.cluster.group.as_ref().is_some_and(|group| group.id == GroupId::Account);
-    let seen = context.cluster.observation.as_ref().filter(|_| !is_account);
-    let cost = seen.map(|seen| format!(" droplets {}/mo ", monthly(&seen.cost())));
-    let live = live_status(context).filter(|_| !context.is_paused);
-    demo.into_iter().chain(live).chain(cost.map(|cost| Span::styled(cost, theme.label)))
+    if !is_account && let Some(observation) = &context.cluster.observation {
+        let cost = monthly(&observation.cost());
+        spans.push(Span::styled(format!(" droplets {cost}/mo "), theme.label));
+    }
+    spans
 }

@@ -13,7 +13,7 @@ use crate::control::worker::{ClusterState, ConnectionState};
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{Absence, Health, LoadBalancer, Member, Stage, elapsed, plural};
 use crate::model::findings::{Finding, Level, SetupMistake, group_findings};
-use crate::model::policy::{Decision, Refusal, ScalingAction};
+use crate::model::policy::{Refusal, ScalingAction};
 use crate::util::sort::Sort;
 
 /// A state in one or two words, with a symbol, so that the colour is not the only sign.
@@ -49,48 +49,48 @@ impl Status {
 
     /// Describes how a cluster is.
     pub fn of_cluster(context: &Context) -> Self {
-        let (cluster, certificates) = (context.cluster, context.certificate_problems());
+        let cluster = context.cluster;
         if let ConnectionState::Failing { kind, .. } = &cluster.connection {
             return Self::new(Level::Error, describe_failure(kind));
         }
         let Some(observation) = &cluster.observation else {
             return Self::new(Level::Info, "connecting");
         };
-        let count = observation.count();
-        if observation.serving().next().is_none() && (count == 0 || cluster.group.is_none()) {
-            return match count {
-                0 if observation.load_balancer.as_ref().is_some_and(LoadBalancer::is_global) => {
-                    Self::new(Level::Info, "global")
+
+        if observation.serving().next().is_none() {
+            let is_global = observation.load_balancer.as_ref().is_some_and(LoadBalancer::is_global);
+            match observation.count() {
+                0 if is_global => return Self::new(Level::Info, "global"),
+                0 => return Self::new(Level::Warning, "no droplets"),
+                count if cluster.group.is_none() => {
+                    return Self::new(Level::Error, format!("down: 0 of {count} serving"));
                 }
-                0 => Self::new(Level::Warning, "no droplets"),
-                _ => Self::new(Level::Error, format!("down: 0 of {count} serving")),
-            };
+                _ => {}
+            }
         }
-        let is_failing =
-            |member: &&Member| member.health == Health::Unhealthy && member.is_in_rotation();
-        let unhealthy = observation.members.iter().filter(is_failing).count();
-        let mistake_level = mistake(cluster).map(|_| SetupMistake::LEVEL);
-        let levels = || {
-            cluster
-                .findings
-                .iter()
-                .map(Finding::level)
-                .chain(certificates.iter().map(|it| it.level))
-        };
-        let count = |level| levels().chain(mistake_level).filter(|other| *other == level).count();
-        let (errors, warnings) = (count(Level::Error), count(Level::Warning));
+        Self::of_running_cluster(context, &observation.members)
+    }
+
+    fn of_running_cluster(context: &Context, members: &[Member]) -> Self {
+        let cluster = context.cluster;
+        let levels = problem_levels(context);
+        let errors = levels.iter().filter(|level| **level == Level::Error).count();
+        let warnings = levels.iter().filter(|level| **level == Level::Warning).count();
+        let unhealthy = members
+            .iter()
+            .filter(|member| member.health == Health::Unhealthy && member.is_in_rotation())
+            .count();
+        let are_all_healthy = members.iter().all(|member| member.health == Health::Healthy);
+
         if errors > 0 {
             Self::new(Level::Error, plural(errors + warnings, "problem"))
         } else if unhealthy > 0 {
             Self::new(Level::Warning, format!("{unhealthy} unhealthy"))
-        } else if cluster.decision.as_deref().is_some_and(|decision| is_ignored(cluster, decision))
-        {
+        } else if lacks_droplets(cluster) {
             Self::new(Level::Warning, "too few droplets")
         } else if warnings > 0 {
             Self::new(Level::Warning, plural(warnings, "warning"))
-        } else if cluster.group.is_some()
-            && observation.members.iter().any(|member| member.health != Health::Healthy)
-        {
+        } else if cluster.group.is_some() && !are_all_healthy {
             Self::new(Level::Done, "running")
         } else {
             Self::new(Level::Done, "healthy")
@@ -101,15 +101,16 @@ impl Status {
     pub fn of_droplet(member: &Member, cluster: &ClusterState) -> Self {
         let id = member.droplet.id;
         // The start of a release only writes tags to the base droplet.
-        if let Some(operation) =
-            cluster.running().filter(|operation| operation.kind != OperationKind::DEPLOY)
+        if let Some(operation) = cluster.running()
+            && operation.kind != OperationKind::DEPLOY
             && let Some(clone) = operation.clones.iter().find(|clone| clone.droplet == Some(id))
             && let Some(phase) = clone.current()
         {
             let is_removed = operation.kind.direction == ScalingAction::Down
-                || clone.phases.iter().any(|it| it.phase == Phase::Delete);
+                || clone.phases.iter().any(|step| step.phase == Phase::Delete);
             return Self::new(Level::Info, present_participle(phase.phase, is_removed));
         }
+
         let stage = |level| Self::new(level, member.stage_word());
         match member.stage() {
             Stage::InService => match member.health {
@@ -131,8 +132,18 @@ impl Status {
     }
 }
 
+fn problem_levels(context: &Context) -> Vec<Level> {
+    let mut levels: Vec<Level> = context.cluster.findings.iter().map(Finding::level).collect();
+    levels.extend(context.certificate_problems().iter().map(|problem| problem.level));
+    if mistake(context.cluster).is_some() {
+        levels.push(SetupMistake::LEVEL);
+    }
+    levels
+}
+
 /// Returns true if droplets are needed, and nothing will add them.
-fn is_ignored(cluster: &ClusterState, decision: &Decision) -> bool {
+fn lacks_droplets(cluster: &ClusterState) -> bool {
+    let Some(decision) = &cluster.decision else { return false };
     // More droplets would not help.
     if mistake(cluster).is_some() {
         return false;
@@ -168,11 +179,11 @@ fn present_participle(phase: Phase, is_removed: bool) -> &'static str {
 
 /// Returns the age of the displayed data if it is older than it should be.
 pub fn stale_for(cluster: &ClusterState, now: Timestamp) -> Option<Duration> {
-    let age = elapsed(cluster.observation.as_ref()?.at, now);
+    let observation = cluster.observation.as_ref()?;
+    let age = elapsed(observation.at, now);
     let is_failing = matches!(cluster.connection, ConnectionState::Failing { .. });
     let intervals = if is_failing { 2 } else { 4 };
-    let limit =
-        cluster.observation.as_ref()?.refresh_interval(cluster.spec.timing.poll) * intervals;
+    let limit = observation.refresh_interval(cluster.spec.timing.poll) * intervals;
     (age > limit.max(Duration::from_secs(5))).then_some(age)
 }
 
@@ -189,10 +200,13 @@ fn mistake(cluster: &ClusterState) -> Option<SetupMistake> {
 /// Returns the problems of a cluster, the most important first: each with its level and text.
 pub fn problems(context: &Context) -> Vec<(Level, String)> {
     let groups = group_findings(context.cluster.findings.iter());
-    let certificates = context.certificate_problems().iter().map(|it| (it.level, it.text()));
+    let certificates =
+        context.certificate_problems().iter().map(|problem| (problem.level, problem.text()));
     let mut all: Vec<_> =
         groups.iter().map(|group| (group.level(), group.text())).chain(certificates).collect();
-    all.extend(mistake(context.cluster).map(|mistake| (SetupMistake::LEVEL, mistake.text())));
+    if let Some(mistake) = mistake(context.cluster) {
+        all.push((SetupMistake::LEVEL, mistake.text()));
+    }
     all.stable_sort_by_key(|(level, _)| std::cmp::Reverse(*level));
     all
 }

@@ -21,22 +21,23 @@ pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Style, 
 }
 
 fn parse(value: &Value) -> Result<Style, String> {
-    let index = |value: &Value| {
-        value.as_integer().and_then(|index| u8::try_from(index).ok()).map(Color::Indexed)
-    };
     let style = match value {
         Value::String(words) => return parse_words(words),
-        Value::Array(pair) => match pair.as_slice() {
-            [text, background] => {
-                index(text).zip(index(background)).map(|(fg, bg)| Style::new().fg(fg).bg(bg))
-            }
-            _ => None,
-        },
-        value => index(value).map(|color| Style::new().fg(color)),
+        Value::Array(pair) => parse_pair(pair),
+        number => parse_index(number).map(|color| Style::new().fg(color)),
     };
     style.ok_or_else(|| {
         format!("{value} is not a number from 0 to 255, or a pair such as [255, 24]")
     })
+}
+
+fn parse_pair(pair: &[Value]) -> Option<Style> {
+    let [text, background] = pair else { return None };
+    Some(Style::new().fg(parse_index(text)?).bg(parse_index(background)?))
+}
+
+fn parse_index(value: &Value) -> Option<Color> {
+    u8::try_from(value.as_integer()?).ok().map(Color::Indexed)
 }
 
 fn parse_words(text: &str) -> Result<Style, String> {
@@ -107,7 +108,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_words_are_read_or_rejected(words in "(bold |on |red |#[0-9a-f]{6} |\\PC){0,5}", color in any::<[u8; 3]>()) {
+        fn any_words_are_read_or_rejected(
+            words in "(bold |on |red |#[0-9a-f]{6} |\\PC){0,5}",
+            color in any::<[u8; 3]>(),
+        ) {
             let _ = parse_words(&words);
             prop_assert!(nearest_index(color) >= 16);
         }

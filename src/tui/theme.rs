@@ -55,10 +55,12 @@ impl Colors {
             "ghostty",
             "contour",
         ];
+
         let term = variable("TERM").unwrap_or_default();
         if NONE.contains(&term.as_str()) || term.ends_with("-mono") || term.ends_with("-m") {
             return Self::None;
         }
+
         // `COLORTERM` may be left over from the terminal that a text console was started in.
         let is_console =
             ["linux", "cons25", "vt", "ansi"].iter().any(|name| term.starts_with(name));
@@ -270,7 +272,7 @@ impl MetricLimits {
     pub fn new(metric: Metric, policy: &Policy) -> Self {
         let target = policy.targets.get(&metric).copied();
         let threshold = |all: &crate::model::policy::Thresholds| {
-            all.get(&metric).copied().filter(|_| policy.targets.is_empty())
+            if policy.targets.is_empty() { all.get(&metric).copied() } else { None }
         };
         let up = match metric {
             Metric::Errors => policy.warn_errors,
@@ -287,19 +289,21 @@ impl MetricLimits {
 
     /// Returns the values from which on the metric is near its limit, and busy.
     fn boundaries(&self) -> Option<[f64; 2]> {
-        Some(match (self.target, self.up, self.down) {
-            (Some(target), ..) => [target, target * Self::TOLERANCE],
-            (None, Some(up), Some(down)) => [down + 0.7 * (up - down), up],
-            (None, Some(up), None) => {
-                [if self.metric.busy() == Busy::High { up * 0.85 } else { up * 1.15 }, up]
-            }
-            (None, None, _)
-                if matches!(self.metric, Metric::Cpu | Metric::Memory | Metric::Disk) =>
-            {
-                Self::FULL
-            }
-            (None, None, _) => return None,
-        })
+        if let Some(target) = self.target {
+            return Some([target, target * Self::TOLERANCE]);
+        }
+        let Some(up) = self.up else {
+            let can_be_full = matches!(self.metric, Metric::Cpu | Metric::Memory | Metric::Disk);
+            return can_be_full.then_some(Self::FULL);
+        };
+
+        // "Near" is the last 30% of the way between two thresholds, or within 15% of a single one.
+        let near = match self.down {
+            Some(down) => down + 0.7 * (up - down),
+            None if self.metric.busy() == Busy::High => up * 0.85,
+            None => up * 1.15,
+        };
+        Some([near, up])
     }
 
     /// Returns how close a value is to scaling up.
@@ -313,18 +317,25 @@ impl MetricLimits {
 
     /// Returns the value at the top of a chart that has to show `highest`.
     pub fn top(&self, highest: f64) -> f64 {
+        const ABOVE_LIMIT: f64 = 1.35;
+        const ABOVE_PEAK: f64 = 1.15;
+        const JUST_ABOVE_PEAK: f64 = 1.05;
+
         let limit = match self.metric.busy() {
             Busy::High => self.limit(),
             Busy::Low => self.down.or(self.limit()),
         };
         let is_percent = self.metric.unit() == crate::model::cluster::Unit::Percent;
         let top = match limit {
-            _ if self.metric == Metric::Errors => (highest * 1.15).max(limit.unwrap_or(1.0) * 1.35),
+            _ if self.metric == Metric::Errors => {
+                (highest * ABOVE_PEAK).max(limit.unwrap_or(1.0) * ABOVE_LIMIT)
+            }
             // A single peak must not flatten the rest.
-            Some(limit) => (highest * 1.05).clamp(limit * 1.35, limit * MAX_TOP),
+            Some(limit) => (highest * JUST_ABOVE_PEAK).clamp(limit * ABOVE_LIMIT, limit * MAX_TOP),
             None if is_percent => 100.0,
-            None => highest * 1.15,
+            None => highest * ABOVE_PEAK,
         };
+
         let most = if is_percent { 100.0 } else { f64::INFINITY };
         // A series of zeros must not divide by zero.
         top.min(most).max(f64::EPSILON)
