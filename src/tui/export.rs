@@ -71,6 +71,7 @@ fn quote(text: &str) -> String {
     if !text.contains([',', '"']) && !text.split(';').any(is_formula) {
         return text.into_owned();
     }
+
     let parts: Vec<String> = text
         .split(';')
         .map(|part| format!("{}{part}", if is_formula(part) { "'" } else { "" }))
@@ -81,23 +82,28 @@ fn quote(text: &str) -> String {
 /// Writes a new file that only its owner can read. Returns its name, or what to do.
 pub fn save(folder: &Path, name: &str, text: &str) -> Result<String, String> {
     let (stem, extension) = name.rsplit_once('.').unwrap_or((name, "txt"));
-    let mut options = OpenOptions::new();
-    options.write(true).create_new(true).mode(0o600);
+
     for number in 1..=MAX_NAMES {
         let name =
             if number == 1 { name.to_owned() } else { format!("{stem}-{number}.{extension}") };
         let path = folder.join(&name);
-        let written = options.open(&path).and_then(|mut file| {
-            // An incomplete file could be mistaken for a complete one.
-            file.write_all(text.as_bytes()).inspect_err(|_| drop(fs::remove_file(&path)))
-        });
-        match written {
+        match write_new_file(&path, text) {
             Ok(()) => return Ok(name),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
             Err(error) => return Err(format!("Cannot write {}: {error}", path.display())),
         }
     }
     Err(format!("{name} and {MAX_NAMES} similar files already exist in {}", folder.display()))
+}
+
+fn write_new_file(path: &Path, text: &str) -> io::Result<()> {
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+    let written = file.write_all(text.as_bytes());
+    if written.is_err() {
+        // An incomplete file could be mistaken for a complete one.
+        let _ = fs::remove_file(path);
+    }
+    written
 }
 
 #[cfg(test)]

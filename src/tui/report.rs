@@ -4,6 +4,7 @@
 use std::fmt::Write;
 
 use jiff::Timestamp;
+use jiff::tz::TimeZone;
 
 use super::format::date;
 use super::view::Context;
@@ -21,142 +22,153 @@ pub fn markdown(
     shown: Option<&Incident>,
     events: &[Event],
 ) -> String {
-    let time = |at| date(at, &context.options.zone);
     let is_present = period.end >= Period::new(context).end;
-    let [start, end] = [
-        period.end.checked_sub(period.range).unwrap_or_default(),
-        if is_present { context.now } else { period.end },
-    ];
-    let overlaps =
-        |it: &&Incident| it.period[0] <= end && it.period[1].max(it.examined[1]) >= start;
-    // An incident can be longer than the charts.
-    let shown = shown.filter(overlaps);
-    let others = context
-        .recorded
-        .iter()
-        .flat_map(|past| &*past.incidents)
-        .filter(overlaps)
-        .filter(|it| Some(*it) != shown);
+    let mut start = period.end.checked_sub(period.range).unwrap_or_default();
+    let mut end = if is_present { context.now } else { period.end };
+
     let mut text = format!("# {}\n\n", escape(&context.cluster.spec.name));
-    for incident in shown.into_iter().chain(others) {
-        let _ = writeln!(
-            text,
-            "**{}.** {} ({})\n",
-            escape(&incident.title),
-            escape(&incident.story),
-            time(incident.at)
-        );
+    let shown = shown.filter(|incident| overlaps(incident, start, end));
+    if let Some(incident) = shown {
+        add_headline(&mut text, incident, context);
     }
-    let [start, end] = shown.map_or([start, end], |it| {
-        [start.min(it.period[0]), end.max(it.period[1]).max(it.examined[1])]
-    });
-    let _ = writeln!(
-        text,
-        "{} to {}\n\n## Events\n\n| time | level | event |\n|---|---|---|",
-        time(start),
-        time(end)
-    );
-    for event in
-        events.iter().rev().filter(|event| event.at >= start && (is_present || event.at <= end))
-    {
-        let _ = writeln!(
-            text,
-            "| {} | {:?} | {} |",
-            time(event.at),
-            event.level(),
-            escape(&event.text())
-        );
-    }
-    text += "\n## Peaks\n\n| metric | highest | at |\n|---|---|---|\n";
-    let replay = context.recorded.map(|past| &*past.replay);
-    for metric in [Metric::Errors, Metric::ResponseTime, Metric::Cpu, Metric::Memory] {
-        let recorded = replay.and_then(|it| it.traffic.get(&metric).or(it.means.get(&metric)));
-        let samples = recorded
-            .or(context.cluster.history.cluster.get(&metric))
-            .into_iter()
-            .flat_map(|it| it.after(start));
-        if let Some(peak) =
-            samples.take_while(|it| it.at <= end).max_by(|a, b| a.value.total_cmp(&b.value))
-        {
-            let _ = writeln!(
-                text,
-                "| {} | {} | {} |",
-                metric.title(),
-                metric.format(peak.value),
-                time(peak.at)
-            );
+    for incident in context.recorded.iter().flat_map(|past| &*past.incidents) {
+        if overlaps(incident, start, end) && Some(incident) != shown {
+            add_headline(&mut text, incident, context);
         }
     }
-    if let Some(replay) = replay {
-        add_recording(&mut text, replay, [start, end], context);
+
+    // An incident can be longer than the charts.
+    if let Some(incident) = shown {
+        let [incident_start, incident_end] = full_period(incident);
+        start = start.min(incident_start);
+        end = end.max(incident_end);
+    }
+    let zone = &context.options.zone;
+    let _ = writeln!(text, "{} to {}", date(start, zone), date(end, zone));
+
+    let is_within = |event: &&Event| event.at >= start && (is_present || event.at <= end);
+    add_events(&mut text, events.iter().rev().filter(is_within), zone);
+    add_peaks(&mut text, [start, end], context);
+    if let Some(past) = context.recorded {
+        add_droplets(&mut text, &past.replay, [start, end], zone);
+        add_gaps(&mut text, &past.replay, [start, end], zone);
+        add_final_logs(&mut text, &past.replay, [start, end]);
     }
     text
 }
 
-fn add_recording(
+/// Returns the period of an incident, including what was examined after it.
+fn full_period(incident: &Incident) -> [Timestamp; 2] {
+    let [start, end] = incident.period;
+    let [_, examined_until] = incident.examined;
+    [start, end.max(examined_until)]
+}
+
+fn overlaps(incident: &Incident, start: Timestamp, end: Timestamp) -> bool {
+    let [incident_start, incident_end] = full_period(incident);
+    incident_start <= end && incident_end >= start
+}
+
+fn add_headline(text: &mut String, incident: &Incident, context: &Context) {
+    let title = escape(&incident.title);
+    let story = escape(&incident.story);
+    let time = date(incident.at, &context.options.zone);
+    let _ = writeln!(text, "**{title}.** {story} ({time})\n");
+}
+
+fn add_events<'a>(text: &mut String, events: impl Iterator<Item = &'a Event>, zone: &TimeZone) {
+    *text += "\n## Events\n\n| time | level | event |\n|---|---|---|\n";
+    for event in events {
+        let time = date(event.at, zone);
+        let _ = writeln!(text, "| {time} | {:?} | {} |", event.level(), escape(&event.text()));
+    }
+}
+
+fn add_peaks(text: &mut String, [start, end]: [Timestamp; 2], context: &Context) {
+    *text += "\n## Peaks\n\n| metric | highest | at |\n|---|---|---|\n";
+    let replay = context.recorded.map(|past| &*past.replay);
+    for metric in [Metric::Errors, Metric::ResponseTime, Metric::Cpu, Metric::Memory] {
+        let recorded =
+            replay.and_then(|replay| replay.traffic.get(&metric).or(replay.means.get(&metric)));
+        let fetched = context.cluster.history.cluster.get(&metric);
+        let Some(series) = recorded.or(fetched) else { continue };
+
+        let samples = series.after(start).iter().take_while(|sample| sample.at <= end);
+        if let Some(peak) = samples.max_by(|left, right| left.value.total_cmp(&right.value)) {
+            let value = metric.format(peak.value);
+            let time = date(peak.at, &context.options.zone);
+            let _ = writeln!(text, "| {} | {value} | {time} |", metric.title());
+        }
+    }
+}
+
+fn add_droplets(
     text: &mut String,
     replay: &Playback,
     [start, end]: [Timestamp; 2],
-    context: &Context,
+    zone: &TimeZone,
 ) {
-    let time = |at| date(at, &context.options.zone);
-    *text += "\n## Droplets\n\n| name | ID | version | created | first failed | gone by \
-              |\n|---|---|---|---|---|---|\n";
-    for Lane { droplet, spans, gone_by, .. } in
-        lanes_within(replay, Period { end, range: elapsed(start, end) })
-    {
-        let failed = spans
-            .iter()
-            .find(|([_, until], it)| *it == LaneState::Failing && *until > start)
-            .map(|([at, _], _)| *at);
-        let times = [Timestamp::from_second(droplet.created_at).ok(), failed, *gone_by]
-            .map(|at| at.map(time).unwrap_or_default());
-        let version = escape(droplet.version.as_deref().unwrap_or_default());
-        let _ = writeln!(
-            text,
-            "| {} | {} | {version} | {} |",
+    *text += "\n## Droplets\n\n";
+    *text += "| name | ID | version | created | first failed | gone by |\n";
+    *text += "|---|---|---|---|---|---|\n";
+
+    let cell = |at: Option<Timestamp>| at.map(|at| date(at, zone)).unwrap_or_default();
+    let period = Period { end, range: elapsed(start, end) };
+    for Lane { droplet, spans, gone_by, .. } in lanes_within(replay, period) {
+        let first_failure =
+            spans.iter().find(|([_, until], state)| *state == LaneState::Failing && *until > start);
+        let cells = [
             escape(&droplet.name),
-            droplet.id,
-            times.join(" | ")
-        );
+            droplet.id.to_string(),
+            escape(droplet.version.as_deref().unwrap_or_default()),
+            cell(Timestamp::from_second(droplet.created_at).ok()),
+            cell(first_failure.map(|([since, _], _)| *since)),
+            cell(*gone_by),
+        ];
+        let _ = writeln!(text, "| {} |", cells.join(" | "));
     }
+}
+
+fn add_gaps(text: &mut String, replay: &Playback, [start, end]: [Timestamp; 2], zone: &TimeZone) {
     let mut known_until = start;
-    for [from, to] in replay.covered.iter().filter(|[_, to]| *to > start) {
-        if *from > known_until && known_until < end {
-            let _ = writeln!(
-                text,
-                "\nNothing was recorded from {} to {}.",
-                time(known_until),
-                time(*from)
-            );
+    for &[from, to] in replay.covered.iter().filter(|[_, to]| *to > start) {
+        if from > known_until && known_until < end {
+            add_gap(text, known_until, from, zone);
         }
-        known_until = *to;
+        known_until = to;
     }
     if known_until < end {
-        let _ =
-            writeln!(text, "\nNothing was recorded from {} to {}.", time(known_until), time(end));
+        add_gap(text, known_until, end, zone);
     }
-    for words in replay
-        .last_words
-        .iter()
-        .filter(|words| (start.as_second()..=end.as_second()).contains(&words.at))
-    {
-        let _ = writeln!(
-            text,
-            "\n## Final logs of {}\n\n{}. They may contain secrets.\n",
-            escape(&words.name),
-            escape(&words.summary())
-        );
+}
+
+fn add_gap(text: &mut String, from: Timestamp, to: Timestamp, zone: &TimeZone) {
+    let _ =
+        writeln!(text, "\nNothing was recorded from {} to {}.", date(from, zone), date(to, zone));
+}
+
+fn add_final_logs(text: &mut String, replay: &Playback, [start, end]: [Timestamp; 2]) {
+    let seconds = start.as_second()..=end.as_second();
+    for logs in replay.last_words.iter().filter(|logs| seconds.contains(&logs.at)) {
+        let _ = writeln!(text, "\n## Final logs of {}\n", escape(&logs.name));
+        let _ = writeln!(text, "{}. They may contain secrets.\n", escape(&logs.summary()));
         // Unlike a fence, an indented block cannot be ended by its content.
-        for line in words.lines() {
+        for line in logs.lines() {
             let _ = writeln!(text, "    {}", clean(line));
         }
     }
 }
 
 fn escape(text: &str) -> String {
-    let is_markup = |c: char| "\\`*_[]<>|#&!~$@".contains(c);
-    clean(text).chars().flat_map(|c| is_markup(c).then_some('\\').into_iter().chain([c])).collect()
+    const MARKUP: &str = "\\`*_[]<>|#&!~$@";
+    let mut escaped = String::new();
+    for character in clean(text).chars() {
+        if MARKUP.contains(character) {
+            escaped.push('\\');
+        }
+        escaped.push(character);
+    }
+    escaped
 }
 
 #[cfg(test)]
