@@ -17,8 +17,9 @@ pub struct AccountVisit {
     cluster: usize,
     /// The page of the account while another one is shown, with its selection and its filter.
     page: Option<Page>,
-    /// The droplets and groups on the screen, as the worker knows them.
-    shown: (Vec<DropletId>, Vec<usize>),
+    /// The droplets and groups on the screen, as the control loop knows them.
+    shown_droplets: Vec<DropletId>,
+    shown_groups: Vec<usize>,
 }
 
 impl App {
@@ -28,14 +29,15 @@ impl App {
 
     /// Replaces all pages by the first one of the selected cluster.
     pub(super) fn open_first_page(&mut self, droplet: Option<DropletId>) {
-        self.pages = vec![if self.shows_account() {
+        let page = if self.shows_account() {
             self.visit
                 .page
                 .take()
                 .unwrap_or_else(|| Page::new(Tab::Account, Box::<AccountPage>::default()))
         } else {
             Page::new(Tab::Overview, Box::new(Overview::new(droplet)))
-        }];
+        };
+        self.pages = vec![page];
         self.previous_tab = self.tab();
     }
 
@@ -63,15 +65,19 @@ impl App {
         self.overlay = Some(Box::new(InitHint::new(group, page.view.droplet())));
     }
 
-    /// Tells the worker what is on the screen, since only that gets metrics.
+    /// Tells the control loop what is on the screen, since only that gets metrics.
     pub(super) fn report_shown(&mut self) {
-        let Some(page) = self.page().filter(|_| self.context().cluster.group.is_some()) else {
+        if self.context().cluster.group.is_none() {
             return;
-        };
-        let shown = (page.view.visible_droplets(), page.view.visible_groups());
-        if shown != self.visit.shown {
-            self.visit.shown = shown.clone();
-            self.tasks.push(Task::Send(Command::Show { droplets: shown.0, groups: shown.1 }));
+        }
+        let Some(page) = self.page() else { return };
+
+        let droplets = page.view.visible_droplets();
+        let groups = page.view.visible_groups();
+        if droplets != self.visit.shown_droplets || groups != self.visit.shown_groups {
+            self.visit.shown_droplets.clone_from(&droplets);
+            self.visit.shown_groups.clone_from(&groups);
+            self.tasks.push(Task::Send(Command::Show { droplets, groups }));
         }
     }
 }

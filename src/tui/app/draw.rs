@@ -18,63 +18,75 @@ impl App {
         let now = Instant::now();
         self.toasts.retain(|toast| toast.until > now);
         self.shared.targets.borrow_mut().clear();
+
         let area = frame.area();
-        self.is_too_small = area.width < frame::MIN_SIZE.0 || area.height < frame::MIN_SIZE.1;
+        let (min_width, min_height) = frame::MIN_SIZE;
+        self.is_too_small = area.width < min_width || area.height < min_height;
         if self.is_too_small {
             frame::draw_too_small(frame, &self.context());
         } else {
             self.draw_views(frame, area);
         }
+
         frame::style_text(frame.buffer_mut(), self.shared.options.theme.text);
         frame::sanitize(frame.buffer_mut(), self.shared.options.ascii);
     }
 
     /// Returns the keys of the page between those that every page has.
     pub(super) fn page_hints(&self) -> Vec<Hint> {
-        const TABS: [Hint; 2] = [(KeyAction::PreviousTab, ""), (KeyAction::NextTab, "tabs")];
-        let has_tabs = self.location().tabs.len() > 1;
-        let last = TABS.into_iter().filter(|_| has_tabs).chain([(KeyAction::Palette, "command")]);
-        let back = self.way_back().map(|(label, _)| (KeyAction::Back, label));
-        back.into_iter()
-            .chain(self.page().into_iter().flat_map(|page| page.view.hints(&self.context())))
-            .chain(last)
-            .collect()
+        let mut hints = Vec::new();
+        if let Some(back) = self.way_back() {
+            hints.push((KeyAction::Back, back.label));
+        }
+        if let Some(page) = self.page() {
+            hints.extend(page.view.hints(&self.context()));
+        }
+        if self.location().tabs.len() > 1 {
+            hints.extend([(KeyAction::PreviousTab, ""), (KeyAction::NextTab, "tabs")]);
+        }
+        hints.push((KeyAction::Palette, "command"));
+        hints
     }
 
     fn draw_views(&mut self, frame: &mut Frame, area: Rect) {
         let rows = [Constraint::Length(1), Constraint::Fill(1), Constraint::Length(1)];
         let [header, body, footer] = Layout::vertical(rows).areas(area);
-        let (last, location, mut hints) =
-            (self.pages.len() - 1, self.location(), self.page_hints());
+        let last = self.pages.len() - 1;
+        let location = self.location();
+        let mut hints = self.page_hints();
         let Page { view, filter, .. } = &mut self.pages[last];
         let context = self.shared.context(filter);
+
         let latest = Context {
             state: &self.latest,
             cluster: self.latest.cluster(context.settings.cluster),
             ..context
         };
-        if !draw_header(frame, header, &latest, &location) {
+        let tabs_have_keys = draw_header(frame, header, &latest, &location);
+        if !tabs_have_keys {
+            // The keys for moving around come first in the footer instead.
             hints.stable_sort_by_key(|(action, _)| {
                 !matches!(action, KeyAction::Back | KeyAction::PreviousTab | KeyAction::NextTab)
             });
         }
+
         view.draw(frame, body, &context);
-        let (keys, hints): (KeyContext, Vec<Hint>) = match &mut self.overlay {
-            Some(overlay) => {
-                // Only what is in front can be clicked. A click beside a list closes it.
-                context.targets.borrow_mut().clear();
-                if overlay.key_context() != KeyContext::Dialog {
-                    context.target(area, Target::Key(KeyAction::Back));
-                }
-                overlay.draw(frame, body, &context);
-                (overlay.key_context(), overlay.hints(&context))
+        let mut keys = KeyContext::Page;
+        if let Some(overlay) = &mut self.overlay {
+            // Only what is in front can be clicked. A click beside a list closes it.
+            context.targets.borrow_mut().clear();
+            if overlay.key_context() != KeyContext::Dialog {
+                context.target(area, Target::Key(KeyAction::Back));
             }
-            None => (KeyContext::Page, hints),
+            overlay.draw(frame, body, &context);
+            keys = overlay.key_context();
+            hints = overlay.hints(&context);
+        }
+
+        let room = match self.toasts.last() {
+            Some(toast) => frame::draw_toast(frame, footer, &context, toast),
+            None => footer,
         };
-        let room = self
-            .toasts
-            .last()
-            .map_or(footer, |toast| frame::draw_toast(frame, footer, &context, toast));
         frame::draw_footer(frame, room, &context, keys, &hints);
     }
 }

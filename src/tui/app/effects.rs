@@ -17,7 +17,9 @@ impl App {
                 Effect::ShowLogs(scope) => self.show_logs(scope),
                 Effect::Show(view) => self.overlay = Some(view),
                 Effect::Close => {
-                    if self.overlay.take().is_none() && self.pages.len() > 1 {
+                    if self.overlay.is_some() {
+                        self.overlay = None;
+                    } else if self.pages.len() > 1 {
                         self.pages.pop();
                     }
                 }
@@ -38,7 +40,7 @@ impl App {
                 Effect::MoveLive(seconds) => self.move_live(seconds),
                 Effect::Play(second, droplet) => self.play(second, droplet),
                 Effect::ZoomLive(seconds) => {
-                    self.change_live(|live, _| live.seconds_per_dot = seconds)
+                    self.change_live(|live, _| live.seconds_per_dot = seconds);
                 }
                 Effect::SetFilter(filter) => {
                     if let Some(page) = self.pages.last_mut() {
@@ -58,10 +60,13 @@ impl App {
         if cluster == self.shared.settings.cluster {
             return;
         }
+
         let range = self.shared.settings.range;
         self.remember_page();
-        (self.shared.settings.cluster, self.shared.settings.cursor) = (cluster, None);
+        self.shared.settings.cluster = cluster;
+        self.shared.settings.cursor = None;
         self.open_first_page(droplet);
+
         self.tasks.extend(
             [Command::Focus { cluster }, Command::Range { cluster, range }].map(Task::Send),
         );

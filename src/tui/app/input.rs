@@ -21,11 +21,16 @@ impl App {
             // Another program may have left the mouse on.
             Event::Mouse(mouse) if self.shared.options.mouse => self.handle_mouse(*mouse),
             Event::Paste(text) => {
-                clean(text).chars().for_each(|c| self.edit(InputRequest::InsertChar(c)))
+                for character in clean(text).chars() {
+                    self.edit(InputRequest::InsertChar(character));
+                }
             }
             _ => {}
         }
-        if !matches!(event, Event::Mouse(mouse) if matches!(mouse.kind, MouseEventKind::Down(_))) {
+
+        let starts_click =
+            matches!(event, Event::Mouse(mouse) if matches!(mouse.kind, MouseEventKind::Down(_)));
+        if !starts_click {
             // The event may have changed the screen, so clicks are ignored until the next frame.
             self.shared.targets.borrow_mut().clear();
         }
@@ -34,24 +39,32 @@ impl App {
 
     fn handle_key(&mut self, key: &KeyEvent) {
         self.pointer.release();
-        let context = self.front().0.key_context();
+        let (view, _) = self.front();
+        let context = view.key_context();
         let action = self.shared.options.keymap.action(context, self.shared.state.demo, key);
+
+        if let Some(action) = action {
+            if self.is_too_small {
+                self.press_while_too_small(action);
+            } else {
+                self.press(action);
+            }
+        } else if context == KeyContext::Text
+            && let Some(request) = edit_request(key)
+        {
+            self.edit(request);
+        } else if is_after_escape(key) {
+            self.handle_key(&KeyCode::Esc.into());
+            self.handle_key(&KeyEvent::new(key.code, key.modifiers - KeyModifiers::ALT));
+        }
+    }
+
+    /// Ignores most keys, so that the user changes nothing that cannot be seen.
+    fn press_while_too_small(&mut self, action: KeyAction) {
         match action {
-            // Nothing is changed that cannot be seen.
-            Some(action) if self.is_too_small => match action {
-                KeyAction::Quit if !self.stops_something() => self.tasks.push(Task::Quit),
-                KeyAction::QuitNow | KeyAction::Suspend | KeyAction::Redraw => self.press(action),
-                _ => {}
-            },
-            Some(action) => self.press(action),
-            None => match edit_request(key).filter(|_| context == KeyContext::Text) {
-                Some(request) => self.edit(request),
-                None if is_after_escape(key) => {
-                    self.handle_key(&KeyCode::Esc.into());
-                    self.handle_key(&KeyEvent::new(key.code, key.modifiers - KeyModifiers::ALT));
-                }
-                None => {}
-            },
+            KeyAction::Quit if !self.stops_something() => self.tasks.push(Task::Quit),
+            KeyAction::QuitNow | KeyAction::Suspend | KeyAction::Redraw => self.press(action),
+            _ => {}
         }
     }
 
@@ -69,8 +82,8 @@ impl App {
             return self.offer_init();
         }
         if action.needs_confirmation() {
-            // The selected droplet may be gone, and another may have its name.
-            if self.present.is_some() {
+            // A recorded droplet may be gone, and another may have its name.
+            if self.is_playing() {
                 return self.toast(Level::Info, "This is a recording. Go back to change something");
             }
             self.unpause();
@@ -78,12 +91,13 @@ impl App {
         if action == KeyAction::Refresh && (self.reads_logs || self.shared.live.is_some()) {
             self.tasks.push(Task::RetryLogins);
         }
-        let on_page = self.overlay.is_none().then_some(action);
+
+        let is_on_page = self.overlay.is_none();
         let (view, context) = self.front();
         let effects =
             view.handle_key(action, &context).unwrap_or_else(|| self.default_effects(action));
         self.apply(effects);
-        self.last_action = on_page;
+        self.last_action = is_on_page.then_some(action);
     }
 
     pub(super) fn unpause(&mut self) {

@@ -13,6 +13,7 @@ use crate::tui::view::{Effect, Task};
 impl App {
     /// Adds the samples of some seconds.
     pub fn add_live(&mut self, batches: Vec<LiveBatch>) {
+        // While a recording plays, new samples are kept for the return to the present.
         if let Some(Present(live)) = &mut self.present {
             if let Some(live) = live {
                 for batch in batches {
@@ -21,6 +22,7 @@ impl App {
             }
             return;
         }
+
         let is_paused = self.shared.is_paused;
         self.change_live(|live, cluster| {
             for batch in batches {
@@ -30,7 +32,8 @@ impl App {
                 live.show_newest(cluster);
             }
         });
-        // Once a second, so that scrolling does not log in to each droplet that passes.
+        // The request only changes once a second, so that scrolling does not log in to each droplet
+        // that passes.
         self.request_live();
     }
 
@@ -60,8 +63,8 @@ impl App {
     /// to configured clusters.
     pub(super) fn reset_live(&mut self) {
         self.stop_playing();
-        self.shared.live = (self.shared.options.is_live && self.context().cluster.group.is_none())
-            .then(Live::default);
+        let may_log_in = self.shared.options.is_live && self.context().cluster.group.is_none();
+        self.shared.live = may_log_in.then(Live::default);
         self.request_live();
     }
 
@@ -76,18 +79,18 @@ impl App {
         }
     }
 
+    fn needed_live_samples(&self) -> Option<LiveRequest> {
+        let live = self.shared.live.as_ref()?;
+        let view = &self.page()?.view;
+
+        let mut urgent = Vec::from_iter(view.droplet());
+        urgent.extend(live.anomalies.iter().map(|(id, _)| *id));
+        urgent.extend(view.visible_droplets());
+        Some(LiveRequest { cluster: self.shared.settings.cluster, urgent })
+    }
+
     fn request_live(&mut self) {
-        let request = self.shared.live.as_ref().zip(self.page()).map(|(live, page)| {
-            let odd = live.anomalies.iter().map(|(id, _)| *id);
-            let urgent = page
-                .view
-                .droplet()
-                .into_iter()
-                .chain(odd)
-                .chain(page.view.visible_droplets())
-                .collect();
-            LiveRequest { cluster: self.shared.settings.cluster, urgent }
-        });
+        let request = self.needed_live_samples();
         if request != self.live_request {
             self.live_request.clone_from(&request);
             self.tasks.push(Task::ReadLive(request));

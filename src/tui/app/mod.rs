@@ -50,33 +50,46 @@ struct AppShared {
 }
 
 impl AppShared {
-    fn context<'a>(&'a self, filter: &'a str) -> Context<'a> {
-        let Self {
+    fn new(state: Arc<AppState>, options: Options, parse_command: CommandParser) -> Self {
+        let group_count = state.account.as_ref().map_or(0, |account| account.watched.len());
+        let last_index = (state.clusters.len() + group_count).saturating_sub(1);
+        let settings = Settings {
+            cluster: options.cluster.min(last_index),
+            range: options.range,
+            cursor: None,
+            columns: options.columns.clone(),
+            sort: None,
+            is_reversed: false,
+        };
+
+        Self {
+            now: options.clock.now(),
             options,
             state,
             settings,
-            now,
-            is_paused,
-            live,
-            past,
-            targets,
+            is_paused: false,
+            live: None,
+            past: None,
+            targets: RefCell::default(),
             parse_command,
-            reviews,
-        } = self;
-        let cluster = state.cluster(settings.cluster);
+            reviews: Reviews::default(),
+        }
+    }
+
+    fn context<'a>(&'a self, filter: &'a str) -> Context<'a> {
         Context {
-            state,
-            cluster,
-            settings,
+            state: &self.state,
+            cluster: self.state.cluster(self.settings.cluster),
+            settings: &self.settings,
             filter,
-            options,
-            now: *now,
-            is_paused: *is_paused,
-            live: live.as_ref(),
-            recorded: past.as_ref().filter(|past| past.cluster == settings.cluster),
-            targets,
-            parse_command: *parse_command,
-            reviews,
+            options: &self.options,
+            now: self.now,
+            is_paused: self.is_paused,
+            live: self.live.as_ref(),
+            recorded: self.past.as_ref().filter(|past| past.cluster == self.settings.cluster),
+            targets: &self.targets,
+            parse_command: self.parse_command,
+            reviews: &self.reviews,
         }
     }
 }
@@ -94,6 +107,12 @@ impl Page {
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Inspected {
+    cluster: usize,
+    droplet: DropletId,
+}
+
 pub struct App {
     shared: AppShared,
     latest: Arc<AppState>,
@@ -109,8 +128,8 @@ pub struct App {
     pub(super) pointer: Pointer,
     pub(super) demo: Demo,
     is_too_small: bool,
-    /// The droplet whose details the worker fetches, with its cluster.
-    inspected: Option<(usize, DropletId)>,
+    /// The droplet whose details the control loop fetches, with its cluster.
+    inspected: Option<Inspected>,
     visit: AccountVisit,
     reads_logs: bool,
     /// The droplet whose logs are read for a panel.
@@ -126,33 +145,12 @@ impl App {
         options: Options,
         parse_command: CommandParser,
     ) -> Self {
-        let settings = Settings {
-            cluster: options.cluster.min(
-                (state.clusters.len() + state.account.as_ref().map_or(0, |it| it.watched.len()))
-                    .saturating_sub(1),
-            ),
-            range: options.range,
-            cursor: None,
-            columns: options.columns.clone(),
-            sort: None,
-            is_reversed: false,
-        };
-        let first_page = options.first_page.or(options.shows_clusters.then_some("clusters"));
-        let now = options.clock.now();
-        let shared = AppShared {
-            options,
-            state: Arc::clone(&state),
-            settings,
-            now,
-            is_paused: false,
-            live: None,
-            past: None,
-            targets: RefCell::default(),
-            parse_command,
-            reviews: Reviews::default(),
+        let first_page = match options.first_page {
+            None if options.shows_clusters => Some("clusters"),
+            page => page,
         };
         let mut app = Self {
-            shared,
+            shared: AppShared::new(Arc::clone(&state), options, parse_command),
             latest: state,
             present: None,
             pages: Vec::new(),
@@ -170,6 +168,7 @@ impl App {
             live_request: None,
             tasks: Vec::new(),
         };
+
         app.open_first_page(None);
         app.update_time();
         app.reset_live();
@@ -274,32 +273,43 @@ impl App {
     }
 
     fn set_paused(&mut self, is_paused: bool) {
-        let was_playing = !is_paused && self.stop_playing();
-        self.shared.is_paused = is_paused;
+        if is_paused {
+            self.shared.is_paused = true;
+            return;
+        }
+
+        let was_playing = self.stop_playing();
+        self.shared.is_paused = false;
         if was_playing && self.tab() == Tab::Live {
             self.open_tab(Tab::Events);
         }
-        if !is_paused {
-            self.show_latest();
+        self.show_latest();
+    }
+
+    /// Tells the control loop which droplet is shown, so that it fetches its details.
+    fn inspect_droplet(&mut self) {
+        let current = self.droplet_to_inspect();
+        let previous = mem::replace(&mut self.inspected, current);
+        if previous == current {
+            return;
+        }
+
+        // Within a cluster, the new droplet replaces the previous one by itself.
+        if let Some(Inspected { cluster, .. }) = previous
+            && current.is_none_or(|current| current.cluster != cluster)
+        {
+            self.tasks.push(Task::Send(Command::Inspect { cluster, droplet: None }));
+        }
+        if let Some(Inspected { cluster, droplet }) = current {
+            self.tasks.push(Task::Send(Command::Inspect { cluster, droplet: Some(droplet) }));
         }
     }
 
-    /// Tells the worker which droplet is shown, so that it fetches its details.
-    fn inspect_droplet(&mut self) {
-        let droplet = self
-            .page()
-            .and_then(|page| page.view.inspected_droplet())
-            .filter(|_| !self.shared.is_paused);
-        let inspected = droplet.map(|droplet| (self.shared.settings.cluster, droplet));
-        let before = mem::replace(&mut self.inspected, inspected);
-        if before == inspected {
-            return;
+    fn droplet_to_inspect(&self) -> Option<Inspected> {
+        if self.shared.is_paused {
+            return None;
         }
-        let closed =
-            before.filter(|(cluster, _)| inspected.is_none_or(|(other, _)| other != *cluster));
-        let closed = closed.map(|(cluster, _)| Command::Inspect { cluster, droplet: None });
-        let opened = inspected
-            .map(|(cluster, droplet)| Command::Inspect { cluster, droplet: Some(droplet) });
-        self.tasks.extend(closed.into_iter().chain(opened).map(Task::Send));
+        let droplet = self.page()?.view.inspected_droplet()?;
+        Some(Inspected { cluster: self.shared.settings.cluster, droplet })
     }
 }

@@ -36,6 +36,7 @@ impl App {
         else {
             return self.toast(Level::Info, "No live metrics were recorded then");
         };
+
         let selected = droplet.or_else(|| self.selected_droplet());
         self.shared.is_paused = true;
         self.present = Some(Present(self.shared.live.replace(live)));
@@ -43,10 +44,15 @@ impl App {
         self.replace_tab(Tab::Live, view);
     }
 
+    pub(super) fn is_playing(&self) -> bool {
+        self.present.is_some()
+    }
+
     /// Returns true if recorded samples were shown.
     pub(super) fn stop_playing(&mut self) -> bool {
         let Some(Present(live)) = self.present.take() else { return false };
-        (self.shared.live, self.shared.is_paused) = (live, false);
+        self.shared.live = live;
+        self.shared.is_paused = false;
         true
     }
 }

@@ -10,6 +10,12 @@ use crate::tui::pages::{self, KeptLinesPage, LoginPage, LogsPage, Overview};
 use crate::tui::tab::Tab;
 use crate::tui::view::{Effect, LogScope, Task, View};
 
+/// What the key that goes back does at the moment.
+pub(super) struct WayBack {
+    pub label: &'static str,
+    pub effects: Vec<Effect>,
+}
+
 impl App {
     pub(super) fn tab(&self) -> Tab {
         self.page().map(|page| page.tab).unwrap_or_default()
@@ -25,7 +31,8 @@ impl App {
     }
 
     pub(super) fn location(&self) -> Location {
-        let (context, tab) = (self.context(), self.tab());
+        let context = self.context();
+        let tab = self.tab();
         let exists = |tab: &Tab| match tab {
             Tab::Clusters => !context.state.clusters.is_empty(),
             Tab::Account => context.state.account.is_some(),
@@ -49,12 +56,18 @@ impl App {
         if tab != self.tab() {
             self.previous_tab = self.tab();
         }
+
         let selected = self.selected_droplet();
         self.pages.truncate(1);
-        if let Some(first) = self.pages.first_mut().filter(|first| first.tab == Tab::Overview) {
+        if let Some(first) = self.pages.first_mut()
+            && first.tab == Tab::Overview
+        {
             first.view = Box::new(Overview::new(selected));
         }
-        self.pages.extend(view.map(|view| Page::new(tab, view)));
+        if let Some(view) = view {
+            self.pages.push(Page::new(tab, view));
+        }
+
         if tab != Tab::Live && self.stop_playing() {
             self.show_latest();
         }
@@ -81,14 +94,13 @@ impl App {
 
     /// Shows a tab without logging in to any droplet.
     pub(in crate::tui) fn browse_to(&mut self, tab: Tab) {
+        let needs_login = tab == Tab::Logs || (tab == Tab::Live && self.shared.live.is_none());
         if tab == self.tab() && self.has_details() {
             self.pages.pop();
-        } else if tab == Tab::Logs || (tab == Tab::Live && self.shared.live.is_none()) {
-            if tab != self.tab() {
-                self.replace_tab(tab, Some(Box::new(LoginPage::new(tab, self.log_scope()))));
-            }
-        } else {
+        } else if !needs_login {
             self.open_tab(tab);
+        } else if tab != self.tab() {
+            self.replace_tab(tab, Some(Box::new(LoginPage::new(tab, self.log_scope()))));
         }
     }
 
@@ -113,27 +125,37 @@ impl App {
 
     /// Returns the label and the effects of the key that goes back. Two presses always reach the
     /// first page.
-    pub(super) fn way_back(&self) -> Option<(&'static str, Vec<Effect>)> {
+    pub(super) fn way_back(&self) -> Option<WayBack> {
         let context = self.context();
-        let home = ("back", vec![Effect::Home]);
-        Some(match &self.pages[..] {
-            _ if self.last_action == Some(KeyAction::Back) && !self.is_home() => home,
-            _ if !context.filter.is_empty() => {
-                ("clear filter", vec![Effect::SetFilter(String::new())])
-            }
-            [_] if context.settings.cursor.is_some() => ("now", vec![Effect::SetCursor(None)]),
-            _ if self.has_details() => ("back", vec![Effect::Close]),
-            _ if self.present.is_some()
-                || (self.tab(), self.previous_tab) == (Tab::Logs, Tab::Events) =>
-            {
-                ("events", vec![Effect::OpenTab(Tab::Events)])
-            }
-            _ if !self.is_home() => home,
-            [first] if first.tab == Tab::Account && context.state.clusters.is_empty() => {
-                return None;
-            }
-            _ => context.cluster.group.as_ref().map(|_| ("back", self.toggle_account()))?,
-        })
+        let way = |label, effect| Some(WayBack { label, effects: vec![effect] });
+        let is_second_press = self.last_action == Some(KeyAction::Back);
+        let shows_logs_of_event = self.tab() == Tab::Logs && self.previous_tab == Tab::Events;
+
+        if is_second_press && !self.is_home() {
+            return way("back", Effect::Home);
+        }
+        if !context.filter.is_empty() {
+            return way("clear filter", Effect::SetFilter(String::new()));
+        }
+        if self.pages.len() == 1 && context.settings.cursor.is_some() {
+            return way("now", Effect::SetCursor(None));
+        }
+        if self.has_details() {
+            return way("back", Effect::Close);
+        }
+        if self.is_playing() || shows_logs_of_event {
+            return way("events", Effect::OpenTab(Tab::Events));
+        }
+        if !self.is_home() {
+            return way("back", Effect::Home);
+        }
+
+        // A watched group leads to the account, and the account to a configured cluster.
+        let has_only_account = self.tab() == Tab::Account && context.state.clusters.is_empty();
+        if has_only_account || context.cluster.group.is_none() {
+            return None;
+        }
+        Some(WayBack { label: "back", effects: self.toggle_account() })
     }
 
     fn log_scope(&self) -> LogScope {
@@ -141,13 +163,16 @@ impl App {
     }
 
     pub(super) fn show_logs(&mut self, scope: LogScope) {
-        if let Some(words) = scope.droplet.and_then(|id| self.context().kept_lines(id)) {
-            return self.apply(vec![Effect::Open(Box::new(KeptLinesPage::new(words.clone())))]);
+        if let Some(final_logs) = scope.droplet.and_then(|id| self.context().kept_lines(id)) {
+            return self
+                .apply(vec![Effect::Open(Box::new(KeptLinesPage::new(final_logs.clone())))]);
         }
-        // The page has a pause of its own.
+
+        // The log page has a pause of its own.
         if self.shared.is_paused {
             self.set_paused(false);
         }
+
         let filter =
             self.page().filter(|page| page.tab == Tab::Logs).map(|page| page.filter.clone());
         let (view, request) = LogsPage::open(scope, &self.context());
@@ -162,9 +187,14 @@ impl App {
     /// Starts or stops the logs of a panel. The request of the log page replaces theirs.
     pub(super) fn follow_logs(&mut self) {
         let wanted = self.page().and_then(|page| page.view.followed_logs(&self.context()));
-        if std::mem::replace(&mut self.followed, wanted) != wanted && !self.reads_logs {
-            self.tasks
-                .push(Task::ReadLogs(wanted.map(|id| LogsPage::tail_request(id, &self.context()))));
+        if wanted == self.followed {
+            return;
+        }
+
+        self.followed = wanted;
+        if !self.reads_logs {
+            let request = wanted.map(|id| LogsPage::tail_request(id, &self.context()));
+            self.tasks.push(Task::ReadLogs(request));
         }
     }
 

@@ -4,12 +4,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::App;
-use crate::control::worker::{AppState, EventKind};
+use crate::control::worker::{AppState, Event, EventKind};
 use crate::model::findings::Level;
 use crate::tui::frame::Toast;
 
 /// How long a message stays.
 const TOAST_DURATION: Duration = Duration::from_secs(6);
+
+fn matters(event: &Event, min_level: Level) -> bool {
+    event.level() >= min_level || matches!(event.kind, EventKind::Autoscaling { .. })
+}
 
 impl App {
     /// Shows a message for every new event that matters.
@@ -17,24 +21,23 @@ impl App {
         let latest = Arc::clone(&self.latest);
         // The overview lists the events and the problems itself, unless it is paused.
         let is_overview = self.is_home();
-        let least = if is_overview { Level::Warning } else { Level::Done };
+        let lists_problems = is_overview && !self.shared.is_paused;
+        let min_level = if is_overview { Level::Warning } else { Level::Done };
+
         for (index, (cluster, before)) in latest.clusters.iter().zip(&before.clusters).enumerate() {
-            let known = before.events.last().map(|event| event.id);
-            let is_new =
-                |event: &&crate::control::worker::Event| known.is_none_or(|known| event.id > known);
-            let matters = |event: &&crate::control::worker::Event| {
-                event.level() >= least || matches!(event.kind, EventKind::Autoscaling { .. })
-            };
-            for event in cluster.events.iter().filter(is_new).filter(matters) {
-                let is_here = index == self.shared.settings.cluster;
-                if is_here && is_overview && !self.shared.is_paused && cluster.is_ongoing(event) {
+            let last_known = before.events.last().map(|event| event.id);
+            for event in cluster.events.iter() {
+                let is_new = last_known.is_none_or(|id| event.id > id);
+                if !is_new || !matters(event, min_level) {
                     continue;
                 }
-                let prefix =
-                    if is_here { String::new() } else { format!("{}: ", cluster.spec.name) };
-                let text =
-                    if is_here { self.context().complete(&event.text()) } else { event.text() };
-                self.toast(event.level(), format!("{prefix}{text}"));
+
+                let is_listed = lists_problems && cluster.is_ongoing(event);
+                if index != self.shared.settings.cluster {
+                    self.toast(event.level(), format!("{}: {}", cluster.spec.name, event.text()));
+                } else if !is_listed {
+                    self.toast(event.level(), self.context().complete(&event.text()));
+                }
             }
         }
     }
