@@ -30,6 +30,13 @@ use crate::util::text::{add_flags, capitalize};
 const TIME_TO_READ: Duration = Duration::from_secs(1);
 
 const WIDTH: u16 = 76;
+const WIDTH_WITH_REQUESTS: u16 = 100;
+
+/// The columns of the border and the padding.
+const FRAME_COLUMNS: u16 = 4;
+
+/// The rows of the border, the padding and the buttons.
+const FRAME_ROWS: usize = 5;
 
 /// What the user is asked.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,6 +68,29 @@ struct Dialog {
     effect: ConfirmedEffect,
 }
 
+impl Dialog {
+    fn lines(&self, context: &Context) -> Vec<Line<'static>> {
+        let theme = context.theme();
+        let plain = |text: &str| Line::from(text.to_owned());
+        let mut lines: Vec<Line> = self.text.lines().map(plain).collect();
+
+        if !self.warnings.is_empty() {
+            lines.push(Line::default());
+        }
+        for warning in &self.warnings {
+            lines.push(Line::from(vec![Span::styled("! ", theme.warning), warning.clone().into()]));
+        }
+        if !self.remarks.is_empty() {
+            lines.extend([Line::default(), Line::styled(self.remarks.clone(), theme.label)]);
+        }
+        if !self.requests.is_empty() {
+            lines.extend([Line::default(), "These API requests would be sent:".bold().into()]);
+            lines.extend(self.requests.iter().flat_map(|request| request.lines()).map(plain));
+        }
+        lines
+    }
+}
+
 /// What happens when the user confirms. If it changes, it has to be read again.
 #[derive(Debug, Clone, PartialEq, Default)]
 struct ConfirmedEffect {
@@ -73,7 +103,7 @@ struct ConfirmedEffect {
 /// Asks whether to run an operation of the kind with this key, on this droplet if it is about one.
 pub fn confirm(key: &str, droplet: Option<DropletId>) -> Vec<Effect> {
     vec![match Change::of_key(key, droplet) {
-        Some(change) => Effect::Show(Box::new(Confirm::new(Question::Operate(change)))),
+        Some(change) => Effect::overlay(Confirm::new(Question::Operate(change))),
         None => Effect::Toast(Level::Info, "Select a droplet first".to_owned()),
     }]
 }
@@ -110,42 +140,46 @@ impl Confirm {
             && !cluster.is_operating()
             && let Some(Ok(plan)) = cluster.plan_change(change)
         {
-            (self.question, self.is_chosen) = (Question::Operate(plan.change), true);
+            self.question = Question::Operate(plan.change);
+            self.is_chosen = true;
         }
     }
 
     fn describe_effect(&self, context: &Context) -> Dialog {
-        let dialog = match &self.question {
+        let mut dialog = match &self.question {
             Question::Operate(change) => explain_operation(context, change, self.is_chosen),
             Question::Scale(count) => explain_scaling(context, *count),
             Question::InterruptJobs(change) => interrupt_jobs(context, change),
             Question::Auto => turn_on_auto(context),
             Question::Quit => return quit(context),
         };
-        match context.state.refusal() {
-            Some(refusal) if dialog.button.is_some() => {
-                let warnings = std::iter::once(capitalize(&refusal.to_string()))
-                    .chain(dialog.warnings)
-                    .collect();
-                let requests =
-                    if refusal == Refusal::DryRun { dialog.requests } else { Vec::new() };
-                Dialog { button: None, warnings, requests, ..dialog }
-            }
-            _ => Dialog { requests: Vec::new(), ..dialog },
+
+        let mut shows_requests = false;
+        if let Some(refusal) = context.state.refusal()
+            && dialog.button.is_some()
+        {
+            dialog.button = None;
+            dialog.warnings.insert(0, capitalize(&refusal.to_string()));
+            shows_requests = refusal == Refusal::DryRun;
         }
+        if !shows_requests {
+            dialog.requests.clear();
+        }
+        dialog
     }
 
     /// Does what the button says, unless the user cannot have read what it does.
     fn accept(&self, context: &Context) -> Vec<Effect> {
         let dialog = self.describe_effect(context);
-        let is_read = self.drawn.as_ref().is_some_and(|drawn| drawn.effect == dialog.effect)
-            && self.changed_at.is_none_or(|changed_at| changed_at.elapsed() > TIME_TO_READ);
-        if dialog.button.is_none() || !is_read {
+        let was_drawn = self.drawn.as_ref().is_some_and(|drawn| drawn.effect == dialog.effect);
+        let had_time_to_read = self.changed_at.is_none_or(|at| at.elapsed() > TIME_TO_READ);
+        if dialog.button.is_none() || !was_drawn || !had_time_to_read {
             return Vec::new();
         }
+
         let ConfirmedEffect { tasks, next, .. } = dialog.effect;
         if let Some(question) = next {
-            return vec![Effect::Show(Box::new(Self::new(question)))];
+            return vec![Effect::overlay(Self::new(question))];
         }
         std::iter::once(Effect::Close).chain(tasks.into_iter().map(Effect::from)).collect()
     }
@@ -164,9 +198,11 @@ impl Confirm {
 
     fn cancel(&self) -> Vec<Effect> {
         let is_change = self.question != Question::Quit && self.button().is_some();
-        let toast = is_change
-            .then(|| Effect::Toast(Level::Info, "Cancelled. Nothing was changed".to_owned()));
-        std::iter::once(Effect::Close).chain(toast).collect()
+        let mut effects = vec![Effect::Close];
+        if is_change {
+            effects.push(Effect::info("Cancelled. Nothing was changed"));
+        }
+        effects
     }
 }
 
@@ -212,39 +248,23 @@ impl View for Confirm {
         let theme = context.theme();
         let dialog = self.describe_effect(context);
         if self.drawn.as_ref().is_some_and(|drawn| drawn.effect != dialog.effect) {
-            (self.changed_at, self.is_accept_selected) = (Some(Instant::now()), false);
+            self.changed_at = Some(Instant::now());
+            self.is_accept_selected = false;
         }
-        let mut lines: Vec<Line> =
-            dialog.text.lines().map(|line| Line::from(line.to_owned())).collect();
-        if !dialog.warnings.is_empty() {
-            lines.push(Line::default());
-        }
-        let warning = |text: &String| {
-            Line::from(vec![Span::styled("! ", theme.warning), text.clone().into()])
-        };
-        lines.extend(dialog.warnings.iter().map(warning));
-        if !dialog.remarks.is_empty() {
-            lines.extend([Line::default(), Line::styled(dialog.remarks.clone(), theme.label)]);
-        }
-        if !dialog.requests.is_empty() {
-            lines.extend([Line::default(), "These API requests would be sent:".bold().into()]);
-            lines.extend(
-                dialog
-                    .requests
-                    .iter()
-                    .flat_map(|text| text.lines())
-                    .map(|line| Line::from(line.to_owned())),
-            );
-        }
-        let width =
-            if dialog.requests.is_empty() { WIDTH } else { 100 }.min(area.width.saturating_sub(2));
-        let rows: usize = lines.iter().map(|line| wrap(line, width.saturating_sub(4)).len()).sum();
-        let height = u16::try_from(rows + 5).unwrap_or(u16::MAX).min(area.height);
+
+        let lines = dialog.lines(context);
+        let full_width = if dialog.requests.is_empty() { WIDTH } else { WIDTH_WITH_REQUESTS };
+        let width = full_width.min(area.width.saturating_sub(2));
+        let text_width = width.saturating_sub(FRAME_COLUMNS);
+        let rows: usize = lines.iter().map(|line| wrap(line, text_width).len()).sum();
+        let height = u16::try_from(rows + FRAME_ROWS).unwrap_or(u16::MAX).min(area.height);
+
         let area = overlay_area(frame, context, area, (width, height));
         let block =
             boxed_panel(theme, dialog.title.clone().bold()).padding(Padding::new(1, 1, 1, 0));
         let inner = block.inner(area);
         frame.render_widget(block, area);
+
         let [text, _, buttons] =
             Layout::vertical([Constraint::Fill(1), Constraint::Length(1), Constraint::Length(1)])
                 .areas(inner);
@@ -257,15 +277,20 @@ impl View for Confirm {
 
 impl Confirm {
     fn draw_buttons(&self, frame: &mut Frame, area: Rect, context: &Context) {
-        let (theme, accept) = (context.theme(), self.button());
-        let cancel = if accept.is_some() { "Cancel" } else { "Close" };
-        let key = context.key(KeyContext::Dialog, KeyAction::Accept);
-        let accept = accept.map(|label| format!("{} ({key})", capitalize(label)));
-        let buttons =
-            std::iter::once((cancel.to_owned(), KeyAction::Back, !self.is_accept_selected))
-                .chain(accept.map(|label| (label, KeyAction::Accept, self.is_accept_selected)));
+        let theme = context.theme();
+        let buttons_from_right = match self.button() {
+            Some(label) => {
+                let key = context.key(KeyContext::Dialog, KeyAction::Accept);
+                let accept = format!("{} ({key})", capitalize(label));
+                vec![(KeyAction::Accept, accept), (KeyAction::Back, "Cancel".to_owned())]
+            }
+            None => vec![(KeyAction::Back, "Close".to_owned())],
+        };
+        let selected = if self.is_accept_selected { KeyAction::Accept } else { KeyAction::Back };
+
         let mut right = area.right();
-        for (label, action, is_selected) in buttons.collect::<Vec<_>>().into_iter().rev() {
+        for (action, label) in buttons_from_right {
+            let is_selected = action == selected;
             // Brackets show the selected button where colours cannot.
             let text = if is_selected { format!("[ {label} ]") } else { format!("  {label}  ") };
             let width = u16::try_from(text.len()).unwrap_or(0);
@@ -285,11 +310,9 @@ impl Confirm {
 
 /// Plans an operation, or explains why that is impossible at the moment.
 fn plan(context: &Context, change: &Change) -> Result<Plan, String> {
-    // A release waits for its turn, and a pause needs none.
-    if context.cluster.is_operating()
-        && !change.kind().is_of_release()
-        && !change.kind().is_of_pause()
-    {
+    // A release is queued behind the running operation, and a pause does not have to wait.
+    let is_allowed_meanwhile = change.kind().is_of_release() || change.kind().is_of_pause();
+    if context.cluster.is_operating() && !is_allowed_meanwhile {
         let time =
             RunningOperation::find(context).map(|running| format!(" ({})", running.time(context)));
         return Err(format!(
@@ -297,6 +320,7 @@ fn plan(context: &Context, change: &Change) -> Result<Plan, String> {
             time.unwrap_or_default()
         ));
     }
+
     match context.cluster.plan_change(change) {
         Some(plan) => plan.map_err(|refusal| context.complete(&context.cluster.explain(&refusal))),
         None => Err("The cluster is still being read. Try again in a moment".to_owned()),
@@ -304,20 +328,25 @@ fn plan(context: &Context, change: &Change) -> Result<Plan, String> {
 }
 
 fn warnings(context: &Context, plan: &[String], kind: &OperationKind) -> Vec<String> {
-    let is_opposite = |wanted| {
-        ![wanted, kind.direction].contains(&ScalingAction::NoChange) && wanted != kind.direction
-    };
-    let decision =
-        context.cluster.decision.as_deref().filter(|decision| is_opposite(decision.wanted));
-    let opposed =
-        decision.map(|decision| format!("the metrics recommend the opposite: {}", decision.why()));
-    let is_failing = matches!(context.cluster.connection, ConnectionState::Failing { .. });
-    let stale = is_failing
-        .then(|| "the API is failing, so this may be outdated and may not work".to_owned());
-    let undone = (context.cluster.auto && kind.is_scaling && opposed.is_none())
-        .then(|| "autoscaling is on and will undo this if the metrics ask for it".to_owned());
-    let all = opposed.into_iter().chain(undone).chain(plan.iter().cloned()).chain(stale);
-    all.map(|warning| context.complete(&context.sentence(&warning))).collect()
+    let cluster = context.cluster;
+    let mut warnings = Vec::new();
+    if let Some(decision) = &cluster.decision
+        && are_opposite(decision.wanted, kind.direction)
+    {
+        warnings.push(format!("the metrics recommend the opposite: {}", decision.why()));
+    } else if cluster.auto && kind.is_scaling {
+        warnings.push("autoscaling is on and will undo this if the metrics ask for it".to_owned());
+    }
+    warnings.extend_from_slice(plan);
+    if matches!(cluster.connection, ConnectionState::Failing { .. }) {
+        warnings.push("the API is failing, so this may be outdated and may not work".to_owned());
+    }
+
+    warnings.iter().map(|warning| context.complete(&context.sentence(warning))).collect()
+}
+
+fn are_opposite(wanted: ScalingAction, planned: ScalingAction) -> bool {
+    wanted != planned && wanted != ScalingAction::NoChange && planned != ScalingAction::NoChange
 }
 
 fn describe_request(request: &ApiRequest) -> String {
@@ -347,15 +376,16 @@ fn explain_operation(context: &Context, change: &Change, is_chosen: bool) -> Dia
             };
         }
     };
+
     let approved_snapshots = UnneededSnapshot::proofs(&add_deleted_snapshots(&mut plan, context));
     let operation = Operation { approved_snapshots, ..Operation::requested(plan.change.clone()) };
 
     let (text, remarks) = plan.text.split_once("\n\n").unwrap_or((&plan.text, ""));
     let remarks = if is_chosen { "To remove another clone, select it first." } else { remarks };
     let run = Command::Run { cluster: context.settings.cluster, operation };
-    let next = change
-        .question_about_jobs(&context.cluster.spec)
-        .map(|_| Question::InterruptJobs(change.clone()));
+    let interrupts_jobs = change.question_about_jobs(&context.cluster.spec).is_some();
+    let next = interrupts_jobs.then(|| Question::InterruptJobs(change.clone()));
+
     Dialog {
         title: format!("{}?", change.title()),
         text: context.complete(text),
@@ -373,9 +403,10 @@ fn explain_operation(context: &Context, change: &Change, is_chosen: bool) -> Dia
 
 fn explain_scaling(context: &Context, count: usize) -> Dialog {
     let cluster = context.cluster;
+    let is_chosen = false;
     match cluster.observation.as_ref().and_then(|seen| change_to_count(seen, &cluster.spec, count))
     {
-        Some(change) => explain_operation(context, &change, false),
+        Some(change) => explain_operation(context, &change, is_chosen),
         None => Dialog {
             title: "Scale".to_owned(),
             text: format!("The cluster has {} already.", plural(count, "droplet")),
@@ -385,12 +416,13 @@ fn explain_scaling(context: &Context, count: usize) -> Dialog {
 }
 
 fn interrupt_jobs(context: &Context, change: &Change) -> Dialog {
-    let dialog = explain_operation(context, change, false);
-    let Some(title) =
-        change.question_about_jobs(&context.cluster.spec).filter(|_| dialog.button.is_some())
-    else {
+    let is_chosen = false;
+    let dialog = explain_operation(context, change, is_chosen);
+    if dialog.button.is_none() {
         return dialog;
-    };
+    }
+    let Some(title) = change.question_about_jobs(&context.cluster.spec) else { return dialog };
+
     let effect = ConfirmedEffect { next: None, ..dialog.effect };
     Dialog { title: title.to_owned(), button: Some("interrupt jobs"), effect, ..dialog }
 }
@@ -403,17 +435,18 @@ fn turn_on_auto(context: &Context) -> Dialog {
         policy.min,
         plural(policy.max, "droplet"),
     );
-    let decision = context
-        .cluster
-        .decision
-        .as_ref()
-        .filter(|decision| decision.action != ScalingAction::NoChange);
-    let now = decision.map(|decision| format!("It starts immediately: {decision}"));
+    let mut warnings = Vec::new();
+    if let Some(decision) = &context.cluster.decision
+        && decision.action != ScalingAction::NoChange
+    {
+        warnings.push(format!("It starts immediately: {decision}"));
+    }
+
     let command = Command::Auto { cluster: context.settings.cluster, on: true };
     Dialog {
         title: "Turn autoscaling on?".to_owned(),
         text,
-        warnings: now.into_iter().collect(),
+        warnings,
         button: Some("turn on"),
         effect: ConfirmedEffect { tasks: vec![Task::Send(command)], ..ConfirmedEffect::default() },
         ..Dialog::default()
@@ -423,11 +456,9 @@ fn turn_on_auto(context: &Context) -> Dialog {
 fn quit(context: &Context) -> Dialog {
     let mut lines = Vec::new();
     for cluster in &context.state.clusters {
-        lines.extend(
-            cluster
-                .awaited_snapshot()
-                .map(|name| format!("Snapshot {name} is still taken, but not released.")),
-        );
+        if let Some(name) = cluster.awaited_snapshot() {
+            lines.push(format!("Snapshot {name} is still taken, but not released."));
+        }
         let Some(operation) = cluster.running() else { continue };
         let names = if operation.names().is_empty() {
             cluster.spec.name.clone()
@@ -441,6 +472,7 @@ fn quit(context: &Context) -> Dialog {
         };
         lines.push(format!("{} of {names} stops halfway.{next}", operation.kind.activity));
     }
+
     if context.state.clusters.iter().any(|cluster| cluster.auto) {
         let elsewhere = if context.state.demo {
             ""
@@ -452,7 +484,9 @@ fn quit(context: &Context) -> Dialog {
     if lines.is_empty() {
         lines.push("Nothing is running any more.".to_owned());
     }
+
     let effect = ConfirmedEffect { tasks: vec![Task::Quit], ..ConfirmedEffect::default() };
-    let (title, text) = ("Quit?".to_owned(), lines.join("\n\n"));
+    let title = "Quit?".to_owned();
+    let text = lines.join("\n\n");
     Dialog { title, text, button: Some("quit"), effect, ..Dialog::default() }
 }

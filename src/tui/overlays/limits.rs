@@ -20,6 +20,8 @@ use crate::tui::widgets::{boxed_panel, overlay_area};
 const LABELS: [&str; 3] = ["Minimum  ", "Maximum  ", "Until    "];
 
 const SIZE: (u16, u16) = (62, 10);
+const FIRST_FIELD_ROW: usize = 2;
+const EXPLANATION_ROW: usize = FIRST_FIELD_ROW + LABELS.len() + 1;
 
 /// A dialog with three text fields.
 pub struct LimitsDialog {
@@ -39,17 +41,33 @@ impl LimitsDialog {
     /// Starts with the limits that apply now.
     pub fn new(context: &Context) -> Self {
         let policy = &context.cluster.policy;
-        let date = |limits: TemporaryLimits| {
-            let until = limits.until.to_zoned_datetime(policy.schedule.time_zone.clone());
-            until.strftime("%Y-%m-%d %H:%M").to_string()
+        let until = match current(context) {
+            Some(limits) => {
+                let end = limits.until.to_zoned_datetime(policy.schedule.time_zone.clone());
+                end.strftime("%Y-%m-%d %H:%M").to_string()
+            }
+            None => "24h".to_owned(),
         };
-        let until = current(context).map_or_else(|| "24h".to_owned(), date);
         let fields = [policy.min.to_string(), policy.max.to_string(), until].map(Input::new);
         Self { fields, selected: 0, is_replaced: true, error: None }
     }
 
+    /// Returns what is wrong with the last answer, or else how to write the end.
+    fn explanation(&self, context: &Context) -> Line<'static> {
+        let theme = context.theme();
+        if let Some(error) = &self.error {
+            return Line::styled(error.clone(), theme.warning);
+        }
+
+        let now = context.now.to_zoned_datetime(context.cluster.policy.schedule.time_zone.clone());
+        let zone = now.strftime("%Z");
+        let end = if current(context).is_some() { ". Empty: end them now" } else { "" };
+        Line::styled(format!("12h, or 2026-11-28 06:00 ({zone}){end}"), theme.label)
+    }
+
     fn select(&mut self, field: usize) {
-        (self.selected, self.is_replaced) = (field, true);
+        self.selected = field;
+        self.is_replaced = true;
     }
 
     /// Returns the change that was entered, or what is wrong with it.
@@ -79,9 +97,7 @@ impl View for LimitsDialog {
         match action {
             KeyAction::Open => match self.change(context) {
                 Ok(change) => {
-                    return Some(vec![Effect::Show(Box::new(Confirm::new(Question::Operate(
-                        change,
-                    ))))]);
+                    return Some(vec![Effect::overlay(Confirm::new(Question::Operate(change)))]);
                 }
                 Err(error) => self.error = Some(error),
             },
@@ -116,22 +132,11 @@ impl View for LimitsDialog {
             boxed_panel(theme, "Other limits for a while".bold()).padding(Padding::new(1, 1, 1, 0));
         let inner = block.inner(area);
         frame.render_widget(block, area);
-        let zone = context
-            .now
-            .to_zoned_datetime(context.cluster.policy.schedule.time_zone.clone())
-            .strftime("%Z")
-            .to_string();
-        let end = if current(context).is_some() { ". Empty: end them now" } else { "" };
-        let explanation = match &self.error {
-            Some(error) => Line::styled(error.clone(), theme.warning),
-            None => Line::styled(format!("12h, or 2026-11-28 06:00 ({zone}){end}"), theme.label),
-        };
-        let mut rows = inner.rows();
-        let mut next = || rows.next().unwrap_or_default();
-        frame.render_widget("They apply on every machine, and end by themselves.", next());
-        next();
+
+        let row_at = |index| inner.rows().nth(index).unwrap_or_default();
+        frame.render_widget("They apply on every machine, and end by themselves.", row_at(0));
         for (index, (label, field)) in LABELS.into_iter().zip(&self.fields).enumerate() {
-            let row = next();
+            let row = row_at(FIRST_FIELD_ROW + index);
             context.target(row, Target::Row(index as u64));
             if index == self.selected {
                 draw_input(frame, row, label, field);
@@ -139,7 +144,6 @@ impl View for LimitsDialog {
                 frame.render_widget(Line::from(vec![label.into(), field.value().into()]), row);
             }
         }
-        next();
-        frame.render_widget(explanation, next());
+        frame.render_widget(self.explanation(context), row_at(EXPLANATION_ROW));
     }
 }
