@@ -48,7 +48,7 @@ pub fn choose_copy(texts: Vec<(&'static str, String)>) -> Vec<Effect> {
             let entry = |(label, text): (&'static str, String)| {
                 ListEntry::new(label, text.clone(), move || copy(&text))
             };
-            vec![Effect::Show(Box::new(List::new("Copy", texts.into_iter().map(entry).collect())))]
+            vec![Effect::overlay(List::new("Copy", texts.into_iter().map(entry).collect()))]
         }
     }
 }
@@ -71,20 +71,24 @@ pub fn choose_export(
     records: Records,
     report: Option<String>,
 ) -> List {
-    let is_plain = |c: char| if c.is_ascii_alphanumeric() || "-_".contains(c) { c } else { '-' };
+    let make_safe = |c: char| if c.is_ascii_alphanumeric() || "-_".contains(c) { c } else { '-' };
     let name: String =
-        format!("{}-{name}", context.cluster.spec.name).chars().map(is_plain).collect();
+        format!("{}-{name}", context.cluster.spec.name).chars().map(make_safe).collect();
     let stem = format!("dropscale-{name}-{}", context.now.strftime("%Y%m%dT%H%M%SZ"));
-    let json = records.clone();
-    let save = |name: String, text: String| vec![Task::Save { name, text }.into()];
-    let (csv_name, json_name) = (format!("{stem}.csv"), format!("{stem}.json"));
+
+    let csv_records = records.clone();
     let mut entries = vec![
-        ListEntry::new("CSV", csv_name.clone(), move || save(csv_name.clone(), records.csv())),
-        ListEntry::new("JSON", json_name.clone(), move || save(json_name.clone(), json.json())),
+        save_entry("CSV", format!("{stem}.csv"), move || csv_records.csv()),
+        save_entry("JSON", format!("{stem}.json"), move || records.json()),
     ];
-    let name = format!("{stem}.md");
-    entries.extend(report.map(|text| {
-        ListEntry::new("Report", name.clone(), move || save(name.clone(), text.clone()))
-    }));
+    if let Some(report) = report {
+        entries.push(save_entry("Report", format!("{stem}.md"), move || report.clone()));
+    }
     List::new("Save in the current folder as", entries)
+}
+
+fn save_entry(label: &str, name: String, content: impl Fn() -> String + 'static) -> ListEntry {
+    ListEntry::new(label, name.clone(), move || {
+        vec![Task::Save { name: name.clone(), text: content() }.into()]
+    })
 }

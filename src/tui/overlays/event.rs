@@ -32,11 +32,12 @@ impl EventDetails {
 
     /// Returns the droplet of the event, if it still exists.
     fn droplet(&self, context: &Context) -> Option<DropletId> {
-        let id =
-            self.event.kind.droplet().or_else(|| {
-                if let [end] = &self.related[..] { end.kind.droplet() } else { None }
-            })?;
-        context.cluster.observation.as_ref()?.droplet(id).map(|droplet| droplet.id)
+        let id = match (self.event.kind.droplet(), &self.related[..]) {
+            (Some(id), _) => id,
+            (None, [end]) => end.kind.droplet()?,
+            (None, _) => return None,
+        };
+        context.current_droplet(id).map(|droplet| droplet.id)
     }
 
     fn lines(&self, context: &Context) -> Vec<Line<'static>> {
@@ -50,17 +51,19 @@ impl EventDetails {
                 format!("{} times, most recently at this time", self.event.count),
             ));
         }
-        let droplet =
-            self.droplet(context).and_then(|id| context.cluster.observation.as_ref()?.droplet(id));
-        lines.extend(
-            droplet.map(|droplet| {
-                fact(theme, "Droplet", format!("{} ({})", droplet.name, droplet.id))
-            }),
-        );
+        if let Some(id) = self.droplet(context)
+            && let Some(droplet) = context.current_droplet(id)
+        {
+            lines.push(fact(theme, "Droplet", format!("{} ({id})", droplet.name)));
+        }
+
         lines.push(Line::default());
         let text = context.complete(&self.text);
         lines.push(Line::from(vec![Span::styled(format!("{symbol} "), style), text.into()]));
-        lines.extend((!self.related.is_empty()).then(Line::default));
+
+        if !self.related.is_empty() {
+            lines.push(Line::default());
+        }
         for event in &self.related {
             let time =
                 Span::styled(format!("{} ", clock(event.at, &context.options.zone)), theme.label);
@@ -76,17 +79,20 @@ impl View for EventDetails {
     }
 
     fn hints(&self, context: &Context) -> Vec<Hint> {
-        let open = self.droplet(context).map(|_| (KeyAction::Open, "show droplet"));
-        open.into_iter().chain([(KeyAction::Back, "close")]).collect()
+        let mut hints = Vec::new();
+        if self.droplet(context).is_some() {
+            hints.push((KeyAction::Open, "show droplet"));
+        }
+        hints.push((KeyAction::Back, "close"));
+        hints
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
         Some(match action {
-            KeyAction::Open => {
-                let page =
-                    self.droplet(context).map(|id| Effect::Open(Box::new(DropletPage::new(id))));
-                std::iter::once(Effect::Close).chain(page).collect()
-            }
+            KeyAction::Open => match self.droplet(context) {
+                Some(id) => vec![Effect::Close, Effect::Open(Box::new(DropletPage::new(id)))],
+                None => vec![Effect::Close],
+            },
             KeyAction::Up => {
                 self.scroll = self.scroll.saturating_sub(1);
                 Vec::new()

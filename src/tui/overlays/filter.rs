@@ -65,10 +65,12 @@ pub fn draw_input(frame: &mut Frame, area: Rect, label: &'static str, input: &In
     ])
     .areas(area);
     frame.render_widget(label.bold(), label_area);
+
     let scroll = input.visual_scroll(usize::from(text.width).saturating_sub(1));
     let column = u16::try_from(input.visual_cursor().saturating_sub(scroll)).unwrap_or(0);
     let used = Rect { width: text.width.min(column + 1), ..text };
     frame.render_widget(Clear, used);
+
     let scroll = u16::try_from(scroll).unwrap_or(0);
     frame.render_widget(Paragraph::new(input.value()).scroll((0, scroll)), text);
     frame.set_cursor_position((text.x + column.min(text.width.saturating_sub(1)), text.y));
@@ -76,8 +78,8 @@ pub fn draw_input(frame: &mut Frame, area: Rect, label: &'static str, input: &In
 
 /// Returns what a key without an action does in a text field.
 pub fn edit_request(key: &KeyEvent) -> Option<InputRequest> {
-    let [is_control, is_alt] =
-        [KeyModifiers::CONTROL, KeyModifiers::ALT].map(|it| key.modifiers.contains(it));
+    let is_control = key.modifiers.contains(KeyModifiers::CONTROL);
+    let is_alt = key.modifiers.contains(KeyModifiers::ALT);
     Some(match key.code {
         KeyCode::Char('u') if is_control => InputRequest::DeleteLine,
         KeyCode::Char('w') if is_control => InputRequest::DeletePrevWord,

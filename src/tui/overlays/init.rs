@@ -37,26 +37,19 @@ impl View for InitHint {
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let Some(group) = &context.state.cluster(self.group).group else { return };
-        let lines = if let Some(index) = configured_cluster(context, group) {
-            vec![
-                format!(
-                    "Open the cluster {} to scale it.",
-                    context.state.clusters[index].spec.name
-                )
-                .into(),
-            ]
+
+        let mut lines = Vec::new();
+        if let Some(index) = configured_cluster(context, group) {
+            let name = &context.state.clusters[index].spec.name;
+            lines.push(Line::from(format!("Open the cluster {name} to scale it.")));
         } else {
-            let savings =
-                savings_line(context, group).into_iter().flat_map(|line| [line, Line::default()]);
-            savings.chain([init_line(context, group, self.droplet)]).collect()
-        };
-        text_overlay(
-            frame,
-            area,
-            context,
-            &format!("{} is only watched here", group.name),
-            &lines,
-            &mut 0,
-        );
+            if let Some(savings) = savings_line(context, group) {
+                lines.extend([savings, Line::default()]);
+            }
+            lines.push(init_line(context, group, self.droplet));
+        }
+
+        let title = format!("{} is only watched here", group.name);
+        text_overlay(frame, area, context, &title, &lines, &mut 0);
     }
 }

@@ -87,23 +87,65 @@ impl List {
     fn matches(&self) -> Vec<u64> {
         let text =
             self.input.as_ref().map(|input| input.value().to_lowercase()).unwrap_or_default();
-        let contains = |entry: &ListEntry| {
-            let all = format!("{} {}", entry.label, entry.detail).to_lowercase();
-            text.split_whitespace().all(|word| all.contains(word))
-        };
-        let is_named = |entry: &ListEntry| {
-            self.parser.is_some() && entry.detail.split("  ").next() == Some(text.trim())
-        };
-        let (named, others): (Vec<_>, Vec<_>) = (0..)
-            .zip(&self.entries)
-            .filter(|(_, entry)| contains(entry))
-            .partition(|(_, entry)| is_named(entry));
-        named
-            .into_iter()
-            .chain(self.typed.iter().map(|entry| (TYPED, entry)))
-            .chain(others)
-            .map(|(index, _)| index)
-            .collect()
+
+        let mut best = Vec::new();
+        let mut others = Vec::new();
+        for (index, entry) in (0..).zip(&self.entries) {
+            let searched = format!("{} {}", entry.label, entry.detail).to_lowercase();
+            if !text.split_whitespace().all(|word| searched.contains(word)) {
+                continue;
+            }
+            // In the palette, the detail starts with the name of the action.
+            let name = entry.detail.split("  ").next();
+            if self.parser.is_some() && name == Some(text.trim()) {
+                best.push(index);
+            } else {
+                others.push(index);
+            }
+        }
+
+        if self.typed.is_ok() {
+            best.push(TYPED);
+        }
+        [best, others].concat()
+    }
+
+    fn width(&self) -> u16 {
+        let entries =
+            self.entries.iter().map(|entry| entry.label.width() + entry.detail.width() + 8);
+        let widest = entries.max().unwrap_or(0).max(self.title.width() + 6);
+        u16::try_from(widest).unwrap_or(u16::MAX).clamp(30, 84)
+    }
+
+    fn height(&self) -> u16 {
+        let with_borders = u16::try_from(self.entries.len() + 2).unwrap_or(u16::MAX);
+        if self.input.is_some() {
+            with_borders.saturating_add(1).min(MAX_HEIGHT)
+        } else {
+            with_borders
+        }
+    }
+
+    fn draw_entries(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
+        let theme = context.theme();
+        let matches = self.matches();
+        for (row, index) in self.selection.place(frame, area, context, &matches) {
+            let line = self.line(matches[index], area.width.saturating_sub(2), context);
+            frame.render_widget(line, indented(row));
+            if self.selection.id() == Some(matches[index]) {
+                frame.buffer_mut().set_style(row, theme.selected);
+            }
+        }
+
+        if matches.is_empty() {
+            let text = match &self.typed {
+                Err(Some(error)) => error.as_str(),
+                _ => "No match",
+            };
+            let lines: Vec<Line> =
+                text.lines().map(|line| Line::styled(line, theme.label)).collect();
+            scrolled_text(frame, indented(area), &lines, &mut 0);
+        }
     }
 
     fn entry(&self, index: u64) -> Option<&ListEntry> {
@@ -118,8 +160,11 @@ impl List {
         let Some(entry) = self.selection.id().and_then(|index| self.entry(index)) else {
             return Vec::new();
         };
-        let close = entry.is_on.is_none().then_some(Effect::Close);
-        close.into_iter().chain((entry.choose)()).collect()
+        let mut effects = (entry.choose)();
+        if entry.is_on.is_none() {
+            effects.insert(0, Effect::Close);
+        }
+        effects
     }
 
     fn line(&self, index: u64, width: u16, context: &Context) -> Line<'_> {
@@ -170,48 +215,18 @@ impl View for List {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        let theme = context.theme();
-        let matches = self.matches();
-        let width = self
-            .entries
-            .iter()
-            .map(|entry| entry.label.width() + entry.detail.width() + 8)
-            .max()
-            .unwrap_or(0);
-        let width =
-            u16::try_from(width.max(self.title.width() + 6)).unwrap_or(u16::MAX).clamp(30, 84);
-        let input_height = u16::from(self.input.is_some());
-        let height =
-            u16::try_from(self.entries.len()).unwrap_or(u16::MAX).saturating_add(2 + input_height);
-        let height = if self.input.is_some() { height.min(MAX_HEIGHT) } else { height };
-        let area =
-            overlay_area(frame, context, area, (width, height.min(area.height.saturating_sub(2))));
-        let block = boxed_panel(theme, self.title.as_str());
+        let height = self.height().min(area.height.saturating_sub(2));
+        let area = overlay_area(frame, context, area, (self.width(), height));
+        let block = boxed_panel(context.theme(), self.title.as_str());
         let inner = block.inner(area);
         frame.render_widget(block, area);
-        let [input, body] =
-            Layout::vertical([Constraint::Length(input_height), Constraint::Fill(1)]).areas(inner);
-        if let Some(text) = &self.input {
-            draw_input(frame, input, " > ", text);
+
+        let input_height =
+            if self.input.is_some() { Constraint::Length(1) } else { Constraint::Length(0) };
+        let [input_row, body] = Layout::vertical([input_height, Constraint::Fill(1)]).areas(inner);
+        if let Some(input) = &self.input {
+            draw_input(frame, input_row, " > ", input);
         }
-        let body = Rect { width: body.width.saturating_sub(1), ..body };
-        for (row, index) in self.selection.place(frame, body, context, &matches) {
-            frame.render_widget(
-                self.line(matches[index], body.width.saturating_sub(2), context),
-                indented(row),
-            );
-            if self.selection.id() == Some(matches[index]) {
-                frame.buffer_mut().set_style(row, theme.selected);
-            }
-        }
-        if matches.is_empty() {
-            let error = self.typed.as_ref().err().and_then(Option::as_deref);
-            let lines: Vec<Line> = error
-                .unwrap_or("No match")
-                .lines()
-                .map(|it| Line::styled(it, theme.label))
-                .collect();
-            scrolled_text(frame, indented(body), &lines, &mut 0);
-        }
+        self.draw_entries(frame, Rect { width: body.width.saturating_sub(1), ..body }, context);
     }
 }

@@ -43,12 +43,15 @@ impl View for LineDetails {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        let (theme, LogLine { at, origin, source, text, .. }) = (context.theme(), &self.line);
+        let theme = context.theme();
+        let LogLine { at, origin, source, text, .. } = &self.line;
         let mut lines = vec![
             fact(theme, "Time", date(*at, &context.options.zone)),
             fact(theme, "Droplet", &origin.name),
         ];
-        lines.extend((!source.is_empty()).then(|| fact(theme, "Source", source)));
+        if !source.is_empty() {
+            lines.push(fact(theme, "Source", source));
+        }
         lines.extend([Line::default(), clean(text.trim_start()).into()]);
         text_overlay(frame, area, context, "Log line", &lines, &mut self.scroll);
     }

@@ -3,9 +3,9 @@
 
 use super::choices::sortable;
 use super::{Confirm, List, ListEntry, Question};
-use crate::config::keymap::{Binding, KeyContext};
+use crate::config::keymap::{Binding, KeyAction, KeyContext};
 use crate::control::scaling::{Change, Selection};
-use crate::model::cluster::{elapsed, format_duration, plural};
+use crate::model::cluster::{DropletId, elapsed, format_duration, plural};
 use crate::tui::command::{CommandError, Request, open_ssh};
 use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Effect, LogScope, Settings};
@@ -20,85 +20,97 @@ pub fn is_available(binding: &Binding, context: &Context) -> bool {
 
 pub fn palette(context: &Context) -> List {
     let keymap = &context.options.keymap;
-    let is_command = |binding: &&Binding| {
-        is_available(binding, context)
-            && !binding.action.is_navigation()
-            && !["cluster", "palette"].contains(&binding.name)
-    };
-    let action = |binding: &Binding| {
-        let (action, detail) =
-            (binding.action, format!("{}  {}", binding.name, keymap.keys(binding)));
-        ListEntry::new(binding.description, detail, move || vec![Effect::Press(action)])
-    };
-    let mut entries: Vec<ListEntry> =
-        keymap.bindings().iter().filter(is_command).map(action).collect();
-    entries.extend(Settings::RANGES.map(|(name, range)| {
-        ListEntry::new(format!("Show the last {name}"), format!("range {name}"), move || {
-            vec![Effect::SetRange(range)]
-        })
-    }));
-    entries.extend(sortable().map(|column| {
+    let mut entries = Vec::new();
+    for binding in keymap.bindings().iter().filter(|binding| is_command(binding, context)) {
+        let action = binding.action;
+        let detail = format!("{}  {}", binding.name, keymap.keys(binding));
+        entries
+            .push(ListEntry::new(binding.description, detail, move || vec![Effect::Press(action)]));
+    }
+    for (name, range) in Settings::RANGES {
+        let label = format!("Show the last {name}");
+        let detail = format!("range {name}");
+        entries.push(ListEntry::new(label, detail, move || vec![Effect::SetRange(range)]));
+    }
+    for column in sortable() {
         let label = format!("Sort by {}", column.describe());
-        ListEntry::new(label, format!("sort {}", column.key()), move || vec![Effect::Sort(column)])
-    }));
-    entries.extend(context.state.clusters.iter().enumerate().map(|(index, cluster)| {
+        let detail = format!("sort {}", column.key());
+        entries.push(ListEntry::new(label, detail, move || vec![Effect::Sort(column)]));
+    }
+    for (index, cluster) in context.state.clusters.iter().enumerate() {
         let label = format!("Go to the cluster {}", cluster.spec.name);
-        ListEntry::new(label, format!("cluster {}", index + 1), move || {
-            vec![Effect::SelectCluster(index)]
-        })
-    }));
+        let detail = format!("cluster {}", index + 1);
+        entries.push(ListEntry::new(label, detail, move || vec![Effect::SelectCluster(index)]));
+    }
+
     List::new("Commands", entries).with_filter().with_parser(typed_entry)
+}
+
+fn is_command(binding: &Binding, context: &Context) -> bool {
+    is_available(binding, context)
+        && !binding.action.is_navigation()
+        && !["cluster", "palette"].contains(&binding.name)
 }
 
 /// Returns the entry for a command of the shell, unless an action has the same name and effect.
 fn typed_entry(line: &str, context: &Context) -> Result<ListEntry, Option<String>> {
-    let keymap = &context.options.keymap;
-    let ask = |label, question: Question| {
-        ListEntry::new(label, "asks first", move || {
-            vec![Effect::Unpause, Effect::Show(Box::new(Confirm::new(question.clone())))]
-        })
+    let request = match (context.parse_command)(line, context) {
+        Ok(request) => request,
+        Err(CommandError::Unknown) => return Err(None),
+        Err(CommandError::Unusable(text) | CommandError::Refused(text)) => return Err(Some(text)),
     };
-    let request = (context.parse_command)(line, context).map_err(|error| match error {
-        CommandError::Unknown => None,
-        CommandError::Unusable(text) | CommandError::Refused(text) => Some(text),
-    });
-    Ok(match request? {
-        Request::Press(action) => {
-            let binding = keymap
-                .bindings()
-                .iter()
-                .find(|it| it.action == action)
-                .filter(|it| it.name != line.trim());
-            let binding = binding.ok_or(None)?;
-            // The key of the open tab would leave it.
-            let home = move || Tab::of(action).map(|_| Effect::Home);
-            ListEntry::new(binding.description, keymap.keys(binding), move || {
-                home().into_iter().chain([Effect::Press(action)]).collect()
-            })
-        }
-        Request::Logs { droplet, filter } => {
-            let scope = LogScope { droplet, ..LogScope::default() };
-            ListEntry::new(
-                if droplet.is_some() { "Show its logs" } else { "Show the logs" },
-                "",
-                move || {
-                    [Effect::ShowLogs(scope)]
-                        .into_iter()
-                        .chain(filter.clone().map(Effect::SetFilter))
-                        .collect()
-                },
-            )
-        }
-        Request::Ssh(id) => {
-            let (droplet, is_demo) =
-                (context.member(id).ok_or(None)?.droplet.clone(), context.state.demo);
-            let label = format!("Open an SSH session to {}", droplet.name);
-            ListEntry::new(label, "", move || vec![open_ssh(Some(&droplet), is_demo)])
-        }
+
+    match request {
+        Request::Press(action) => key_entry(action, line, context).ok_or(None),
+        Request::Logs { droplet, filter } => Ok(logs_entry(droplet, filter)),
+        Request::Ssh(id) => ssh_entry(id, context).ok_or(None),
         Request::Scale(count) => {
-            ask(format!("Scale to {}", plural(count, "droplet")), Question::Scale(count))
+            let label = format!("Scale to {}", plural(count, "droplet"));
+            Ok(question_entry(label, Question::Scale(count)))
         }
-        Request::Operate(change) => ask(describe(&change, context), Question::Operate(change)),
+        Request::Operate(change) => {
+            Ok(question_entry(describe(&change, context), Question::Operate(change)))
+        }
+    }
+}
+
+fn key_entry(action: KeyAction, line: &str, context: &Context) -> Option<ListEntry> {
+    let keymap = &context.options.keymap;
+    let binding = keymap.bindings().iter().find(|binding| binding.action == action)?;
+    let is_listed_already = binding.name == line.trim();
+    if is_listed_already {
+        return None;
+    }
+
+    Some(ListEntry::new(binding.description, keymap.keys(binding), move || {
+        if Tab::of(action).is_some() {
+            // The key of a tab would close that tab if it were open.
+            vec![Effect::Home, Effect::Press(action)]
+        } else {
+            vec![Effect::Press(action)]
+        }
+    }))
+}
+
+fn logs_entry(droplet: Option<DropletId>, filter: Option<String>) -> ListEntry {
+    let label = if droplet.is_some() { "Show its logs" } else { "Show the logs" };
+    let scope = LogScope { droplet, ..LogScope::default() };
+    ListEntry::new(label, "", move || match &filter {
+        Some(filter) => vec![Effect::ShowLogs(scope), Effect::SetFilter(filter.clone())],
+        None => vec![Effect::ShowLogs(scope)],
+    })
+}
+
+fn ssh_entry(id: DropletId, context: &Context) -> Option<ListEntry> {
+    let droplet = context.member(id)?.droplet.clone();
+    let is_demo = context.state.demo;
+    let label = format!("Open an SSH session to {}", droplet.name);
+    Some(ListEntry::new(label, "", move || vec![open_ssh(Some(&droplet), is_demo)]))
+}
+
+fn question_entry(label: String, question: Question) -> ListEntry {
+    ListEntry::new(label, "asks first", move || {
+        vec![Effect::Unpause, Effect::overlay(Confirm::new(question.clone()))]
     })
 }
 

@@ -25,6 +25,7 @@ const SYMBOLS: [(&str, &str); 6] = [
 const COLUMN_WIDTH: u16 = 55;
 const SUMMARY_COLUMN_WIDTH: u16 = 32;
 const KEY_WIDTH: usize = 10;
+const BORDERS: u16 = 2;
 
 pub struct Help {
     /// The keys of the page behind it.
@@ -38,28 +39,30 @@ impl Help {
         Self { hints, scroll: None }
     }
 
+    /// Scrolling up from the top of the full list leads to the summary.
+    fn scrolled_up(&self, rows: u16) -> Option<u16> {
+        match self.scroll {
+            None | Some(0) => None,
+            Some(scroll) => Some(scroll.saturating_sub(rows)),
+        }
+    }
+
+    fn scrolled_down(&self, rows: u16) -> u16 {
+        self.scroll.map_or(0, |scroll| scroll.saturating_add(rows))
+    }
+
     fn draw_summary(&self, frame: &mut Frame, area: Rect, context: &Context) {
-        let count = (area.width.saturating_sub(4) / SUMMARY_COLUMN_WIDTH).clamp(1, 3);
+        let count = column_count(area, SUMMARY_COLUMN_WIDTH);
         let columns = summary::arrange(&summary::sections(context, &self.hints), count.into());
         let rows = columns.iter().map(|lines| rows_of(lines)).max().unwrap_or(0);
-        let margin = u16::from(rows + 8 <= area.height);
-        let area = overlay_area(
-            frame,
-            context,
-            area,
-            (count * SUMMARY_COLUMN_WIDTH + 6, rows + 2 + 2 * margin),
-        );
-        let (theme, key) = (context.theme(), |keys, action| context.key(keys, action));
-        let palette =
-            format!("{} finds every action by its name", key(KeyContext::Page, KeyAction::Palette));
-        let more = Line::styled(
-            format!(" {}: all keys and symbols ", key(KeyContext::List, KeyAction::Down)),
-            theme.label,
-        );
-        let block = boxed_panel(theme, "Help".bold())
-            .title(note(Span::styled(palette, theme.label)))
-            .title_bottom(more);
-        let block = block.padding(Padding::symmetric(2, margin));
+        let has_spare_rows = rows + 8 <= area.height;
+        let padding =
+            if has_spare_rows { Padding::symmetric(2, 1) } else { Padding::horizontal(2) };
+        let width = count * SUMMARY_COLUMN_WIDTH + padding.left + padding.right + BORDERS;
+        let height = rows + padding.top + padding.bottom + BORDERS;
+        let area = overlay_area(frame, context, area, (width, height));
+
+        let block = summary_panel(context).padding(padding);
         let places =
             Layout::horizontal(vec![Constraint::Fill(1); count.into()]).split(block.inner(area));
         frame.render_widget(block, area);
@@ -82,26 +85,46 @@ impl Help {
                 group = binding.group;
                 heading(&mut lines, group);
             }
-            lines.push(row(context, (&keys, KEY_WIDTH), binding.description));
+            lines.push(row(context, &keys, KEY_WIDTH, binding.description));
         }
+
         if context.options.mouse {
             heading(&mut lines, MOUSE_TITLE);
-            lines.extend(MOUSE.map(|(input, action)| row(context, (input, KEY_WIDTH), action)));
+            lines.extend(MOUSE.map(|(input, action)| row(context, input, KEY_WIDTH, action)));
         }
         heading(&mut lines, "Symbols");
-        lines.extend(SYMBOLS.map(|(symbol, meaning)| row(context, (symbol, KEY_WIDTH), meaning)));
+        lines.extend(SYMBOLS.map(|(symbol, meaning)| row(context, symbol, KEY_WIDTH, meaning)));
         lines
     }
 }
 
+fn column_count(area: Rect, column_width: u16) -> u16 {
+    (area.width.saturating_sub(4) / column_width).clamp(1, 3)
+}
+
+fn summary_panel(context: &Context) -> Block<'static> {
+    let theme = context.theme();
+    let palette_key = context.key(KeyContext::Page, KeyAction::Palette);
+    let palette = format!("{palette_key} finds every action by its name");
+    let down_key = context.key(KeyContext::List, KeyAction::Down);
+    let more = format!(" {down_key}: all keys and symbols ");
+
+    boxed_panel(theme, "Help".bold())
+        .title(note(Span::styled(palette, theme.label)))
+        .title_bottom(Line::styled(more, theme.label))
+}
+
 fn heading(lines: &mut Vec<Line<'static>>, title: &'static str) {
-    lines.extend((!lines.is_empty()).then(Line::default));
+    if !lines.is_empty() {
+        lines.push(Line::default());
+    }
     lines.push(title.bold().into());
 }
 
 fn row(
     context: &Context,
-    (keys, width): (&str, usize),
+    keys: &str,
+    width: usize,
     description: impl Into<String>,
 ) -> Line<'static> {
     Line::from(vec![
@@ -123,15 +146,11 @@ impl View for Help {
     }
 
     fn handle_key(&mut self, action: KeyAction, _context: &Context) -> Option<Vec<Effect>> {
-        let down = |rows| Some(self.scroll.map_or(0, |scroll| scroll.saturating_add(rows)));
-        let up = |rows| {
-            self.scroll.filter(|scroll| *scroll > 0).map(|scroll| scroll.saturating_sub(rows))
-        };
         self.scroll = match action {
-            KeyAction::Up => up(1),
-            KeyAction::Down => down(1),
-            KeyAction::PageUp => up(10),
-            KeyAction::PageDown => down(10),
+            KeyAction::Up => self.scrolled_up(1),
+            KeyAction::Down => Some(self.scrolled_down(1)),
+            KeyAction::PageUp => self.scrolled_up(10),
+            KeyAction::PageDown => Some(self.scrolled_down(10)),
             KeyAction::First => None,
             KeyAction::Last => Some(u16::MAX),
             KeyAction::Open => return Some(vec![Effect::Close]),
@@ -144,18 +163,22 @@ impl View for Help {
         let theme = context.theme();
         frame.buffer_mut().set_style(area, Style::reset().patch(theme.border));
         let Some(scroll) = &mut self.scroll else { return self.draw_summary(frame, area, context) };
+
         let mut lines = Self::lines(context);
-        let columns = (area.width.saturating_sub(4) / COLUMN_WIDTH).clamp(1, 3);
+        let columns = column_count(area, COLUMN_WIDTH);
+        // The second column must not start with a blank line.
         let end_of_first = lines.len() / usize::from(columns);
         if lines.get(end_of_first).is_some_and(|line| line.width() == 0) {
             lines.remove(end_of_first);
         }
+
         let rows = u16::try_from(lines.len()).unwrap_or(u16::MAX).div_ceil(columns);
-        let height = (rows + 2).min(area.height);
+        let height = (rows + BORDERS).min(area.height);
         let area = overlay_area(frame, context, area, (area.width, height));
         let block: Block = boxed_panel(theme, "All keys".bold()).padding(Padding::horizontal(1));
         let inner = block.inner(area);
         frame.render_widget(block, area);
+
         *scroll = (*scroll).min(rows.saturating_sub(inner.height));
         let layout = Layout::horizontal(vec![Constraint::Fill(1); columns.into()]).spacing(1);
         for (lines, column) in lines.chunks(rows.max(1).into()).zip(layout.split(inner).iter()) {

@@ -68,59 +68,92 @@ const KEY_WIDTH: usize = 6;
 /// Returns the sections that apply here, each with its title. The first one has the other keys of
 /// the page.
 pub fn sections(context: &Context, hints: &[Hint]) -> Vec<Vec<Line<'static>>> {
-    let bindings = context.options.keymap.bindings();
-    let find = |name: &&str| {
-        bindings.iter().find(|it| it.name == *name && is_available(it, context)).map(|it| it.action)
-    };
-    let line = |actions: &[KeyAction], label: &str| {
-        let keys: Vec<String> =
-            actions.iter().map(|action| context.key(KeyContext::Page, *action)).collect();
-        keys.iter()
-            .any(|key| !key.is_empty())
-            .then(|| row(context, (&keys.join(" "), KEY_WIDTH), capitalize(label)))
-    };
-    let section = |title: &'static str, rows: Vec<Line<'static>>| {
-        (!rows.is_empty()).then(|| [vec![title.bold().into()], rows].concat())
-    };
+    let mut sections = Vec::new();
+    add_section(&mut sections, "This page", page_rows(context, hints));
+    for (title, rows) in SECTIONS {
+        let rows = rows.iter().filter_map(|(names, label)| {
+            key_row(context, &available_actions(context, names), label)
+        });
+        add_section(&mut sections, title, rows.collect());
+    }
+    sections
+}
+
+fn add_section(
+    sections: &mut Vec<Vec<Line<'static>>>,
+    title: &'static str,
+    mut rows: Vec<Line<'static>>,
+) {
+    if !rows.is_empty() {
+        rows.insert(0, title.bold().into());
+        sections.push(rows);
+    }
+}
+
+/// Returns the keys of the page that no general section lists.
+fn page_rows(context: &Context, hints: &[Hint]) -> Vec<Line<'static>> {
     let listed: Vec<KeyAction> = SECTIONS
         .iter()
         .flat_map(|(_, rows)| *rows)
-        .flat_map(|(names, _)| *names)
-        .filter_map(find)
+        .flat_map(|(names, _)| available_actions(context, names))
         .collect();
-    // A key without a label shares that of the next one.
-    let own = hints.split_inclusive(|(_, label)| !label.is_empty()).filter_map(|group| {
+
+    let mut rows = Vec::new();
+    // A key without a label shares the label of the next key.
+    for group in hints.split_inclusive(|(_, label)| !label.is_empty()) {
+        let Some((_, label)) = group.last() else { continue };
         let actions: Vec<KeyAction> = group.iter().map(|(action, _)| *action).collect();
-        line(&actions, group.last()?.1).filter(|_| !listed.contains(&actions[0]))
-    });
-    let general = SECTIONS.iter().filter_map(|(title, rows)| {
-        let rows = rows.iter().filter_map(|(names, label)| {
-            line(&names.iter().filter_map(find).collect::<Vec<_>>(), label)
-        });
-        section(title, rows.collect())
-    });
-    section("This page", own.collect()).into_iter().chain(general).collect()
+        if !listed.contains(&actions[0]) {
+            rows.extend(key_row(context, &actions, label));
+        }
+    }
+    rows
+}
+
+fn available_actions(context: &Context, names: &[&str]) -> Vec<KeyAction> {
+    let bindings = context.options.keymap.bindings();
+    names
+        .iter()
+        .filter_map(|name| {
+            bindings.iter().find(|binding| binding.name == *name && is_available(binding, context))
+        })
+        .map(|binding| binding.action)
+        .collect()
+}
+
+/// Returns `None` if none of the actions has a key.
+fn key_row(context: &Context, actions: &[KeyAction], label: &str) -> Option<Line<'static>> {
+    let keys: Vec<String> =
+        actions.iter().map(|action| context.key(KeyContext::Page, *action)).collect();
+    if keys.iter().all(String::is_empty) {
+        return None;
+    }
+    Some(row(context, &keys.join(" "), KEY_WIDTH, capitalize(label)))
 }
 
 /// Fills columns of about the same height, and splits no section.
 pub fn arrange(sections: &[Vec<Line<'static>>], count: usize) -> Vec<Vec<Line<'static>>> {
-    let fill = |height: usize| {
-        let mut columns = Vec::<Vec<Line>>::new();
-        for section in sections {
-            match columns.last_mut().filter(|column| column.len() + 1 + section.len() <= height) {
-                Some(column) => {
-                    column.extend([Line::default()].into_iter().chain(section.iter().cloned()))
-                }
-                None => columns.push(section.clone()),
-            }
-        }
-        columns
-    };
-    let all = sections.iter().map(|section| section.len() + 1).sum::<usize>();
-    ((all / count.max(1)).saturating_sub(1)..=all)
-        .map(fill)
+    let total_height: usize = sections.iter().map(|section| section.len() + 1).sum();
+    let min_height = (total_height / count.max(1)).saturating_sub(1);
+    (min_height..=total_height)
+        .map(|height| fill_columns(sections, height))
         .find(|columns| columns.len() <= count)
         .unwrap_or_default()
+}
+
+fn fill_columns(sections: &[Vec<Line<'static>>], height: usize) -> Vec<Vec<Line<'static>>> {
+    let mut columns = Vec::<Vec<Line>>::new();
+    for section in sections {
+        if let Some(column) = columns.last_mut()
+            && column.len() + 1 + section.len() <= height
+        {
+            column.push(Line::default());
+            column.extend_from_slice(section);
+        } else {
+            columns.push(section.clone());
+        }
+    }
+    columns
 }
 
 #[cfg(test)]
