@@ -10,22 +10,25 @@ use crate::util::text::capitalize;
 /// Returns why something is missing, late or unexpected.
 pub fn notes(context: &Context) -> Vec<Line<'static>> {
     let Some(account) = &context.state.account else { return Vec::new() };
-    let gaps = account
-        .warnings
-        .iter()
-        .map(|text| capitalize(text))
-        .chain(account.gaps.iter().map(ToString::to_string));
-    let gaps = gaps.map(|text| Line::styled(text, context.theme().warning));
-    let slow = "Some metrics wait, to leave API requests for other programs";
-    gaps.chain(account.is_throttled.then(|| Line::styled(slow, context.theme().label))).collect()
+    let theme = context.theme();
+    let mut lines = Vec::new();
+    lines.extend(account.warnings.iter().map(|text| Line::styled(capitalize(text), theme.warning)));
+    lines.extend(account.gaps.iter().map(|gap| Line::styled(gap.to_string(), theme.warning)));
+    if account.is_throttled {
+        let text = "Some metrics wait, to leave API requests for other programs";
+        lines.push(Line::styled(text, theme.label));
+    }
+    lines
 }
 
 /// Returns what autoscaling would have saved, if the group can have an estimate.
 pub fn savings_line(context: &Context, group: &Group) -> Option<Line<'static>> {
-    let (account, label) = (
-        context.state.account.as_ref().filter(|account| account.can_estimate(group))?,
-        context.theme().label,
-    );
+    let account = context.state.account.as_ref()?;
+    if !account.can_estimate(group) {
+        return None;
+    }
+
+    let label = context.theme().label;
     Some(match account.savings.get(&group.id).map(AsRef::as_ref) {
         None => Line::styled("Estimating what autoscaling would have saved …", label),
         Some(Err(why)) => Line::styled(format!("No estimate of savings: {why}"), label),
@@ -38,11 +41,8 @@ pub fn savings_line(context: &Context, group: &Group) -> Option<Line<'static>> {
 
 /// Returns what to do to scale a group.
 pub fn init_line(context: &Context, group: &Group, droplet: Option<DropletId>) -> Line<'static> {
-    let command = context
-        .state
-        .account
-        .as_ref()
-        .and_then(|account| account.resources.init_command(group, droplet));
+    let account = context.state.account.as_ref();
+    let command = account.and_then(|account| account.resources.init_command(group, droplet));
     let text = match (&group.manager, &command) {
         (Some(Manager::Pool(_) | Manager::Kubernetes), _) => "DigitalOcean scales these droplets",
         (_, None) if group.balancer.as_ref().is_some_and(LoadBalancer::is_global) => {
@@ -53,8 +53,12 @@ pub fn init_line(context: &Context, group: &Group, droplet: Option<DropletId>) -
         (None, _) if group.balancer.is_some() => "To autoscale it: ",
         (None, _) => "To autoscale behind a new load balancer: ",
     };
-    let command = command.map(|command| (command + &context.options.command_flags).bold());
-    [Span::styled(text, context.theme().label)].into_iter().chain(command).collect()
+
+    let mut line = Line::from(Span::styled(text, context.theme().label));
+    if let Some(command) = command {
+        line.push_span((command + &context.options.command_flags).bold());
+    }
+    line
 }
 
 /// Returns the index of the cluster that is configured here for this group.

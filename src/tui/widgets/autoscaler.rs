@@ -13,7 +13,7 @@ use crate::control::scaling::{OperationKind, Outcome};
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{Metric, elapsed};
 use crate::model::findings::Level;
-use crate::model::policy::{Policy, Refusal, ScalingAction};
+use crate::model::policy::{Decision, Policy, Refusal, ScalingAction};
 use crate::model::release::{NextStep, ReleaseProgress};
 use crate::tui::format::clock;
 use crate::tui::status::{connection_problem, problems};
@@ -22,6 +22,7 @@ use crate::tui::view::Context;
 /// How long a failed operation stays visible.
 const SHOW_FAILURE: Duration = Duration::from_secs(600);
 
+#[derive(Default)]
 pub struct Autoscaler {
     /// Two or three words.
     pub title: String,
@@ -46,28 +47,28 @@ impl Autoscaler {
         let mut summary = Self::summarize(context);
         let theme = context.theme();
         summary.problems.extend(last_failure(context));
-        let line = |(level, text): (Level, String)| {
+        if let Some(name) = context.cluster.awaited_snapshot() {
+            let text = format!("Taking snapshot {name}, which is then released");
+            summary.problems.push(Line::styled(text, theme.capacity));
+        }
+
+        let mut problems = problems(context);
+        // Without an operation, the title reports a failing connection.
+        if summary.is_operating()
+            && let Some(problem) = connection_problem(context.cluster)
+        {
+            problems.insert(0, problem);
+        }
+        for (level, text) in problems.into_iter().filter(|(level, _)| *level > Level::Info) {
             let (symbol, style) = theme.level(level);
-            Line::from(vec![
-                Span::styled(format!("{symbol} "), style),
-                context.complete(&text).into(),
-            ])
-        };
-        let snapshot = context
-            .cluster
-            .awaited_snapshot()
-            .map(|name| format!("Taking snapshot {name}, which is then released"));
-        summary.problems.extend(snapshot.map(|text| Line::styled(text, theme.capacity)));
-        // Without an operation, it is in the title.
-        let connection = connection_problem(context.cluster).filter(|_| summary.time.is_some());
-        summary.problems.extend(
-            connection
-                .into_iter()
-                .chain(problems(context))
-                .filter(|(level, _)| *level > Level::Info)
-                .map(line),
-        );
+            let symbol = Span::styled(format!("{symbol} "), style);
+            summary.problems.push(Line::from(vec![symbol, context.complete(&text).into()]));
+        }
         summary
+    }
+
+    fn is_operating(&self) -> bool {
+        self.time.is_some()
     }
 
     /// Returns the title, the time of the running operation, and the reason if everything fits into
@@ -79,8 +80,11 @@ impl Autoscaler {
         } else {
             String::new()
         };
-        let time = self.time.iter().map(|time| Span::from(format!("  {time}")));
-        [title, reason.into()].into_iter().chain(time).collect()
+        let mut line = Line::from(vec![title, reason.into()]);
+        if let Some(time) = &self.time {
+            line.push_span(format!("  {time}"));
+        }
+        line
     }
 
     /// Returns what follows the headline, wrapped and with room for an indent.
@@ -88,7 +92,7 @@ impl Autoscaler {
         let is_missing = !self.reason.is_empty() && !self.is_reason_in_headline(width);
         let reason = is_missing.then(|| Line::from(self.reason.clone()));
         // Problems matter more than the targets, but less than what is happening.
-        let [first, second] = if self.time.is_some() {
+        let [first, second] = if self.is_operating() {
             [&self.lines, &self.problems]
         } else {
             [&self.problems, &self.lines]
@@ -104,107 +108,130 @@ impl Autoscaler {
     }
 
     fn summarize(context: &Context) -> Self {
-        let (cluster, theme) = (context.cluster, context.theme());
-        let summary = |title: &str, style, reason: String, lines| Self {
-            title: title.to_owned(),
-            style,
-            reason: context.sentence(&reason),
-            lines,
-            problems: Vec::new(),
-            time: None,
-            is_steady: false,
-            shows_limits: false,
-        };
-        let operation = |running: &RunningOperation| Self {
-            time: Some(running.time(context)),
-            ..summary(
-                &running.title,
-                theme.capacity,
-                running.reason(context),
-                running.steps(context),
-            )
-        };
+        let cluster = context.cluster;
+        let theme = context.theme();
+
+        // Only an operation of this process takes precedence over a failing connection.
         let running = RunningOperation::find(context);
-        if let Some(running) = running.as_ref().filter(|_| cluster.is_operating()) {
-            return operation(running);
+        if cluster.is_operating()
+            && let Some(running) = &running
+        {
+            return Self::operating(running, context);
         }
-        if let ConnectionState::Failing { error, retry_at, .. } = &cluster.connection {
-            let effect = if cluster.group.is_some() {
-                ""
-            } else {
-                "Nothing is scaled until it works again. "
-            };
-            let retry =
-                format!("{effect}Next attempt at {}", clock(*retry_at, &context.options.zone));
-            return summary(
-                "No connection",
-                theme.error,
-                error.clone(),
-                vec![Line::styled(retry, theme.label)],
-            );
+        if let Some(summary) = Self::disconnected(context) {
+            return summary;
         }
         if let Some(running) = &running {
-            return operation(running);
+            return Self::operating(running, context);
         }
-        if let Some(group) = cluster.group.as_ref().filter(|_| cluster.observation.is_some()) {
-            let lines = account::notes(context)
-                .into_iter()
-                .chain(account::savings_line(context, group))
-                .collect();
-            return summary("Watching", theme.label, group.describe(), lines);
+
+        if cluster.observation.is_some()
+            && let Some(group) = &cluster.group
+        {
+            let mut lines = account::notes(context);
+            lines.extend(account::savings_line(context, group));
+            let reason = context.sentence(&group.describe());
+            return Self { reason, lines, ..Self::titled("Watching", theme.label) };
         }
-        let Some(decision) = cluster.decision.as_deref() else {
-            return summary(
-                "Connecting",
-                theme.label,
-                String::new(),
-                vec!["Reading the cluster …".into()],
-            );
+
+        match cluster.decision.as_deref() {
+            None => Self {
+                lines: vec!["Reading the cluster …".into()],
+                ..Self::titled("Connecting", theme.label)
+            },
+            Some(decision) if !cluster.auto => Self::turned_off(decision, context),
+            Some(decision) if decision.action != decision.wanted => {
+                Self::blocked(decision, context)
+            }
+            Some(decision) => Self::following(decision, context),
+        }
+    }
+
+    fn titled(title: &str, style: Style) -> Self {
+        Self { title: title.to_owned(), style, ..Self::default() }
+    }
+
+    fn operating(running: &RunningOperation, context: &Context) -> Self {
+        Self {
+            time: Some(running.time(context)),
+            reason: context.sentence(&running.reason(context)),
+            lines: running.steps(context),
+            ..Self::titled(&running.title, context.theme().capacity)
+        }
+    }
+
+    fn disconnected(context: &Context) -> Option<Self> {
+        let ConnectionState::Failing { error, retry_at, .. } = &context.cluster.connection else {
+            return None;
         };
-        let remark = || cluster.remark().map(|text| Line::from(context.complete(&text)));
-        let news = release_step(context).or_else(remark);
-        let shows_limits = news.is_none();
-        let hint = news.unwrap_or_else(|| Line::styled(limits(&cluster.policy), theme.label));
-        if !cluster.auto {
-            let scaler = cluster.observation.as_ref().and_then(|seen| seen.scaled_by());
-            let title = scaler.map(|scaler| format!("{} scales this cluster", scaler.host));
-            let title = title.as_deref().unwrap_or("Autoscaling is off here");
-            let advice = cluster
-                .observation
-                .as_ref()
-                .map(|seen| format!("Recommended: {}", decision.describe(seen)));
-            return Self {
-                shows_limits,
-                ..summary(title, theme.label, advice.unwrap_or_default(), vec![hint])
-            };
+
+        let is_only_watched = context.cluster.group.is_some();
+        let effect = if is_only_watched { "" } else { "Nothing is scaled until it works again. " };
+        let retry = format!("{effect}Next attempt at {}", clock(*retry_at, &context.options.zone));
+        Some(Self {
+            reason: context.sentence(error),
+            lines: vec![Line::styled(retry, context.theme().label)],
+            ..Self::titled("No connection", context.theme().error)
+        })
+    }
+
+    fn turned_off(decision: &Decision, context: &Context) -> Self {
+        let mut summary = Self::titled("Autoscaling is off here", context.theme().label);
+        if let Some(observation) = &context.cluster.observation {
+            summary.reason = format!("Recommended: {}", decision.describe(observation));
+            if let Some(scaler) = observation.scaled_by() {
+                summary.title = format!("{} scales this cluster", scaler.host);
+            }
         }
-        if decision.action != decision.wanted {
-            let refusals: Vec<String> =
-                decision.blocked_by.iter().map(|refusal| cluster.explain(refusal)).collect();
-            let wanted = format!("Would {}: {}", decision.wanted, cluster.why(decision));
+        summary.with_news_or_limits(context)
+    }
+
+    fn blocked(decision: &Decision, context: &Context) -> Self {
+        let cluster = context.cluster;
+        let theme = context.theme();
+        let refusals: Vec<String> =
+            decision.blocked_by.iter().map(|refusal| cluster.explain(refusal)).collect();
+        let wanted = format!("Would {}: {}", decision.wanted, cluster.why(decision));
+
+        let titled = match decision.blocked_by.first() {
             // A quiet night at the minimum needs no attention.
-            let is_at_minimum =
-                matches!(decision.blocked_by.first(), Some(Refusal::AtMinimum { .. }));
-            let (title, style) =
-                if is_at_minimum { ("No change", theme.label) } else { ("Waiting", theme.warning) };
-            return summary(
-                title,
-                style,
-                refusals.join("; "),
-                vec![Line::styled(wanted, theme.label)],
-            );
+            Some(Refusal::AtMinimum { .. }) => Self::titled("No change", theme.label),
+            _ => Self::titled("Waiting", theme.warning),
+        };
+        Self {
+            reason: context.sentence(&refusals.join("; ")),
+            lines: vec![Line::styled(wanted, theme.label)],
+            ..titled
         }
-        let is_held = matches!(cluster.outlook(), Some(Next::Wait(_) | Next::Blocked(_)));
+    }
+
+    fn following(decision: &Decision, context: &Context) -> Self {
+        let cluster = context.cluster;
+        let is_waiting = matches!(cluster.outlook(), Some(Next::Wait(_) | Next::Blocked(_)));
         let title = match decision.action {
-            ScalingAction::Up | ScalingAction::Down if is_held => "Waiting",
+            ScalingAction::Up | ScalingAction::Down if is_waiting => "Waiting",
             ScalingAction::Up => OperationKind::UP.activity,
             ScalingAction::Down => OperationKind::DOWN.activity,
             ScalingAction::NoChange => "No change",
         };
+
         let is_steady = decision.action == ScalingAction::NoChange;
-        let style = if is_steady { theme.label } else { theme.capacity };
-        let reason = decision.explain(cluster.observation.as_deref()).to_string();
-        Self { is_steady, shows_limits, ..summary(title, style, reason, vec![hint]) }
+        let style = if is_steady { context.theme().label } else { context.theme().capacity };
+        let reason =
+            context.sentence(&decision.explain(cluster.observation.as_deref()).to_string());
+        Self { reason, is_steady, ..Self::titled(title, style) }.with_news_or_limits(context)
+    }
+
+    fn with_news_or_limits(mut self, context: &Context) -> Self {
+        if let Some(step) = release_step(context) {
+            self.lines.push(step);
+        } else if let Some(remark) = context.cluster.remark() {
+            self.lines.push(context.complete(&remark).into());
+        } else {
+            self.lines.push(Line::styled(limits(&context.cluster.policy), context.theme().label));
+            self.shows_limits = true;
+        }
+        self
     }
 }
 
@@ -215,28 +242,37 @@ fn release_step(context: &Context) -> Option<Line<'static>> {
     let title = Span::styled(describe_release(observation)? + "  ", context.theme().capacity);
     let ReleaseProgress { step, text, .. } =
         ReleaseProgress::new(observation, &cluster.spec, &cluster.policy);
-    (!matches!(step, NextStep::Blocked(_)))
-        .then(|| Line::from(vec![title, context.complete(&text).into()]))
+    if matches!(step, NextStep::Blocked(_)) {
+        return None;
+    }
+    Some(Line::from(vec![title, context.complete(&text).into()]))
 }
 
 /// Returns the targets or the scale-up thresholds: `Targets: CPU 60%, response time 250 ms`.
 fn limits(policy: &Policy) -> String {
-    let (title, limits) = match (policy.targets.is_empty(), policy.scale_up.is_empty()) {
-        (false, _) => ("Target", &policy.targets),
-        (true, false) => ("Scale-up threshold", &policy.scale_up),
-        (true, true) => return "No thresholds are set".to_owned(),
+    let (title, limits) = if !policy.targets.is_empty() {
+        ("Target", &policy.targets)
+    } else if !policy.scale_up.is_empty() {
+        ("Scale-up threshold", &policy.scale_up)
+    } else {
+        return "No thresholds are set".to_owned();
     };
-    let name = |metric: Metric| match metric {
+
+    let texts: Vec<String> = limits
+        .iter()
+        .map(|(metric, limit)| format!("{} {}", name_in_sentence(*metric), metric.format(*limit)))
+        .collect();
+    let ending = if texts.len() > 1 { "s" } else { "" };
+    format!("{title}{ending}: {}", texts.join(", "))
+}
+
+fn name_in_sentence(metric: Metric) -> String {
+    match metric {
         Metric::Cpu => "CPU".to_owned(),
         Metric::ResponseTime => "response time".to_owned(),
         Metric::Requests => "requests per droplet".to_owned(),
         metric => metric.title().to_lowercase().replace("vcpu", "vCPU"),
-    };
-    let texts: Vec<String> = limits
-        .iter()
-        .map(|(metric, limit)| format!("{} {}", name(*metric), metric.format(*limit)))
-        .collect();
-    format!("{title}{}: {}", if texts.len() > 1 { "s" } else { "" }, texts.join(", "))
+    }
 }
 
 fn last_failure(context: &Context) -> Option<Line<'static>> {

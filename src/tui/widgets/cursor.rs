@@ -26,6 +26,7 @@ impl TimeCursor {
             .cursor
             .and_then(|at| period.column_of(at, self.columns))
             .unwrap_or(self.columns);
+
         let page = (self.columns / PAGE).max(1);
         let column = match action {
             KeyAction::Left => here.saturating_sub(1),

@@ -105,6 +105,7 @@ pub fn scrollbar(
     if total <= visible || content.height < 2 {
         return;
     }
+
     let area = Rect { width: content.width + 1, ..content }.intersection(frame.area());
     let mut state = ScrollbarState::new(total - visible).position(offset);
     let bar =
@@ -114,7 +115,8 @@ pub fn scrollbar(
 }
 
 /// The narrowest useful part of a page beside an overlay, in columns and rows.
-const MIN_BESIDE: (u16, u16) = (12, 4);
+const MIN_COLUMNS_BESIDE: u16 = 12;
+const MIN_ROWS_BESIDE: u16 = 4;
 
 /// Clears an area in the centre and returns it. Nothing behind it can be clicked any more.
 pub fn overlay_area(
@@ -124,10 +126,9 @@ pub fn overlay_area(
     (width, height): (u16, u16),
 ) -> Rect {
     // Scraps of the page around the overlay would only distract.
-    let length =
-        |wanted: u16, all: u16, least: u16| if wanted + least > all { all } else { wanted };
-    let (width, height) =
-        (length(width, area.width, MIN_BESIDE.0), length(height, area.height, MIN_BESIDE.1));
+    let width = if width + MIN_COLUMNS_BESIDE > area.width { area.width } else { width };
+    let height = if height + MIN_ROWS_BESIDE > area.height { area.height } else { height };
+
     let area = area.centered(Constraint::Length(width), Constraint::Length(height));
     frame.render_widget(Clear, area);
     context.target(area, Target::Nothing);
@@ -143,13 +144,22 @@ pub fn text_overlay(
     lines: &[Line],
     scroll: &mut u16,
 ) {
-    let width = area.width.saturating_sub(4).min(84);
-    let rows: usize = lines.iter().map(|line| wrap(line, width.saturating_sub(4)).len()).sum();
-    let height = u16::try_from(rows + 2).unwrap_or(u16::MAX).min(area.height.saturating_sub(2));
+    const MAX_WIDTH: u16 = 84;
+    // What the border and the padding take. The same room stays free around the overlay.
+    const FRAME_COLUMNS: u16 = 4;
+    const FRAME_ROWS: u16 = 2;
+
+    let width = area.width.saturating_sub(FRAME_COLUMNS).min(MAX_WIDTH);
+    let text_width = width.saturating_sub(FRAME_COLUMNS);
+    let wrapped: Vec<Line> = lines.iter().flat_map(|line| wrap(line, text_width)).collect();
+    let max_height = area.height.saturating_sub(FRAME_ROWS);
+    let height = rows_of(&wrapped).saturating_add(FRAME_ROWS).min(max_height);
     let area = overlay_area(frame, context, area, (width, height));
+
     let block = boxed_panel(context.theme(), title).padding(Padding::horizontal(1));
     let inner = block.inner(area);
     frame.render_widget(block, area);
+
     let total = scrolled_text(frame, inner, lines, scroll);
     scrollbar(frame, context.theme(), inner, usize::from(*scroll), inner.height.into(), total);
 }
@@ -172,19 +182,17 @@ pub fn wrap<'a>(line: &Line<'a>, width: u16) -> Vec<Line<'a>> {
     if line.width() <= width {
         return vec![line.clone()];
     }
-    let indent = match &line.spans[..] {
-        [label, _, ..] if label.content.ends_with(' ') => label.width(),
-        [first, ..] => first.content.len() - first.content.trim_start().len(),
-        [] => 0,
-    };
-    let (mut lines, mut current, mut used) = (Vec::new(), Vec::new(), 0);
+    let indent = hanging_indent(line);
+    let max_word_width = width - indent.min(width / 2);
+
+    let mut lines = Vec::new();
+    let mut current = Vec::new();
+    let mut used = 0;
     for span in &line.spans {
-        for word in span
-            .content
-            .split_inclusive(' ')
-            .flat_map(|word| split_long(word, width - indent.min(width / 2)))
-        {
-            if used + word.trim_end().width() > width && used > indent {
+        let words = span.content.split_inclusive(' ');
+        for word in words.flat_map(|word| split_long(word, max_word_width)) {
+            let overflows = used + word.trim_end().width() > width;
+            if overflows && used > indent {
                 lines.push(Line::from(std::mem::take(&mut current)).style(line.style));
                 current.push(Span::raw(" ".repeat(indent)));
                 used = indent;
@@ -197,9 +205,18 @@ pub fn wrap<'a>(line: &Line<'a>, width: u16) -> Vec<Line<'a>> {
     lines
 }
 
+fn hanging_indent(line: &Line) -> usize {
+    match &line.spans[..] {
+        [label, _, ..] if label.content.ends_with(' ') => label.width(),
+        [first, ..] => first.content.len() - first.content.trim_start().len(),
+        [] => 0,
+    }
+}
+
 /// Splits a word that is longer than a line, such as a part of a JSON document.
 fn split_long(word: &str, width: usize) -> Vec<String> {
-    let (mut parts, mut part) = (Vec::new(), String::new());
+    let mut parts = Vec::new();
+    let mut part = String::new();
     for c in word.chars() {
         if part.width() >= width {
             parts.push(std::mem::take(&mut part));

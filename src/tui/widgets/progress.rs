@@ -28,23 +28,27 @@ pub struct RunningOperation<'a> {
 impl<'a> RunningOperation<'a> {
     /// Returns the operation that is running, if there is one.
     pub fn find(context: &Context<'a>) -> Option<Self> {
-        if let Some(operation) = context.cluster.running() {
-            let release = context
-                .cluster
-                .observation
-                .as_deref()
-                .filter(|_| operation.kind == OperationKind::REPLACE);
-            let title = release
-                .and_then(describe_release)
-                .unwrap_or_else(|| operation.kind.activity.to_owned());
-            return Some(Self { state: Cow::Borrowed(operation), title });
+        let Some(operation) = context.cluster.running() else {
+            return Self::find_elsewhere(context);
+        };
+
+        let mut title = operation.kind.activity.to_owned();
+        if operation.kind == OperationKind::REPLACE
+            && let Some(observation) = &context.cluster.observation
+            && let Some(release) = describe_release(observation)
+        {
+            title = release;
         }
+        Some(Self { state: Cow::Borrowed(operation), title })
+    }
+
+    /// Returns the operation of another machine.
+    fn find_elsewhere(context: &Context<'a>) -> Option<Self> {
         let observation = context.cluster.observation.as_deref()?;
         // Data from before the end of our own operation may still show its lock.
-        let is_ours = |lock: &Lock| {
-            context.cluster.operation.as_ref().is_some_and(|ours| ours.nonce == lock.nonce)
-        };
-        let lock = observation.live_locks().find(|lock| !is_ours(lock))?;
+        let our_nonce = context.cluster.operation.as_ref().map(|operation| &operation.nonce);
+        let lock = observation.live_locks().find(|lock| Some(&lock.nonce) != our_nonce)?;
+
         let machine = lock.host.clone().unwrap_or_else(|| "Another machine".to_owned());
         let state = reconstruct(lock, &observation.members);
         let title = match state.kind.direction {
@@ -70,13 +74,18 @@ impl<'a> RunningOperation<'a> {
     /// Returns a line for each droplet with its steps. The last one ends with what the operation is
     /// waiting for.
     pub fn steps(&self, context: &Context) -> Vec<Line<'static>> {
-        let (theme, operation) = (context.theme(), &*self.state);
+        let theme = context.theme();
+        let operation = &*self.state;
         let steps = |clone: &CloneProgress| clone_steps(theme, operation, clone);
         let mut lines: Vec<Line> = operation.clones.iter().map(steps).collect();
+
         // An outage of the API is a problem of its own.
         let is_live = matches!(context.cluster.connection, ConnectionState::Live);
-        let note = operation.current().and_then(|phase| phase.note.as_deref()).filter(|_| is_live);
-        if let (Some(line), Some(note)) = (lines.last_mut(), note) {
+        let note = operation.current().and_then(|phase| phase.note.as_deref());
+        if is_live
+            && let Some(note) = note
+            && let Some(line) = lines.last_mut()
+        {
             line.push_span(Span::styled(format!("  {}", context.sentence(note)), theme.label));
         }
         lines
@@ -84,7 +93,8 @@ impl<'a> RunningOperation<'a> {
 
     /// Returns how long it has taken, and how long it usually takes: `8s of about 14s`.
     pub fn time(&self, context: &Context) -> String {
-        let (kind, timing) = (self.state.kind, &context.cluster.spec.timing);
+        let kind = self.state.kind;
+        let timing = &context.cluster.spec.timing;
         let expected: Duration = kind.phases.iter().map(|phase| phase.expected(timing)).sum();
         let passed = Duration::from_secs(elapsed(self.state.started_at, context.now).as_secs());
         let of_expected = if expected.is_zero() {
@@ -98,27 +108,27 @@ impl<'a> RunningOperation<'a> {
 
 /// Says which version a running release brings into service.
 pub fn describe_release(observation: &Observation) -> Option<String> {
-    let release = observation.release.as_ref().filter(|_| observation.releasing.is_some())?;
-    let verb = match (release.state == ReleaseState::Rejected, observation.renewal().is_some()) {
-        (true, true) => "Stopping the renewal of",
-        (true, false) => "Rolling back to",
-        (false, true) => "Renewing",
-        (false, false) => "Releasing",
+    let (Some(release), Some(_)) = (&observation.release, &observation.releasing) else {
+        return None;
+    };
+    let is_renewal = observation.renewal().is_some();
+    let verb = match release.state {
+        ReleaseState::Rejected if is_renewal => "Stopping the renewal of",
+        ReleaseState::Rejected => "Rolling back to",
+        _ if is_renewal => "Renewing",
+        _ => "Releasing",
     };
     Some(format!("{verb} {}", observation.version_name(release.target())))
 }
 
 /// Reconstructs an operation of another machine from its lock and the state of its droplets.
 fn reconstruct(lock: &Lock, members: &[Member]) -> OperationState {
-    // Nobody works on a clone that was left to DigitalOcean.
-    let is_left = |member: &Member| {
-        member.droplet.tags.iter().any(|tag| OperationTag::parse_adding(tag).is_some())
-    };
-    let (mut added, mut removed) = (Vec::new(), Vec::new());
+    let mut added = Vec::new();
+    let mut removed = Vec::new();
     for member in members {
         match member.stage() {
-            Stage::Creating | Stage::Joining | Stage::Abandoned if !is_left(member) => {
-                added.push(member)
+            Stage::Creating | Stage::Joining | Stage::Abandoned if !is_left_to_cloud(member) => {
+                added.push(member);
             }
             Stage::Leaving | Stage::Abandoned => removed.push(member),
             Stage::Creating
@@ -129,22 +139,32 @@ fn reconstruct(lock: &Lock, members: &[Member]) -> OperationState {
             | Stage::Finishing => {}
         }
     }
-    let (kind, affected) = match (added.is_empty(), removed.is_empty()) {
-        (false, _) => (OperationKind::UP, added),
-        (true, false) => (OperationKind::DOWN, removed),
-        (true, true) => (OperationKind::RECOVER, Vec::new()),
+
+    let (kind, affected) = if !added.is_empty() {
+        (OperationKind::UP, added)
+    } else if !removed.is_empty() {
+        (OperationKind::DOWN, removed)
+    } else {
+        (OperationKind::RECOVER, Vec::new())
     };
     let tags = affected
         .iter()
         .filter_map(|member| member.droplet.pending().or_else(|| member.droplet.draining()));
     let started_at = tags.map(|tag| tag.at).min().unwrap_or(lock.at);
+
     let mut clones: Vec<CloneProgress> =
         affected.iter().map(|member| clone_progress(kind, member, started_at)).collect();
     if clones.is_empty() {
         clones.push(CloneProgress::default());
     }
-    let (nonce, reason) = (lock.nonce.clone(), String::new());
+    let nonce = lock.nonce.clone();
+    let reason = String::new();
     OperationState { nonce, kind, reason, started_at, clones, outcome: None, ended_at: None }
+}
+
+/// Returns true for a clone that was left to DigitalOcean, so that no machine works on it.
+fn is_left_to_cloud(member: &Member) -> bool {
+    member.droplet.tags.iter().any(|tag| OperationTag::parse_adding(tag).is_some())
 }
 
 fn clone_progress(kind: &OperationKind, member: &Member, started_at: Timestamp) -> CloneProgress {
@@ -156,13 +176,15 @@ fn clone_progress(kind: &OperationKind, member: &Member, started_at: Timestamp) 
         _ if !member.attached => Phase::Attach,
         _ => Phase::Health,
     };
+
     let state = |phase, ended_at| PhaseState { phase, started_at, ended_at, note: None };
     let completed = kind.phases.iter().take_while(|phase| **phase != current);
     let phases = completed
         .map(|phase| state(*phase, Some(started_at)))
         .chain([state(current, None)])
         .collect();
-    let (droplet, name) = (Some(member.droplet.id), Some(member.droplet.name.clone()));
+    let droplet = Some(member.droplet.id);
+    let name = Some(member.droplet.name.clone());
     CloneProgress { droplet, name, phases, outcome: None }
 }
 
@@ -170,6 +192,7 @@ fn clone_steps(theme: &Theme, operation: &OperationState, clone: &CloneProgress)
     let kind = operation.kind;
     let mut spans = vec![clone.name.clone().unwrap_or_else(|| "Preparing".to_owned()).bold()];
     let current = clone.current().map(|phase| phase.phase);
+
     let steps = kind.phases.iter().filter_map(|phase| Some((phase, phase.words()?)));
     for (phase, (completed, running)) in steps {
         let is_completed =
@@ -182,8 +205,13 @@ fn clone_steps(theme: &Theme, operation: &OperationState, clone: &CloneProgress)
             Span::styled(format!("  ○ {completed}"), theme.label)
         });
     }
-    // Undoing a failed step, or a recovery.
-    let other = current.filter(|phase| *phase != Phase::Lock && !kind.phases.contains(phase));
-    spans.extend(other.map(|phase| format!("  ● {}", operation.describe(phase)).bold()));
+
+    // A phase outside of the plan cleans up after a failed step, or belongs to a recovery.
+    if let Some(phase) = current
+        && phase != Phase::Lock
+        && !kind.phases.contains(&phase)
+    {
+        spans.push(format!("  ● {}", operation.describe(phase)).bold());
+    }
     Line::from(spans)
 }

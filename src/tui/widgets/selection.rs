@@ -65,9 +65,11 @@ impl RowSelection {
     pub fn visible_rows(&mut self, ids: &[u64], visible: usize) -> Range<usize> {
         self.update(ids);
         self.visible = visible;
+
         let last_offset = ids.len().saturating_sub(visible);
         let first = (self.row + 1).saturating_sub(visible);
         self.offset = self.offset.clamp(first, self.row.max(first)).min(last_offset);
+
         let rows = self.offset..(self.offset + visible).min(ids.len());
         self.visible_ids = ids.get(rows.clone()).unwrap_or_default().to_vec();
         rows
@@ -84,10 +86,12 @@ impl RowSelection {
     ) -> Vec<(Rect, usize)> {
         let visible = self.visible_rows(ids, area.height.into());
         scrollbar(frame, context.theme(), area, visible.start, visible.len(), ids.len());
-        area.rows()
-            .zip(visible)
-            .inspect(|(row, index)| context.target(*row, Target::Row(ids[*index])))
-            .collect()
+
+        let rows: Vec<(Rect, usize)> = area.rows().zip(visible).collect();
+        for &(row, index) in &rows {
+            context.target(row, Target::Row(ids[index]));
+        }
+        rows
     }
 
     /// Returns the ids of the rows that were last drawn.

@@ -7,7 +7,7 @@ use ratatui::text::Span;
 use super::live::gauge_style;
 use crate::control::worker::ClusterState;
 use crate::io::live::{Gauge, Silence};
-use crate::model::cluster::{Member, Metric, Reading, Sample, Series, elapsed};
+use crate::model::cluster::{Member, Metric, Sample, Series, elapsed};
 use crate::tui::format::UNKNOWN;
 use crate::tui::status::stale_for;
 use crate::tui::theme::MetricLimits;
@@ -26,30 +26,10 @@ pub struct Value {
 impl Value {
     /// Returns the value for the cluster, or for one of its droplets.
     pub fn new(context: &Context, metric: Metric, member: Option<&Member>) -> Self {
-        let cluster = context.cluster;
-        let reading = match member {
-            Some(member) => member.readings.get(&metric).copied(),
-            None => cluster
-                .observation
-                .as_ref()
-                .and_then(|seen| seen.cluster_reading(metric))
-                .map(|(reading, _)| reading),
-        };
-        // The first samples of a droplet that is starting mean nothing.
-        let is_idle = member.is_some_and(|member| member.is_off() || member.is_pending());
-        // Disks are read rarely.
-        let reading = reading.filter(|reading| {
-            !is_idle && (metric == Metric::Disk || is_recent(reading.at, cluster))
-        });
-        let last = || {
-            last_sample(series(cluster, metric, member)?)
-                .filter(|last| !is_idle && is_recent(last.at, cluster))
-        };
-        let is_current = stale_for(cluster, context.now).is_none();
         Self {
             metric,
-            number: reading.or_else(last).map(|reading| reading.value),
-            is_current,
+            number: recent_value(context.cluster, metric, member),
+            is_current: stale_for(context.cluster, context.now).is_none(),
             is_live: false,
         }
     }
@@ -58,7 +38,9 @@ impl Value {
     /// API counts as outdated.
     pub fn of_droplet(context: &Context, metric: Metric, member: &Member) -> Self {
         let from_api = || Self::new(context, metric, Some(member));
-        let Some((live, gauge)) = context.live.zip(Gauge::of(metric)) else { return from_api() };
+        let (Some(live), Some(gauge)) = (context.live, Gauge::of(metric)) else {
+            return from_api();
+        };
         match live.timeline.sample(&member.droplet) {
             Ok(sample) => {
                 Self { metric, number: sample.get(gauge), is_current: true, is_live: true }
@@ -74,11 +56,9 @@ impl Value {
 
     /// Returns it with its unit. An outdated value starts with `~`.
     pub fn text(&self) -> String {
+        let Some(number) = self.number else { return UNKNOWN.to_owned() };
         let prefix = if self.is_current { "" } else { "~" };
-        self.number.map_or_else(
-            || UNKNOWN.to_owned(),
-            |value| format!("{prefix}{}", self.metric.format(value)),
-        )
+        format!("{prefix}{}", self.metric.format(number))
     }
 
     /// Returns another number of the same age, unless the value is unknown.
@@ -109,12 +89,13 @@ impl Value {
 
 /// Returns the style of a number, from a live sample or from the API.
 pub fn style(context: &Context, metric: Metric, value: f64, is_live: bool) -> Style {
-    match Gauge::of(metric).filter(|_| is_live && metric != Metric::Disk) {
-        Some(gauge) => gauge_style(context.theme(), gauge, value),
-        None => {
-            context.theme().zone(MetricLimits::new(metric, &context.cluster.policy).zone(value))
-        }
+    if is_live
+        && metric != Metric::Disk
+        && let Some(gauge) = Gauge::of(metric)
+    {
+        return gauge_style(context.theme(), gauge, value);
     }
+    context.theme().zone(MetricLimits::new(metric, &context.cluster.policy).zone(value))
 }
 
 /// Returns the history of a metric for the cluster, or for one of its droplets.
@@ -152,12 +133,32 @@ pub fn mean(members: &[&Member], metric: Metric) -> Option<f64> {
 
 /// Returns the mean, unless there is no value.
 pub fn mean_of(values: impl Iterator<Item = f64>) -> Option<f64> {
-    let (sum, count) = values.fold((0.0, 0_u32), |(sum, count), value| (sum + value, count + 1));
+    let mut sum = 0.0;
+    let mut count = 0_u32;
+    for value in values {
+        sum += value;
+        count += 1;
+    }
     (count > 0).then(|| sum / f64::from(count))
 }
 
-fn last_sample(series: &Series) -> Option<Reading> {
-    series.last().map(|sample| Reading { value: sample.value, at: sample.at })
+/// Returns the current reading, or else the last sample of the history, unless it is too old.
+fn recent_value(cluster: &ClusterState, metric: Metric, member: Option<&Member>) -> Option<f64> {
+    let reading = match member {
+        // The first samples of a droplet that is starting mean nothing.
+        Some(member) if member.is_off() || member.is_pending() => return None,
+        Some(member) => member.readings.get(&metric).copied(),
+        None => cluster.observation.as_ref()?.cluster_reading(metric).map(|(reading, _)| reading),
+    };
+    // Disks are read rarely, so an old reading of them still counts.
+    if let Some(reading) = reading
+        && (metric == Metric::Disk || is_recent(reading.at, cluster))
+    {
+        return Some(reading.value);
+    }
+
+    let last = series(cluster, metric, member)?.last()?;
+    is_recent(last.at, cluster).then_some(last.value)
 }
 
 fn is_recent(at: Timestamp, cluster: &ClusterState) -> bool {
