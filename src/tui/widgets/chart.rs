@@ -67,33 +67,35 @@ impl<'a> Chart<'a> {
 
     /// Draws the panel, with a dotted line at each of the `guides`.
     pub fn draw(&self, frame: &mut Frame, heading: Heading, curve: &Curve, guides: &[f64]) {
-        let room =
-            usize::from(self.area.width).saturating_sub(AROUND_TITLE + heading.value.width() + 1);
-        let title: Line = [fit(heading.name, room).bold(), " ".into()]
-            .into_iter()
-            .chain(heading.value.spans)
-            .collect();
-        let has_note = heading.name.len() + heading.note.width() + 3 <= room;
-        let note = note(if has_note { heading.note } else { Span::default() });
-        frame.render_widget(panel(self.theme, title).title(note), self.area);
+        self.draw_border(frame, heading);
         if self.graph.area.is_empty() {
             return;
         }
         if curve.values.iter().all(Option::is_none) {
             let inner = self.area.inner(Margin::new(1, 1));
-            return frame
-                .render_widget(Line::styled("no data", self.theme.label).centered(), inner);
+            frame.render_widget(Line::styled("no data", self.theme.label).centered(), inner);
+            return;
         }
+
         self.draw_scale(frame, curve.top, curve.top);
         for guide in guides.iter().filter(|guide| **guide < curve.top) {
-            let row =
-                Rect { y: self.draw_scale(frame, *guide, curve.top), height: 1, ..self.graph.area };
-            frame.render_widget(
-                Span::styled(GUIDE.repeat(row.width.into()), self.theme.border),
-                row,
-            );
+            let y = self.draw_scale(frame, *guide, curve.top);
+            let row = Rect { y, height: 1, ..self.graph.area };
+            let dotted = Span::styled(GUIDE.repeat(row.width.into()), self.theme.border);
+            frame.render_widget(dotted, row);
         }
         self.graph.draw(frame.buffer_mut(), curve);
+    }
+
+    fn draw_border(&self, frame: &mut Frame, heading: Heading) {
+        let room =
+            usize::from(self.area.width).saturating_sub(AROUND_TITLE + heading.value.width() + 1);
+        let mut title = vec![fit(heading.name, room).bold(), " ".into()];
+        title.extend(heading.value.spans);
+
+        let note_fits = heading.name.len() + heading.note.width() + 3 <= room;
+        let note = note(if note_fits { heading.note } else { Span::default() });
+        frame.render_widget(panel(self.theme, title).title(note), self.area);
     }
 
     /// Writes a value beside its row, and returns that row.
@@ -113,25 +115,16 @@ impl<'a> Chart<'a> {
 
     /// Writes a time below the value with this index, unless another one is in the way.
     pub fn draw_time(&self, frame: &mut Frame, index: usize, text: &str, style: Style) {
-        let (text, values) = (Span::styled(format!(" {text} "), style), self.graph.area);
+        let area = self.graph.area;
+        let text = Span::styled(format!(" {text} "), style);
         let width = u16::try_from(text.width()).unwrap_or(u16::MAX);
-        let Some(last) = values
-            .right()
-            .checked_sub(width)
-            .filter(|last| *last >= values.x && !values.is_empty())
-        else {
+        if area.is_empty() || width > area.width {
             return;
-        };
-        let (x, y) = (
-            self.graph.x_of(index).saturating_sub(width / 2).clamp(values.x - 1, last),
-            values.bottom(),
-        );
-        let buffer = frame.buffer_mut();
-        if (x - 1..=x + width).all(|x| buffer.cell((x, y)).is_some_and(|cell| cell.symbol() == "─"))
-        {
-            buffer.set_style(Rect { x, y, width, height: 1 }, Style::reset());
-            buffer.set_span(x, y, &text, width);
         }
+
+        let centered = self.graph.x_of(index).saturating_sub(width / 2);
+        let x = centered.clamp(area.x - 1, area.right() - width);
+        write_into_border(frame, Rect { x, y: area.bottom(), width, height: 1 }, &text);
     }
 
     /// Draws a vertical line through the value with this index.
@@ -149,20 +142,35 @@ impl<'a> Chart<'a> {
 
     /// Marks the values between two indices in the top row.
     pub fn draw_span(&self, frame: &mut Frame, [first, last]: [usize; 2], name: &str) {
-        let (x, area) = (self.graph.x_of(first), self.graph.area);
+        let area = self.graph.area;
+        let mut x = self.graph.x_of(first);
         let width = usize::from(self.graph.x_of(last).saturating_sub(x)).saturating_sub(1);
+        let room_before = usize::from(x.saturating_sub(area.x));
+
+        // The name goes inside the bracket, or else in front of it, or is left out.
         let name = format!(" {name} ");
-        let [before, within] = match name.len() {
-            length if length <= width => ["", name.as_str()],
-            length if length <= usize::from(x.saturating_sub(area.x)) => [name.as_str(), ""],
-            _ => ["", ""],
+        let empty_bracket = format!("├{}┤", "─".repeat(width));
+        let text = if name.len() <= width {
+            format!("├{name:─^width$}┤")
+        } else if name.len() <= room_before {
+            x -= u16::try_from(name.len()).unwrap_or(0);
+            name + &empty_bracket
+        } else {
+            empty_bracket
         };
-        let x = x.saturating_sub(u16::try_from(before.len()).unwrap_or(0)).max(area.x);
+
         let place = Rect { x, height: 1, ..area }.intersection(area);
-        frame.render_widget(
-            Span::styled(format!("{before}├{within:─^width$}┤"), self.theme.capacity),
-            place,
-        );
+        frame.render_widget(Span::styled(text, self.theme.capacity), place);
+    }
+}
+
+/// Writes a text into a horizontal border, unless it would touch another text.
+pub(super) fn write_into_border(frame: &mut Frame, place: Rect, text: &Span) {
+    let buffer = frame.buffer_mut();
+    let is_free = |x| buffer.cell((x, place.y)).is_some_and(|cell| cell.symbol() == "─");
+    if (place.x - 1..=place.right()).all(is_free) {
+        buffer.set_style(place, Style::reset());
+        buffer.set_span(place.x, place.y, text, place.width);
     }
 }
 

@@ -2,7 +2,7 @@
 //! chart and sparkline uses it.
 
 use ratatui::buffer::Buffer;
-use ratatui::layout::Rect;
+use ratatui::layout::{Position, Rect};
 use ratatui::style::{Modifier, Style};
 
 use crate::tui::Options;
@@ -25,6 +25,22 @@ pub struct Curve<'a> {
     pub style: &'a dyn Fn(usize, f64) -> Style,
 }
 
+impl Curve<'_> {
+    fn value(&self, index: usize) -> Option<f64> {
+        *self.values.get(index)?
+    }
+}
+
+/// The values in one column of characters. Heights are in steps: dots, or eighths of a block.
+struct Bar {
+    peak_index: usize,
+    peak: f64,
+    left_height: usize,
+    right_height: usize,
+    /// The height at which the bright upper edge starts.
+    edge: usize,
+}
+
 /// The place and the characters of a graph.
 #[derive(Clone, Copy)]
 pub struct Graph {
@@ -45,7 +61,7 @@ impl Graph {
     }
 
     pub fn values_per_column(self) -> u16 {
-        1 + u16::from(self.is_braille)
+        if self.is_braille { 2 } else { 1 }
     }
 
     /// Returns the number of values that fit.
@@ -75,74 +91,112 @@ impl Graph {
     }
 
     pub fn draw(self, buffer: &mut Buffer, curve: &Curve) {
-        let (per_row, per_column) = (self.steps_per_row(), usize::from(self.values_per_column()));
-        let value = |index: usize| curve.values.get(index).copied().flatten();
-        let steps =
-            |index: usize| value(index).map(|value| height(value / curve.top, self.steps()));
-        for (x, first) in (self.area.left()..self.area.right()).zip((0..).step_by(per_column)) {
-            let known =
-                (first..first + per_column).filter_map(|index| Some((index, value(index)?)));
-            let Some((index, highest)) = known.max_by(|a, b| a.1.total_cmp(&b.1)) else { continue };
-            let heights = [0, per_column - 1].map(|side| steps(first + side).unwrap_or(0));
-            // On a slope, the curve reaches down to its neighbours.
-            let edge =
-                (first.saturating_sub(1)..=first + per_column).filter_map(steps).min().unwrap_or(0);
-            for (row, y) in (self.area.top()..self.area.bottom()).rev().enumerate() {
-                let (below, above) = (row * per_row, (row + 1) * per_row);
-                let symbol = match heights.map(|height| height.saturating_sub(below).min(per_row)) {
-                    [0, 0] => break,
-                    [left, right] if self.is_braille => {
-                        char::from_u32(EMPTY_BRAILLE | DOTS[0][left] | DOTS[1][right])
-                    }
-                    [eighths, _] => Some(BLOCKS[eighths]),
-                };
-                let middle = (below + above) as f64 / 2.0 / self.steps() as f64 * curve.top;
-                let style = (curve.style)(
-                    index,
-                    if above >= heights[0].max(heights[1]) { highest } else { middle },
-                );
-                let style = if above < edge { style.add_modifier(self.fill) } else { style };
-                if let Some((cell, symbol)) = buffer.cell_mut((x, y)).zip(symbol) {
-                    cell.reset();
-                    cell.set_char(symbol).set_style(style);
-                }
+        for (column, x) in (self.area.left()..self.area.right()).enumerate() {
+            if let Some(bar) = self.bar(curve, column) {
+                self.draw_bar(buffer, curve, &bar, x);
             }
         }
     }
 
+    /// Returns `None` for a gap.
+    fn bar(self, curve: &Curve, column: usize) -> Option<Bar> {
+        let per_column = usize::from(self.values_per_column());
+        let first = column * per_column;
+        let last = first + per_column - 1;
+        let known = (first..=last).filter_map(|index| Some((index, curve.value(index)?)));
+        let (peak_index, peak) = known.max_by(|(_, left), (_, right)| left.total_cmp(right))?;
+
+        let height_at = |index| Some(height(curve.value(index)? / curve.top, self.steps()));
+        // On a slope, the edge reaches down to the neighbours.
+        let with_neighbours = first.saturating_sub(1)..=last + 1;
+        Some(Bar {
+            peak_index,
+            peak,
+            left_height: height_at(first).unwrap_or(0),
+            right_height: height_at(last).unwrap_or(0),
+            edge: with_neighbours.filter_map(height_at).min().unwrap_or(0),
+        })
+    }
+
+    fn draw_bar(self, buffer: &mut Buffer, curve: &Curve, bar: &Bar, x: u16) {
+        let per_row = self.steps_per_row();
+        let bar_height = bar.left_height.max(bar.right_height);
+        let rows_upwards = (self.area.top()..self.area.bottom()).rev();
+        for (row, y) in rows_upwards.enumerate() {
+            let bottom = row * per_row;
+            let top = bottom + per_row;
+            if bottom >= bar_height {
+                break;
+            }
+
+            // The top cell has the colour of the peak, and each other cell that of its middle.
+            let middle = (bottom + top) as f64 / 2.0 / self.steps() as f64 * curve.top;
+            let value = if top >= bar_height { bar.peak } else { middle };
+            let mut style = (curve.style)(bar.peak_index, value);
+            if top < bar.edge {
+                style = style.add_modifier(self.fill);
+            }
+
+            let left = bar.left_height.saturating_sub(bottom).min(per_row);
+            let right = bar.right_height.saturating_sub(bottom).min(per_row);
+            if let Some(cell) = buffer.cell_mut((x, y)) {
+                cell.reset();
+                cell.set_char(self.filled_symbol(left, right)).set_style(style);
+            }
+        }
+    }
+
+    /// Returns the character that is filled by this many steps on each side.
+    fn filled_symbol(self, left: usize, right: usize) -> char {
+        let [left_dots, right_dots] = DOTS;
+        if self.is_braille { braille(left_dots[left] | right_dots[right]) } else { BLOCKS[left] }
+    }
+
     /// Draws only the upper edge of a curve, in front of what is there.
     pub fn draw_line(self, buffer: &mut Buffer, curve: &Curve) {
-        let (per_row, per_column) = (self.steps_per_row(), usize::from(self.values_per_column()));
-        let mut previous = None;
-        for (index, value) in
-            curve.values.iter().enumerate().filter_map(|(index, value)| Some((index, (*value)?)))
-        {
-            let position = (self.x_of(index), self.y_of(value / curve.top));
-            let Some(cell) =
-                buffer.cell_mut(position).filter(|_| self.area.contains(position.into()))
-            else {
+        let mut previous_position = None;
+        let mut dots = 0;
+        for (index, value) in curve.values.iter().enumerate() {
+            let Some(value) = *value else { continue };
+            let share = value / curve.top;
+            let position = Position::new(self.x_of(index), self.y_of(share));
+            if !self.area.contains(position) {
                 continue;
+            }
+            let Some(cell) = buffer.cell_mut(position) else { continue };
+
+            // Two values can share a braille character, which then has the dots of both.
+            if previous_position != Some(position) {
+                dots = 0;
+            }
+            previous_position = Some(position);
+            let symbol = if self.is_braille {
+                dots |= self.top_dot(index, share);
+                braille(dots)
+            } else {
+                '─'
             };
-            let (dots, level) = (
-                DOTS[index % per_column],
-                height(value / curve.top, self.steps()).saturating_sub(1) % per_row,
-            );
-            let dot = if self.is_braille { dots[level + 1] ^ dots[level] } else { 0 };
-            let dots = previous
-                .filter(|(place, _)| *place == position)
-                .map_or(dot, |(_, other)| dot | other);
-            let symbol =
-                char::from_u32(EMPTY_BRAILLE | dots).filter(|_| self.is_braille).unwrap_or('─');
+
             cell.reset();
             cell.set_char(symbol).set_style((curve.style)(index, value));
-            previous = Some((position, dots));
         }
+    }
+
+    /// Returns the bit of the single braille dot at which a value ends.
+    fn top_dot(self, index: usize, share: f64) -> u32 {
+        let side = DOTS[index % DOTS.len()];
+        let dots_below = height(share, self.steps()).saturating_sub(1) % self.steps_per_row();
+        side[dots_below + 1] ^ side[dots_below]
     }
 
     /// Returns how an area looks, and a line.
     pub fn legend_symbols(self) -> [&'static str; 2] {
         if self.is_braille { ["⣿", "⠒"] } else { ["█", "─"] }
     }
+}
+
+fn braille(dots: u32) -> char {
+    char::from_u32(EMPTY_BRAILLE | dots).unwrap_or(' ')
 }
 
 /// Returns a share in steps. A known value is visible even if it is 0.

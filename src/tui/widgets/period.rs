@@ -35,29 +35,27 @@ impl Period {
     /// Returns the selected range before the last refresh, or a shorter one as long as the history
     /// fills only a part of it.
     pub fn new(context: &Context) -> Self {
-        let (history, selected) = (&context.cluster.history, context.settings.range);
+        let history = &context.cluster.history;
+        let selected = context.settings.range;
         let seen_at =
             context.cluster.observation.as_ref().map_or(context.now, |observation| observation.at);
+
         // Charts only move when there is a new sample. Each move is sent over the network.
         let newest =
             history.cluster.values().filter_map(Series::last).map(|sample| sample.at).max();
         let end = newest.filter(|at| elapsed(*at, seen_at) < MAX_DELAY).unwrap_or(seen_at);
+
         let all = history.cluster.values().chain([&history.serving]);
         let first = all.filter_map(|series| series.samples().first()).map(|sample| sample.at).min();
-        // Steps, because a period that grows with each sample would move the whole chart.
-        let fits = |first| {
-            STEPS.map(Duration::from_secs).into_iter().find(|step| *step >= elapsed(first, end))
-        };
-        Self { end, range: first.and_then(fits).unwrap_or(selected).min(selected) }
+        // The range grows in steps, because growing with each sample would move the whole chart.
+        let needed = first.and_then(|first| step_covering(elapsed(first, end)));
+        Self { end, range: needed.unwrap_or(selected).min(selected) }
     }
 
     /// Returns a shorter period in which the time since `start` takes about a third.
     #[must_use]
     pub fn closer_to(self, start: Timestamp) -> Self {
-        let step = STEPS
-            .map(Duration::from_secs)
-            .into_iter()
-            .find(|step| *step >= elapsed(start, self.end) * 3);
+        let step = step_covering(elapsed(start, self.end) * 3);
         Self { range: step.unwrap_or(self.range).min(self.range), ..self }
     }
 
@@ -91,7 +89,8 @@ impl Period {
             .map(|minutes| minutes * 60)
             .find(|step| range / step < most)
             .unwrap_or(range);
-        // Round times of day, not of UTC.
+
+        // The times are round in the local zone, not in UTC.
         let offset = i64::from(zone.to_offset(self.end).seconds());
         let last = (self.end.as_second() + offset).div_euclid(step) * step - offset;
         let ticks = (0..=range / step).map(|number| last - number * step);
@@ -124,19 +123,15 @@ impl Period {
         let busiest = if busy == Busy::High { f64::max } else { f64::min };
         self.collect(series, columns, busiest, |past, future, at| {
             let before = *past.last()?;
-            // Older samples are further apart than newer ones.
-            let usual = |near: &[Sample]| near.windows(2).map(distance_ms).min();
-            let usual =
-                usual(last(past, NEIGHBOURS)).max(usual(&future[..future.len().min(NEIGHBOURS)]));
-            let limit = usual.unwrap_or(USUAL_DISTANCE_MS).saturating_mul(MAX_DISTANCE);
-            match future.first() {
-                Some(after) => {
-                    (distance_ms(&[before, *after]) <= limit).then(|| between(before, *after, at))
-                }
-                // The newest samples may only be late.
-                None => (at - before.at.as_millisecond() <= limit.saturating_mul(2))
-                    .then_some(before.value),
-            }
+            let max_gap = usual_distance_ms(past, future).saturating_mul(MAX_DISTANCE);
+            let Some(&after) = future.first() else {
+                // The newest samples may only be late, so the last value lasts twice as long.
+                let age = at - before.at.as_millisecond();
+                return (age <= max_gap.saturating_mul(2)).then_some(before.value);
+            };
+
+            let is_gap = distance_ms(&[before, after]) > max_gap;
+            if is_gap { None } else { Some(between(before, after, at)) }
         })
     }
 
@@ -157,23 +152,34 @@ impl Period {
     ) -> Vec<Option<f64>> {
         let samples = series.samples();
         let length = self.column_ms(columns);
-        let end = self.end.as_millisecond();
-        let first = end.div_euclid(length) + 1 - i64::try_from(columns).unwrap_or(0);
-        let mut next = samples
-            .partition_point(|sample| sample.at.as_millisecond() < first.saturating_mul(length));
-        let value = |column: i64| {
+        // Columns are numbered from the Unix epoch, which aligns them to the clock.
+        let last_column = self.end.as_millisecond().div_euclid(length);
+        let first_column = last_column + 1 - i64::try_from(columns).unwrap_or(0);
+        let count_before = |ms| samples.partition_point(|sample| sample.at.as_millisecond() < ms);
+
+        let mut values = Vec::with_capacity(columns);
+        for column in first_column..=last_column {
             let start = column.saturating_mul(length);
-            let mut value = None;
-            while let Some(sample) =
-                samples.get(next).filter(|s| s.at.as_millisecond() < start.saturating_add(length))
-            {
-                value = Some(value.map_or(sample.value, |value| pick(value, sample.value)));
-                next += 1;
-            }
-            value.or_else(|| fill(&samples[..next], &samples[next..], start))
-        };
-        (first..=end.div_euclid(length)).map(value).collect()
+            let end = start.saturating_add(length);
+            let (earlier, later) = samples.split_at(count_before(start));
+            let within = later.iter().take_while(|sample| sample.at.as_millisecond() < end);
+            let picked = within.map(|sample| sample.value).reduce(pick);
+            values.push(picked.or_else(|| fill(earlier, later, start)));
+        }
+        values
     }
+}
+
+fn step_covering(duration: Duration) -> Option<Duration> {
+    STEPS.into_iter().map(Duration::from_secs).find(|step| *step >= duration)
+}
+
+/// Returns the interval of the samples around a break. Older samples are further apart than newer
+/// ones, so the coarser side counts.
+fn usual_distance_ms(past: &[Sample], future: &[Sample]) -> i64 {
+    let sides = [last(past, NEIGHBOURS), &future[..future.len().min(NEIGHBOURS)]];
+    let intervals = sides.iter().filter_map(|side| side.windows(2).map(distance_ms).min());
+    intervals.max().unwrap_or(USUAL_DISTANCE_MS)
 }
 
 fn distance_ms(pair: &[Sample]) -> i64 {
@@ -183,7 +189,9 @@ fn distance_ms(pair: &[Sample]) -> i64 {
 /// Replaces the last value of a chart by the current one, which is written next to it. Earlier
 /// values are peaks.
 pub fn end_with(mut values: Vec<Option<f64>>, current: Option<f64>) -> Vec<Option<f64>> {
-    if let (Some(last), Some(_)) = (values.last_mut(), current) {
+    if current.is_some()
+        && let Some(last) = values.last_mut()
+    {
         *last = current;
     }
     values

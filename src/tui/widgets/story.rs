@@ -20,40 +20,49 @@ const FIRST_ROW: usize = 2;
 
 /// Returns the charts, the most important first.
 fn subjects(context: &Context) -> Vec<ChartSubject> {
-    let cluster = context.cluster;
-    // Only load balancers and pools know how many droplets they had.
-    let has_count = cluster
-        .group
-        .as_ref()
-        .is_none_or(|group| group.balancer.is_some() || group.pool().is_some());
-    let mut decisive: Vec<Metric> = cluster.policy.metrics().collect();
-    decisive.stable_sort_by_key(|metric| *metric != Metric::Cpu);
-    let problems = cluster.findings.iter().filter_map(|finding| finding.kind.metric());
-    let needed = decisive.into_iter().chain(problems).map(ChartSubject::Metric);
-    let needed = has_count
-        .then_some(ChartSubject::Droplets)
-        .into_iter()
-        .chain(needed)
-        .chain(ChartSubject::traffic(context));
-    let known = |metrics: &'static [Metric]| {
-        metrics
-            .iter()
-            .copied()
-            .filter(|metric| value::series(cluster, *metric, None).is_some())
-            .map(ChartSubject::Metric)
-    };
-    let all = needed
-        .chain(known(&[Metric::Cpu, Metric::ResponseTime, Metric::Errors]))
-        .map(|it| (it, usize::MAX));
     let mut subjects = Vec::new();
-    for (subject, most) in
-        all.chain(known(&[Metric::Load, Metric::Memory]).map(|it| (it, USUAL_COUNT)))
-    {
-        if subjects.len() < most && !subjects.contains(&subject) {
+    for subject in essential_subjects(context) {
+        if !subjects.contains(&subject) {
             subjects.push(subject);
         }
     }
+
+    for metric in [Metric::Cpu, Metric::ResponseTime, Metric::Errors] {
+        add_if_known(&mut subjects, metric, context);
+    }
+    for metric in [Metric::Load, Metric::Memory] {
+        if subjects.len() < USUAL_COUNT {
+            add_if_known(&mut subjects, metric, context);
+        }
+    }
     subjects
+}
+
+/// Returns the droplet count, the metrics that decide or have a problem, and the traffic.
+fn essential_subjects(context: &Context) -> Vec<ChartSubject> {
+    let cluster = context.cluster;
+    let mut subjects = Vec::new();
+    // Only load balancers and pools know how many droplets they had.
+    let group = cluster.group.as_ref();
+    if group.is_none_or(|group| group.balancer.is_some() || group.pool().is_some()) {
+        subjects.push(ChartSubject::Droplets);
+    }
+
+    let mut metrics: Vec<Metric> = cluster.policy.metrics().collect();
+    // CPU comes first.
+    metrics.stable_sort_by_key(|metric| *metric != Metric::Cpu);
+    metrics.extend(cluster.findings.iter().filter_map(|finding| finding.kind.metric()));
+
+    subjects.extend(metrics.into_iter().map(ChartSubject::Metric));
+    subjects.extend(ChartSubject::traffic(context));
+    subjects
+}
+
+fn add_if_known(subjects: &mut Vec<ChartSubject>, metric: Metric, context: &Context) {
+    let subject = ChartSubject::Metric(metric);
+    if value::series(context.cluster, metric, None).is_some() && !subjects.contains(&subject) {
+        subjects.push(subject);
+    }
 }
 
 /// Draws as many charts as there is room for, in one row or two.
@@ -61,34 +70,40 @@ pub fn draw_story(frame: &mut Frame, area: Rect, context: &Context) {
     if area.height < MIN_HEIGHT {
         return;
     }
-    let (mut subjects, columns) = (subjects(context), usize::from(area.width / MIN_WIDTH).max(1));
+
+    let mut subjects = subjects(context);
+    let columns = usize::from(area.width / MIN_WIDTH).max(1);
     let has_two_rows = area.height >= 2 * MIN_HEIGHT && subjects.len() > FIRST_ROW;
-    let first = if has_two_rows { FIRST_ROW.min(columns) } else { 0 };
-    subjects.truncate(first + columns);
+    let upper_count = if has_two_rows { FIRST_ROW.min(columns) } else { 0 };
+    subjects.truncate(upper_count + columns);
+
+    // The charts read from cause to effect.
     let traffic = ChartSubject::traffic(context);
-    subjects.stable_sort_by_key(|it| {
-        (
-            Some(*it) != traffic,
-            *it != ChartSubject::Droplets,
-            *it != ChartSubject::Metric(Metric::Cpu),
-        )
+    subjects.stable_sort_by_key(|subject| match subject {
+        _ if Some(*subject) == traffic => 0,
+        ChartSubject::Droplets => 1,
+        ChartSubject::Metric(Metric::Cpu) => 2,
+        _ => 3,
     });
-    let lower = if has_two_rows { (area.height * 4 / 9).max(MIN_HEIGHT) } else { area.height };
-    let rows = Layout::vertical([Constraint::Fill(1), Constraint::Length(lower)]).areas::<2>(area);
-    let (charts, fullest) = (
-        Charts::new(context),
-        context.cluster.observation.as_ref().and_then(|it| it.fullest_disk()),
-    );
-    for (row, subjects) in rows.into_iter().zip([&subjects[..first], &subjects[first..]]) {
-        let places = Layout::horizontal(vec![Constraint::Fill(1); subjects.len()]).split(row);
-        for (subject, place) in subjects.iter().zip(places.iter()) {
-            match subject {
-                // The mean would hide one full disk.
-                ChartSubject::Metric(Metric::Disk) => {
-                    charts.metric(frame, *place, Metric::Disk, fullest.map(|it| it.0));
-                }
-                subject => _ = charts.draw(frame, *place, *subject),
-            }
+
+    let lower_height =
+        if has_two_rows { (area.height * 4 / 9).max(MIN_HEIGHT) } else { area.height };
+    let [upper, lower] =
+        Layout::vertical([Constraint::Fill(1), Constraint::Length(lower_height)]).areas(area);
+    draw_row(frame, upper, context, &subjects[..upper_count]);
+    draw_row(frame, lower, context, &subjects[upper_count..]);
+}
+
+fn draw_row(frame: &mut Frame, row: Rect, context: &Context, subjects: &[ChartSubject]) {
+    let charts = Charts::new(context);
+    let places = Layout::horizontal(vec![Constraint::Fill(1); subjects.len()]).split(row);
+    for (&subject, &place) in subjects.iter().zip(places.iter()) {
+        if subject == ChartSubject::Metric(Metric::Disk) {
+            // The mean would hide one full disk.
+            let fullest = context.cluster.observation.as_ref().and_then(|seen| seen.fullest_disk());
+            charts.metric(frame, place, Metric::Disk, fullest.map(|(member, _)| member));
+        } else {
+            charts.draw(frame, place, subject);
         }
     }
 }
