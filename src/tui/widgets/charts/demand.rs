@@ -27,100 +27,119 @@ pub fn needed_droplets(context: &Context) -> Series {
         let recorded = context.recorded.and_then(|past| past.replay.means.get(metric));
         let series = recorded.or_else(|| value::series(context.cluster, *metric, None));
         for sample in series.into_iter().flat_map(Series::samples) {
-            let serving = value::serving_at(context.cluster, sample.at);
-            if let Some(count) =
-                serving.and_then(|it| droplets_at_target(policy, *metric, sample.value, it))
+            if let Some(serving) = value::serving_at(context.cluster, sample.at)
+                && let Some(count) = droplets_at_target(policy, *metric, sample.value, serving)
             {
-                needed
-                    .entry(sample.at)
-                    .and_modify(|most| *most = count.max(*most))
-                    .or_insert(count);
+                let highest = needed.entry(sample.at).or_insert(count);
+                *highest = count.max(*highest);
             }
         }
     }
     Series::new(needed.into_iter().map(|(at, value)| Sample { at, value }))
 }
 
+/// The numbers of droplets along the chart.
+struct Demand {
+    serving: Vec<Option<f64>>,
+    needed: Vec<Option<f64>>,
+    /// The forecast, which only has values after the present.
+    expected: Vec<Option<f64>>,
+}
+
+impl Demand {
+    /// Returns the number at the top of a graph with this many rows.
+    fn top(&self, rows: u16) -> f64 {
+        // The top row is for the legend.
+        let headroom = 1.0 + 1.0 / f64::from(rows.max(3) - 1);
+        // A short spike must not flatten the rest.
+        let serving = highest(&self.serving);
+        let needed = highest(&self.needed).clamp(serving, serving * 1.5);
+        (needed.max(highest(&self.expected)).max(1.0) * headroom).ceil()
+    }
+
+    fn is_short(&self, index: usize, needed: f64) -> bool {
+        self.serving[index].is_some_and(|serving| needed > serving * MetricLimits::TOLERANCE)
+    }
+}
+
 impl Charts<'_> {
     /// Draws the chart, and returns the area of its past.
     pub fn demand(&self, frame: &mut Frame, area: Rect) -> Rect {
-        let (cluster, theme) = (self.context.cluster, self.context.theme());
+        let cluster = self.context.cluster;
+        let theme = self.context.theme();
         let forecast = cluster.decision.as_ref().and_then(|decision| decision.any_forecast());
-        let ahead =
-            forecast.map_or(0.0, |it| it.within.div_duration_f64(self.period.range + it.within));
-        let chart = Chart::new(area, self.context).with_future(ahead);
+        let future_share = match forecast {
+            Some(forecast) => forecast.within.div_duration_f64(self.period.range + forecast.within),
+            None => 0.0,
+        };
+        let chart = Chart::new(area, self.context).with_future(future_share);
+        let past_length = chart.capacity();
+        let full_length = usize::from(chart.graph.capacity());
+
         let count = cluster.observation.as_ref().map(|seen| seen.serving().count() as f64);
-        let serving =
-            end_with(self.period.counts(&cluster.history.serving, chart.capacity()), count);
-        let needed =
-            self.period.values(&needed_droplets(self.context), chart.capacity(), Busy::High);
-        let mut expected = vec![None; chart.capacity()];
-        expected.resize(
-            chart.graph.capacity().into(),
-            forecast.map(|forecast| forecast.droplets as f64),
-        );
-        // The top row is for the legend.
-        let headroom = 1.0 + 1.0 / f64::from(chart.graph.area.height.max(3) - 1);
-        // A short spike must not flatten the rest.
-        let most = highest(&needed)
-            .clamp(highest(&serving), highest(&serving) * 1.5)
-            .max(highest(&expected));
-        let top = (most.max(1.0) * headroom).ceil();
-        let curve = Curve { values: &serving, top, style: &|_, _| theme.capacity };
-        let guides: Vec<f64> =
-            [cluster.policy.max as f64].into_iter().filter(|max| *max > 0.0).collect();
+        let mut expected = vec![None; past_length];
+        expected.resize(full_length, forecast.map(|forecast| forecast.droplets as f64));
+        let demand = Demand {
+            serving: end_with(self.period.counts(&cluster.history.serving, past_length), count),
+            needed: self.period.values(&needed_droplets(self.context), past_length, Busy::High),
+            expected,
+        };
+
+        let top = demand.top(chart.graph.area.height);
+        let curve = Curve { values: &demand.serving, top, style: &|_, _| theme.capacity };
+        let guides = match cluster.policy.max {
+            0 => Vec::new(),
+            max => vec![max as f64],
+        };
         self.finish(frame, &chart, self.demand_heading(count), &curve, &guides);
-        if serving.iter().any(Option::is_some) {
-            let style = &|index: usize, needed: f64| {
-                let is_short = serving[index]
-                    .is_some_and(|serving| needed > serving * MetricLimits::TOLERANCE);
-                if is_short { theme.warning } else { Style::new() }
-            };
-            chart.graph.draw_line(frame.buffer_mut(), &Curve { values: &needed, top, style });
-            chart.graph.draw_line(
-                frame.buffer_mut(),
-                &Curve { values: &expected, top, style: &|_, _| theme.calm },
-            );
-            self.draw_legend(
-                frame,
-                &chart,
-                [&needed, &expected].map(|values| values.iter().any(Option::is_some)),
-            );
+        if demand.serving.iter().any(Option::is_some) {
+            self.draw_demand_lines(frame, &chart, &demand, top);
+            self.draw_legend(frame, &chart, &demand);
         }
         chart.past_area()
     }
 
-    fn demand_heading(&self, count: Option<f64>) -> Heading<'static> {
-        let (cluster, theme) = (self.context.cluster, self.context.theme());
-        let count = self.cursor.map_or(count, |at| value::serving_at(cluster, at));
-        let count = count.map_or(UNKNOWN.to_owned(), |count| format!("{count:.0}"));
-        let (min, max) = (cluster.policy.min, cluster.policy.max);
-        let note = Span::styled(
-            if max > 0 { format!("{min} to {max} allowed") } else { String::new() },
-            theme.label,
-        );
-        Heading {
-            name: "Droplets",
-            value: self.at_cursor(Span::styled(count, theme.capacity).bold()),
-            note,
-        }
+    fn draw_demand_lines(&self, frame: &mut Frame, chart: &Chart, demand: &Demand, top: f64) {
+        let theme = self.context.theme();
+        let style = &|index, needed| {
+            if demand.is_short(index, needed) { theme.warning } else { Style::new() }
+        };
+        chart.graph.draw_line(frame.buffer_mut(), &Curve { values: &demand.needed, top, style });
+
+        let forecast = Curve { values: &demand.expected, top, style: &|_, _| theme.calm };
+        chart.graph.draw_line(frame.buffer_mut(), &forecast);
     }
 
-    fn draw_legend(&self, frame: &mut Frame, chart: &Chart, [has_needed, has_expected]: [bool; 2]) {
-        let (theme, [area, line]) = (self.context.theme(), chart.graph.legend_symbols());
-        let entries = [
-            (has_needed, area, theme.capacity, "serving"),
-            (has_needed, line, Style::new(), "needed at the target"),
-            (has_expected, line, theme.calm, "forecast"),
-        ];
-        let entries = entries.into_iter().filter(|(is_shown, ..)| *is_shown);
-        let spans = entries.flat_map(|(_, symbol, style, name)| {
-            let [symbol, name] = [(symbol.to_owned(), style), (format!(" {name}   "), theme.label)];
-            [symbol, name].map(|(text, style)| Span::styled(text, Style::reset().patch(style)))
-        });
-        frame.render_widget(
-            spans.collect::<Line>(),
-            Rect { height: 1, ..chart.graph.area }.intersection(chart.graph.area),
-        );
+    fn demand_heading(&self, count: Option<f64>) -> Heading<'static> {
+        let shown = match self.cursor {
+            Some(at) => value::serving_at(self.context.cluster, at),
+            None => count,
+        };
+        let text = shown.map_or(UNKNOWN.to_owned(), |count| format!("{count:.0}"));
+        let value = self.at_cursor(Span::styled(text, self.context.theme().capacity).bold());
+        Heading { name: "Droplets", value, note: self.describe_allowed_counts() }
+    }
+
+    fn draw_legend(&self, frame: &mut Frame, chart: &Chart, demand: &Demand) {
+        let theme = self.context.theme();
+        let [filled, line] = chart.graph.legend_symbols();
+        let mut spans = Vec::new();
+        if demand.needed.iter().any(Option::is_some) {
+            spans.extend(self.legend_entry(filled, theme.capacity, "serving"));
+            spans.extend(self.legend_entry(line, Style::new(), "needed at the target"));
+        }
+        if demand.expected.iter().any(Option::is_some) {
+            spans.extend(self.legend_entry(line, theme.calm, "forecast"));
+        }
+
+        let top_row = Rect { height: 1, ..chart.graph.area }.intersection(chart.graph.area);
+        frame.render_widget(Line::from(spans), top_row);
+    }
+
+    fn legend_entry(&self, symbol: &'static str, style: Style, name: &str) -> [Span<'static>; 2] {
+        [
+            Span::styled(symbol, Style::reset().patch(style)),
+            Span::styled(format!(" {name}   "), Style::reset().patch(self.context.theme().label)),
+        ]
     }
 }

@@ -6,7 +6,7 @@ pub use demand::needed_droplets;
 use jiff::Timestamp;
 use ratatui::Frame;
 use ratatui::layout::Rect;
-use ratatui::style::{Style, Stylize};
+use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 
 use super::chart::{Chart, Heading, round_up};
@@ -33,17 +33,29 @@ pub enum ChartSubject {
 }
 
 impl ChartSubject {
-    /// Returns what shows the traffic best: the jobs of workers, requests, or else the network.
+    /// Returns what shows the traffic best: the jobs of queue workers, requests, or else the
+    /// network.
     pub fn traffic(context: &Context) -> Option<Self> {
-        let is_known = |metric: &Metric| {
-            value::series(context.cluster, *metric, None).is_some_and(|it| !it.is_empty())
-        };
-        let totals = [Metric::Requests]
-            .into_iter()
-            .chain(context.cluster.policy.metrics().filter(|it| it.is_total()));
-        let network = Some(Metric::OutboundBandwidth).filter(is_known).map(Self::Metric);
-        totals.into_iter().find(is_known).map(Self::Total).or(network)
+        let cluster = context.cluster;
+        let is_known =
+            |metric| value::series(cluster, metric, None).is_some_and(|series| !series.is_empty());
+
+        if is_known(Metric::Requests) {
+            return Some(Self::Total(Metric::Requests));
+        }
+        let mut totals = cluster.policy.metrics().filter(|metric| metric.is_total());
+        if let Some(metric) = totals.find(|metric| is_known(*metric)) {
+            return Some(Self::Total(metric));
+        }
+        is_known(Metric::OutboundBandwidth).then_some(Self::Metric(Metric::OutboundBandwidth))
     }
+}
+
+#[derive(Clone, Copy)]
+struct Marked {
+    start: Timestamp,
+    end: Timestamp,
+    name: &'static str,
 }
 
 /// Charts with a common period.
@@ -54,7 +66,7 @@ pub struct Charts<'a> {
     /// The time whose values are shown instead of the current ones.
     cursor: Option<Timestamp>,
     /// A part of the period that is marked, with its name.
-    marked: Option<([Timestamp; 2], &'static str)>,
+    marked: Option<Marked>,
     ends_now: bool,
     /// What the border of a metric says about it.
     note: &'a str,
@@ -82,8 +94,12 @@ impl<'a> Charts<'a> {
 
     /// Marks the time between two moments, and shows no more of the past than helps to compare it.
     pub fn marking(self, times: Option<[Timestamp; 2]>, name: &'static str) -> Self {
-        let period = times.map_or(self.period, |[start, _]| self.period.closer_to(start));
-        Self { period, marked: times.map(|times| (times, name)), ..self }
+        let Some([start, end]) = times else { return Self { marked: None, ..self } };
+        Self {
+            period: self.period.closer_to(start),
+            marked: Some(Marked { start, end, name }),
+            ..self
+        }
     }
 
     #[must_use]
@@ -111,47 +127,58 @@ impl<'a> Charts<'a> {
 
     /// Draws a metric of the cluster, or of one of its droplets.
     pub fn metric(&self, frame: &mut Frame, area: Rect, metric: Metric, member: Option<&Member>) {
-        let (context, chart) = (self.context, Chart::new(area, self.context));
-        let (series, current) =
-            (value::series(context.cluster, metric, member), Value::new(context, metric, member));
-        // The reason above the chart names this sample, and not the mean of several.
-        let mut needs =
-            context.cluster.decision.iter().flat_map(|it| &it.rules).filter_map(|rule| rule.need);
-        let need = needs.find(|need| need.metric == metric && member.is_none());
-        let current = need.map_or(current, |need| current.replace(Some(need.value)));
-        let counts = self.period.counts(&context.cluster.history.serving, chart.capacity());
-        // The API forgets the metrics of deleted droplets. The recording has those that it has
-        // seen.
-        let replay = context.recorded.map(|past| &past.replay).filter(|_| member.is_none());
-        let series = replay.and_then(|replay| replay.means.get(&metric)).or(series);
-        let is_recorded = |index| {
-            replay
-                .zip(self.period.start_of(index, chart.capacity()))
-                .is_some_and(|(it, at)| it.covers(at))
-        };
-        let has_shrunk = counts
-            .windows(2)
-            .enumerate()
-            .any(|(index, pair)| pair[1].is_some() && pair[1] < pair[0] && !is_recorded(index));
-        let is_partial = member.is_none() && metric.scope() == Scope::Droplet && has_shrunk;
-        let note = Span::styled(
-            if is_partial { "without deleted droplets" } else { self.note },
-            context.theme().label,
-        );
+        let context = self.context;
+        let chart = Chart::new(area, context);
+        let mut series = value::series(context.cluster, metric, member);
+        let mut current = Value::new(context, metric, member);
+        let mut note = self.note;
+
+        if member.is_none() {
+            // The reason above the chart names this sample, and not the mean of several.
+            if let Some(value) = self.decisive_value(metric) {
+                current = current.replace(Some(value));
+            }
+            // The API forgets the metrics of deleted droplets, but the recording keeps them.
+            if let Some(past) = context.recorded
+                && let Some(recorded) = past.replay.means.get(&metric)
+            {
+                series = Some(recorded);
+            }
+            if metric.scope() == Scope::Droplet && self.has_unrecorded_removal(chart.capacity()) {
+                note = "without deleted droplets";
+            }
+        }
+
         let heading = Heading {
             name: metric.title(),
             value: self.value(&chart, series, metric, current.span(context)),
-            note,
+            note: Span::styled(note, context.theme().label),
         };
-        let values =
-            series.map(|series| self.period.values(series, chart.capacity(), metric.busy()));
-        self.draw_metric(
-            frame,
-            &chart,
-            metric,
-            heading,
-            &end_with(values.unwrap_or_default(), current.get()),
-        );
+        let values = match series {
+            Some(series) => self.period.values(series, chart.capacity(), metric.busy()),
+            None => Vec::new(),
+        };
+        self.draw_metric(frame, &chart, metric, heading, &end_with(values, current.get()));
+    }
+
+    /// Returns the value of a metric on which the last decision was based.
+    fn decisive_value(&self, metric: Metric) -> Option<f64> {
+        let decision = self.context.cluster.decision.as_ref()?;
+        let mut needs = decision.rules.iter().filter_map(|rule| rule.need);
+        needs.find(|need| need.metric == metric).map(|need| need.value)
+    }
+
+    fn has_unrecorded_removal(&self, columns: usize) -> bool {
+        let counts = self.period.counts(&self.context.cluster.history.serving, columns);
+        counts.windows(2).enumerate().any(|(column, pair)| {
+            let has_shrunk = matches!(pair, [Some(before), Some(after)] if after < before);
+            has_shrunk && !self.is_recorded(column, columns)
+        })
+    }
+
+    fn is_recorded(&self, column: usize, columns: usize) -> bool {
+        let Some(past) = self.context.recorded else { return false };
+        self.period.start_of(column, columns).is_some_and(|at| past.replay.covers(at))
     }
 
     /// Draws the mean of a metric over some droplets.
@@ -163,14 +190,15 @@ impl<'a> Charts<'a> {
         (name, members): (&str, &[&Member]),
     ) {
         let chart = Chart::new(area, self.context);
-        let all: Vec<Vec<Option<f64>>> = members
+        let per_droplet: Vec<Vec<Option<f64>>> = members
             .iter()
             .filter_map(|member| value::series(self.context.cluster, metric, Some(member)))
             .map(|series| self.period.values(series, chart.capacity(), metric.busy()))
             .collect();
         let values: Vec<Option<f64>> = (0..chart.capacity())
-            .map(|index| value::mean_of(all.iter().filter_map(|values| values[index])))
+            .map(|index| value::mean_of(per_droplet.iter().filter_map(|values| values[index])))
             .collect();
+
         let mean = value::mean(members, metric);
         let heading = Heading { name, value: number(mean, metric).into(), note: Span::default() };
         self.draw_metric(frame, &chart, metric, heading, &end_with(values, mean));
@@ -187,26 +215,27 @@ impl<'a> Charts<'a> {
         let limits = MetricLimits::new(metric, &self.context.cluster.policy);
         let guides: Vec<f64> = [limits.down, limits.limit()].into_iter().flatten().collect();
         let style = &|index: usize, height| {
-            // Otherwise the bottom of every column would be warm.
-            let value = values[index].filter(|_| metric.busy() == Busy::Low).unwrap_or(height);
+            // If low values are busy, colouring by height would make every column warm below.
+            let value = match metric.busy() {
+                Busy::High => height,
+                Busy::Low => values[index].unwrap_or(height),
+            };
             self.context.theme().zone(limits.zone(value))
         };
-        self.finish(
-            frame,
-            chart,
-            heading,
-            &Curve { values, top: round_up(limits.top(highest(values))), style },
-            &guides,
-        );
+
+        let top = round_up(limits.top(highest(values)));
+        self.finish(frame, chart, heading, &Curve { values, top, style }, &guides);
     }
 
     fn total(&self, frame: &mut Frame, chart: &Chart, metric: Metric) {
-        let (context, calm) = (self.context, self.context.theme().calm);
+        let context = self.context;
+        let calm = self.context.theme().calm;
         let series = value::total(context.cluster, metric);
         let current =
             Value::new(context, metric, None).replace(series.last().map(|sample| sample.value));
         let name = if metric == Metric::Requests { "Requests" } else { metric.key() };
         let value = self.value(chart, Some(&series), metric, current.span_in(context, calm));
+
         let values = &self.period.values(&series, chart.capacity(), Busy::High);
         let curve =
             Curve { values, top: round_up(highest(values).max(1.0) * 1.05), style: &|_, _| calm };
@@ -215,39 +244,54 @@ impl<'a> Charts<'a> {
 
     /// Draws the number of serving droplets, and above it those that were missing.
     fn droplets(&self, frame: &mut Frame, chart: &Chart) {
-        let (cluster, theme) = (self.context.cluster, self.context.theme());
+        let cluster = self.context.cluster;
+        let theme = self.context.theme();
         let count = cluster.observation.as_ref().map(|observation| observation.serving().count());
-        let serving = end_with(
-            self.period.counts(&cluster.history.serving, chart.capacity()),
-            count.map(|it| it as f64),
-        );
-        // During an outage, the number is outdated.
-        let sign = if stale_for(cluster, self.context.now).is_some() { "~" } else { "" };
-        let text = match (self.cursor, count, expected_count(self.context)) {
-            (Some(at), ..) => value::serving_at(cluster, at)
-                .map_or(UNKNOWN.to_owned(), |count| format!("{count:.0}")),
-            (None, Some(count), Some(expected)) if expected != count => {
-                format!("{sign}{count} → {expected}")
-            }
-            (None, Some(count), _) => format!("{sign}{count}"),
-            (None, None, _) => UNKNOWN.to_owned(),
-        };
+        let history = self.period.counts(&cluster.history.serving, chart.capacity());
+        let serving = end_with(history, count.map(|count| count as f64));
         let values = &self.with_shortage(&serving);
-        let note = match (cluster.policy.min, cluster.policy.max) {
-            (_, 0) => Span::default(),
-            (min, max) => Span::styled(format!("{min} to {max} allowed"), theme.label),
-        };
-        let note = self.describe_shortage(values, &serving).unwrap_or(note);
+
+        let shortage = self.describe_shortage(values, &serving);
         let heading = Heading {
             name: "Droplets",
-            value: self.at_cursor(Span::styled(text, theme.capacity).bold()),
-            note,
+            value: self.at_cursor(Span::styled(self.describe_count(count), theme.capacity).bold()),
+            note: shortage.unwrap_or_else(|| self.describe_allowed_counts()),
         };
+
         let style = &|index: usize, height| {
-            if Some(height) > serving[index] { theme.warning } else { theme.capacity }
+            let is_missing = serving[index].is_none_or(|count| height > count);
+            if is_missing { theme.warning } else { theme.capacity }
         };
         let curve = Curve { values, top: round_up(highest(values) + 0.5).ceil(), style };
         self.finish(frame, chart, heading, &curve, &[]);
+    }
+
+    /// Returns the number of serving droplets at the cursor, or else the current one.
+    fn describe_count(&self, current: Option<usize>) -> String {
+        let cluster = self.context.cluster;
+        if let Some(at) = self.cursor {
+            let count = value::serving_at(cluster, at);
+            return count.map_or(UNKNOWN.to_owned(), |count| format!("{count:.0}"));
+        }
+        let Some(count) = current else { return UNKNOWN.to_owned() };
+
+        // During an outage, the number is outdated.
+        let sign = if stale_for(cluster, self.context.now).is_some() { "~" } else { "" };
+        match expected_count(self.context) {
+            Some(expected) if expected != count => format!("{sign}{count} → {expected}"),
+            _ => format!("{sign}{count}"),
+        }
+    }
+
+    fn describe_allowed_counts(&self) -> Span<'static> {
+        let policy = &self.context.cluster.policy;
+        if policy.max == 0 {
+            return Span::default();
+        }
+        Span::styled(
+            format!("{} to {} allowed", policy.min, policy.max),
+            self.context.theme().label,
+        )
     }
 
     /// Explains the part of the chart above the serving droplets. That is only a warning while
@@ -257,23 +301,25 @@ impl<'a> Charts<'a> {
         raised: &[Option<f64>],
         serving: &[Option<f64>],
     ) -> Option<Span<'static>> {
-        let (context, theme) = (self.context, self.context.theme());
-        let last = raised.iter().zip(serving).rposition(|(raised, serving)| raised != serving)?;
-        let cluster = context.cluster;
-        let count = cluster.observation.as_ref().map_or(0, |seen| seen.serving().count()) as f64;
-        let is_short = |metric: &Metric| {
-            let needed = value::series(cluster, *metric, None)
-                .and_then(|series| self.needed(*metric, series.last()?));
-            needed.is_some_and(|needed| needed.value > count)
-        };
-        Some(if self.ends_now && cluster.policy.targets.keys().any(is_short) {
-            Span::styled("▄ missing", theme.warning)
-        } else {
-            Span::styled(
-                format!("too few at {}", self.time(self.period.start_of(last, serving.len())?)),
-                theme.label,
-            )
-        })
+        let theme = self.context.theme();
+        let last_shortage =
+            raised.iter().zip(serving).rposition(|(raised, serving)| raised != serving)?;
+        if self.ends_now && self.is_short_now() {
+            return Some(Span::styled("▄ missing", theme.warning));
+        }
+
+        let at = self.period.start_of(last_shortage, serving.len())?;
+        Some(Span::styled(format!("too few at {}", self.time(at)), theme.label))
+    }
+
+    fn is_short_now(&self) -> bool {
+        let cluster = self.context.cluster;
+        let serving = cluster.observation.as_ref().map_or(0, |seen| seen.serving().count()) as f64;
+        let mut needs = cluster.policy.targets.keys().filter_map(|&metric| {
+            let newest = value::series(cluster, metric, None)?.last()?;
+            self.needed(metric, newest)
+        });
+        needs.any(|needed| needed.value > serving)
     }
 
     /// Returns how many droplets would have kept a sample at its target, or 0 if there were enough.
@@ -289,16 +335,13 @@ impl<'a> Charts<'a> {
 
     /// Raises the numbers of droplets to those that would have kept the metrics at their targets.
     fn with_shortage(&self, serving: &[Option<f64>]) -> Vec<Option<f64>> {
-        let (policy, mut raised) = (&self.context.cluster.policy, serving.to_vec());
+        let policy = &self.context.cluster.policy;
+        let mut raised = serving.to_vec();
         for metric in policy.targets.keys() {
             let Some(series) = value::series(self.context.cluster, *metric, None) else { continue };
-            let needed = |sample: &Sample| self.needed(*metric, *sample);
-            let needed = self.period.peaks(
-                &Series::new(series.samples().iter().filter_map(needed)),
-                serving.len(),
-                Busy::High,
-            );
-            for (raised, needed) in raised.iter_mut().zip(needed) {
+            let needs = series.samples().iter().filter_map(|sample| self.needed(*metric, *sample));
+            let peaks = self.period.peaks(&Series::new(needs), serving.len(), Busy::High);
+            for (raised, needed) in raised.iter_mut().zip(peaks) {
                 *raised = raised.map(|count| count.max(needed.unwrap_or(0.0)));
             }
         }
@@ -313,20 +356,23 @@ impl<'a> Charts<'a> {
         name: &str,
         count: impl Fn(Timestamp) -> Option<f64>,
     ) {
-        let (theme, chart) = (self.context.theme(), Chart::new(area, self.context));
-        let ends = (1..=chart.capacity())
-            .map(|next| self.period.start_of(next, chart.capacity()).unwrap_or(self.period.end));
-        let values: &Vec<Option<f64>> = &ends.map(&count).collect();
-        let value = count(self.period.end)
-            .map_or(UNKNOWN.to_owned(), |count| count.to_string())
-            .bold()
-            .into();
-        let style = &|_, count| if count > 0.0 { theme.error } else { theme.calm };
+        // A single error must not fill the chart.
+        const MIN_TOP: f64 = 5.0;
+
+        let theme = self.context.theme();
+        let chart = Chart::new(area, self.context);
+        let columns = chart.capacity();
+        let end_of = |column| self.period.start_of(column + 1, columns).unwrap_or(self.period.end);
+        let values: Vec<Option<f64>> = (0..columns).map(|column| count(end_of(column))).collect();
+
+        let current = count(self.period.end).map_or(UNKNOWN.to_owned(), |count| count.to_string());
         let note =
             Span::styled(format!("over {}", format_duration(self.period.range)), theme.label);
-        // A single error must not fill the chart.
-        let curve = Curve { values, top: round_up(highest(values).max(5.0)), style };
-        self.finish(frame, &chart, Heading { name, value, note }, &curve, &[]);
+        let heading = Heading { name, value: current.bold().into(), note };
+
+        let style = &|_, count| if count > 0.0 { theme.error } else { theme.calm };
+        let curve = Curve { values: &values, top: round_up(highest(&values).max(MIN_TOP)), style };
+        self.finish(frame, &chart, heading, &curve, &[]);
     }
 
     /// Returns the current value, or the one that was measured at the cursor.
@@ -339,17 +385,19 @@ impl<'a> Charts<'a> {
     ) -> Line<'static> {
         let Some(at) = self.cursor else { return current.into() };
         let columns = chart.graph.area.width.into();
-        let peak = |series| {
-            self.period.peaks(series, columns, metric.busy())[self.period.column_of(at, columns)?]
+        let peak = match (series, self.period.column_of(at, columns)) {
+            (Some(series), Some(column)) => {
+                self.period.peaks(series, columns, metric.busy())[column]
+            }
+            _ => None,
         };
-        self.at_cursor(number(series.and_then(peak), metric))
+        self.at_cursor(number(peak, metric))
     }
 
     fn at_cursor(&self, value: Span<'static>) -> Line<'static> {
-        let time = self
-            .cursor
-            .map(|at| Span::styled(format!(" at {}", self.time(at)), self.context.theme().warning));
-        [value].into_iter().chain(time).collect()
+        let Some(at) = self.cursor else { return value.into() };
+        let time = Span::styled(format!(" at {}", self.time(at)), self.context.theme().warning);
+        Line::from(vec![value, time])
     }
 
     fn time(&self, at: Timestamp) -> String {
@@ -370,20 +418,26 @@ impl<'a> Charts<'a> {
         if curve.values.iter().all(Option::is_none) {
             return;
         }
-        let (index, label): (_, Style) =
-            (|at| self.period.column_of(at, chart.capacity()), self.context.theme().label);
-        if let Some(([start, end], name)) = self.marked
-            && let Some(last) = index(end)
+
+        let index_of = |at| self.period.column_of(at, chart.capacity());
+        if let Some(Marked { start, end, name }) = self.marked
+            && let Some(last) = index_of(end)
         {
-            chart.draw_span(frame, [index(start).unwrap_or(0), last], name);
+            chart.draw_span(frame, [index_of(start).unwrap_or(0), last], name);
         }
-        self.cursor.and_then(index).inspect(|index| chart.draw_cursor(frame, *index));
+        if let Some(index) = self.cursor.and_then(index_of) {
+            chart.draw_cursor(frame, index);
+        }
+
+        let label = self.context.theme().label;
         if self.ends_now {
             chart.draw_time(frame, chart.capacity(), "now", label);
         }
-        let most = (usize::from(chart.graph.area.width) / MIN_TIME_DISTANCE).max(3);
-        for at in self.period.ticks(most, &self.context.options.zone) {
-            index(at).inspect(|index| chart.draw_time(frame, *index, &self.time(at), label));
+        let max_ticks = (usize::from(chart.graph.area.width) / MIN_TIME_DISTANCE).max(3);
+        for at in self.period.ticks(max_ticks, &self.context.options.zone) {
+            if let Some(index) = index_of(at) {
+                chart.draw_time(frame, index, &self.time(at), label);
+            }
         }
     }
 }
