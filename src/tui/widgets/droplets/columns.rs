@@ -22,124 +22,168 @@ pub enum ColumnSet {
     Account,
 }
 
+#[derive(Clone, Copy)]
+pub(super) struct SizedColumn {
+    pub column: Column,
+    pub width: u16,
+}
+
 impl DropletTable<'_> {
     /// Returns the columns that fit, with their widths. The first metrics share what is left for
     /// their charts.
-    pub(super) fn columns(&self, width: u16) -> Vec<(Column, u16)> {
-        // Names are host names, so they are ASCII.
-        let longest =
-            self.members.iter().map(|member| member.droplet.name.len()).max().unwrap_or(0);
-        let is_account = self.column_set == ColumnSet::Account;
-        let name = u16::try_from(longest + 2 * usize::from(is_account))
-            .unwrap_or(u16::MAX)
-            .clamp(8, (width / 4).clamp(8, 28));
-        let prices = self.members.iter().filter_map(|member| member.droplet.size.price);
-        let price = prices.map(|price| dollars(price.monthly).len()).fold(5, usize::max);
-        let fixed = |column: &Column| match column {
-            Column::Name => name,
-            Column::Status => 11,
-            Column::Role => 5,
-            Column::Price => u16::try_from(price).unwrap_or(u16::MAX),
-            Column::Metric(metric) => value_width(*metric),
-            Column::Age => 4,
-            Column::Address => 15,
-            Column::Note if is_account => 21,
-            Column::Note => 24,
-            Column::Version => 17,
-            Column::Program if width < WIDE => 19,
-            Column::Program => 28,
-        };
-        let mut columns = self.chosen_columns(width);
-        columns.retain(|column| *column != Column::Name);
-        columns.insert(0, Column::Name);
-        let total =
-            |columns: &[Column]| columns.iter().map(|column| fixed(column) + SPACING).sum::<u16>();
-        while columns.len() > 1 && total(&columns) > width + SPACING {
+    pub(super) fn columns(&self, table_width: u16) -> Vec<SizedColumn> {
+        let mut chosen = self.chosen_columns(table_width);
+        chosen.retain(|column| *column != Column::Name);
+        chosen.insert(0, Column::Name);
+        let mut columns: Vec<SizedColumn> = chosen
+            .into_iter()
+            .map(|column| SizedColumn { column, width: self.min_width(column, table_width) })
+            .collect();
+
+        while columns.len() > 1 && total_width(&columns) > table_width {
             columns.pop();
         }
-        let left = (width + SPACING).saturating_sub(total(&columns));
-        // These change too slowly for a chart.
-        let has_chart = |column: &&Column| match column {
+
+        let spare = table_width.saturating_sub(total_width(&columns));
+        self.widen_for_charts(&mut columns, spare);
+        columns
+    }
+
+    fn widen_for_charts(&self, columns: &mut [SizedColumn], spare: u16) {
+        let mut max_charts = usize::from(spare / MIN_CHART_WIDTH);
+        if self.column_set == ColumnSet::Account {
+            max_charts = max_charts.min(1);
+        }
+        let charts: Vec<Column> = columns
+            .iter()
+            .map(|sized| sized.column)
+            .filter(|column| self.has_chart(*column))
+            .take(max_charts)
+            .collect();
+
+        let chart_width = spare / u16::try_from(charts.len()).unwrap_or(1).max(1);
+        for sized in columns {
+            if charts.contains(&sized.column) {
+                sized.width += chart_width;
+            }
+        }
+    }
+
+    fn has_chart(&self, column: Column) -> bool {
+        match column {
+            // Disk and memory change too slowly for a chart.
             Column::Metric(Metric::Disk) => false,
             Column::Metric(Metric::Memory) => self.context.settings.columns.is_some(),
             column => matches!(column, Column::Metric(_)),
-        };
-        let most = (left / MIN_CHART_WIDTH).min(if is_account { 1 } else { u16::MAX });
-        let charts: Vec<&Column> = columns.iter().filter(has_chart).take(most.into()).collect();
-        let share = left / u16::try_from(charts.len()).unwrap_or(1).max(1);
-        columns
-            .iter()
-            .map(|column| {
-                (*column, fixed(column) + if charts.contains(&column) { share } else { 0 })
-            })
-            .collect()
+        }
+    }
+
+    fn min_width(&self, column: Column, table_width: u16) -> u16 {
+        match column {
+            Column::Name => self.name_width(table_width),
+            Column::Status => 11,
+            Column::Role => 5,
+            Column::Price => self.price_width(),
+            Column::Metric(metric) => value_width(metric),
+            Column::Age => 4,
+            Column::Address => 15,
+            Column::Note if self.column_set == ColumnSet::Account => 21,
+            Column::Note => 24,
+            Column::Version => 17,
+            Column::Program if table_width < WIDE => 19,
+            Column::Program => 28,
+        }
+    }
+
+    fn name_width(&self, table_width: u16) -> u16 {
+        // Names are host names, so they are ASCII.
+        let longest =
+            self.members.iter().map(|member| member.droplet.name.len()).max().unwrap_or(0);
+        let indent = if self.column_set == ColumnSet::Account { 2 } else { 0 };
+        let max_width = (table_width / 4).clamp(8, 28);
+        u16::try_from(longest + indent).unwrap_or(u16::MAX).clamp(8, max_width)
+    }
+
+    fn price_width(&self) -> u16 {
+        let prices = self.members.iter().filter_map(|member| member.droplet.size.price);
+        let longest = prices.map(|price| dollars(price.monthly).len()).max().unwrap_or(0);
+        u16::try_from(longest).unwrap_or(u16::MAX).max(5)
     }
 
     fn chosen_columns(&self, width: u16) -> Vec<Column> {
-        let metrics = [Metric::Cpu, Metric::Memory, Metric::Disk].map(Column::Metric).into_iter();
+        let [cpu, memory, disk] = [Metric::Cpu, Metric::Memory, Metric::Disk].map(Column::Metric);
         match self.column_set {
             ColumnSet::Chosen => {
                 self.context.settings.columns.clone().unwrap_or_else(|| self.usual_columns(width))
             }
-            ColumnSet::Live => {
-                [Column::Status].into_iter().chain(metrics).chain([Column::Program]).collect()
-            }
-            ColumnSet::Account => {
-                let has_metrics = !self
-                    .context
-                    .state
-                    .account
-                    .as_ref()
-                    .is_some_and(|account| account.lacks_metrics());
-                [Column::Status]
-                    .into_iter()
-                    .chain(metrics.filter(|_| has_metrics))
-                    .chain([Column::Price, Column::Note])
-                    .collect()
-            }
+            ColumnSet::Live => vec![Column::Status, cpu, memory, disk, Column::Program],
+            ColumnSet::Account => match &self.context.state.account {
+                Some(account) if account.lacks_metrics() => {
+                    vec![Column::Status, Column::Price, Column::Note]
+                }
+                _ => vec![Column::Status, cpu, memory, disk, Column::Price, Column::Note],
+            },
         }
     }
 
     /// Returns the status, the metrics, the busiest program, age and price.
     fn usual_columns(&self, width: u16) -> Vec<Column> {
+        let mut columns = vec![Column::Status];
+        if self.has_versions() {
+            columns.push(Column::Version);
+        }
+        if !self.outliers.is_empty() {
+            columns.push(Column::Note);
+        }
+        columns.extend(self.usual_metrics(width).into_iter().map(Column::Metric));
+
         let is_live = self.context.live.is_some();
-        let has_price = !is_live || width >= WIDE;
-        std::iter::once(Column::Status)
-            .chain(self.has_versions().then_some(Column::Version))
-            .chain((!self.outliers.is_empty()).then_some(Column::Note))
-            .chain(self.usual_metrics(width).into_iter().map(Column::Metric))
-            .chain(is_live.then_some(Column::Program))
-            .chain([Column::Age, Column::Price].into_iter().filter(|_| has_price))
-            .collect()
+        if is_live {
+            columns.push(Column::Program);
+        }
+        if !is_live || width >= WIDE {
+            columns.extend([Column::Age, Column::Price]);
+        }
+        columns
     }
 
     /// Returns the metrics that decide about scaling, and then CPU, memory and disk.
     fn usual_metrics(&self, width: u16) -> Vec<Metric> {
         let decisive: Vec<Metric> = self.context.cluster.policy.metrics().collect();
-        let is_basic = |metric: &Metric| match metric {
-            Metric::Cpu => true,
-            Metric::Memory => !decisive.contains(&Metric::FreeMemory),
-            _ => false,
-        };
+
         // In a large cluster, only the metrics that decide are fetched.
         let has_all = self.context.live.is_some()
             || self.context.cluster.group.is_some()
             || self.members.iter().all(|member| member.is_sampled);
-        let is_shown = |metric: &Metric| {
-            metric.scope() == Scope::Droplet
-                && (decisive.contains(metric) || is_basic(metric) && has_all)
-        };
+
+        let mut wanted = decisive.clone();
+        if has_all {
+            wanted.push(Metric::Cpu);
+            if !decisive.contains(&Metric::FreeMemory) {
+                wanted.push(Metric::Memory);
+            }
+        }
+        let mut metrics = Metric::ALL.to_vec();
+        metrics.retain(|metric| metric.scope() == Scope::Droplet && wanted.contains(metric));
+        // The decisive metrics come first, and CPU leads its group.
+        metrics.stable_sort_by_key(|metric| (!decisive.contains(metric), *metric != Metric::Cpu));
+
         let room = match width {
             ..70 => 1,
             70..WIDE => 2,
             _ => 3,
         };
-        let mut metrics: Vec<Metric> = Metric::ALL.into_iter().filter(is_shown).collect();
-        metrics.stable_sort_by_key(|metric| (!decisive.contains(metric), *metric != Metric::Cpu));
         metrics.truncate(room);
-        metrics.extend((has_all && room > 1).then_some(Metric::Disk));
+        if has_all && room > 1 {
+            metrics.push(Metric::Disk);
+        }
         metrics
     }
+}
+
+fn total_width(columns: &[SizedColumn]) -> u16 {
+    let with_spacing: u16 = columns.iter().map(|sized| sized.width + SPACING).sum();
+    with_spacing.saturating_sub(SPACING)
 }
 
 /// Returns the width of a value in front of its chart, with the sign of an outdated one.

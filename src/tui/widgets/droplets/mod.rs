@@ -7,7 +7,7 @@ mod panels;
 use std::time::Duration;
 
 pub use columns::ColumnSet;
-use columns::{SPACING, value_width};
+use columns::{SPACING, SizedColumn, value_width};
 use jiff::Timestamp;
 pub use panels::PanelGrid;
 use ratatui::Frame;
@@ -48,7 +48,7 @@ pub struct DropletTable<'a> {
 }
 
 impl<'a> DropletTable<'a> {
-    /// Filters and sorts the droplets. By default, the sick one of hundreds is at the top.
+    /// Filters and sorts the droplets. By default, the unhealthy one of hundreds is at the top.
     pub fn new(context: &'a Context<'a>) -> Self {
         Self::sorted_by(context, context.settings.sort.or(Some(Column::Note)))
     }
@@ -106,7 +106,13 @@ impl<'a> DropletTable<'a> {
     /// so that the page does not change with each of them.
     pub fn height(&self, frame: &Frame) -> u16 {
         let count = self.members.len().max(self.context.cluster.policy.max.min(MAX_RESERVED));
-        let around = if has_border(frame) { 3 } else { 1 + u16::from(self.is_filtered()) };
+        let around = if has_border(frame) {
+            3
+        } else if self.is_filtered() {
+            2
+        } else {
+            1
+        };
         u16::try_from(count).unwrap_or(u16::MAX).saturating_add(around)
     }
 
@@ -117,16 +123,18 @@ impl<'a> DropletTable<'a> {
     /// Draws the table. In a small terminal, it only has a title while it is filtered.
     pub fn draw(&self, frame: &mut Frame, area: Rect, selection: &mut RowSelection) {
         let theme = self.context.theme();
-        let (block, area) = match has_border(frame) {
-            true => (panel(theme, self.title()).title(self.counts()), area),
-            false if self.is_filtered() => {
-                (heading(theme, self.title()).title(self.counts()), indented(area))
-            }
-            false => (Block::new(), indented(area)),
+        let area = if has_border(frame) { area } else { indented(area) };
+        let block = if has_border(frame) {
+            panel(theme, self.title()).title(self.counts())
+        } else if self.is_filtered() {
+            heading(theme, self.title()).title(self.counts())
+        } else {
+            Block::new()
         };
         let [header, body] =
             Layout::vertical([Constraint::Length(1), Constraint::Fill(1)]).areas(block.inner(area));
         frame.render_widget(block, area);
+
         let rows = selection.place(frame, body, self.context, &self.ids());
         let rows: Vec<(Rect, &Member)> =
             rows.into_iter().map(|(row, index)| (row, self.members[index])).collect();
@@ -147,20 +155,26 @@ impl<'a> DropletTable<'a> {
         rows: &[(Rect, &Member)],
         selected: Option<u64>,
     ) {
-        let (theme, columns) = (self.context.theme(), self.columns(header.width));
+        let theme = self.context.theme();
+        let columns = self.columns(header.width);
         let layout =
-            Layout::horizontal(columns.iter().map(|(_, width)| Constraint::Length(*width)))
+            Layout::horizontal(columns.iter().map(|sized| Constraint::Length(sized.width)))
                 .spacing(SPACING);
+
         frame.buffer_mut().set_style(header, theme.label);
-        for (&(column, width), &title) in columns.iter().zip(layout.split(header).iter()) {
+        for (&SizedColumn { column, width }, &title) in
+            columns.iter().zip(layout.split(header).iter())
+        {
             frame.render_widget(self.column_title(column, width), title);
             self.context.target(title, Target::Column(column));
             self.draw_column(frame, title, rows, column);
         }
+
         if let Some((row, _)) =
             rows.iter().find(|(_, member)| selected == Some(member.droplet.id.0))
         {
-            frame.buffer_mut().set_style(Rect { width: columns[0].1, ..*row }, theme.selected);
+            let name_cell = Rect { width: columns[0].width, ..*row };
+            frame.buffer_mut().set_style(name_cell, theme.selected);
         }
     }
 
@@ -172,23 +186,16 @@ impl<'a> DropletTable<'a> {
         column: Column,
     ) {
         for (row, member) in rows {
-            frame.buffer_mut().set_line(
-                title.x,
-                row.y,
-                &self.cell(member, column, title.width),
-                title.width,
-            );
+            let cell = self.cell(member, column, title.width);
+            frame.buffer_mut().set_line(title.x, row.y, &cell, title.width);
         }
+
         if let Column::Metric(metric) = column
             && let Some(area) = chart_area(metric, title)
         {
+            let places = rows.iter().map(|(row, _)| Rect { y: row.y, ..area });
             let members: Vec<&Member> = rows.iter().map(|(_, member)| *member).collect();
-            self.draw_charts(
-                frame,
-                rows.iter().map(|(row, _)| Rect { y: row.y, ..area }),
-                &members,
-                metric,
-            );
+            self.draw_charts(frame, places, &members, metric);
         }
     }
 
@@ -224,11 +231,14 @@ impl<'a> DropletTable<'a> {
 
     fn column_title(&self, column: Column, width: u16) -> Line<'static> {
         let settings = self.context.settings;
-        let arrow = match settings.is_reversed {
-            _ if settings.sort != Some(column) => "",
-            true => "▼",
-            false => "▲",
+        let arrow = if settings.sort != Some(column) {
+            ""
+        } else if settings.is_reversed {
+            "▼"
+        } else {
+            "▲"
         };
+
         let title = format!("{}{arrow}", column.title());
         match column {
             Column::Metric(metric) => {
@@ -239,7 +249,8 @@ impl<'a> DropletTable<'a> {
     }
 
     fn cell(&self, member: &Member, column: Column, width: u16) -> Line<'static> {
-        let (context, droplet) = (self.context, &member.droplet);
+        let context = self.context;
+        let droplet = &member.droplet;
         match column {
             Column::Name if self.column_set == ColumnSet::Account => {
                 format!("  {}", fit_name(&droplet.name, usize::from(width).saturating_sub(2)))
@@ -271,11 +282,11 @@ impl<'a> DropletTable<'a> {
     }
 
     fn status(&self, member: &Member) -> Span<'static> {
-        let (cluster, theme) = (self.context.cluster, self.context.theme());
-        self.outdated_status(member).map_or_else(
-            || Status::of_droplet(member, cluster).span(theme),
-            |text| Span::styled(text, theme.label),
-        )
+        let theme = self.context.theme();
+        match self.outdated_status(member) {
+            Some(text) => Span::styled(text, theme.label),
+            None => Status::of_droplet(member, self.context.cluster).span(theme),
+        }
     }
 
     /// Returns the status during an outage of the API, or of a droplet that only exists in the
@@ -287,50 +298,51 @@ impl<'a> DropletTable<'a> {
         {
             return Some("○ removed".to_owned());
         }
-        stale_for(cluster, self.context.now)
-            .map(|_| format!("~ {}", Status::of_droplet(member, cluster).text))
+        let is_stale = stale_for(cluster, self.context.now).is_some();
+        is_stale.then(|| format!("~ {}", Status::of_droplet(member, cluster).text))
     }
 
     fn note(&self, member: &Member) -> String {
+        let id = member.droplet.id;
         if self.column_set == ColumnSet::Account {
-            let mut findings = self
-                .context
-                .cluster
-                .findings
-                .iter()
-                .filter(|finding| finding.droplet == Some(member.droplet.id));
-            return findings
-                .find_map(|finding| label(&finding.kind))
-                .unwrap_or_default()
-                .to_owned();
+            let findings = self.context.cluster.findings.iter();
+            let text = findings
+                .filter(|finding| finding.droplet == Some(id))
+                .find_map(|finding| label(&finding.kind));
+            return text.unwrap_or_default().to_owned();
         }
-        let anomaly =
-            self.context.live.and_then(|live| live.anomalies_of(member.droplet.id).next());
-        anomaly
-            .map(Anomaly::to_string)
-            .or_else(|| self.outliers.find(member).map(Oddity::text))
-            .unwrap_or_default()
+
+        if let Some(live) = self.context.live
+            && let Some(anomaly) = live.anomalies_of(id).next()
+        {
+            return anomaly.to_string();
+        }
+        self.outliers.find(member).map(Oddity::text).unwrap_or_default()
     }
 
     /// Returns its busiest program. Without a sample, returns the age of the API's values and the
     /// reason.
     fn activity(&self, member: &Member, width: u16) -> Span<'static> {
-        let (context, theme) = (self.context, self.context.theme());
-        let Some(live) = context.live.filter(|_| check_running(&member.droplet).is_ok()) else {
+        let context = self.context;
+        let theme = self.context.theme();
+        let Some(live) = context.live else { return Span::default() };
+        if check_running(&member.droplet).is_err() {
             return Span::default();
-        };
+        }
+
         if let Err(silence) = live.timeline.sample(&member.droplet) {
             let has_values = Value::of_droplet(context, Metric::Cpu, member).get().is_some();
-            let time =
-                member.last_sample.filter(|_| has_values).map(|at| age(elapsed(at, context.now)));
-            let text =
-                time.map_or_else(|| silence.to_string(), |time| format!("{time} old: {silence}"));
+            let text = match member.last_sample {
+                Some(at) if has_values => {
+                    format!("{} old: {silence}", age(elapsed(at, context.now)))
+                }
+                _ => silence.to_string(),
+            };
             return Span::styled(fit(&text, width.into()), theme.label);
         }
-        let text = fit(
-            &busiest_program(member, context).map_or(UNKNOWN.to_owned(), ProgramUsage::summary),
-            width.into(),
-        );
+
+        let program = busiest_program(member, context);
+        let text = fit(&program.map_or(UNKNOWN.to_owned(), ProgramUsage::summary), width.into());
         let is_runaway = live
             .anomalies_of(member.droplet.id)
             .any(|anomaly| matches!(anomaly, Anomaly::Runaway { .. }));
@@ -345,50 +357,60 @@ impl<'a> DropletTable<'a> {
         members: &[&Member],
         metric: Metric,
     ) {
-        let (context, period) = (self.context, Period::new(self.context));
-        let live = context.live.zip(Gauge::of(metric));
-        let values = |graph: Graph, member: &Member| {
-            if let Some((live, gauge)) = live {
-                return Some(droplet_values(live, graph, gauge, member.droplet.id));
+        let context = self.context;
+        let period = Period::new(context);
+        let mut charts = Vec::new();
+        let mut peak = 0.0_f64;
+        for (place, member) in places.zip(members) {
+            let graph = Graph::new(place, context.options);
+            if let Some(values) = self.chart_values(member, metric, graph, period) {
+                peak = peak.max(highest(&values));
+                charts.push((graph, values));
             }
-            let values = period.values(
-                value::series(context.cluster, metric, Some(member))?,
-                graph.capacity().into(),
-                metric.busy(),
-            );
-            Some(end_with(values, Value::new(context, metric, Some(member)).get()))
+        }
+
+        let live_gauge = if context.live.is_some() { Gauge::of(metric) } else { None };
+        let top = match live_gauge {
+            Some(gauge) if gauge.is_percent() => 100.0,
+            _ => MetricLimits::new(metric, &context.cluster.policy).top(peak),
         };
-        let graphs = places.map(|place| Graph::new(place, context.options));
-        let charts: Vec<_> = graphs
-            .zip(members)
-            .filter_map(|(graph, it)| Some((graph, values(graph, it)?)))
-            .collect();
-        let peak = charts.iter().map(|(_, values)| highest(values)).fold(0.0, f64::max);
-        let is_percent = live.is_some_and(|(_, gauge)| gauge.is_percent());
-        let top = if is_percent {
-            100.0
-        } else {
-            MetricLimits::new(metric, &context.cluster.policy).top(peak)
-        };
-        let style = &|_, number| value::style(context, metric, number, live.is_some());
+        let style = &|_, number| value::style(context, metric, number, live_gauge.is_some());
         for (graph, values) in charts {
             graph.draw(frame.buffer_mut(), &Curve { values: &values, top, style });
         }
     }
 
+    /// Returns the live samples of a droplet while they are read, or else those of the API.
+    fn chart_values(
+        &self,
+        member: &Member,
+        metric: Metric,
+        graph: Graph,
+        period: Period,
+    ) -> Option<Vec<Option<f64>>> {
+        if let Some(live) = self.context.live
+            && let Some(gauge) = Gauge::of(metric)
+        {
+            return Some(droplet_values(live, graph, gauge, member.droplet.id));
+        }
+
+        let series = value::series(self.context.cluster, metric, Some(member))?;
+        let values = period.values(series, graph.capacity().into(), metric.busy());
+        let current = Value::new(self.context, metric, Some(member)).get();
+        Some(end_with(values, current))
+    }
+
     /// Returns true if a release has left the droplets with different versions.
     fn has_versions(&self) -> bool {
-        let Some(observation) =
-            self.context.cluster.observation.as_ref().filter(|seen| seen.release.is_some())
-        else {
+        let Some(observation) = &self.context.cluster.observation else { return false };
+        if observation.release.is_none() {
             return false;
-        };
-        let mut images = observation
-            .members
-            .iter()
-            .filter(|m| m.role != Role::Guest)
-            .map(|m| observation.image_of(m));
-        images.next().is_some_and(|first| images.any(|image| image != first))
+        }
+
+        let managed = observation.members.iter().filter(|member| member.role != Role::Guest);
+        let mut images = managed.map(|member| observation.image_of(member));
+        let Some(first) = images.next() else { return false };
+        images.any(|image| image != first)
     }
 }
 
@@ -435,32 +457,36 @@ pub fn public_address(member: &Member) -> Option<&str> {
 
 /// Returns the droplets as they are listed, with all columns.
 pub fn droplet_records(context: &Context) -> Records {
-    let (columns, table) = (Column::all(), DropletTable::new(context));
+    let columns = Column::all();
+    let table = DropletTable::new(context);
     let names = ["id", "name"].into_iter().chain(columns.iter().map(|column| column.key()));
-    let row = |member: &&Member| {
-        let droplet = &member.droplet;
-        let value = |column: &Column| match column {
-            Column::Name => json!(droplet.name),
-            // Programs read this, and know the word of version 0.2.0.
-            Column::Status if member.is_finishing() => json!("draining"),
-            Column::Status => json!(Status::of_droplet(member, context.cluster).text),
-            Column::Role => json!(member.role),
-            Column::Metric(metric) => json!(Value::of_droplet(context, *metric, member).get()),
-            Column::Age => json!(elapsed(droplet.created_at, observed_at(context)).as_secs()),
-            Column::Price => json!(droplet.size.price.map(|price| price.monthly)),
-            Column::Address => json!(public_address(member)),
-            Column::Program => {
-                json!(busiest_program(member, context).map(|program| &*program.name))
-            }
-            Column::Note => json!(table.note(member)),
-            Column::Version => json!(version(member, context)),
-        };
-        [json!(droplet.id), json!(droplet.name)]
-            .into_iter()
-            .chain(columns.iter().map(value))
-            .collect()
-    };
-    Records::new(names, table.members.iter().map(row).collect::<Vec<_>>())
+    let rows = table.members.iter().map(|member| {
+        let mut row = vec![json!(member.droplet.id), json!(member.droplet.name)];
+        row.extend(columns.iter().map(|column| exported_value(&table, member, *column)));
+        row
+    });
+    Records::new(names, rows)
+}
+
+fn exported_value(table: &DropletTable, member: &Member, column: Column) -> serde_json::Value {
+    let context = table.context;
+    let droplet = &member.droplet;
+    match column {
+        Column::Name => json!(droplet.name),
+        // Scripts that read the export expect the word that version 0.2.0 used.
+        Column::Status if member.is_finishing() => json!("draining"),
+        Column::Status => json!(Status::of_droplet(member, context.cluster).text),
+        Column::Role => json!(member.role),
+        Column::Metric(metric) => json!(Value::of_droplet(context, metric, member).get()),
+        Column::Age => json!(elapsed(droplet.created_at, observed_at(context)).as_secs()),
+        Column::Price => json!(droplet.size.price.map(|price| price.monthly)),
+        Column::Address => json!(public_address(member)),
+        Column::Program => {
+            json!(busiest_program(member, context).map(|program| &*program.name))
+        }
+        Column::Note => json!(table.note(member)),
+        Column::Version => json!(version(member, context)),
+    }
 }
 
 /// Returns the metrics that grow with the work of a droplet.

@@ -37,7 +37,7 @@ pub(super) fn sort<'a>(
     let key = |member| SortKey::new(member, column, context, outliers);
     let mut keyed: Vec<(SortKey, &Member)> =
         members.into_iter().map(|member| (key(member), member)).collect();
-    keyed.stable_sort_by(|(a, _), (b, _)| a.compare(b, context.settings.is_reversed));
+    keyed.stable_sort_by(|(left, _), (right, _)| left.compare(right, context.settings.is_reversed));
     keyed.into_iter().map(|(_, member)| member).collect()
 }
 
@@ -50,6 +50,28 @@ fn matches(member: &Member, context: &Context, wanted: &str) -> bool {
         || contains(member.role.word())
         || member.droplet.addresses.iter().any(|address| contains(&address.ip))
         || member.droplet.tags.iter().any(|tag| contains(tag))
+}
+
+/// Ranks errors above warnings, and those above a droplet that only differs from the others.
+fn importance(member: &Member, context: &Context, outliers: &Outliers) -> u8 {
+    // This skips the status of serving droplets, because there may be thousands.
+    let mut worst = if member.serves() {
+        Level::Info
+    } else {
+        Status::of_droplet(member, context.cluster).level
+    };
+    if let Some(live) = context.live {
+        for anomaly in live.anomalies_of(member.droplet.id) {
+            worst = worst.max(level(anomaly));
+        }
+    }
+
+    match worst {
+        Level::Error => 3,
+        Level::Warning => 2,
+        _ if outliers.find(member).is_some() => 1,
+        _ => 0,
+    }
 }
 
 /// What a droplet is sorted by. It is calculated once per droplet, because there may be thousands.
@@ -65,33 +87,18 @@ impl SortKey {
             Column::Name => Self::Text(member.droplet.name.to_lowercase()),
             Column::Version => Self::Text(version(member, context).unwrap_or_default()),
             Column::Program => Self::Text(
-                busiest_program(member, context).map(|it| it.name.to_string()).unwrap_or_default(),
+                busiest_program(member, context)
+                    .map(|program| program.name.to_string())
+                    .unwrap_or_default(),
             ),
             Column::Role => Self::Text(member.role.word().to_owned()),
             Column::Address => {
                 Self::Address(public_address(member).and_then(|address| address.parse().ok()))
             }
-            // The worst first.
-            Column::Status => Self::Number(Some(-f64::from(
-                Status::of_droplet(member, context.cluster).level as u8,
-            ))),
-            Column::Note => {
-                // Most droplets are healthy, and there may be thousands.
-                let status = if member.serves() {
-                    Level::Info
-                } else {
-                    Status::of_droplet(member, context.cluster).level
-                };
-                let anomalies =
-                    context.live.into_iter().flat_map(|live| live.anomalies_of(member.droplet.id));
-                let level = anomalies.map(level).fold(status, Level::max);
-                let importance = if level >= Level::Warning {
-                    level as u8
-                } else {
-                    outliers.find(member).is_some().into()
-                };
-                Self::Number(Some(-f64::from(importance)))
+            Column::Status => {
+                Self::worst_first(Status::of_droplet(member, context.cluster).level as u8)
             }
+            Column::Note => Self::worst_first(importance(member, context, outliers)),
             Column::Metric(metric) => {
                 Self::Number(Value::of_droplet(context, metric, member).get())
             }
@@ -100,15 +107,21 @@ impl SortKey {
         }
     }
 
+    fn worst_first(importance: u8) -> Self {
+        Self::Number(Some(-f64::from(importance)))
+    }
+
+    fn is_unknown(&self) -> bool {
+        matches!(self, Self::Number(None) | Self::Address(None))
+    }
+
     /// Unknown values come last in both directions.
     fn compare(&self, other: &Self, is_reversed: bool) -> Ordering {
         let ordering = match (self, other) {
-            (Self::Number(Some(a)), Self::Number(Some(b))) => a.total_cmp(b),
-            (Self::Number(a), Self::Number(b)) => return a.is_none().cmp(&b.is_none()),
-            (Self::Address(Some(a)), Self::Address(Some(b))) => a.cmp(b),
-            (Self::Address(a), Self::Address(b)) => return a.is_none().cmp(&b.is_none()),
-            (Self::Text(a), Self::Text(b)) => a.cmp(b),
-            _ => Ordering::Equal,
+            (Self::Number(Some(left)), Self::Number(Some(right))) => left.total_cmp(right),
+            (Self::Address(Some(left)), Self::Address(Some(right))) => left.cmp(right),
+            (Self::Text(left), Self::Text(right)) => left.cmp(right),
+            _ => return self.is_unknown().cmp(&other.is_unknown()),
         };
         if is_reversed { ordering.reverse() } else { ordering }
     }

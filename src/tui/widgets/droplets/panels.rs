@@ -1,8 +1,10 @@
 //! A panel with a chart for each droplet, instead of a row.
 
+use std::cmp::Reverse;
+
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Margin, Rect};
-use ratatui::style::Stylize;
+use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 
 use super::{DropletTable, observed_at, version};
@@ -17,8 +19,13 @@ use crate::tui::widgets::live::level;
 use crate::tui::widgets::{RowSelection, Value, boxed_panel};
 
 /// The smallest panel has two rows for its chart.
-const MIN_SIZE: (u16, u16) = (28, 6);
+const MIN_HEIGHT: u16 = 6;
+const MIN_WIDTH: u16 = 28;
 const MAX_HEIGHT: u16 = 14;
+
+/// The columns of corners, spaces and symbols in the upper and the lower border.
+const AROUND_NAME: usize = 7;
+const AROUND_VERSION: usize = 5;
 
 /// The columns of a panel for each of its rows that look best.
 const BEST_SHAPE: u16 = 4;
@@ -34,19 +41,17 @@ impl PanelGrid {
     /// Returns the arrangement with the largest panels, or `None` if this many do not fit.
     pub fn new(count: usize, width: u16, height: u16) -> Option<Self> {
         let count = u16::try_from(count).ok()?;
-        let grid = |columns| {
+        let max_columns = count.min(width / MIN_WIDTH);
+        let grids = (1..=max_columns).map(|columns| {
             let rows = count.div_ceil(columns);
             Self { columns, rows, panel_height: (height / rows).min(MAX_HEIGHT) }
-        };
-        let grids = (1..=count.min(width / MIN_SIZE.0))
-            .map(grid)
-            .filter(|grid| grid.panel_height >= MIN_SIZE.1);
-        grids.max_by_key(|grid| {
-            (
-                (width / grid.columns).min(grid.panel_height * BEST_SHAPE),
-                u16::MAX - grid.columns * grid.rows,
-                grid.columns,
-            )
+        });
+
+        // Among equally large panels, fewer empty places win, and then more columns.
+        grids.filter(|grid| grid.panel_height >= MIN_HEIGHT).max_by_key(|grid| {
+            let useful_width = (width / grid.columns).min(grid.panel_height * BEST_SHAPE);
+            let places = grid.columns * grid.rows;
+            (useful_width, Reverse(places), grid.columns)
         })
     }
 
@@ -73,18 +78,16 @@ impl DropletTable<'_> {
         grid: PanelGrid,
         selection: &mut RowSelection,
     ) {
+        // This tells the selection that all panels are visible.
         selection.visible_rows(&self.ids(), self.members.len());
         let has_versions = self.has_versions();
+
         let mut charts = Vec::new();
         for (member, place) in self.members.iter().zip(grid.places(area)) {
             self.context.target(place, Target::Row(member.droplet.id.0));
-            self.draw_frame(
-                frame,
-                place,
-                member,
-                selection.id() == Some(member.droplet.id.0),
-                has_versions,
-            );
+            let is_selected = selection.id() == Some(member.droplet.id.0);
+            self.draw_frame(frame, place, member, is_selected, has_versions);
+
             let rows = [Constraint::Fill(1), Constraint::Length(1), Constraint::Length(1)];
             let [chart, meters, summary] =
                 Layout::vertical(rows).areas(place.inner(Margin::new(2, 1)));
@@ -106,38 +109,51 @@ impl DropletTable<'_> {
         is_selected: bool,
         has_version: bool,
     ) {
-        let (context, theme) = (self.context, self.context.theme());
+        let context = self.context;
+        let theme = self.context.theme();
         let cpu = Line::from(vec![
             Span::styled(" CPU ", theme.label),
             Value::of_droplet(context, Metric::Cpu, member).span(context),
             " ".into(),
         ]);
-        let name =
-            fit_name(&member.droplet.name, usize::from(area.width).saturating_sub(cpu.width() + 7))
-                .bold();
-        let name = if is_selected { name.patch_style(theme.selected) } else { name };
-        let status = self.status(member);
+        let name_room = usize::from(area.width).saturating_sub(cpu.width() + AROUND_NAME);
+        let name = fit_name(&member.droplet.name, name_room).bold();
+        let mut title =
+            Line::from(if is_selected { name.patch_style(theme.selected) } else { name });
+
         // The usual status needs no words.
-        let (title, status) = if Status::of_droplet(member, context.cluster).level == Level::Done
-            && self.outdated_status(member).is_none()
-        {
-            (Line::from(vec![name, Span::styled(" ●", theme.ok)]), Line::default())
+        let is_healthy = Status::of_droplet(member, context.cluster).level == Level::Done;
+        let mut status = Line::default();
+        if is_healthy && self.outdated_status(member).is_none() {
+            title.push_span(Span::styled(" ●", theme.ok));
         } else {
-            (name.into(), Line::from(vec![" ".into(), status, " ".into()]))
-        };
-        let room = usize::from(area.width).saturating_sub(status.width() + 5);
-        let version = has_version.then(|| version(member, context)).flatten();
-        let version =
-            version.map_or_else(String::new, |version| format!(" {} ", fit_name(&version, room)));
-        let worst =
-            context.live.and_then(|live| live.anomalies_of(member.droplet.id).map(level).max());
+            status = Line::from(vec![" ".into(), self.status(member), " ".into()]);
+        }
+
+        let mut version_label = String::new();
+        if has_version && let Some(version) = version(member, context) {
+            let room = usize::from(area.width).saturating_sub(status.width() + AROUND_VERSION);
+            version_label = format!(" {} ", fit_name(&version, room));
+        }
+
         let block = boxed_panel(theme, title)
-            .border_style(worst.map_or(theme.border, |level| theme.level(level).1));
-        let block = block
+            .border_style(self.border_style(member))
             .title(cpu.right_aligned())
             .title_bottom(status)
-            .title_bottom(Line::from(version).right_aligned());
+            .title_bottom(Line::from(version_label).right_aligned());
         frame.render_widget(block, area);
+    }
+
+    /// Returns the style of the droplet's worst anomaly, or the usual one.
+    fn border_style(&self, member: &Member) -> Style {
+        let theme = self.context.theme();
+        if let Some(live) = self.context.live
+            && let Some(worst) = live.anomalies_of(member.droplet.id).map(level).max()
+        {
+            let (_, style) = theme.level(worst);
+            return style;
+        }
+        theme.border
     }
 
     fn meter(
@@ -147,17 +163,20 @@ impl DropletTable<'_> {
         label: &'static str,
         width: u16,
     ) -> Line<'static> {
-        let (theme, value) =
-            (self.context.theme(), Value::of_droplet(self.context, metric, member));
+        let theme = self.context.theme();
+        let value = Value::of_droplet(self.context, metric, member);
         let number = value.span(self.context);
-        let length = usize::from(width).saturating_sub(label.len() + 2 + number.width().max(3));
+        // The number is right-aligned, with at least one space in front.
+        let gap = 4_usize.saturating_sub(number.width()).max(1);
+
+        let length = usize::from(width).saturating_sub(label.len() + 1 + gap + number.width());
         let filled = value.get().map_or(0, |percent| height(percent / 100.0, length));
-        let rest = if self.context.options.ascii { " " } else { "─" }.repeat(length - filled);
+        let track = if self.context.options.ascii { " " } else { "─" };
         Line::from(vec![
             Span::styled(format!("{label} "), theme.label),
             Span::styled("━".repeat(filled), number.style),
-            Span::styled(rest, theme.border),
-            " ".repeat(4_usize.saturating_sub(number.width()).max(1)).into(),
+            Span::styled(track.repeat(length - filled), theme.border),
+            " ".repeat(gap).into(),
             number,
         ])
     }
@@ -165,37 +184,41 @@ impl DropletTable<'_> {
     /// Draws what it is doing and its traffic. Without live samples, draws how it differs, or its
     /// age and its price.
     fn draw_summary(&self, frame: &mut Frame, area: Rect, member: &Member) {
-        let (context, theme, droplet) = (self.context, self.context.theme(), &member.droplet);
-        let (left, right) = if let Some(live) = context.live {
-            let sample = live.timeline.sample(droplet).ok();
-            let traffic = sample
-                .and_then(|sample| sample.get(Gauge::Inbound).zip(sample.get(Gauge::Outbound)));
-            let unit = Unit::MegabitsPerSecond;
-            let traffic = traffic.map(|(inbound, outbound)| {
-                format!("↓{} ↑{}", unit.format_number(inbound), unit.format(outbound))
-            });
-            (self.activity(member, area.width), traffic.unwrap_or_default())
+        let (left, right) = if self.context.live.is_some() {
+            (self.activity(member, area.width), self.traffic(member).unwrap_or_default())
         } else {
-            let left = match self.note(member) {
-                note if note.is_empty() => Span::styled(
-                    format!("{} old", age(elapsed(droplet.created_at, observed_at(context)))),
-                    theme.label,
-                ),
-                note => Span::styled(fit(&note, area.width.into()), theme.warning),
-            };
-            (
-                left,
-                droplet
-                    .size
-                    .price
-                    .map_or(UNKNOWN.to_owned(), |price| format!("{}/mo", dollars(price.monthly))),
-            )
+            (self.note_or_age(member, area.width), monthly_price(member))
         };
-        let right = Span::styled(right, theme.label).into_right_aligned_line();
+
+        let right = Span::styled(right, self.context.theme().label).into_right_aligned_line();
         if left.width() + right.width() < area.width.into() {
             frame.render_widget(right, area);
         }
         frame.render_widget(left, area);
+    }
+
+    fn traffic(&self, member: &Member) -> Option<String> {
+        let sample = self.context.live?.timeline.sample(&member.droplet).ok()?;
+        let inbound = Unit::MegabitsPerSecond.format_number(sample.get(Gauge::Inbound)?);
+        let outbound = Unit::MegabitsPerSecond.format(sample.get(Gauge::Outbound)?);
+        Some(format!("↓{inbound} ↑{outbound}"))
+    }
+
+    fn note_or_age(&self, member: &Member, width: u16) -> Span<'static> {
+        let theme = self.context.theme();
+        let note = self.note(member);
+        if !note.is_empty() {
+            return Span::styled(fit(&note, width.into()), theme.warning);
+        }
+        let age = age(elapsed(member.droplet.created_at, observed_at(self.context)));
+        Span::styled(format!("{age} old"), theme.label)
+    }
+}
+
+fn monthly_price(member: &Member) -> String {
+    match member.droplet.size.price {
+        Some(price) => format!("{}/mo", dollars(price.monthly)),
+        None => UNKNOWN.to_owned(),
     }
 }
 
