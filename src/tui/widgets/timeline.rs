@@ -10,8 +10,9 @@ use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Style, Stylize};
 use ratatui::text::Span;
 
+use super::chart::write_into_border;
 use super::graph::{Curve, Graph, highest};
-use super::lanes::{GAP, LaneRows};
+use super::lanes::{GAP, LaneRow, LaneRows};
 use super::{ChartSubject, Period, note, panel, value};
 use crate::model::cluster::{Busy, DropletId, Metric, Series, elapsed, format_duration};
 use crate::tui::format::{UNKNOWN, fit};
@@ -22,6 +23,9 @@ use crate::tui::view::{Context, Target};
 const MIN_CHART: u16 = 2;
 const MAX_CHART: u16 = 9;
 const MAX_LANES: u16 = 13;
+
+/// This many charts are drawn however low the panel is.
+const ESSENTIAL_CHARTS: usize = 2;
 
 /// The columns of the names beside the charts.
 const MIN_LABEL: u16 = 9;
@@ -45,28 +49,141 @@ struct Strip<'a> {
     subject: ChartSubject,
 }
 
+impl<'a> Strip<'a> {
+    /// Returns `None` if there are no samples.
+    fn new(subject: ChartSubject, context: &Context<'a>) -> Option<Self> {
+        let cluster = context.cluster;
+        let series = match subject {
+            ChartSubject::Droplets => Cow::Borrowed(&cluster.history.serving),
+            ChartSubject::Total(metric) => match recorded_series(context, metric) {
+                Some(recorded) if metric == Metric::Requests => Cow::Borrowed(recorded),
+                _ => Cow::Owned(value::total(cluster, metric)),
+            },
+            ChartSubject::Metric(metric) => match recorded_series(context, metric) {
+                Some(recorded) => Cow::Borrowed(recorded),
+                None => Cow::Borrowed(value::series(cluster, metric, None)?),
+            },
+        };
+        if series.is_empty() {
+            return None;
+        }
+
+        let name = match subject {
+            ChartSubject::Droplets => "Droplets",
+            ChartSubject::Total(Metric::Requests) => "Requests",
+            ChartSubject::Total(metric) => metric.key(),
+            ChartSubject::Metric(Metric::Errors) => "Errors",
+            ChartSubject::Metric(Metric::ResponseTime) => "Response",
+            ChartSubject::Metric(metric) => metric.title(),
+        };
+        Some(Self { name, series, subject })
+    }
+
+    /// Returns the value that was measured in the column of a moment.
+    fn value_at(&self, at: Timestamp, period: Period, columns: usize) -> Option<f64> {
+        let peaks = match self.subject {
+            ChartSubject::Droplets => period.counts(&self.series, columns),
+            _ => period.peaks(&self.series, columns, Busy::High),
+        };
+        peaks[period.column_of(at, columns)?]
+    }
+
+    fn format(&self, value: f64) -> String {
+        match self.subject {
+            ChartSubject::Droplets => format!("{value:.0}"),
+            ChartSubject::Total(metric) | ChartSubject::Metric(metric) => metric.format(value),
+        }
+    }
+
+    fn style(&self, value: f64, context: &Context) -> Style {
+        let theme = context.theme();
+        match self.subject {
+            ChartSubject::Droplets => theme.capacity,
+            ChartSubject::Total(_) => theme.calm,
+            ChartSubject::Metric(metric) => {
+                let limits = MetricLimits::new(metric, &context.cluster.policy);
+                let style = theme.zone(limits.zone(value));
+                if metric == Metric::Errors && style == theme.busy { theme.error } else { style }
+            }
+        }
+    }
+
+    fn draw_graph(&self, frame: &mut Frame, area: Rect, period: Period, context: &Context) {
+        let graph = Graph::new(area, context.options);
+        let values = match self.subject {
+            ChartSubject::Droplets => period.counts(&self.series, graph.capacity().into()),
+            _ => period.values(&self.series, graph.capacity().into(), Busy::High),
+        };
+        let peak = highest(&values);
+        let top = match self.subject {
+            ChartSubject::Droplets => peak + 0.5,
+            ChartSubject::Total(_) => peak.max(1.0) * 1.05,
+            ChartSubject::Metric(metric) => {
+                MetricLimits::new(metric, &context.cluster.policy).top(peak)
+            }
+        };
+
+        // The whole column of an error is red, so that a low chart shows it, too.
+        let shows_errors = self.subject == ChartSubject::Metric(Metric::Errors);
+        let style = &|index: usize, height| match values[index] {
+            Some(value) if shows_errors => self.style(value, context),
+            _ => self.style(height, context),
+        };
+        graph.draw(frame.buffer_mut(), &Curve { values: &values, top, style });
+    }
+}
+
+/// How the charts and the lanes share the rows.
+struct Heights {
+    charts: u16,
+    lanes: u16,
+    has_lane_title: bool,
+}
+
+impl Heights {
+    fn new(total: u16, chart_count: usize, lane_count: u16) -> Self {
+        let for_charts = MIN_CHART * to_u16(chart_count.min(ESSENTIAL_CHARTS));
+        let room = total.saturating_sub(for_charts);
+        let lanes = lane_count.min(MAX_LANES).min(room);
+        let has_lane_title = lanes > 0 && room > lanes + MIN_CHART;
+        let charts = if has_lane_title { total - lanes - 1 } else { total - lanes };
+        Self { charts, lanes, has_lane_title }
+    }
+
+    fn max_charts(&self) -> usize {
+        usize::from(self.charts / (2 * MIN_CHART + 1)).max(ESSENTIAL_CHARTS)
+    }
+}
+
 impl Timeline {
     /// Sets the cursor, and moves the period if it does not contain the cursor.
     pub fn show(&mut self, context: &Context, cursor: Option<Timestamp>) {
-        let contains = |period: Period, at| {
-            at <= period.end && elapsed(at, period.end) < period.range * 19 / 20
-        };
-        let (present, range) = (Period::new(context), context.settings.range);
         self.cursor = cursor;
-        self.end = match cursor.filter(|at| *at < present.end) {
-            Some(at) if self.end.is_some() && contains(self.period(context), at) => self.end,
-            Some(at) if !contains(present, at) => {
-                at.checked_add(range / 2).ok().map(|end| end.min(present.end))
-            }
-            _ => None,
-        };
+        self.end = cursor.and_then(|at| self.end_for(at, context));
+    }
+
+    /// Returns the end of a period that shows a moment, or `None` if the present period does.
+    fn end_for(&self, at: Timestamp, context: &Context) -> Option<Timestamp> {
+        let present = Period::new(context);
+        if at >= present.end {
+            return None;
+        }
+        if self.end.is_some() && is_well_within(at, self.period(context)) {
+            return self.end;
+        }
+        if is_well_within(at, present) {
+            return None;
+        }
+
+        let centered = at.checked_add(context.settings.range / 2).ok()?;
+        Some(centered.min(present.end))
     }
 
     pub fn period(&self, context: &Context) -> Period {
-        self.end.map_or_else(
-            || Period::new(context),
-            |end| Period { end, range: context.settings.range },
-        )
+        match self.end {
+            Some(end) => Period { end, range: context.settings.range },
+            None => Period::new(context),
+        }
     }
 
     /// Returns the time one column away. After the last one, that is the present.
@@ -76,13 +193,19 @@ impl Timeline {
         is_forward: bool,
         context: &Context,
     ) -> Option<Timestamp> {
-        let (period, columns) = (self.period(context), self.columns.max(1));
+        let period = self.period(context);
+        let columns = self.columns.max(1);
         let Some(from) = from else {
-            return period.start_of(columns - 1, columns).filter(|_| !is_forward);
+            return if is_forward { None } else { period.start_of(columns - 1, columns) };
         };
-        let column = period.range / u32::try_from(columns).ok()?;
-        let next = if is_forward { from.checked_add(column) } else { from.checked_sub(column) };
-        next.ok().filter(|at| !is_forward || *at <= Period::new(context).end)
+
+        let step = period.range / u32::try_from(columns).ok()?;
+        if is_forward {
+            let present = Period::new(context).end;
+            from.checked_add(step).ok().filter(|next| *next <= present)
+        } else {
+            from.checked_sub(step).ok()
+        }
     }
 
     /// Returns how much of the room it can use.
@@ -98,224 +221,187 @@ impl Timeline {
         context: &Context,
         marked: Option<DropletId>,
     ) {
-        let (theme, period) = (context.theme(), self.period(context));
-        let (lanes, inner) = (LaneRows::new(context, period), panel(theme, "").inner(area));
+        let inner = panel(context.theme(), "").inner(area);
         if inner.is_empty() {
             return;
         }
+
+        let lanes = LaneRows::new(context, self.period(context));
         let mut strips = strips(context, lanes.count() > 0);
-        let most = inner.height.saturating_sub(MIN_CHART * rows(strips.len().min(2)));
-        let lane_rows = lanes.count().min(MAX_LANES).min(most);
-        let has_title = lane_rows > 0 && most > lane_rows + MIN_CHART;
-        let charts = inner.height - lane_rows - u16::from(has_title);
-        strips.truncate(usize::from(charts / (2 * MIN_CHART + 1)).max(2));
-        let label = lanes.name_width().max(MIN_LABEL) + 1;
-        let values = Rect { x: inner.x + label, width: inner.width.saturating_sub(label), ..inner };
-        let rows = lanes.rows(lane_rows.into(), values.width.into(), marked);
-        let has_gap =
-            rows.iter().flat_map(|(_, cells)| &cells.spans).any(|cell| cell.content == GAP);
-        let problem = context.recorded.and_then(|past| past.problem.clone());
-        let notes: Vec<String> =
-            problem.into_iter().chain(has_gap.then(|| format!("{GAP} not recorded"))).collect();
-        frame.render_widget(
-            panel(theme, self.title(context).bold())
-                .title(note(Span::styled(notes.join(" · "), theme.label))),
-            area,
-        );
-        let places = Layout::vertical(vec![Constraint::Fill(1); strips.len()])
-            .split(Rect { height: charts, ..inner });
+        let heights = Heights::new(inner.height, strips.len(), lanes.count());
+        strips.truncate(heights.max_charts());
+
+        let label_width = lanes.name_width().max(MIN_LABEL) + 1;
+        let values = beside_label(inner, label_width);
+        let lane_rows = lanes.rows(heights.lanes.into(), values.width.into(), marked);
+        self.draw_border(frame, area, context, &lane_rows);
+
+        let charts = Rect { height: heights.charts, ..inner };
+        let places = Layout::vertical(vec![Constraint::Fill(1); strips.len()]).split(charts);
         for (strip, place) in strips.iter().zip(places.iter()) {
-            self.draw_strip(frame, (*place, label), context, strip);
+            self.draw_strip(frame, *place, label_width, context, strip);
         }
-        let mut places = inner.rows().skip(charts.into());
-        if let Some(place) = has_title.then(|| places.next()).flatten() {
-            frame.render_widget(Span::styled("CPU of each droplet", theme.label), place);
+
+        let mut rows = inner.rows().skip(heights.charts.into());
+        if heights.has_lane_title
+            && let Some(row) = rows.next()
+        {
+            frame.render_widget(Span::styled("CPU of each droplet", context.theme().label), row);
         }
-        for ((name, cells), place) in rows.into_iter().zip(places) {
-            frame.render_widget(name, place);
-            frame.render_widget(cells, place.intersection(values));
+        for (LaneRow { name, cells }, row) in lane_rows.into_iter().zip(rows) {
+            frame.render_widget(name, row);
+            frame.render_widget(cells, row.intersection(values));
         }
+
         self.columns = values.width.into();
         self.draw_times(frame, values, context);
     }
 
+    fn draw_border(&self, frame: &mut Frame, area: Rect, context: &Context, lanes: &[LaneRow]) {
+        let mut notes = Vec::new();
+        if let Some(past) = context.recorded
+            && let Some(problem) = &past.problem
+        {
+            notes.push(problem.clone());
+        }
+        if lanes.iter().flat_map(|row| &row.cells.spans).any(|cell| cell.content == GAP) {
+            notes.push(format!("{GAP} not recorded"));
+        }
+
+        let theme = context.theme();
+        let note = note(Span::styled(notes.join(" · "), theme.label));
+        frame.render_widget(panel(theme, self.title(context).bold()).title(note), area);
+    }
+
     fn title(&self, context: &Context) -> String {
         let period = self.period(context);
-        let format = |at: Timestamp, format| {
-            at.to_zoned_datetime(context.options.zone.clone()).strftime(format).to_string()
+        let start = match period.end.checked_sub(period.range) {
+            Ok(start) if self.end.is_some() => start,
+            _ => return format!("Last {}", format_duration(period.range)),
         };
-        match period.end.checked_sub(period.range).ok().filter(|_| self.end.is_some()) {
-            Some(start) if period.range < DAY => {
-                format!("{} to {}", format(start, "%a %H:%M"), format(period.end, "%H:%M"))
-            }
-            Some(start) => {
-                format!("{} to {}", format(start, "%a %-d %b"), format(period.end, "%a %-d %b"))
-            }
-            None => format!("Last {}", format_duration(period.range)),
+
+        let time = |at, format| local_time(at, format, context);
+        if period.range < DAY {
+            format!("{} to {}", time(start, "%a %H:%M"), time(period.end, "%H:%M"))
+        } else {
+            format!("{} to {}", time(start, "%a %-d %b"), time(period.end, "%a %-d %b"))
         }
     }
 
     fn draw_strip(
         &self,
         frame: &mut Frame,
-        (area, label): (Rect, u16),
+        area: Rect,
+        label_width: u16,
         context: &Context,
         strip: &Strip,
     ) {
-        let (theme, period) = (context.theme(), self.period(context));
-        let place = Rect { x: area.x + label, width: area.width.saturating_sub(label), ..area };
-        let (graph, columns) = (Graph::new(place, context.options), usize::from(place.width));
-        let (values, peaks) = if strip.subject == ChartSubject::Droplets {
-            (
-                period.counts(&strip.series, graph.capacity().into()),
-                period.counts(&strip.series, columns),
-            )
-        } else {
-            let busy = Busy::High;
-            (
-                period.values(&strip.series, graph.capacity().into(), busy),
-                period.peaks(&strip.series, columns, busy),
-            )
+        let theme = context.theme();
+        let period = self.period(context);
+        let graph_area = beside_label(area, label_width);
+
+        let name = Span::styled(fit(strip.name, usize::from(label_width) - 1), theme.label);
+        let moment = self.cursor.unwrap_or(period.end);
+        let number = match strip.value_at(moment, period, graph_area.width.into()) {
+            Some(value) => Span::styled(strip.format(value), strip.style(value, context)),
+            None => Span::styled(UNKNOWN, theme.label),
         };
-        let current = period
-            .column_of(self.cursor.unwrap_or(period.end), columns)
-            .and_then(|index| peaks[index]);
-        let style = |value: f64| match strip.subject {
-            ChartSubject::Droplets => theme.capacity,
-            ChartSubject::Total(_) => theme.calm,
-            ChartSubject::Metric(metric) => {
-                match theme.zone(MetricLimits::new(metric, &context.cluster.policy).zone(value)) {
-                    style if metric == Metric::Errors && style == theme.busy => theme.error,
-                    style => style,
-                }
-            }
-        };
-        let (top, text) = match strip.subject {
-            ChartSubject::Droplets => {
-                (highest(&values) + 0.5, current.map(|count| format!("{count:.0}")))
-            }
-            ChartSubject::Total(metric) => {
-                (highest(&values).max(1.0) * 1.05, current.map(|it| metric.format(it)))
-            }
-            ChartSubject::Metric(metric) => {
-                let top = MetricLimits::new(metric, &context.cluster.policy).top(highest(&values));
-                (top, current.map(|it| metric.format(it)))
-            }
-        };
-        let number = Span::styled(
-            text.unwrap_or_else(|| UNKNOWN.to_owned()),
-            current.map_or(theme.label, style),
-        )
-        .bold();
-        for (text, row) in
-            [Span::styled(fit(strip.name, usize::from(label) - 1), theme.label), number]
-                .into_iter()
-                .zip(area.rows())
-        {
+        for (text, row) in [name, number.bold()].into_iter().zip(area.rows()) {
             frame.render_widget(text, row);
         }
-        // The whole column of an error is red, so that a low chart shows it, too.
-        let is_whole = strip.subject == ChartSubject::Metric(Metric::Errors);
-        let style =
-            &|index: usize, height| style(values[index].filter(|_| is_whole).unwrap_or(height));
-        graph.draw(frame.buffer_mut(), &Curve { values: &values, top, style });
+
+        strip.draw_graph(frame, graph_area, period, context);
     }
 
     /// Draws the cursor and the times in the lower border, and makes the columns clickable.
     fn draw_times(&self, frame: &mut Frame, values: Rect, context: &Context) {
-        let (theme, period) = (context.theme(), self.period(context));
+        let theme = context.theme();
+        let period = self.period(context);
         let format = if period.range > DAY { "%a %H:%M" } else { "%H:%M" };
-        let time = |at: Timestamp| {
-            at.to_zoned_datetime(context.options.zone.clone()).strftime(format).to_string()
-        };
-        let x_of = |at| Some(values.x + u16::try_from(period.column_of(at, self.columns)?).ok()?);
-        if let Some((at, x)) = self.cursor.and_then(|at| Some((at, x_of(at)?))) {
-            for position in (Rect { x, width: 1, ..values }).intersection(values).positions() {
-                let cell = &mut frame.buffer_mut()[position];
-                if cell.symbol() == " " {
-                    cell.set_symbol("│");
-                }
-                cell.set_style(Style::reset());
-            }
-            draw_time(
-                frame,
-                values,
-                x,
-                &Span::styled(format!(" {} ", time(at)), theme.selected).bold(),
-            );
+        let label =
+            |at, style| Span::styled(format!(" {} ", local_time(at, format, context)), style);
+        let x_of = |at| Some(values.x + to_u16(period.column_of(at, self.columns)?));
+
+        if let Some(at) = self.cursor
+            && let Some(x) = x_of(at)
+        {
+            draw_cursor(frame, values, x);
+            draw_time(frame, values, x, &label(at, theme.selected).bold());
         }
         if self.end.is_none() {
             draw_time(frame, values, values.right(), &Span::styled(" now ", theme.label));
         }
-        for at in
-            period.ticks((values.width / MIN_TIME_DISTANCE).max(3).into(), &context.options.zone)
-        {
-            x_of(at).inspect(|x| {
-                draw_time(frame, values, *x, &Span::styled(format!(" {} ", time(at)), theme.label))
-            });
+        let max_ticks = (values.width / MIN_TIME_DISTANCE).max(3);
+        for at in period.ticks(max_ticks.into(), &context.options.zone) {
+            if let Some(x) = x_of(at) {
+                draw_time(frame, values, x, &label(at, theme.label));
+            }
         }
+
         for (index, column) in values.columns().enumerate() {
-            period
-                .start_of(index, self.columns)
-                .inspect(|at| context.target(column, Target::Time(*at)));
+            if let Some(at) = period.start_of(index, self.columns) {
+                context.target(column, Target::Time(at));
+            }
         }
     }
 }
 
-fn rows(count: usize) -> u16 {
+/// Returns true if a moment is in a period, and not at its left edge.
+fn is_well_within(at: Timestamp, period: Period) -> bool {
+    at <= period.end && elapsed(at, period.end) < period.range * 19 / 20
+}
+
+fn beside_label(area: Rect, label_width: u16) -> Rect {
+    Rect { x: area.x + label_width, width: area.width.saturating_sub(label_width), ..area }
+}
+
+fn local_time(at: Timestamp, format: &str, context: &Context) -> String {
+    at.to_zoned_datetime(context.options.zone.clone()).strftime(format).to_string()
+}
+
+fn draw_cursor(frame: &mut Frame, values: Rect, x: u16) {
+    let column = Rect { x, width: 1, ..values }.intersection(values);
+    for position in column.positions() {
+        let cell = &mut frame.buffer_mut()[position];
+        if cell.symbol() == " " {
+            cell.set_symbol("│");
+        }
+        cell.set_style(Style::reset());
+    }
+}
+
+fn to_u16(count: usize) -> u16 {
     u16::try_from(count).unwrap_or(u16::MAX)
 }
 
 /// Writes a text into the border below a column, unless another one is in the way.
 fn draw_time(frame: &mut Frame, values: Rect, x: u16, text: &Span) {
-    let (width, y, buffer) = (rows(text.width()), values.bottom(), frame.buffer_mut());
+    let width = to_u16(text.width());
     let x = x.saturating_sub(width / 2).min(values.right().saturating_sub(width)).max(1);
-    if (x - 1..=x + width).all(|x| buffer.cell((x, y)).is_some_and(|cell| cell.symbol() == "─")) {
-        buffer.set_style(Rect { x, y, width, height: 1 }, Style::reset());
-        buffer.set_span(x, y, text, width);
-    }
+    write_into_border(frame, Rect { x, y: values.bottom(), width, height: 1 }, text);
 }
 
 /// Returns the charts that have a source, the most important first.
 fn strips<'a>(context: &Context<'a>, has_lanes: bool) -> Vec<Strip<'a>> {
-    let (cluster, replay) = (context.cluster, context.recorded.map(|past| &*past.replay));
-    let recorded = |metric| {
-        replay.and_then(|it| it.traffic.get(&metric).or(it.means.get(&metric))).map(Cow::Borrowed)
-    };
-    let traffic = recorded(Metric::Requests)
-        .map(|_| ChartSubject::Total(Metric::Requests))
-        .or_else(|| ChartSubject::traffic(context));
-    let metrics = [Metric::Errors, Metric::ResponseTime]
-        .into_iter()
-        .chain((!has_lanes).then_some(Metric::Cpu));
-    let subjects = traffic
-        .into_iter()
-        .chain((!has_lanes).then_some(ChartSubject::Droplets))
-        .chain(metrics.map(ChartSubject::Metric));
-    let strip = |subject| {
-        let (name, series) = match subject {
-            ChartSubject::Droplets => ("Droplets", Cow::Borrowed(&cluster.history.serving)),
-            ChartSubject::Total(Metric::Requests) if recorded(Metric::Requests).is_some() => {
-                ("Requests", recorded(Metric::Requests)?)
-            }
-            ChartSubject::Total(metric) => (
-                if metric == Metric::Requests { "Requests" } else { metric.key() },
-                Cow::Owned(value::total(cluster, metric)),
-            ),
-            ChartSubject::Metric(metric) => {
-                let name = match metric {
-                    Metric::Errors => "Errors",
-                    Metric::ResponseTime => "Response",
-                    other => other.title(),
-                };
-                (
-                    name,
-                    recorded(metric)
-                        .or_else(|| value::series(cluster, metric, None).map(Cow::Borrowed))?,
-                )
-            }
-        };
-        (!series.is_empty()).then_some(Strip { name, series, subject })
-    };
-    subjects.filter_map(strip).collect()
+    let mut subjects = Vec::new();
+    if recorded_series(context, Metric::Requests).is_some() {
+        subjects.push(ChartSubject::Total(Metric::Requests));
+    } else {
+        subjects.extend(ChartSubject::traffic(context));
+    }
+
+    let [errors, response_time, cpu] =
+        [Metric::Errors, Metric::ResponseTime, Metric::Cpu].map(ChartSubject::Metric);
+    if has_lanes {
+        // The lanes show the droplets and their CPU usage.
+        subjects.extend([errors, response_time]);
+    } else {
+        subjects.extend([ChartSubject::Droplets, errors, response_time, cpu]);
+    }
+    subjects.into_iter().filter_map(|subject| Strip::new(subject, context)).collect()
+}
+
+fn recorded_series<'a>(context: &Context<'a>, metric: Metric) -> Option<&'a Series> {
+    let replay = &context.recorded?.replay;
+    replay.traffic.get(&metric).or(replay.means.get(&metric))
 }
