@@ -60,43 +60,44 @@ pub fn draw_chart(
     member: Option<&Member>,
     note: String,
 ) {
-    let (Some(live), theme, chart) = (context.live, context.theme(), Chart::new(area, context))
-    else {
-        return;
+    let Some(live) = context.live else { return };
+    let theme = context.theme();
+    let chart = Chart::new(area, context);
+
+    let (values, current) = if let Some(Member { droplet, .. }) = member {
+        let current = live.timeline.sample(droplet).ok().and_then(|sample| sample.get(gauge));
+        (droplet_values(live, chart.graph, gauge, droplet.id), current)
+    } else {
+        // A sum would count silent droplets as zero.
+        let mean_at = |second| value::mean_of(live.timeline.serving(gauge, second));
+        (values(live, chart.graph, mean_at), mean_at(live.timeline.second))
     };
-    let timeline = &live.timeline;
-    // A sum would count silent droplets as zero.
-    let cluster = |second| value::mean_of(timeline.serving(gauge, second));
-    let (values, current) = match member.map(|member| &member.droplet) {
-        Some(droplet) => (
-            droplet_values(live, chart.graph, gauge, droplet.id),
-            timeline.sample(droplet).ok().and_then(|it| it.get(gauge)),
-        ),
-        None => (values(live, chart.graph, cluster), cluster(timeline.second)),
-    };
-    let style = &|_, value| gauge_style(theme, gauge, value);
-    let number = current.map_or(Span::styled(UNKNOWN, theme.label), |it| {
-        Span::styled(gauge.format(it), style(0, it)).bold()
+
+    let mut value = Line::from(match current {
+        Some(number) => {
+            Span::styled(gauge.format(number), gauge_style(theme, gauge, number)).bold()
+        }
+        None => Span::styled(UNKNOWN, theme.label),
     });
-    let each =
-        (member.is_none() && !gauge.is_percent()).then(|| Span::styled(" each", theme.label));
-    let heading = Heading {
-        name: gauge.title(),
-        value: [number].into_iter().chain(each).collect(),
-        note: Span::styled(note, theme.label),
-    };
+    if member.is_none() && !gauge.is_percent() {
+        value.push_span(Span::styled(" each", theme.label));
+    }
+    let heading = Heading { name: gauge.title(), value, note: Span::styled(note, theme.label) };
+
     let top = if gauge.is_percent() { 100.0 } else { round_up(highest(&values).max(1.0)) };
+    let style = &|_, number| gauge_style(theme, gauge, number);
     chart.draw(frame, heading, &Curve { values: &values, top, style }, &[]);
-    // Times of day would move every second, which costs bytes on a slow connection.
-    let seconds = i64::from(chart.graph.area.width) * 2 * live.seconds_per_dot;
-    chart.draw_time(
-        frame,
-        0,
-        &format!("-{}", format_duration(Duration::from_secs(seconds.unsigned_abs()))),
-        theme.label,
-    );
+    draw_relative_times(frame, &chart, live, context);
+}
+
+/// Labels both ends. Times of day would move every second, which costs bytes on a slow connection.
+fn draw_relative_times(frame: &mut Frame, chart: &Chart, live: &Live, context: &Context) {
+    let label = context.theme().label;
+    let dots = i64::from(chart.graph.area.width) * 2;
+    let range = Duration::from_secs((dots * live.seconds_per_dot).unsigned_abs());
+    chart.draw_time(frame, 0, &format!("-{}", format_duration(range)), label);
     if !context.is_paused {
-        chart.draw_time(frame, chart.capacity(), "now", theme.label);
+        chart.draw_time(frame, chart.capacity(), "now", label);
     }
 }
 
@@ -110,18 +111,21 @@ pub fn describe_coverage(context: &Context, gauge: Gauge) -> Option<String> {
 
 /// Returns for the header how many droplets are live, or which moment is shown.
 pub fn live_status(context: &Context) -> Option<Span<'static>> {
-    let (live, theme) = (context.live?, context.theme());
-    if let Some(moment) = live.moment().filter(|_| context.is_paused) {
+    let live = context.live?;
+    let theme = context.theme();
+    if context.is_paused
+        && let Some(moment) = live.moment()
+    {
         return Some(Span::styled(
             format!(" at {}  ", clock(moment, &context.options.zone)),
             theme.warning,
         ));
     }
-    let running = || running_members(context);
-    let (read, all) = (
-        running().filter(|it| live.timeline.sample(&it.droplet).is_ok()).count(),
-        running().count(),
-    );
+
+    let all = running_members(context).count();
+    let read = running_members(context)
+        .filter(|member| live.timeline.sample(&member.droplet).is_ok())
+        .count();
     Some(if read == all && all > 0 {
         Span::styled(" live  ", theme.ok)
     } else {
@@ -141,39 +145,65 @@ pub fn level(anomaly: &Anomaly) -> Level {
 /// Returns what is odd and what cannot be read, of one droplet or of all, in at most this many
 /// lines.
 pub fn notices(context: &Context, droplet: Option<DropletId>, most: usize) -> Vec<Line<'static>> {
-    let (Some(live), theme) = (context.live, context.theme()) else { return Vec::new() };
-    let odd = live.anomalies.iter().filter_map(|(id, anomaly)| {
-        Some((context.member(*id)?, level(anomaly), anomaly.to_string()))
-    });
-    let failed =
-        running_members(context).filter_map(|member| match live.timeline.sample(&member.droplet) {
-            Err(Silence::Failed(error)) => {
-                Some((member, Level::Info, format!("no live metrics: {error}")))
-            }
-            _ => None,
-        });
-    let mut groups: BTreeMap<(Reverse<Level>, String), Vec<&str>> = BTreeMap::new();
-    for (member, level, text) in
-        odd.chain(failed).filter(|(it, ..)| droplet.is_none_or(|id| id == it.droplet.id))
-    {
-        groups.entry((Reverse(level), text)).or_default().push(&member.droplet.name);
+    let Some(live) = context.live else { return Vec::new() };
+    let theme = context.theme();
+    let notices = find_notices(live, context, droplet);
+
+    let mut lines = Vec::new();
+    for Notice { level, text, names } in notices.iter().take(most) {
+        let (symbol, style) = theme.level(*level);
+        let subject = format!("{symbol} {}  ", short_list(names, |name| *name));
+        lines.push(Line::from(vec![Span::styled(subject, style).bold(), text.clone().into()]));
     }
-    let mut groups: Vec<_> = groups.into_iter().collect();
-    // The numbers in the texts change, and must not change the order.
-    groups.stable_sort_by_key(|((level, _), names)| (*level, names[0]));
-    let hidden = groups.len().saturating_sub(most);
-    let describe = |((level, text), names): ((Reverse<Level>, String), Vec<&str>)| {
-        let (symbol, style) = theme.level(level.0);
-        Line::from(vec![
-            Span::styled(format!("{symbol} {}  ", short_list(&names, |name| *name)), style).bold(),
-            text.into(),
-        ])
-    };
-    let mut lines: Vec<Line> = groups.into_iter().take(most).map(describe).collect();
-    if let Some(last) = lines.last_mut().filter(|_| hidden > 0) {
+
+    let hidden = notices.len() - lines.len();
+    if hidden > 0
+        && let Some(last) = lines.last_mut()
+    {
         last.push_span(Span::styled(format!("  and {hidden} more"), theme.label));
     }
     lines
+}
+
+/// A message, and the droplets to which it applies.
+struct Notice<'a> {
+    level: Level,
+    text: String,
+    names: Vec<&'a str>,
+}
+
+/// Returns the notices about one droplet or all, the most important first.
+fn find_notices<'a>(
+    live: &Live,
+    context: &Context<'a>,
+    droplet: Option<DropletId>,
+) -> Vec<Notice<'a>> {
+    let is_wanted = |id| droplet.is_none_or(|wanted| wanted == id);
+    let mut names_by_message: BTreeMap<(Level, String), Vec<&str>> = BTreeMap::new();
+    for (id, anomaly) in &live.anomalies {
+        if is_wanted(*id)
+            && let Some(member) = context.member(*id)
+        {
+            let message = (level(anomaly), anomaly.to_string());
+            names_by_message.entry(message).or_default().push(&member.droplet.name);
+        }
+    }
+    for member in running_members(context) {
+        if is_wanted(member.droplet.id)
+            && let Err(Silence::Failed(error)) = live.timeline.sample(&member.droplet)
+        {
+            let message = (Level::Info, format!("no live metrics: {error}"));
+            names_by_message.entry(message).or_default().push(&member.droplet.name);
+        }
+    }
+
+    let mut notices: Vec<Notice> = names_by_message
+        .into_iter()
+        .map(|((level, text), names)| Notice { level, text, names })
+        .collect();
+    // The numbers in the texts change, and must not change the order.
+    notices.stable_sort_by_key(|notice| (Reverse(notice.level), notice.names[0]));
+    notices
 }
 
 /// Handles the keys that move through the samples. During a pause, those for pages and for both
@@ -209,17 +239,17 @@ pub fn time_hints(context: &Context) -> &'static [Hint] {
 
 /// Handles the keys that change the period of the charts.
 pub fn zoom(action: KeyAction, live: &Live) -> Option<Vec<Effect>> {
-    let (next, limit) = match action {
-        KeyAction::LongerRange => {
-            (ZOOMS_S.into_iter().find(|zoom| *zoom > live.seconds_per_dot), "longest")
-        }
-        KeyAction::ShorterRange => {
-            (ZOOMS_S.into_iter().rfind(|zoom| *zoom < live.seconds_per_dot), "shortest")
-        }
+    let current = live.seconds_per_dot;
+    let effect = match action {
+        KeyAction::LongerRange => match ZOOMS_S.into_iter().find(|zoom| *zoom > current) {
+            Some(zoom) => Effect::ZoomLive(zoom),
+            None => Effect::info("This is the longest period"),
+        },
+        KeyAction::ShorterRange => match ZOOMS_S.into_iter().rfind(|zoom| *zoom < current) {
+            Some(zoom) => Effect::ZoomLive(zoom),
+            None => Effect::info("This is the shortest period"),
+        },
         _ => return None,
     };
-    Some(vec![next.map_or_else(
-        || Effect::Toast(Level::Info, format!("This is the {limit} period")),
-        Effect::ZoomLive,
-    )])
+    Some(vec![effect])
 }

@@ -5,7 +5,7 @@ use ratatui::Frame;
 use ratatui::layout::Rect;
 use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
-use ratatui::widgets::Paragraph;
+use ratatui::widgets::{Block, Paragraph};
 
 use super::{note, panel};
 use crate::control::recording::LastWords;
@@ -15,12 +15,14 @@ use crate::model::cluster::DropletId;
 use crate::tui::format::{clock_or_day, fit};
 use crate::tui::replay_feed::RecordedPast;
 use crate::tui::view::Context;
-use crate::util::sort::Sort;
 
 /// A sample stands for a moment that is this close.
 const NEAR_S: u64 = 130;
 
 const MAX_PROGRAMS: usize = 4;
+
+/// A lower panel has no blank line between the programs and the final logs.
+const MIN_HEIGHT_WITH_GAP: usize = 13;
 
 /// A sample only has the busiest programs, so the absence of an idle one means nothing.
 const NOTABLE_PERCENT: f64 = 20.0;
@@ -37,11 +39,15 @@ pub fn sample_near(
         updates.filter_map(|update| Some((update.member.droplet.id, update.samples.first()?)));
     let distance = |sample: &LiveSample| sample.second.abs_diff(at.as_second());
     let cpu = |sample: &LiveSample| sample.get(Gauge::Cpu).unwrap_or(0.0);
+
     samples
-        .filter(|(id, sample)| {
-            droplet.is_none_or(|wanted| wanted == *id) && distance(sample) <= NEAR_S
+        .filter(|(id, _)| droplet.is_none_or(|wanted| wanted == *id))
+        .filter(|(_, sample)| distance(sample) <= NEAR_S)
+        .min_by(|(_, left), (_, right)| {
+            let closest_first = distance(left).cmp(&distance(right));
+            let busiest_first = cpu(right).total_cmp(&cpu(left));
+            closest_first.then(busiest_first)
         })
-        .min_by(|(_, a), (_, b)| distance(a).cmp(&distance(b)).then(cpu(b).total_cmp(&cpu(a))))
 }
 
 /// Draws the panel of a droplet.
@@ -52,116 +58,143 @@ pub fn draw_moment(
     past: &RecordedPast,
     (id, at): (DropletId, Timestamp),
 ) {
-    let (theme, time) =
-        (context.theme(), |at| clock_or_day(at, context.now, &context.options.zone));
-    let (lane, sample) =
-        (past.replay.lane(id), sample_near(past, at, Some(id)).map(|(_, sample)| sample));
-    let name = lane.map_or_else(|| id.to_string(), |lane| lane.droplet.name.clone());
-    let at = sample.and_then(|sample| Timestamp::from_second(sample.second).ok()).unwrap_or(at);
-    let version = lane.and_then(|lane| lane.droplet.version.clone());
-    let gone = lane.and_then(|lane| lane.gone_by).map(|at| format!("deleted by {}", time(at)));
-    let block = panel(theme, format!("{name} at {}", time(at)).bold())
-        .title(note(Span::styled(gone.or(version).unwrap_or_default(), theme.label)));
+    let sample = sample_near(past, at, Some(id)).map(|(_, sample)| sample);
+    let sampled_at = sample.and_then(|sample| Timestamp::from_second(sample.second).ok());
+    let block = moment_panel(context, past, id, sampled_at.unwrap_or(at));
     let inner = block.inner(area);
-    let words = past.final_logs(id);
-    let most =
-        if words.is_some() { MAX_PROGRAMS.min(usize::from(inner.height) / 4) } else { usize::MAX };
-    let mut lines =
-        sample.map(|sample| programs(context, past, (id, sample), most)).unwrap_or_default();
-    if let Some(words) = words {
-        lines.extend((!lines.is_empty() && inner.height > 12).then(Line::default));
-        lines.push(Line::styled("FINAL LOGS", theme.label));
-        let rest =
-            last_lines(words, usize::from(inner.height).saturating_sub(lines.len()), context);
-        lines.extend(
-            rest.into_iter()
-                .map(|line| Line::styled(fit(&line.to_string(), inner.width.into()), line.style)),
-        );
+    let height = usize::from(inner.height);
+
+    let final_logs = past.final_logs(id);
+    let mut lines = Vec::new();
+    if let Some(sample) = sample {
+        let limit = if final_logs.is_some() { MAX_PROGRAMS.min(height / 4) } else { usize::MAX };
+        lines = programs(context, past, id, sample, limit);
+    }
+
+    if let Some(final_logs) = final_logs {
+        if !lines.is_empty() && height >= MIN_HEIGHT_WITH_GAP {
+            lines.push(Line::default());
+        }
+        lines.push(Line::styled("FINAL LOGS", context.theme().label));
+        for line in last_lines(final_logs, height.saturating_sub(lines.len()), context) {
+            lines.push(Line::styled(fit(&line.to_string(), inner.width.into()), line.style));
+        }
     }
     frame.render_widget(Paragraph::new(lines).block(block), area);
+}
+
+fn moment_panel(
+    context: &Context,
+    past: &RecordedPast,
+    id: DropletId,
+    at: Timestamp,
+) -> Block<'static> {
+    let time = |at| clock_or_day(at, context.now, &context.options.zone);
+    let mut name = id.to_string();
+    let mut remark = String::new();
+    if let Some(lane) = past.replay.lane(id) {
+        name.clone_from(&lane.droplet.name);
+        remark = match lane.gone_by {
+            Some(gone_by) => format!("deleted by {}", time(gone_by)),
+            None => lane.droplet.version.clone().unwrap_or_default(),
+        };
+    }
+
+    let title = format!("{name} at {}", time(at)).bold();
+    panel(context.theme(), title).title(note(Span::styled(remark, context.theme().label)))
 }
 
 /// Returns the busiest programs of a droplet, and marks those that no other droplet had.
 fn programs(
     context: &Context,
     past: &RecordedPast,
-    (id, sample): (DropletId, &LiveSample),
-    most: usize,
+    id: DropletId,
+    sample: &LiveSample,
+    limit: usize,
 ) -> Vec<Line<'static>> {
     let theme = context.theme();
-    let near = past
+    let other_samples: Vec<&LiveSample> = past
         .live
         .iter()
         .filter(|batch| batch.second.abs_diff(sample.second) <= NEAR_S)
-        .flat_map(|batch| &batch.updates);
-    let others: Vec<&LiveSample> =
-        near.filter(|it| it.member.droplet.id != id).flat_map(|it| &it.samples).collect();
-    let row =
-        |name: &str, cpu: &str, memory: &str| format!("{:<15} {cpu:>4} {memory:>8}", fit(name, 15));
-    let line = |program: &ProgramUsage| {
-        let memory = format_bytes(f64::from(program.memory_kib) * 1024.0);
-        let text = row(
-            &program.name,
-            &format!("{:.0}%", program.cpu_percent),
-            if program.memory_kib > 0 { &memory } else { "" },
-        );
-        let is_alone = || {
-            !others.is_empty()
-                && !others.iter().flat_map(|it| it.programs()).any(|it| it.name == program.name)
-        };
-        if program.cpu_percent >= NOTABLE_PERCENT && is_alone() {
-            Line::from(vec![
-                Span::styled(text, theme.warning),
-                Span::styled("  only here", theme.label),
-            ])
+        .flat_map(|batch| &batch.updates)
+        .filter(|update| update.member.droplet.id != id)
+        .flat_map(|update| &update.samples)
+        .collect();
+
+    let mut lines = vec![Line::styled(table_row("PROGRAM", "CPU", "MEMORY"), theme.label)];
+    for program in sample.programs().take(limit) {
+        let text = program_row(program);
+        if program.cpu_percent >= NOTABLE_PERCENT && is_absent_from(&other_samples, program) {
+            let remark = Span::styled("  only here", theme.label);
+            lines.push(Line::from(vec![Span::styled(text, theme.warning), remark]));
         } else {
-            text.into()
+            lines.push(text.into());
         }
+    }
+    lines
+}
+
+fn is_absent_from(samples: &[&LiveSample], program: &ProgramUsage) -> bool {
+    let mut programs = samples.iter().flat_map(|sample| sample.programs());
+    !samples.is_empty() && programs.all(|other| other.name != program.name)
+}
+
+fn program_row(program: &ProgramUsage) -> String {
+    let memory = match program.memory_kib {
+        0 => String::new(),
+        kib => format_bytes(f64::from(kib) * 1024.0),
     };
-    let header = Line::styled(row("PROGRAM", "CPU", "MEMORY"), theme.label);
-    [header].into_iter().chain(sample.programs().take(most).map(line)).collect()
+    table_row(&program.name, &format!("{:.0}%", program.cpu_percent), &memory)
+}
+
+fn table_row(name: &str, cpu: &str, memory: &str) -> String {
+    format!("{:<15} {cpu:>4} {memory:>8}", fit(name, 15))
 }
 
 /// Returns the end of the final logs. If that has no error, the last errors come before it.
-pub fn last_lines(words: &LastWords, rows: usize, context: &Context) -> Vec<Line<'static>> {
+pub fn last_lines(logs: &LastWords, rows: usize, context: &Context) -> Vec<Line<'static>> {
     let theme = context.theme();
-    let all: Vec<(&str, Severity)> =
-        words.lines().map(|line| (line, Severity::of_text(line))).collect();
-    let problem = words
-        .problem
-        .as_ref()
-        .map(|why| Line::styled(format!("The log cannot be read: {why}"), theme.warning));
-    let rows = rows.saturating_sub(problem.iter().count());
-    let mut places: Vec<usize> = (0..all.len()).rev().collect();
-    let errors: Vec<usize> = places
-        .iter()
-        .copied()
-        .filter(|place| all[*place].1 == Severity::Error)
-        .take(rows.div_ceil(2))
-        .collect();
-    places.stable_sort_by_key(|place| !errors.contains(place));
-    places.truncate(rows);
-    places.sort_unstable();
-    let line = |place: usize| {
-        let style = match all[place].1 {
+    let mut lines = Vec::new();
+    if let Some(why) = &logs.problem {
+        lines.push(Line::styled(format!("The log cannot be read: {why}"), theme.warning));
+    }
+
+    let texts: Vec<&str> = logs.lines().collect();
+    let severities: Vec<Severity> = logs.lines().map(Severity::of_text).collect();
+    for index in choose_lines(&severities, rows.saturating_sub(lines.len())) {
+        let style = match severities[index] {
             Severity::Error => theme.error,
             Severity::Warning => theme.warning,
             Severity::Info => Style::new(),
         };
-        Line::styled(without_prefix(all[place].0, &words.name), style)
-    };
-    problem.into_iter().chain(places.into_iter().map(line)).collect()
+        let text = texts[index];
+        let short = shorten_prefix(text, &logs.name).unwrap_or_else(|| text.to_owned());
+        lines.push(Line::styled(short, style));
+    }
+    lines
+}
+
+/// Returns the indices to show: the last errors in up to half of the rows, and the last other lines
+/// in the rest.
+fn choose_lines(severities: &[Severity], rows: usize) -> Vec<usize> {
+    let newest_first = (0..severities.len()).rev();
+    let errors = newest_first.clone().filter(|index| severities[*index] == Severity::Error);
+    let mut chosen: Vec<usize> = errors.take(rows.div_ceil(2)).collect();
+    for index in newest_first {
+        if chosen.len() < rows && !chosen.contains(&index) {
+            chosen.push(index);
+        }
+    }
+    chosen.sort_unstable();
+    chosen
 }
 
 /// The journal starts each line with the date, the zone and the host.
-fn without_prefix(line: &str, host: &str) -> String {
-    let short = || {
-        let (time, rest) = line.split_once(' ')?;
-        Some(format!(
-            "{} {}",
-            time.split_once('T')?.1.get(..8)?,
-            rest.strip_prefix(host)?.strip_prefix(' ')?
-        ))
-    };
-    short().unwrap_or_else(|| line.to_owned())
+fn shorten_prefix(line: &str, host: &str) -> Option<String> {
+    let (timestamp, rest) = line.split_once(' ')?;
+    let (_date, time_and_zone) = timestamp.split_once('T')?;
+    let time = time_and_zone.get(.."12:00:00".len())?;
+    let message = rest.strip_prefix(host)?.strip_prefix(' ')?;
+    Some(format!("{time} {message}"))
 }

@@ -20,35 +20,27 @@ use crate::util::sort::Sort;
 /// The kernel keeps 15 characters of a name.
 const NAME_WIDTH: u16 = 15;
 
+const SPACING: u16 = 2;
+
 const MIN_HEIGHT_WITH_BORDER: u16 = 9;
 
 /// Draws the programs of all droplets, and where they differ.
 pub fn draw_program_totals(frame: &mut Frame, area: Rect, context: &Context) {
-    let Some(live) = context.live.filter(|_| !area.is_empty()) else { return };
+    let Some(live) = context.live else { return };
+    let scans: Vec<_> =
+        live.timeline.samples().filter_map(|(_, sample)| sample.scan.as_ref()).collect();
+    if area.is_empty() || scans.is_empty() {
+        return;
+    }
+
     let mut totals = sum_programs(&live.timeline, context.cluster.spec.timing.boot);
     if sorts_by_memory(context) {
-        totals.stable_sort_by(|a, b| b.memory_bytes.total_cmp(&a.memory_bytes));
+        totals.stable_sort_by(|left, right| right.memory_bytes.total_cmp(&left.memory_bytes));
     }
-    let scans = || live.timeline.samples().filter_map(|(_, sample)| sample.scan.as_ref());
-    let all = scans().count();
-    let row = |total: &ProgramTotal| {
-        let droplets = match total.droplets[..] {
-            [name] => name.to_owned(),
-            _ if total.droplets.len() == all => format!("all {all}"),
-            _ => format!("{} of {all}", total.droplets.len()),
-        };
-        let difference = total.difference.as_ref().map(ToString::to_string).unwrap_or_default();
-        let [memory, count] = sizes(total.memory_bytes, total.processes);
-        Row::new([
-            total.name.to_owned().into(),
-            droplets.into(),
-            percent(total.cpu_percent),
-            memory,
-            count,
-            Line::styled(difference, context.theme().warning),
-        ])
-    };
-    let note = incomplete_note(scans().all(|scan| scan.is_complete));
+    totals.truncate(area.height.into());
+    let rows = totals.iter().map(|total| total_row(total, scans.len(), context));
+
+    let note = incomplete_note(scans.iter().all(|scan| scan.is_complete));
     let header = [
         "PROGRAM".into(),
         "DROPLETS".into(),
@@ -59,11 +51,27 @@ pub fn draw_program_totals(frame: &mut Frame, area: Rect, context: &Context) {
     ];
     let widths =
         [NAME_WIDTH, 9, 8, 7, 5].map(Constraint::Length).into_iter().chain([Constraint::Fill(1)]);
-    if all > 0 {
-        let table = Table::new(totals.iter().take(area.height.into()).map(row), widths);
-        let area = draw_border(frame, area, context);
-        draw(frame, area, context, Row::new(header), table);
-    }
+    let area = draw_border(frame, area, context);
+    draw(frame, area, context, Row::new(header), Table::new(rows, widths));
+}
+
+fn total_row(total: &ProgramTotal, scanned: usize, context: &Context) -> Row<'static> {
+    let droplets = match total.droplets[..] {
+        [name] => name.to_owned(),
+        _ if total.droplets.len() == scanned => format!("all {scanned}"),
+        _ => format!("{} of {scanned}", total.droplets.len()),
+    };
+    let difference = total.difference.as_ref().map(ToString::to_string).unwrap_or_default();
+    let [memory, count] = sizes(total.memory_bytes, total.processes);
+
+    Row::new([
+        total.name.to_owned().into(),
+        droplets.into(),
+        percent(total.cpu_percent),
+        memory,
+        count,
+        Line::styled(difference, context.theme().warning),
+    ])
 }
 
 pub fn draw_programs(
@@ -77,28 +85,14 @@ pub fn draw_programs(
         return frame
             .render_widget(Line::styled("Cannot list the programs", context.theme().label), area);
     };
+
     let mut programs: Vec<&ProgramUsage> = sample.programs().collect();
     if sorts_by_memory(context) {
         programs.stable_sort_by_key(|program| Reverse(program.memory_kib));
     }
-    let row = |program: &&ProgramUsage| {
-        let [memory, count] =
-            sizes(f64::from(program.memory_kib) * 1024.0, program.processes.into());
-        let pid =
-            right(if program.processes > 0 { program.pid.to_string() } else { String::new() });
-        let is_odd = context.live.into_iter().flat_map(|live| live.anomalies_of(id)).any(|anomaly| {
-            matches!(anomaly, Anomaly::Runaway { program: odd, .. } | Anomaly::LowMemory { largest: odd, .. } if odd.name == program.name)
-        });
-        let style = if is_odd { context.theme().warning } else { Style::new() };
-        Row::new([
-            program.name.to_string().into(),
-            percent(program.cpu_percent),
-            memory,
-            pid,
-            count,
-        ])
-        .style(style)
-    };
+    programs.truncate(area.height.into());
+    let rows = programs.iter().map(|program| program_row(program, id, context));
+
     let header = [
         "PROGRAM".into(),
         right("CPU"),
@@ -107,18 +101,39 @@ pub fn draw_programs(
         right("COUNT"),
         incomplete_note(scan.is_complete),
     ];
-    let mut room = area.width + 2;
-    let widths = [NAME_WIDTH, 4, 7, 7, 5, 15].into_iter().map_while(|width| {
-        room = room.checked_sub(width + 2)?;
-        Some(width)
-    });
-    draw(
-        frame,
-        area,
-        context,
-        Row::new(header),
-        Table::new(programs.iter().take(area.height.into()).map(row), widths),
-    );
+    let widths = fitting_widths(&[NAME_WIDTH, 4, 7, 7, 5, 15], area.width);
+    draw(frame, area, context, Row::new(header), Table::new(rows, widths));
+}
+
+fn program_row(program: &ProgramUsage, id: DropletId, context: &Context) -> Row<'static> {
+    let [memory, count] = sizes(f64::from(program.memory_kib) * 1024.0, program.processes.into());
+    let pid = right(if program.processes > 0 { program.pid.to_string() } else { String::new() });
+    let cells = [program.name.to_string().into(), percent(program.cpu_percent), memory, pid, count];
+    let is_odd = causes_anomaly(program, id, context);
+    Row::new(cells).style(if is_odd { context.theme().warning } else { Style::new() })
+}
+
+fn causes_anomaly(program: &ProgramUsage, id: DropletId, context: &Context) -> bool {
+    let Some(live) = context.live else { return false };
+    live.anomalies_of(id).any(|anomaly| match anomaly {
+        Anomaly::Runaway { program: cause, .. } | Anomaly::LowMemory { largest: cause, .. } => {
+            cause.name == program.name
+        }
+        _ => false,
+    })
+}
+
+/// Returns the widths of the first columns that fit completely.
+fn fitting_widths(widths: &[u16], mut room: u16) -> Vec<u16> {
+    let mut fitting = Vec::new();
+    for &width in widths {
+        if width > room {
+            break;
+        }
+        fitting.push(width);
+        room = room.saturating_sub(width + SPACING);
+    }
+    fitting
 }
 
 /// Returns the area inside. A low table has no border.
@@ -132,7 +147,10 @@ fn draw_border(frame: &mut Frame, area: Rect, context: &Context) -> Rect {
 }
 
 fn draw(frame: &mut Frame, area: Rect, context: &Context, header: Row, table: Table) {
-    frame.render_widget(table.header(header.style(context.theme().label)).column_spacing(2), area);
+    frame.render_widget(
+        table.header(header.style(context.theme().label)).column_spacing(SPACING),
+        area,
+    );
 }
 
 fn sorts_by_memory(context: &Context) -> bool {
@@ -146,11 +164,9 @@ fn incomplete_note(is_complete: bool) -> Line<'static> {
 /// The kernel's threads have no memory of their own, and some CPU time belongs to no visible
 /// process.
 fn sizes(memory_bytes: f64, processes: u64) -> [Line<'static>; 2] {
-    let texts = [
-        (memory_bytes > 0.0).then(|| format_bytes(memory_bytes)),
-        (processes > 0).then(|| processes.to_string()),
-    ];
-    texts.map(|text| right(text.unwrap_or_default()))
+    let memory = if memory_bytes > 0.0 { format_bytes(memory_bytes) } else { String::new() };
+    let count = if processes > 0 { processes.to_string() } else { String::new() };
+    [right(memory), right(count)]
 }
 
 fn percent(value: f64) -> Line<'static> {
