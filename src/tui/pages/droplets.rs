@@ -4,7 +4,7 @@
 use ratatui::Frame;
 use ratatui::layout::Rect;
 
-use super::droplet::{DropletPage, copyable_texts};
+use super::droplet::{DropletPage, best_copyable_text};
 use crate::config::keymap::KeyAction;
 use crate::model::cluster::DropletId;
 use crate::tui::export::Records;
@@ -60,18 +60,18 @@ impl View for DropletList {
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
-        let ids = if self.has_panels {
+        let table = if self.has_panels {
             DropletTable::steady(context)
         } else {
             DropletTable::new(context)
-        }
-        .ids();
+        };
+        let ids = table.ids();
         self.selection.update(&ids);
         match action {
             KeyAction::Open => Some(self.open_selected()),
-            KeyAction::Filter => Some(vec![Effect::Show(Box::new(Filter::new(context)))]),
-            KeyAction::Sort => Some(vec![Effect::Show(Box::new(choose_sorting(context)))]),
-            KeyAction::Columns => Some(vec![Effect::Show(Box::new(choose_columns()))]),
+            KeyAction::Filter => Some(vec![Effect::overlay(Filter::new(context))]),
+            KeyAction::Sort => Some(vec![Effect::overlay(choose_sorting(context))]),
+            KeyAction::Columns => Some(vec![Effect::overlay(choose_columns())]),
             _ => self.selection.handle_key(action, &ids).then(Vec::new),
         }
     }
@@ -93,14 +93,7 @@ impl View for DropletList {
     }
 
     fn copy(&self, context: &Context) -> Vec<(&'static str, String)> {
-        // The address, or the name as long as there is none.
-        self.droplet()
-            .and_then(|id| context.member(id))
-            .map(copyable_texts)
-            .into_iter()
-            .flatten()
-            .take(1)
-            .collect()
+        Vec::from_iter(best_copyable_text(self.droplet(), context))
     }
 
     fn export(&self, context: &Context) -> Option<(String, Records)> {

@@ -10,7 +10,7 @@ use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::text::Line;
 use ratatui::widgets::Paragraph;
 
-use super::droplet::copyable_texts;
+use super::droplet::best_copyable_text;
 use crate::config::keymap::KeyAction;
 use crate::model::cluster::{DropletId, Group, GroupId, Member};
 use crate::tui::export::Records;
@@ -25,7 +25,12 @@ pub struct AccountPage {
     /// The groups that the user has folded or unfolded.
     toggled: BTreeSet<GroupId>,
     /// The rows that were drawn last, the selected one first: each with its group and its droplet.
-    shown: Vec<(usize, Option<DropletId>)>,
+    shown: Vec<ShownRow>,
+}
+
+struct ShownRow {
+    group: usize,
+    droplet: Option<DropletId>,
 }
 
 /// The heading of a group, or one of its droplets.
@@ -38,6 +43,11 @@ struct AccountRow<'a> {
 }
 
 impl AccountRow<'_> {
+    fn shown(&self) -> ShownRow {
+        ShownRow { group: self.index, droplet: self.droplet() }
+    }
+
+    /// Headings count down from the top, so that no droplet has their id.
     fn id(&self) -> u64 {
         self.member.map_or(u64::MAX - self.index as u64, |member| member.droplet.id.0)
     }
@@ -57,36 +67,35 @@ impl AccountRow<'_> {
 
 impl AccountPage {
     fn is_folded(&self, group: &Group, context: &Context) -> bool {
-        context.filter.is_empty()
-            && (group.id == GroupId::Kubernetes) != self.toggled.contains(&group.id)
+        let starts_folded = group.id == GroupId::Kubernetes;
+        let is_folded =
+            if self.toggled.contains(&group.id) { !starts_folded } else { starts_folded };
+        is_folded && context.filter.is_empty()
     }
 
     fn rows<'a>(&self, table: &DropletTable<'a>, context: &Context<'a>) -> Vec<AccountRow<'a>> {
-        let order: BTreeMap<DropletId, usize> =
+        let Some(account) = &context.state.account else { return Vec::new() };
+        let table_positions: BTreeMap<DropletId, usize> =
             table.members().iter().map(|member| member.droplet.id).zip(0..).collect();
-        let indices = context
-            .state
-            .account
-            .iter()
-            .flat_map(|account| &account.listed)
-            .map(|place| place + context.state.clusters.len());
+
         let mut rows = Vec::new();
-        for (index, group) in indices
-            .filter_map(|index| Some((index, context.state.cluster(index).group.as_deref()?)))
-        {
-            let mut places: Vec<usize> =
-                group.listed.iter().filter_map(|id| order.get(id).copied()).collect();
-            places.sort_unstable();
-            if context.filter.is_empty() || !places.is_empty() {
-                let members = places
-                    .into_iter()
-                    .filter(|_| !self.is_folded(group, context))
-                    .map(|place| Some(table.members()[place]));
-                rows.extend([None].into_iter().chain(members).map(|member| AccountRow {
-                    index,
-                    group,
-                    member,
-                }));
+        for place in &account.listed {
+            // The indices of groups follow those of the configured clusters.
+            let index = context.state.clusters.len() + place;
+            let Some(group) = context.state.cluster(index).group.as_deref() else { continue };
+            let mut positions: Vec<usize> =
+                group.listed.iter().filter_map(|id| table_positions.get(id).copied()).collect();
+            positions.sort_unstable();
+            if positions.is_empty() && !context.filter.is_empty() {
+                continue;
+            }
+
+            let heading = AccountRow { index, group, member: None };
+            rows.push(heading);
+            if !self.is_folded(group, context) {
+                for position in positions {
+                    rows.push(AccountRow { member: Some(table.members()[position]), ..heading });
+                }
             }
         }
         rows
@@ -115,26 +124,40 @@ impl AccountPage {
     ) {
         let [header, body] =
             Layout::vertical([Constraint::Length(1), Constraint::Fill(1)]).areas(area);
-        let visible = self.selection.place(frame, body, context, &ids(rows));
-        let placed = || visible.iter().map(|(place, index)| (*place, &rows[*index]));
-        let droplets: Vec<(Rect, &Member)> =
-            placed().filter_map(|(place, row)| Some((place, row.member?))).collect();
-        table.draw_rows(frame, header, &droplets, self.selection.id());
-        for (place, row) in placed().filter(|(_, row)| row.member.is_none()) {
-            let is_selected = self.selection.id() == Some(row.id());
-            frame.render_widget(
-                text::heading(context, row.group, is_selected, self.is_folded(row.group, context)),
-                place,
-            );
+        self.shown = Vec::from_iter(self.selected(rows).map(|row| row.shown()));
+
+        let mut droplets = Vec::new();
+        for (place, index) in self.selection.place(frame, body, context, &ids(rows)) {
+            let row = rows[index];
+            self.shown.push(row.shown());
+            if let Some(member) = row.member {
+                droplets.push((place, member));
+            } else {
+                let is_selected = self.selection.id() == Some(row.id());
+                let is_folded = self.is_folded(row.group, context);
+                frame.render_widget(
+                    text::heading(context, row.group, is_selected, is_folded),
+                    place,
+                );
+            }
         }
+        table.draw_rows(frame, header, &droplets, self.selection.id());
+
         if rows.is_empty() && !context.filter.is_empty() {
             frame.render_widget(
                 Line::styled("No droplet matches the filter", context.theme().label).centered(),
                 body,
             );
         }
-        let shown = self.selected(rows).into_iter().chain(placed().map(|(_, row)| *row));
-        self.shown = shown.map(|row| (row.index, row.droplet())).collect();
+    }
+
+    /// Returns the command that makes a cluster of the selected group.
+    fn init_command(&self, context: &Context) -> Option<String> {
+        let selected = self.shown.first()?;
+        let group = context.state.cluster(selected.group).group.as_ref()?;
+        let account = context.state.account.as_ref()?;
+        let command = account.resources.init_command(group, selected.droplet)?;
+        Some(command + &context.options.command_flags)
     }
 }
 
@@ -161,18 +184,23 @@ impl View for AccountPage {
         let is_moved = self.selection.handle_key(action, &ids(&rows));
         let selected = self.selected(&rows);
         // Keys that are typed before the next frame act on the selection, too.
-        self.shown.splice(..0, selected.map(|row| (row.index, row.droplet())));
+        if let Some(row) = selected {
+            self.shown.insert(0, row.shown());
+        }
+        if is_moved {
+            return Some(Vec::new());
+        }
+
         Some(match (action, selected) {
-            _ if is_moved => Vec::new(),
-            (KeyAction::Filter, _) => vec![Effect::Show(Box::new(Filter::new(context)))],
-            (KeyAction::Sort, _) => vec![Effect::Show(Box::new(choose_sorting(context)))],
+            (KeyAction::Filter, _) => vec![Effect::overlay(Filter::new(context))],
+            (KeyAction::Sort, _) => vec![Effect::overlay(choose_sorting(context))],
             (KeyAction::Page("clusters"), _) => return None,
             (KeyAction::Left | KeyAction::Right, Some(row)) => {
                 self.fold(row, action == KeyAction::Left, context);
                 Vec::new()
             }
             (KeyAction::Open, Some(row)) => vec![row.open(context)],
-            // These belong to a group, so that no key logs in to the whole account.
+            // Pages open within a group, so that no key logs in to the whole account.
             (KeyAction::Page(_), Some(row)) => vec![row.open(context), Effect::Press(action)],
             (KeyAction::Logs, Some(row)) => {
                 vec![
@@ -200,35 +228,24 @@ impl View for AccountPage {
     }
 
     fn droplet(&self) -> Option<DropletId> {
-        self.shown.first()?.1
+        self.shown.first()?.droplet
     }
 
     fn visible_droplets(&self) -> Vec<DropletId> {
-        self.shown.iter().filter_map(|(_, droplet)| *droplet).collect()
+        self.shown.iter().filter_map(|row| row.droplet).collect()
     }
 
     fn visible_groups(&self) -> Vec<usize> {
         let mut known = BTreeSet::new();
-        self.shown.iter().map(|(group, _)| *group).filter(|group| known.insert(*group)).collect()
+        self.shown.iter().map(|row| row.group).filter(|group| known.insert(*group)).collect()
     }
 
     fn copy(&self, context: &Context) -> Vec<(&'static str, String)> {
-        let address = self
-            .droplet()
-            .and_then(|id| context.member(id))
-            .map(copyable_texts)
-            .into_iter()
-            .flatten()
-            .take(1);
-        let command = || {
-            context.state.account.as_ref()?.resources.init_command(
-                context.state.cluster(self.shown.first()?.0).group.as_ref()?,
-                self.droplet(),
-            )
-        };
-        address
-            .chain(command().map(|command| ("command", command + &context.options.command_flags)))
-            .collect()
+        let mut texts = Vec::from_iter(best_copyable_text(self.droplet(), context));
+        if let Some(command) = self.init_command(context) {
+            texts.push(("command", command));
+        }
+        texts
     }
 
     fn export(&self, context: &Context) -> Option<(String, Records)> {
@@ -238,19 +255,23 @@ impl View for AccountPage {
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let table = DropletTable::of_account(context);
         let rows = self.rows(&table, context);
+
         let lines = text::summary(context, indented(area));
         let [top, rest] =
             Layout::vertical([Constraint::Length(rows_of(&lines)), Constraint::Fill(1)])
                 .areas(area);
         frame.render_widget(Paragraph::new(lines), indented(top));
+
         self.selection.update(&ids(&rows));
         // The foot only gets more than its text from rows that the list does not need.
         let foot = self
             .selected(&rows)
             .map(|row| text::Foot::new(context, row.group, row.droplet(), area));
-        let most = rest.height - foot.as_ref().map_or(0, text::Foot::least_height).min(rest.height);
-        let list = Constraint::Length(rows_of(&rows).saturating_add(1).max(2).min(most));
+        let foot_height = foot.as_ref().map_or(0, text::Foot::least_height);
+        let with_header = rows_of(&rows).max(1).saturating_add(1);
+        let list = Constraint::Length(with_header.min(rest.height.saturating_sub(foot_height)));
         let [list, below] = Layout::vertical([list, Constraint::Fill(1)]).areas(rest);
+
         self.shown.clear();
         if !rows.is_empty() || !context.filter.is_empty() {
             self.draw_list(frame, indented(list), &table, &rows, context);

@@ -20,42 +20,23 @@ use crate::tui::widgets::account::{configured_cluster, init_line, notes, savings
 use crate::tui::widgets::{self, Chart, Curve, Heading, draw_story, indented, rows_of, wrap};
 
 const MIN_HEIGHT_WITH_FOOT: u16 = 18;
+const MIN_CHART: u16 = 5;
 const MAX_CHART: u16 = 20;
+const MAX_NAME: usize = 30;
 
 /// Returns what the account has and costs, what is wrong, and what is missing.
 pub fn summary(context: &Context, area: Rect) -> Vec<Line<'static>> {
-    let (cluster, theme) = (context.cluster, context.theme());
-    let mut lines: Vec<Line> = Vec::from_iter(
-        connection_problem(cluster).map(|(_, error)| Line::styled(error, theme.error)),
-    );
-    match cluster.observation.as_ref().zip(context.state.account.as_ref()) {
-        Some((observation, account)) => {
-            let regions: BTreeSet<&str> =
-                observation.members.iter().map(|member| member.droplet.region.as_str()).collect();
-            let regions = short_list(&Vec::from_iter(regions), |region| *region);
-            let mut text = match observation.count() {
-                0 => "This account has no droplets".to_owned(),
-                count => format!(
-                    "{} in {regions} for {}/mo",
-                    plural(count, "droplet"),
-                    monthly(&observation.cost())
-                ),
-            };
-            if let balancers @ [_, ..] = &account.resources.balancers[..] {
-                let cost =
-                    Cost::sum(balancers.iter().map(|balancer| account.balancer_price(balancer)));
-                text = format!(
-                    "{text}, and {} for {}/mo",
-                    plural(balancers.len(), "load balancer"),
-                    monthly(&cost)
-                );
-            }
-            let team = account.team.iter().flat_map(|team| [fit(team, 30).bold(), ": ".into()]);
-            lines.push(team.chain([text.into()]).collect());
-        }
-        None if lines.is_empty() => lines.push(Line::styled("Reading the account …", theme.label)),
-        None => {}
+    let cluster = context.cluster;
+    let theme = context.theme();
+    let mut lines = Vec::new();
+    if let Some((_, error)) = connection_problem(cluster) {
+        lines.push(Line::styled(error, theme.error));
     }
+    lines.extend(inventory(context));
+    if lines.is_empty() {
+        lines.push(Line::styled("Reading the account …", theme.label));
+    }
+
     lines.extend(notes(context));
     let problems: Vec<String> =
         group_findings(cluster.findings.iter()).iter().map(FindingGroup::what).collect();
@@ -69,6 +50,33 @@ pub fn summary(context: &Context, area: Rect) -> Vec<Line<'static>> {
         .collect()
 }
 
+/// Says what the account has and what that costs, once it has been read.
+fn inventory(context: &Context) -> Option<Line<'static>> {
+    let observation = context.cluster.observation.as_ref()?;
+    let account = context.state.account.as_ref()?;
+
+    let regions: BTreeSet<&str> =
+        observation.members.iter().map(|member| member.droplet.region.as_str()).collect();
+    let regions = short_list(&Vec::from_iter(regions), |region| *region);
+    let cost = monthly(&observation.cost());
+    let mut text = match observation.count() {
+        0 => "This account has no droplets".to_owned(),
+        count => format!("{} in {regions} for {cost}/mo", plural(count, "droplet")),
+    };
+
+    let balancers = &account.resources.balancers;
+    if !balancers.is_empty() {
+        let count = plural(balancers.len(), "load balancer");
+        let cost = Cost::sum(balancers.iter().map(|balancer| account.balancer_price(balancer)));
+        text = format!("{text}, and {count} for {}/mo", monthly(&cost));
+    }
+
+    Some(match &account.team {
+        Some(team) => Line::from(vec![fit(team, MAX_NAME).bold(), ": ".into(), text.into()]),
+        None => Span::from(text).into(),
+    })
+}
+
 /// Returns the name of a group, with what it is and what its listed droplets cost.
 pub fn heading(
     context: &Context,
@@ -77,49 +85,56 @@ pub fn heading(
     is_folded: bool,
 ) -> Line<'static> {
     let theme = context.theme();
-    let droplets = context.state.account.iter().flat_map(|account| {
-        group.listed.iter().filter_map(|id| account.resources.droplets.get(id))
-    });
-    let cost = monthly(&Cost::sum(droplets.map(|droplet| droplet.size.price)));
-    let count = match (group.listed.len(), group.members.len()) {
-        (0, 0) => describe_empty(context, group),
-        (listed, all) if listed < all => {
-            Some(format!("{listed} of its {}, {cost}/mo", plural(all, "droplet")))
-        }
-        (_, all) => Some(format!("{}, {cost}/mo", plural(all, "droplet"))),
-    };
-    let has_gaps =
-        context.state.account.iter().flat_map(|it| &it.gaps).any(|gap| gap.part != Gap::METRICS);
-    let kind = match configured_cluster(context, group) {
-        Some(index) => {
-            format!("load balancer of the cluster {}", context.state.clusters[index].spec.name)
-        }
-        None if group.id == GroupId::Others && has_gaps => {
-            "no known load balancer, pool or tag".to_owned()
-        }
-        None => group.describe(),
-    };
-    let name = fit(&group.name, 30).bold();
+    let name = fit(&group.name, MAX_NAME).bold();
     let name = if is_selected { name.patch_style(theme.selected) } else { name };
-    let count = count.map(|count| format!("  {count}")).unwrap_or_default();
-    Line::from(vec![
-        name,
-        Span::styled(format!("{}{count}  {kind}", if is_folded { " …" } else { "" }), theme.label),
-    ])
+
+    let ellipsis = if is_folded { " …" } else { "" };
+    let kind = describe_kind(context, group);
+    let details = match describe_droplets(context, group) {
+        Some(droplets) => format!("{ellipsis}  {droplets}  {kind}"),
+        None => format!("{ellipsis}  {kind}"),
+    };
+    Line::from(vec![name, Span::styled(details, theme.label)])
+}
+
+fn describe_droplets(context: &Context, group: &Group) -> Option<String> {
+    let listed = group.listed.len();
+    let all = group.members.len();
+    if listed == 0 && all == 0 {
+        return describe_empty(context, group);
+    }
+
+    let account = context.state.account.as_ref();
+    let droplets = group.listed.iter().filter_map(|id| account?.resources.droplets.get(id));
+    let cost = monthly(&Cost::sum(droplets.map(|droplet| droplet.size.price)));
+    let text = format!("{}, {cost}/mo", plural(all, "droplet"));
+    Some(if listed < all { format!("{listed} of its {text}") } else { text })
+}
+
+fn describe_kind(context: &Context, group: &Group) -> String {
+    if let Some(index) = configured_cluster(context, group) {
+        return format!("load balancer of the cluster {}", context.state.clusters[index].spec.name);
+    }
+    let mut gaps = context.state.account.iter().flat_map(|account| &account.gaps);
+    if group.id == GroupId::Others && gaps.any(|gap| gap.part != Gap::METRICS) {
+        return "no known load balancer, pool or tag".to_owned();
+    }
+    group.describe()
 }
 
 /// Describes a group without any listed droplet. A global load balancer needs none.
 fn describe_empty(context: &Context, group: &Group) -> Option<String> {
-    let unlisted = group.balancer.as_ref().map(|balancer| balancer.members.len());
-    let unlisted = unlisted.or(group.pool().map(|pool| pool.members.len())).unwrap_or(0);
-    Some(match &group.balancer {
-        _ if unlisted > 0 => format!("{}, not listed", plural(unlisted, "droplet")),
-        Some(balancer) => {
-            let price = context.state.account.as_ref()?.balancer_price(balancer)?;
-            format!("no droplets, and still billed ({}/mo)", dollars(price.monthly))
-        }
-        None => "no droplets".to_owned(),
-    })
+    let unlisted = match &group.balancer {
+        Some(balancer) => balancer.members.len(),
+        None => group.pool().map_or(0, |pool| pool.members.len()),
+    };
+    if unlisted > 0 {
+        return Some(format!("{}, not listed", plural(unlisted, "droplet")));
+    }
+
+    let Some(balancer) = &group.balancer else { return Some("no droplets".to_owned()) };
+    let price = context.state.account.as_ref()?.balancer_price(balancer)?;
+    Some(format!("no droplets, and still billed ({}/mo)", dollars(price.monthly)))
 }
 
 /// What is shown of the selected group below the list.
@@ -136,17 +151,19 @@ impl<'a> Foot<'a> {
         droplet: Option<DropletId>,
         page: Rect,
     ) -> Self {
-        let has_text =
-            configured_cluster(context, group).is_none() && page.height >= MIN_HEIGHT_WITH_FOOT;
-        let lines = savings_line(context, group)
-            .into_iter()
-            .chain([init_line(context, group, droplet)])
-            .filter(|_| has_text);
-        Self { group, lines: lines.flat_map(|line| wrap(&line, indented(page).width)).collect() }
+        let width = indented(page).width;
+        let mut lines = Vec::new();
+        if configured_cluster(context, group).is_none() && page.height >= MIN_HEIGHT_WITH_FOOT {
+            if let Some(savings) = savings_line(context, group) {
+                lines.extend(wrap(&savings, width));
+            }
+            lines.extend(wrap(&init_line(context, group, droplet), width));
+        }
+        Self { group, lines }
     }
 
     pub fn least_height(&self) -> u16 {
-        rows_of(&self.lines) + u16::from(!self.lines.is_empty())
+        if self.lines.is_empty() { 0 } else { rows_of(&self.lines) + 1 }
     }
 
     pub fn draw(self, frame: &mut Frame, area: Rect, context: &Context) {
@@ -157,14 +174,18 @@ impl<'a> Foot<'a> {
                 &Context { cluster: &context.state.clusters[index], ..*context },
             );
         }
+
         let [text, chart] =
             Layout::vertical([Constraint::Length(self.least_height()), Constraint::Fill(1)])
                 .areas(area);
-        let block = widgets::heading(context.theme(), fit(&self.group.name, 30).bold());
+        let block = widgets::heading(context.theme(), fit(&self.group.name, MAX_NAME).bold());
         frame.render_widget(Paragraph::new(self.lines).block(block), indented(text));
+
         let savings =
             context.state.account.as_ref().and_then(|account| account.savings.get(&self.group.id));
-        if let Some(Ok(savings)) = savings.map(AsRef::as_ref).filter(|_| chart.height >= 5) {
+        if chart.height >= MIN_CHART
+            && let Some(Ok(savings)) = savings.map(AsRef::as_ref)
+        {
             draw_needed(
                 frame,
                 Rect { height: chart.height.min(MAX_CHART), ..chart },
@@ -176,6 +197,19 @@ impl<'a> Foot<'a> {
     }
 }
 
+/// Spreads counts over columns, and returns the highest one in each.
+fn peaks(counts: &[Option<usize>], columns: usize) -> Vec<Option<f64>> {
+    let start_of = |column: usize| column * counts.len() / columns;
+    (0..columns)
+        .map(|column| {
+            let start = start_of(column);
+            let end = start_of(column + 1).max(start + 1);
+            let peak = counts.get(start..end)?.iter().flatten().max()?;
+            Some(*peak as f64)
+        })
+        .collect()
+}
+
 /// Draws how many droplets autoscaling would have run, below a line for those that run now.
 fn draw_needed(
     frame: &mut Frame,
@@ -184,15 +218,12 @@ fn draw_needed(
     savings: &Savings,
     current: usize,
 ) {
-    let (theme, serving, chart) =
-        (context.theme(), &savings.outcome.serving, Chart::new(area, context));
-    let start = |column: usize| column * serving.len() / chart.capacity();
-    let peak = |column| {
-        serving.get(start(column)..start(column + 1).max(start(column) + 1))?.iter().flatten().max()
-    };
-    let values: Vec<Option<f64>> =
-        (0..chart.capacity()).map(|column| peak(column).map(|count| *count as f64)).collect();
+    let theme = context.theme();
+    let serving = &savings.outcome.serving;
+    let chart = Chart::new(area, context);
+    let values = peaks(serving, chart.capacity());
     let top = serving.iter().flatten().copied().fold(current, usize::max) + 1;
+
     let value = Span::styled(format!("instead of {current}"), theme.label).into();
     let heading = Heading { name: "Droplets with autoscaling", value, note: Span::default() };
     chart.draw(

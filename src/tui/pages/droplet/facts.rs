@@ -25,24 +25,30 @@ pub fn lines(
     member: &Member,
     sample: Option<&LiveSample>,
 ) -> Vec<Line<'static>> {
-    // The recording has neither the size nor the addresses.
-    let is_present = context
-        .cluster
-        .observation
-        .as_ref()
-        .is_some_and(|seen| seen.member(member.droplet.id).is_some());
+    let id = member.droplet.id;
+    // The recording has neither the size nor the addresses of a removed droplet.
+    let exists = context.cluster.observation.as_ref().is_some_and(|seen| seen.member(id).is_some());
+    let is_replay = context.live.is_some_and(Live::is_recorded);
     let detail =
-        context.cluster.detail.as_deref().filter(|detail| detail.droplet == member.droplet.id);
-    let detail = detail.filter(|_| !context.live.is_some_and(Live::is_recorded));
+        context.cluster.detail.as_deref().filter(|detail| detail.droplet == id && !is_replay);
+
     let mut lines = vec![version(context, member)];
-    lines.extend(is_present.then(|| machine(context, member)).into_iter().flatten());
-    lines.extend(match sample {
-        Some(sample) => live_values(context, sample),
-        None => detail.map(|detail| quantities(context, detail)).unwrap_or_default(),
-    });
-    lines.push(fact(context.theme(), "ID", member.droplet.id.to_string()));
-    lines.extend(is_present.then(|| labels(context, member)).into_iter().flatten());
-    lines.extend(detail.into_iter().flat_map(|detail| actions(context, detail)));
+    if exists {
+        lines.extend(machine(context, member));
+    }
+    if let Some(sample) = sample {
+        lines.extend(live_values(context, sample));
+    } else if let Some(detail) = detail {
+        lines.extend(quantities(context, detail));
+    }
+
+    lines.push(fact(context.theme(), "ID", id.to_string()));
+    if exists {
+        lines.extend(labels(context, member));
+    }
+    if let Some(detail) = detail {
+        lines.extend(actions(context, detail));
+    }
     lines
 }
 
@@ -62,7 +68,9 @@ fn join(parts: &[&str]) -> String {
 }
 
 fn machine(context: &Context, member: &Member) -> [Line<'static>; 3] {
-    let (theme, droplet, size) = (context.theme(), &member.droplet, &member.droplet.size);
+    let theme = context.theme();
+    let droplet = &member.droplet;
+    let size = &member.droplet.size;
     let role = match member.role {
         _ if context.cluster.group.is_some() => "only watched",
         Role::Base => "base droplet, never removed",
@@ -78,21 +86,21 @@ fn machine(context: &Context, member: &Member) -> [Line<'static>; 3] {
         mib if mib % 1024 == 0 => format!("{} GB", mib / 1024),
         mib => format!("{mib} MB"),
     };
+
     let mut addresses: Vec<_> = droplet.addresses.iter().collect();
     addresses.stable_sort_by_key(|address| !address.public);
+    let public_first: Vec<&str> = addresses.iter().map(|address| &*address.ip).collect();
+
     [
         fact(theme, "Role", role),
         fact(theme, "Size", format!("{} vCPU, {memory}, {price}", size.vcpus)),
-        fact(
-            theme,
-            "Addresses",
-            join(&addresses.iter().map(|address| &*address.ip).collect::<Vec<_>>()),
-        ),
+        fact(theme, "Addresses", join(&public_first)),
     ]
 }
 
 fn labels(context: &Context, member: &Member) -> [Line<'static>; 3] {
-    let (theme, droplet) = (context.theme(), &member.droplet);
+    let theme = context.theme();
+    let droplet = &member.droplet;
     let observed_at =
         context.cluster.observation.as_ref().map_or(context.now, |observation| observation.at);
     let last_sample = member
@@ -140,29 +148,34 @@ fn live_values(context: &Context, sample: &LiveSample) -> Vec<Line<'static>> {
         ),
         fact(context.theme(), "Waiting for", list(sample, &pressure)),
     ];
+
     let mut disks: Vec<_> = sample.disks.iter().collect();
-    disks.stable_sort_by(|a, b| {
-        b.is_read_only.cmp(&a.is_read_only).then(b.percent().total_cmp(&a.percent()))
+    disks.stable_sort_by(|left, right| {
+        let read_only_first = right.is_read_only.cmp(&left.is_read_only);
+        let fullest_first = right.percent().total_cmp(&left.percent());
+        read_only_first.then(fullest_first)
     });
-    lines.extend(disks.iter().take(MAX_DISKS).map(|it| {
-        let left = if it.is_read_only {
+    for usage in disks.iter().take(MAX_DISKS) {
+        let remark = if usage.is_read_only {
             "read-only".to_owned()
         } else {
-            format!("{} left", format_bytes(it.available_bytes))
+            format!("{} left", format_bytes(usage.available_bytes))
         };
-        disk(context, &it.path, it.percent(), &left)
-    }));
+        lines.push(disk(context, &usage.path, usage.percent(), &remark));
+    }
     lines
 }
 
 fn disk(context: &Context, path: &str, percent: f64, left: &str) -> Line<'static> {
     let theme = context.theme();
+    let is_live = false;
+    // A part of the bar is filled if the value is beyond its middle.
     let filled = (0..BAR_WIDTH)
         .filter(|part| (f64::from(*part) + 0.5) * 100.0 / f64::from(BAR_WIDTH) < percent)
         .count();
     Line::from(vec![
         Span::styled(format!("{:<11} ", format!("Disk {path}")), theme.label),
-        Span::styled("━".repeat(filled), value::style(context, Metric::Disk, percent, false)),
+        Span::styled("━".repeat(filled), value::style(context, Metric::Disk, percent, is_live)),
         Span::styled("─".repeat(usize::from(BAR_WIDTH) - filled), theme.border),
         format!(" {percent:.0}%").into(),
         Span::styled(format!("  {left}"), theme.label),
@@ -171,28 +184,28 @@ fn disk(context: &Context, path: &str, percent: f64, left: &str) -> Line<'static
 
 /// Returns what is only fetched for this page, and has no chart.
 fn quantities(context: &Context, detail: &DropletDetail) -> Vec<Line<'static>> {
-    let disks = detail.file_systems().into_iter().filter(|it| it.size > 0.0);
-    let left = |free| format!("{} left", Unit::Gigabytes.format(free));
-    let mut lines: Vec<Line> = disks
-        .map(|it| disk(context, &it.path, it.used / it.size * 100.0, &left(it.size - it.used)))
-        .collect();
+    let mut lines = Vec::new();
+    for system in detail.file_systems().into_iter().filter(|system| system.size > 0.0) {
+        let left = format!("{} left", Unit::Gigabytes.format(system.size - system.used));
+        lines.push(disk(context, &system.path, system.used / system.size * 100.0, &left));
+    }
+
     for group in &detail.series {
         let title = match group.quantity {
             Quantity::FreeDisk | Quantity::DiskSize => continue,
             Quantity::Memory => "Memory",
             Quantity::Inbound => "Inbound",
         };
-        let part = |series: &LabelledSeries| {
-            let label = series.labels.values().cloned().collect::<Vec<_>>().join(" ");
-            Some(format!("{} {label}", group.unit.format(series.samples.last()?.value)))
-        };
-        lines.push(fact(
-            context.theme(),
-            title,
-            group.all.iter().filter_map(part).collect::<Vec<_>>().join(", "),
-        ));
+        let parts: Vec<String> =
+            group.all.iter().filter_map(|series| newest_value(series, group.unit)).collect();
+        lines.push(fact(context.theme(), title, parts.join(", ")));
     }
     lines
+}
+
+fn newest_value(series: &LabelledSeries, unit: Unit) -> Option<String> {
+    let label = series.labels.values().cloned().collect::<Vec<_>>().join(" ");
+    Some(format!("{} {label}", unit.format(series.samples.last()?.value)))
 }
 
 fn actions(context: &Context, detail: &DropletDetail) -> Vec<Line<'static>> {
@@ -217,6 +230,7 @@ fn actions(context: &Context, detail: &DropletDetail) -> Vec<Line<'static>> {
             ),
         ]));
     }
+
     if detail.actions.is_empty() {
         let text = if detail.actions_at.is_some() { "None recently" } else { UNKNOWN };
         lines.push(Line::styled(text, theme.label));

@@ -27,12 +27,14 @@ use crate::tui::widgets::{
     scrolled_text, value, wrap,
 };
 use crate::util::sort::Sort;
+use crate::util::text::clean;
 
 /// From this width on, the charts are beside the properties.
 const WIDE: u16 = 76;
 
 /// The columns and rows of a chart at least.
-const MIN_CHART: (u16, u16) = (34, 6);
+const MIN_CHART_WIDTH: u16 = 34;
+const MIN_CHART_HEIGHT: u16 = 6;
 
 const MAX_NOTICES: usize = 2;
 
@@ -52,21 +54,32 @@ pub struct DropletPage {
 }
 
 /// Returns what can be copied of a droplet, the most useful text first.
-pub fn copyable_texts(member: &Member) -> Vec<(&'static str, String)> {
+fn copyable_texts(member: &Member) -> Vec<(&'static str, String)> {
     let droplet = &member.droplet;
-    let private =
-        droplet.addresses.iter().find(|address| !address.public).map(|address| address.ip.clone());
-    let texts = [
-        ("public address", public_address(member).map(str::to_owned)),
-        ("private address", private),
-        ("name", Some(droplet.name.clone())),
-        ("id", Some(droplet.id.to_string())),
-        ("tags", Some(droplet.tags.join(",")).filter(|tags| !tags.is_empty())),
-    ];
+    let mut texts = Vec::new();
+    let mut add = |label, text: &str| texts.push((label, clean(text).into_owned()));
+
+    if let Some(address) = public_address(member) {
+        add("public address", address);
+    }
+    if let Some(address) = droplet.addresses.iter().find(|address| !address.public) {
+        add("private address", &address.ip);
+    }
+    add("name", &droplet.name);
+    add("id", &droplet.id.to_string());
+    let tags = droplet.tags.join(",");
+    if !tags.is_empty() {
+        add("tags", &tags);
+    }
     texts
-        .into_iter()
-        .filter_map(|(label, text)| Some((label, crate::util::text::clean(&text?).into_owned())))
-        .collect()
+}
+
+/// Returns the address of a droplet, or its name as long as it has no address.
+pub(super) fn best_copyable_text(
+    id: Option<DropletId>,
+    context: &Context,
+) -> Option<(&'static str, String)> {
+    copyable_texts(context.member(id?)?).into_iter().next()
 }
 
 impl DropletPage {
@@ -80,24 +93,36 @@ impl DropletPage {
 
     /// Returns what is wrong with the droplet, for the top of the page.
     fn headline(&self, context: &Context, width: u16) -> Vec<Line<'static>> {
-        let is_present = context.past().is_none();
-        let findings = context
-            .cluster
-            .findings
-            .iter()
-            .filter(|finding| is_present && finding.droplet == Some(self.id));
-        let findings = findings.map(|finding| {
-            let (symbol, style) = context.theme().level(finding.level());
-            Line::from(vec![
-                Span::styled(format!("{symbol} "), style),
-                context.complete(&finding.text()).into(),
-            ])
-        });
-        notices(context, Some(self.id), MAX_NOTICES)
-            .into_iter()
-            .chain(findings)
-            .flat_map(|line| wrap(&line, width))
-            .collect()
+        let mut lines = notices(context, Some(self.id), MAX_NOTICES);
+        // Findings only describe the present.
+        if context.past().is_none() {
+            let findings = context.cluster.findings.iter();
+            for finding in findings.filter(|finding| finding.droplet == Some(self.id)) {
+                let (symbol, style) = context.theme().level(finding.level());
+                let symbol = Span::styled(format!("{symbol} "), style);
+                lines.push(Line::from(vec![symbol, context.complete(&finding.text()).into()]));
+            }
+        }
+        lines.iter().flat_map(|line| wrap(line, width)).collect()
+    }
+
+    fn is_possible(&self, kind: &OperationKind, context: &Context) -> bool {
+        let Some(change) = Change::of_key(kind.key, Some(self.id)) else { return false };
+        change.droplet() == Some(self.id)
+            && matches!(context.cluster.plan_change(&change), Some(Ok(_)))
+    }
+
+    /// Returns true if a key switches between the API's samples and the live ones, which count as
+    /// the shortest period.
+    fn switches_source(&self, action: KeyAction, context: &Context) -> bool {
+        let [(_, shortest), ..] = Settings::RANGES;
+        let is_at_boundary = match action {
+            KeyAction::LongerRange => !self.shows_history,
+            KeyAction::ShorterRange => !self.shows_history || context.settings.range <= shortest,
+            _ => false,
+        };
+        is_at_boundary
+            && self.member(context).and_then(|member| live_sample(context, member)).is_some()
     }
 
     fn draw_facts(
@@ -110,15 +135,12 @@ impl DropletPage {
     ) {
         let theme = context.theme();
         let is_recorded = context.live.is_some_and(Live::is_recorded);
-        let status = (!is_recorded)
-            .then(|| [" ".into(), Status::of_droplet(member, context.cluster).span(theme)]);
-        let mut block = panel(
-            theme,
-            [member.droplet.name.clone().bold()]
-                .into_iter()
-                .chain(status.into_iter().flatten())
-                .collect::<Line>(),
-        );
+        let mut title = vec![member.droplet.name.clone().bold()];
+        if !is_recorded {
+            title.extend([" ".into(), Status::of_droplet(member, context.cluster).span(theme)]);
+        }
+
+        let mut block = panel(theme, title);
         if context.live.is_none() {
             let hint = format!(
                 " {}: programs and logs, over SSH ",
@@ -126,6 +148,7 @@ impl DropletPage {
             );
             block = block.title_bottom(Line::styled(hint, theme.label).right_aligned());
         }
+
         let inner = block.inner(area);
         frame.render_widget(block, area);
         let total = scrolled_text(frame, inner, lines, &mut self.scroll);
@@ -143,43 +166,30 @@ impl View for DropletPage {
     }
 
     fn hints(&self, context: &Context) -> Vec<Hint> {
-        let is_possible = |kind: &&OperationKind| {
-            let change = Change::of_key(kind.key, Some(self.id))
-                .filter(|change| change.droplet() == Some(self.id));
-            change
-                .and_then(|change| context.cluster.plan_change(&change))
-                .is_some_and(|plan| plan.is_ok())
-        };
-        let changes =
-            OperationKind::ALL.into_iter().chain([OperationKind::REBOOT]).filter(is_possible);
-        let changes = changes.map(|kind| (KeyAction::Operate(kind.key), kind.button));
-        let others = [
+        let mut hints = vec![(KeyAction::Ssh, "ssh"), (KeyAction::Logs, "logs")];
+        hints.extend(time_hints(context));
+        for kind in OperationKind::ALL.into_iter().chain([OperationKind::REBOOT]) {
+            if self.is_possible(kind, context) {
+                hints.push((KeyAction::Operate(kind.key), kind.button));
+            }
+        }
+        hints.extend([
             (KeyAction::Copy, "copy"),
             (KeyAction::ShorterRange, ""),
             (KeyAction::LongerRange, "time range"),
-        ];
-        [(KeyAction::Ssh, "ssh"), (KeyAction::Logs, "logs")]
-            .into_iter()
-            .chain(time_hints(context).iter().copied())
-            .chain(changes)
-            .chain(others)
-            .collect()
+        ]);
+        hints
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
         if let Some(effects) = move_in_time(action, context) {
             return Some(effects);
         }
-        // Live samples are the shortest period.
-        let is_shortest = !self.shows_history || context.settings.range <= Settings::RANGES[0].1;
-        let is_switch = (action == KeyAction::LongerRange && !self.shows_history)
-            || (action == KeyAction::ShorterRange && is_shortest);
-        if is_switch
-            && self.member(context).and_then(|member| live_sample(context, member)).is_some()
-        {
+        if self.switches_source(action, context) {
             self.shows_history = action == KeyAction::LongerRange;
             return Some(Vec::new());
         }
+
         self.scroll = match action {
             KeyAction::Operate(key) => return Some(confirm(key, Some(self.id))),
             KeyAction::Up => self.scroll.saturating_sub(1),
@@ -208,7 +218,8 @@ impl View for DropletPage {
 
     fn followed_logs(&self, context: &Context) -> Option<DropletId> {
         // The logs need a login, as the live values do.
-        self.logs.as_ref().and(context.live).filter(|live| !live.is_recorded()).map(|_| self.id)
+        let is_logged_in = context.live.is_some_and(|live| !live.is_recorded());
+        if is_logged_in && self.logs.is_some() { Some(self.id) } else { None }
     }
 
     fn add_logs(&mut self, batch: LogBatch) {
@@ -229,6 +240,7 @@ impl View for DropletPage {
                 Some((metric, value::series(context.cluster, metric, Some(member))?))
             })
             .collect();
+
         let mut times: Vec<_> = series
             .iter()
             .flat_map(|(_, series)| series.samples())
@@ -236,87 +248,104 @@ impl View for DropletPage {
             .collect();
         times.sort_unstable();
         times.dedup();
-        let row = |at| {
-            [json!(at)]
-                .into_iter()
-                .chain(series.iter().map(|(_, series)| json!(series.at(at))))
-                .collect()
-        };
+
+        let rows = times.into_iter().map(|at| {
+            let mut row = vec![json!(at)];
+            row.extend(series.iter().map(|(_, series)| json!(series.at(at))));
+            row
+        });
         let names = ["at"].into_iter().chain(series.iter().map(|(metric, _)| metric.key()));
-        Some((member.droplet.name.clone(), Records::new(names, times.into_iter().map(row))))
+        Some((member.droplet.name.clone(), Records::new(names, rows)))
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let Some(member) = self.member(context) else { return };
-        let sample = live_sample(context, member).filter(|_| !self.shows_history);
+        let sample = if self.shows_history { None } else { live_sample(context, member) };
+
         let headline = self.headline(context, indented(area).width);
-        let [top, area] = Layout::vertical([
-            Constraint::Length(rows_of(&headline).min(area.height / 3)),
-            Constraint::Fill(1),
-        ])
-        .areas(area);
+        let headline_height = Constraint::Length(rows_of(&headline).min(area.height / 3));
+        let [top, rest] = Layout::vertical([headline_height, Constraint::Fill(1)]).areas(area);
         frame.render_widget(Paragraph::new(headline), indented(top));
-        let has_logs = sample.is_some()
-            && top.height + area.height >= MIN_HEIGHT_WITH_LOGS
-            && !context.live.is_some_and(Live::is_recorded);
-        let [area, logs] = Layout::vertical([
-            Constraint::Fill(1),
-            Constraint::Length(if has_logs { area.height * 3 / 10 } else { 0 }),
-        ])
-        .areas(area);
+
+        let is_replay = context.live.is_some_and(Live::is_recorded);
+        let has_logs = sample.is_some() && !is_replay && area.height >= MIN_HEIGHT_WITH_LOGS;
+        let logs_height = Constraint::Length(if has_logs { rest.height * 3 / 10 } else { 0 });
+        let [body, logs] = Layout::vertical([Constraint::Fill(1), logs_height]).areas(rest);
         if has_logs {
             self.logs.get_or_insert_default().draw(frame, logs, context);
         } else if context.live.is_none() {
             self.logs = None;
         }
-        let [charts, side] = if area.width >= WIDE {
-            Layout::horizontal([
-                Constraint::Fill(1),
-                Constraint::Length((area.width * 2 / 5).clamp(42, 66)),
-            ])
-            .areas(area)
-        } else {
-            Layout::vertical([Constraint::Length(area.height * 2 / 5), Constraint::Fill(1)])
-                .areas(area)
+
+        let facts_area = match sample {
+            Some(sample) => draw_live(frame, body, context, member, sample),
+            None => draw_history(frame, body, context, member),
         };
-        let places = place_charts(charts, GAUGES.len());
-        // Beside the charts, the borders line up with those of the first one.
-        let programs = sample.map_or(0, |_| {
-            if area.width >= WIDE && places.len() > 1 {
-                places[0].height
-            } else {
-                side.height * 2 / 5
-            }
-        });
-        let [programs, facts] =
-            Layout::vertical([Constraint::Length(programs), Constraint::Fill(1)]).areas(side);
-        if let Some(sample) = sample {
-            for (gauge, place) in GAUGES.into_iter().zip(places) {
-                draw_chart(frame, place, context, gauge, Some(member), facts::note(gauge, sample));
-            }
-            draw_programs(frame, programs, context, (self.id, sample));
-        } else {
-            let mut metrics: Vec<Metric> = droplet_metrics().collect();
-            metrics.stable_sort_by_key(|metric| *metric != Metric::Cpu);
-            for (metric, place) in metrics.iter().zip(place_charts(charts, metrics.len())) {
-                Charts::new(context).metric(frame, place, *metric, Some(member));
-            }
-        }
-        self.draw_facts(frame, facts, context, member, &facts::lines(context, member, sample));
+        self.draw_facts(frame, facts_area, context, member, &facts::lines(context, member, sample));
     }
 }
 
 /// Returns the places of as many charts as fit. The first one is the largest.
 fn place_charts(area: Rect, count: usize) -> Vec<Rect> {
-    let columns = usize::from(area.width / MIN_CHART.0).clamp(1, 2);
-    let rows =
-        (count - 1).div_ceil(columns).min(usize::from(area.height / MIN_CHART.1).saturating_sub(1));
-    let heights = [Constraint::Fill(5)].into_iter().chain(vec![Constraint::Fill(4); rows]);
-    let mut left = count;
-    let split = |(index, row): (usize, &Rect)| {
-        let here = if index == 0 { 1 } else { columns.min(left) };
-        left -= here;
-        Layout::horizontal(vec![Constraint::Fill(1); here]).split(*row).to_vec()
-    };
-    Layout::vertical(heights).split(area).iter().enumerate().flat_map(split).collect()
+    // The first chart has a row to itself.
+    let columns = usize::from(area.width / MIN_CHART_WIDTH).clamp(1, 2);
+    let mut remaining = count - 1;
+    let max_lower_rows = usize::from(area.height / MIN_CHART_HEIGHT).saturating_sub(1);
+    let lower_rows = remaining.div_ceil(columns).min(max_lower_rows);
+
+    let mut heights = vec![Constraint::Fill(5)];
+    heights.extend(vec![Constraint::Fill(4); lower_rows]);
+    let rows = Layout::vertical(heights).split(area);
+
+    let mut places = vec![rows[0]];
+    for row in &rows[1..] {
+        let in_row = columns.min(remaining);
+        remaining -= in_row;
+        places.extend(Layout::horizontal(vec![Constraint::Fill(1); in_row]).split(*row).iter());
+    }
+    places
+}
+
+/// Returns the area of the charts, and that of the text beside or below them.
+fn split_body(area: Rect) -> [Rect; 2] {
+    if area.width >= WIDE {
+        let text_width = (area.width * 2 / 5).clamp(42, 66);
+        Layout::horizontal([Constraint::Fill(1), Constraint::Length(text_width)]).areas(area)
+    } else {
+        Layout::vertical([Constraint::Length(area.height * 2 / 5), Constraint::Fill(1)]).areas(area)
+    }
+}
+
+/// Draws the live charts and the programs. Returns the area that is left.
+fn draw_live(
+    frame: &mut Frame,
+    area: Rect,
+    context: &Context,
+    member: &Member,
+    sample: &LiveSample,
+) -> Rect {
+    let [charts, side] = split_body(area);
+    let places = place_charts(charts, GAUGES.len());
+    for (gauge, place) in GAUGES.into_iter().zip(&places) {
+        draw_chart(frame, *place, context, gauge, Some(member), facts::note(gauge, sample));
+    }
+
+    // Beside the charts, the programs line up with the first chart.
+    let lines_up = area.width >= WIDE && places.len() > 1;
+    let height = if lines_up { places[0].height } else { side.height * 2 / 5 };
+    let [programs, rest] =
+        Layout::vertical([Constraint::Length(height), Constraint::Fill(1)]).areas(side);
+    draw_programs(frame, programs, context, (member.droplet.id, sample));
+    rest
+}
+
+/// Draws the charts of the API's samples, CPU first. Returns the area that is left.
+fn draw_history(frame: &mut Frame, area: Rect, context: &Context, member: &Member) -> Rect {
+    let [charts, rest] = split_body(area);
+    let mut metrics: Vec<Metric> = droplet_metrics().collect();
+    metrics.stable_sort_by_key(|metric| *metric != Metric::Cpu);
+    for (metric, place) in metrics.iter().zip(place_charts(charts, metrics.len())) {
+        Charts::new(context).metric(frame, place, *metric, Some(member));
+    }
+    rest
 }
