@@ -1,4 +1,4 @@
-//! The log lines that were kept of a droplet before it was deleted. It logs in nowhere.
+//! The final logs of a deleted droplet. The page logs in nowhere.
 
 use jiff::Timestamp;
 use ratatui::Frame;
@@ -15,21 +15,21 @@ use crate::tui::view::{Context, Effect, Hint, View};
 use crate::tui::widgets::{heading, indented, last_lines, scrollbar, scrolled_text};
 
 pub struct KeptLinesPage {
-    words: LastWords,
+    logs: LastWords,
     scroll: u16,
     height: u16,
 }
 
 impl KeptLinesPage {
     /// Starts at the last line.
-    pub fn new(words: LastWords) -> Self {
-        Self { words, scroll: u16::MAX, height: 0 }
+    pub fn new(logs: LastWords) -> Self {
+        Self { logs, scroll: u16::MAX, height: 0 }
     }
 }
 
 impl View for KeptLinesPage {
     fn title(&self, _context: &Context) -> Option<String> {
-        Some(self.words.name.clone())
+        Some(self.logs.name.clone())
     }
 
     fn hints(&self, _context: &Context) -> Vec<Hint> {
@@ -51,24 +51,25 @@ impl View for KeptLinesPage {
     }
 
     fn export(&self, _context: &Context) -> Option<(String, Records)> {
-        let rows = self.words.lines().map(|line| vec![json!(self.words.name), json!(line)]);
+        let rows = self.logs.lines().map(|line| vec![json!(self.logs.name), json!(line)]);
         Some(("logs".to_owned(), Records::new(["droplet", "text"], rows)))
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        let (theme, at) =
-            (context.theme(), Timestamp::from_second(self.words.at).unwrap_or_default());
+        let theme = context.theme();
+        let at = Timestamp::from_second(self.logs.at).unwrap_or_default();
         let kept =
             Span::styled(format!(" kept at {}", date(at, &context.options.zone)), theme.label);
-        let block = heading(theme, format!("Final logs of {}", self.words.name).bold())
+        let block = heading(theme, format!("Final logs of {}", self.logs.name).bold())
             .title(kept.into_right_aligned_line());
         let inner = block.inner(indented(area));
         frame.render_widget(block, indented(area));
+
         self.height = inner.height;
         let total = scrolled_text(
             frame,
             inner,
-            &last_lines(&self.words, usize::MAX, context),
+            &last_lines(&self.logs, usize::MAX, context),
             &mut self.scroll,
         );
         scrollbar(frame, theme, inner, self.scroll.into(), inner.height.into(), total);

@@ -11,15 +11,18 @@ use crate::tui::view::Context;
 pub fn headline(context: &Context, incident: Option<&Incident>) -> Option<Line<'static>> {
     let theme = context.theme();
     if let Some(incident) = incident {
-        let title = Span::styled(incident.title.clone(), theme.level(incident.level).1).bold();
+        let (_, style) = theme.level(incident.level);
+        let title = Span::styled(incident.title.clone(), style).bold();
         return Some(Line::from(vec![title, format!("  {}", incident.story).into()]));
     }
+
     let past = context.recorded?;
     let Some([first, _]) = past.replay.covered.first() else {
         let why =
             past.problem.as_deref().map(|problem| format!("  ({problem})")).unwrap_or_default();
         return Some(Line::from(vec!["Nothing was recorded yet".bold(), why.into()]));
     };
+
     let period = [*first, context.now.max(*first)].map(Timestamp::as_second);
     let calm = describe_calm(&past.replay, context.cluster, period);
     let since = day_and_time(*first, context);

@@ -37,17 +37,44 @@ use crate::util::text::{add_flags, contains_ignoring_case};
 pub struct EventsPage {
     selection: RowSelection,
     timeline: Timeline,
-    /// Until then, the page stays on the last incident. The other tabs get no cursor from that.
+    /// Until the user moves, the page stays on the last incident. The other tabs get no cursor from
+    /// that.
     has_moved: bool,
     /// A week has thousands of rows, which only change with the state, the recording or the filter.
-    cache: RefCell<Option<(Source, Rc<[EventRow]>)>>,
+    cache: RefCell<Option<CachedRows>>,
 }
 
-/// What rows are made from.
-struct Source {
+/// Rows, and what they were made from.
+struct CachedRows {
+    rows: Rc<[EventRow]>,
     generation: u64,
     replay: Option<Arc<Playback>>,
     filter: String,
+}
+
+impl CachedRows {
+    fn new(context: &Context) -> Self {
+        let mut rows = join_operations(all_events(context));
+        if context.filter.trim().is_empty() {
+            rows = fold(rows, incidents(context));
+        } else {
+            rows.retain(|row| row.events().any(|event| matches(event, context)));
+        }
+
+        Self {
+            rows: rows.into(),
+            generation: context.state.generation,
+            replay: context.recorded.map(|past| Arc::clone(&past.replay)),
+            filter: context.filter.to_owned(),
+        }
+    }
+
+    fn is_current(&self, context: &Context) -> bool {
+        let replay = context.recorded.map(|past| Arc::as_ptr(&past.replay));
+        self.generation == context.state.generation
+            && self.replay.as_ref().map(Arc::as_ptr) == replay
+            && self.filter == context.filter
+    }
 }
 
 /// From this height on, there is room for the timeline, and from this one on for a droplet below
@@ -93,7 +120,9 @@ pub fn draw_last_events(
     } else {
         Block::new().padding(Padding::horizontal(1))
     };
-    let (inner, events) = (block.inner(area), last_events(context, RECENT_EVENTS));
+
+    let inner = block.inner(area);
+    let events = last_events(context, RECENT_EVENTS);
     let is_empty = events.is_empty();
     let mut rows = join_operations(events.into_iter().filter(is_shown));
     // While an incident goes on, its rows are the news. Afterwards, its title is enough.
@@ -101,12 +130,14 @@ pub fn draw_last_events(
         rows = fold(rows, std::slice::from_ref(last));
         rows.retain(|row| !matches!(row.place, Place::Within(_)));
     }
-    let line = |row: &EventRow| {
+
+    let mut lines = Vec::new();
+    for row in rows.iter().take(inner.height.into()) {
         // A few rows are better spent on several events than on one.
         let may_wrap = has_border && row.end.is_none();
-        wrap(&row.line(context, if may_wrap { u16::MAX } else { inner.width }), inner.width)
-    };
-    let mut lines: Vec<Line> = rows.iter().take(inner.height.into()).flat_map(line).collect();
+        let max_width = if may_wrap { u16::MAX } else { inner.width };
+        lines.extend(wrap(&row.line(context, max_width), inner.width));
+    }
     if is_empty && lines.is_empty() {
         lines.push(Line::styled(NO_EVENTS, context.theme().label));
     }
@@ -143,45 +174,37 @@ impl EventsPage {
     }
 
     fn rows(&self, context: &Context) -> Rc<[EventRow]> {
-        let (generation, replay) =
-            (context.state.generation, context.recorded.map(|past| &past.replay));
-        let is_current = |source: &Source| {
-            (source.generation, source.replay.as_ref().map(Arc::as_ptr), &*source.filter)
-                == (generation, replay.map(Arc::as_ptr), context.filter)
-        };
-        let mut cache = self.cache.borrow_mut();
-        cache.take_if(|(source, _)| !is_current(source));
-        let (_, rows) = cache.get_or_insert_with(|| {
-            let mut rows = join_operations(all_events(context));
-            if context.filter.trim().is_empty() {
-                rows = fold(rows, incidents(context));
-            } else {
-                rows.retain(|row| row.events().any(|event| matches(event, context)));
-            }
-            (
-                Source { generation, replay: replay.cloned(), filter: context.filter.to_owned() },
-                rows.into(),
-            )
-        });
-        Rc::clone(rows)
+        if let Some(cached) = &*self.cache.borrow()
+            && cached.is_current(context)
+        {
+            return Rc::clone(&cached.rows);
+        }
+
+        let fresh = CachedRows::new(context);
+        let rows = Rc::clone(&fresh.rows);
+        self.cache.replace(Some(fresh));
+        rows
     }
 
     fn selected(&self, context: &Context) -> Option<EventRow> {
-        let rows = self.rows(context);
-        let last_incident =
-            rows.iter().find(|row| !self.has_moved && matches!(row.place, Place::Heading(_)));
-        last_incident
-            .or_else(|| rows.iter().find(|row| Some(row.event.id) == self.selection.id()))
-            .cloned()
+        if let Some(heading) = self.opening_incident(context) {
+            return Some(heading);
+        }
+        self.rows(context).iter().find(|row| Some(row.event.id) == self.selection.id()).cloned()
+    }
+
+    /// Returns the heading of the last incident, until the user moves away from it.
+    fn opening_incident(&self, context: &Context) -> Option<EventRow> {
+        if self.has_moved {
+            return None;
+        }
+        self.rows(context).iter().find(|row| matches!(row.place, Place::Heading(_))).cloned()
     }
 
     /// Selects the last incident, with as many of its rows on the screen as fit.
     fn show_last_incident(&mut self, context: &Context, ids: &[u64], height: u16) {
-        let Some(heading) =
-            self.selected(context).filter(|row| !self.has_moved && row.incident().is_some())
-        else {
-            return;
-        };
+        let Some(heading) = self.opening_incident(context) else { return };
+        // Selecting the incident's last row first scrolls that row into view.
         if let Some(last) =
             self.rows(context).iter().rfind(|row| row.incident() == heading.incident())
         {
@@ -193,9 +216,10 @@ impl EventsPage {
 
     /// Returns the moment that is shown, unless that is the present.
     fn cursor(&self, context: &Context) -> Option<Timestamp> {
-        let opened =
-            || self.selected(context).filter(|row| !self.has_moved && row.incident().is_some());
-        context.settings.cursor.or_else(|| Some(moment_of(&opened()?, context)))
+        if let Some(cursor) = context.settings.cursor {
+            return Some(cursor);
+        }
+        self.opening_incident(context).map(|heading| moment_of(&heading, context))
     }
 
     /// Moves the cursor, and selects the last event before it.
@@ -224,55 +248,71 @@ impl EventsPage {
 
     /// Returns the droplet that is worth a panel at the cursor, and that moment.
     fn subject(&self, context: &Context) -> Option<(DropletId, Timestamp)> {
-        let (past, at, row) = (context.recorded?, self.cursor(context)?, self.selected(context));
-        let named =
-            row.as_ref().filter(|row| moment_of(row, context) == at).and_then(EventRow::droplet);
-        let suspects = row
-            .and_then(|row| incidents(context).get(row.incident()?))
-            .into_iter()
-            .flat_map(|it| &it.droplets);
-        let has_record = |id: &DropletId| {
-            sample_near(past, at, Some(*id)).is_some() || past.final_logs(*id).is_some()
-        };
-        let busiest = || Some(sample_near(past, at, None)?.0);
-        Some((named.into_iter().chain(suspects.copied()).find(has_record).or_else(busiest)?, at))
+        let past = context.recorded?;
+        let at = self.cursor(context)?;
+
+        let mut candidates = Vec::new();
+        if let Some(row) = self.selected(context) {
+            if moment_of(&row, context) == at {
+                candidates.extend(row.droplet());
+            }
+            if let Some(index) = row.incident()
+                && let Some(incident) = past.incidents.get(index)
+            {
+                candidates.extend(incident.droplets.iter().copied());
+            }
+        }
+        for id in candidates {
+            if sample_near(past, at, Some(id)).is_some() || past.final_logs(id).is_some() {
+                return Some((id, at));
+            }
+        }
+
+        let (busiest, _) = sample_near(past, at, None)?;
+        Some((busiest, at))
     }
 
     /// Returns the effect that plays the recorded sample at the cursor.
     fn play(&self, context: &Context) -> Option<Effect> {
         let (droplet, at) = self.subject(context)?;
-        Some(Effect::Play(
-            sample_near(context.recorded?, at, Some(droplet))?.1.second,
-            Some(droplet),
-        ))
+        let (_, sample) = sample_near(context.recorded?, at, Some(droplet))?;
+        Some(Effect::Play(sample.second, Some(droplet)))
     }
 
     /// Draws all but the list of events, and returns its area.
     fn draw_around(&mut self, frame: &mut Frame, area: Rect, context: &Context) -> Rect {
-        let text =
-            headline(context, self.incident(context)).map(|line| wrap(&line, indented(area).width));
-        let (text, subject) = (text.unwrap_or_default(), self.subject(context));
-        let rows = rows_of(&text).min(MAX_HEADLINE_ROWS);
-        self.timeline.show(context, self.cursor(context));
-        let room = if area.height < MIN_HEIGHT { 0 } else { (area.height - rows) * 9 / 16 };
+        let text = match headline(context, self.incident(context)) {
+            Some(line) => wrap(&line, indented(area).width),
+            None => Vec::new(),
+        };
+        let text_height = rows_of(&text).min(MAX_HEADLINE_ROWS);
+
+        let cursor = self.cursor(context);
+        self.timeline.show(context, cursor);
+        let room = if area.height < MIN_HEIGHT { 0 } else { (area.height - text_height) * 9 / 16 };
         let heights = [
-            Constraint::Length(rows),
+            Constraint::Length(text_height),
             Constraint::Length(self.timeline.height(context, room)),
             Constraint::Fill(1),
         ];
         let [top, timeline, below] = Layout::vertical(heights).areas(area);
         frame.render_widget(Paragraph::new(text), indented(top));
-        let marked = subject.map(|(id, _)| id).or_else(|| {
-            self.selected(context)?.droplet().filter(|_| self.cursor(context).is_some())
-        });
+
+        let subject = self.subject(context);
+        let marked = match subject {
+            Some((id, _)) => Some(id),
+            None if cursor.is_some() => self.selected(context).and_then(|row| row.droplet()),
+            None => None,
+        };
         self.timeline.draw(frame, timeline, context, marked);
-        let Some((past, subject)) = context.recorded.zip(subject) else { return below };
-        let [list, panel] = match area {
-            _ if area.width >= WIDE => {
-                Layout::horizontal([Constraint::Fill(4), Constraint::Fill(3)]).areas(below)
-            }
-            _ if area.height >= TALL => Layout::vertical([Constraint::Fill(1); 2]).areas(below),
-            _ => return below,
+
+        let (Some(past), Some(subject)) = (context.recorded, subject) else { return below };
+        let [list, panel] = if area.width >= WIDE {
+            Layout::horizontal([Constraint::Fill(4), Constraint::Fill(3)]).areas(below)
+        } else if area.height >= TALL {
+            Layout::vertical([Constraint::Fill(1); 2]).areas(below)
+        } else {
+            return below;
         };
         draw_moment(frame, panel, context, past, subject);
         list
@@ -287,22 +327,21 @@ impl EventsPage {
                 let events = all_events(context)
                     .into_iter()
                     .rev()
-                    .filter(|it| (from..=to + 1).contains(&it.at.as_second()));
+                    .filter(|event| (from..=to + 1).contains(&event.at.as_second()));
                 EventDetails::of_incident(row.event, incident.headline(), events.collect())
             }
             Place::Alone | Place::Within(_) => EventDetails::new(row.event, row.end),
         };
-        vec![Effect::Show(Box::new(details))]
+        vec![Effect::overlay(details)]
     }
 }
 
 impl View for EventsPage {
     fn hints(&self, context: &Context) -> Vec<Hint> {
-        let play = self.play(context).map(|_| (KeyAction::Page("live"), "replay"));
-        let is_kept =
+        let has_final_logs =
             self.log_scope(context).droplet.is_some_and(|id| context.kept_lines(id).is_some());
-        let usual = [
-            (KeyAction::Logs, if is_kept { "final logs" } else { "logs" }),
+        let mut hints = vec![
+            (KeyAction::Logs, if has_final_logs { "final logs" } else { "logs" }),
             (KeyAction::Open, "details"),
             (KeyAction::Left, "earlier"),
             (KeyAction::ShorterRange, ""),
@@ -311,7 +350,10 @@ impl View for EventsPage {
             (KeyAction::Filter, "filter"),
             (KeyAction::Copy, "copy"),
         ];
-        play.into_iter().chain(usual).collect()
+        if self.play(context).is_some() {
+            hints.insert(0, (KeyAction::Page("live"), "replay"));
+        }
+        hints
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
@@ -320,17 +362,21 @@ impl View for EventsPage {
             self.selection.select(row.event.id);
         }
         self.selection.update(&ids);
+
         match action {
             KeyAction::Open => Some(self.open_selected(context)),
             // Without a recorded moment, the key opens the present.
             KeyAction::Page("live") => self.play(context).map(|effect| vec![effect]),
-            KeyAction::Filter => Some(vec![Effect::Show(Box::new(Filter::new(context)))]),
+            KeyAction::Filter => Some(vec![Effect::overlay(Filter::new(context))]),
             KeyAction::Left | KeyAction::Right => {
                 let cursor =
                     self.timeline.moved(self.cursor(context), action == KeyAction::Right, context);
                 Some(self.move_cursor(cursor, context))
             }
-            _ => self.selection.handle_key(action, &ids).then(|| self.follow_selection(context)),
+            _ => {
+                let has_moved = self.selection.handle_key(action, &ids);
+                if has_moved { Some(self.follow_selection(context)) } else { None }
+            }
         }
     }
 
@@ -344,21 +390,22 @@ impl View for EventsPage {
     }
 
     fn log_scope(&self, context: &Context) -> LogScope {
-        // The cursor can also be between two events.
-        let row = self
-            .selected(context)
-            .filter(|row| context.settings.cursor.is_none_or(|at| at == moment_of(row, context)));
-        let Some(row) = row else {
-            return LogScope { moment: context.settings.cursor, ..LogScope::default() };
-        };
-        let shown = || {
-            self.subject(context).map(|(id, _)| id).filter(|id| context.kept_lines(*id).is_some())
-        };
-        LogScope {
-            droplet: row.droplet().or_else(shown),
-            moment: Some(moment_of(&row, context)),
-            ..LogScope::default()
+        let at_cursor = LogScope { moment: context.settings.cursor, ..LogScope::default() };
+        let Some(row) = self.selected(context) else { return at_cursor };
+        let moment = moment_of(&row, context);
+        let is_between_events = context.settings.cursor.is_some_and(|at| at != moment);
+        if is_between_events {
+            return at_cursor;
         }
+
+        let mut droplet = row.droplet();
+        if droplet.is_none()
+            && let Some((shown, _)) = self.subject(context)
+            && context.kept_lines(shown).is_some()
+        {
+            droplet = Some(shown);
+        }
+        LogScope { droplet, moment: Some(moment), ..LogScope::default() }
     }
 
     fn moment(&self, context: &Context) -> Option<Timestamp> {
@@ -392,9 +439,11 @@ impl View for EventsPage {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        let (theme, rows) = (context.theme(), self.rows(context));
+        let theme = context.theme();
+        let rows = self.rows(context);
         let ids: Vec<u64> = rows.iter().map(|row| row.event.id).collect();
         let area = self.draw_around(frame, area, context);
+
         let filter = context.filter.trim();
         let title = if filter.is_empty() {
             "Events".to_owned()
@@ -408,6 +457,7 @@ impl View for EventsPage {
         let block = panel(theme, title.bold()).title(note(Span::styled(count, theme.label)));
         let inner = block.inner(area);
         frame.render_widget(block, area);
+
         self.show_last_incident(context, &ids, inner.height);
         for (place, index) in self.selection.place(frame, inner, context, &ids) {
             frame.render_widget(rows[index].line(context, place.width), place);

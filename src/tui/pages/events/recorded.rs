@@ -16,7 +16,8 @@ use crate::util::sort::Sort;
 /// A change in the number of droplets belongs to an operation that has started this long before.
 const SAME_CHANGE_S: i64 = 600;
 
-/// The highest bits keep these ids apart from each other, and from those of the worker's events.
+/// The highest bits keep these ids apart from each other, and from those of the control loop's
+/// events.
 const RECORDED: u64 = 0b100 << 61;
 const FINAL_LOGS: u64 = 0b101 << 61;
 const HEADING: u64 = 0b110 << 61;
@@ -29,44 +30,45 @@ pub fn all_events(context: &Context) -> Vec<Event> {
 
 /// Like [`all_events`], with at most this many recorded ones.
 pub fn last_events(context: &Context, count: usize) -> Vec<Event> {
-    let own = context.cluster.all_events().map(Cow::into_owned);
-    let Some(replay) = context.recorded.map(|past| &past.replay) else { return own.collect() };
-    let starts: Vec<i64> = replay
-        .events
-        .iter()
-        .filter(|event| event.operation.is_some())
-        .map(|event| event.at)
-        .collect();
-    let is_repeated = |event: &Event| {
-        let at = event.at.as_second();
-        let is_change =
-            matches!(event.kind, EventKind::Scaled(_) | EventKind::ServingChanged { .. });
-        is_change
-            && starts[..starts.partition_point(|start| *start <= at)]
-                .last()
-                .is_some_and(|start| at - start <= SAME_CHANGE_S)
-    };
-    let recorded = &replay.events[replay.events.len().saturating_sub(count)..];
-    let recorded = number(RECORDED, recorded.iter().map(|event| (time(event.at), restore(event))));
-    let kept = number(
-        FINAL_LOGS,
-        replay.last_words.iter().map(|words| (time(words.at), describe_kept(words))),
-    );
-    let mut all: Vec<Event> =
-        own.filter(|event| !is_repeated(event)).chain(recorded).chain(kept).collect();
-    all.stable_sort_by_key(|event| Reverse(event.at.as_second()));
-    all
+    let mut events: Vec<Event> = context.cluster.all_events().map(Cow::into_owned).collect();
+    let Some(replay) = context.recorded.map(|past| &past.replay) else { return events };
+
+    let operations = replay.events.iter().filter(|event| event.operation.is_some());
+    let starts: Vec<i64> = operations.map(|event| event.at).collect();
+    events.retain(|event| !repeats_operation(event, &starts));
+
+    let newest = &replay.events[replay.events.len().saturating_sub(count)..];
+    let restored = newest.iter().map(|event| (time(event.at), restore(event)));
+    events.extend(assign_ids(RECORDED, restored));
+    let final_logs =
+        replay.last_words.iter().map(|logs| (time(logs.at), describe_final_logs(logs)));
+    events.extend(assign_ids(FINAL_LOGS, final_logs));
+
+    events.stable_sort_by_key(|event| Reverse(event.at.as_second()));
+    events
+}
+
+/// Returns true for a change of the droplet count that a recorded operation already explains.
+fn repeats_operation(event: &Event, starts: &[i64]) -> bool {
+    if !matches!(event.kind, EventKind::Scaled(_) | EventKind::ServingChanged { .. }) {
+        return false;
+    }
+    let at = event.at.as_second();
+    let earlier = &starts[..starts.partition_point(|start| *start <= at)];
+    earlier.last().is_some_and(|start| at - start <= SAME_CHANGE_S)
 }
 
 /// Returns true if the event says that the final logs of a droplet were kept.
 pub fn is_of_final_logs(event: &Event) -> bool {
-    event.id & STEP == FINAL_LOGS
+    const SOURCE_BITS: u64 = 0b111 << 61;
+    event.id & SOURCE_BITS == FINAL_LOGS
 }
 
 /// Returns the title of an incident as an event.
 pub fn heading(incident: &Incident) -> Event {
-    let (level, droplet, text) =
-        (incident.level, incident.droplets.first().copied(), incident.title.clone());
+    let level = incident.level;
+    let droplet = incident.droplets.first().copied();
+    let text = incident.title.clone();
     Event {
         id: id(HEADING, incident.at, 0),
         at: incident.at,
@@ -78,20 +80,25 @@ pub fn heading(incident: &Incident) -> Event {
 /// Returns the steps of an incident as events, the newest first.
 pub fn steps(incident: &Incident) -> Vec<Event> {
     let steps = incident.steps.iter();
-    number(
+    assign_ids(
         STEP,
-        steps.map(|it| {
+        steps.map(|step| {
             (
-                it.at,
-                EventKind::Finding { level: it.level, droplet: it.droplet, text: it.text.clone() },
+                step.at,
+                EventKind::Finding {
+                    level: step.level,
+                    droplet: step.droplet,
+                    text: step.text.clone(),
+                },
             )
         }),
     )
 }
 
 /// Gives ids to events in the order of their time, and returns the newest first.
-fn number(source: u64, events: impl Iterator<Item = (Timestamp, EventKind)>) -> Vec<Event> {
-    let (mut all, mut place) = (Vec::<Event>::new(), 0);
+fn assign_ids(source: u64, events: impl Iterator<Item = (Timestamp, EventKind)>) -> Vec<Event> {
+    let mut all = Vec::<Event>::new();
+    let mut place = 0;
     for (at, kind) in events {
         place = if all.last().is_some_and(|last| last.at == at) { place + 1 } else { 0 };
         all.push(Event { id: id(source, at, place), at, kind, count: 1 });
@@ -109,9 +116,9 @@ fn time(second: i64) -> Timestamp {
     Timestamp::from_second(second).unwrap_or_default()
 }
 
-fn describe_kept(words: &LastWords) -> EventKind {
-    let level = if words.log.is_empty() { Level::Warning } else { Level::Info };
-    EventKind::Finding { level, droplet: Some(DropletId(words.droplet)), text: words.summary() }
+fn describe_final_logs(logs: &LastWords) -> EventKind {
+    let level = if logs.log.is_empty() { Level::Warning } else { Level::Info };
+    EventKind::Finding { level, droplet: Some(DropletId(logs.droplet)), text: logs.summary() }
 }
 
 fn restore(event: &RecordedEvent) -> EventKind {
@@ -123,6 +130,8 @@ fn restore(event: &RecordedEvent) -> EventKind {
     let Some((kind, text)) = event.ended.as_ref().and_then(find) else {
         return EventKind::Finding { level: event.level, droplet, text: event.text.clone() };
     };
+
+    // The recording only keeps the level of an outcome.
     let (kind, outcome) = match event.level {
         Level::Info if kind == OperationKind::DOWN => {
             (OperationKind::START_DRAINING, Outcome::Done(text))

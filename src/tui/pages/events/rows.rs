@@ -35,6 +35,15 @@ pub enum Place {
     Within(usize),
 }
 
+/// What a row says.
+struct Wording<'a> {
+    /// The event whose symbol the row has.
+    marked_by: &'a Event,
+    text: String,
+    /// What is added if there is room.
+    extra: &'a str,
+}
+
 impl EventRow {
     pub fn new(event: Event) -> Self {
         Self { event, end: None, place: Place::Alone }
@@ -55,48 +64,47 @@ impl EventRow {
         self.events().find_map(|event| event.kind.droplet())
     }
 
-    /// Returns the symbol, the text, and what is added if there is room.
-    fn parts(&self, context: &Context) -> ((&'static str, Style), String, &str) {
+    fn wording(&self, context: &Context) -> Wording<'_> {
+        let start = &self.event;
         let (EventKind::OperationStarted { kind, reason, .. }, Some(end)) =
-            (&self.event.kind, &self.end)
+            (&start.kind, &self.end)
         else {
-            return (symbol(context, &self.event), self.event.text(), "");
+            return Wording { marked_by: start, text: start.text(), extra: "" };
         };
-        match &end.kind {
-            EventKind::OperationEnded { outcome: Outcome::Done(result), .. } => {
-                if [OperationKind::UP, OperationKind::DOWN].contains(kind) {
-                    (symbol(context, &self.event), context.sentence(reason), result)
-                } else {
-                    (symbol(context, end), context.sentence(result), reason)
-                }
-            }
-            _ => (symbol(context, end), end.text(), ""),
+        let EventKind::OperationEnded { outcome: Outcome::Done(result), .. } = &end.kind else {
+            return Wording { marked_by: end, text: end.text(), extra: "" };
+        };
+
+        if [OperationKind::UP, OperationKind::DOWN].contains(kind) {
+            Wording { marked_by: start, text: context.sentence(reason), extra: result }
+        } else {
+            Wording { marked_by: end, text: context.sentence(result), extra: reason }
         }
     }
 
     /// Returns its time, symbol and text in at most this many columns.
     pub fn line(&self, context: &Context, width: u16) -> Line<'static> {
-        let (theme, ((symbol, style), text, rest)) = (context.theme(), self.parts(context));
+        let theme = context.theme();
+        let Wording { marked_by, text, extra } = self.wording(context);
+        let (symbol, style) = symbol(context, marked_by);
+
         let time = clock_or_day(self.event.at, context.now, &context.options.zone);
         let mut line = Line::from(Span::styled(format!("{time} "), theme.label));
         if matches!(self.place, Place::Within(_)) {
             line.push_span(Span::styled("│ ", theme.border));
         }
         line.push_span(Span::styled(format!("{symbol} "), style));
+
         let count =
             if self.event.count > 1 { format!(" ×{}", self.event.count) } else { String::new() };
         let room = usize::from(width).saturating_sub(line.width() + count.width());
         let text = fit(&context.complete(&text), room);
-        let has_rest = !rest.is_empty() && text.width() + rest.width() + 2 <= room;
-        line.push_span(if matches!(self.place, Place::Heading(_)) {
-            text.bold()
-        } else {
-            text.into()
-        });
-        line.push_span(Span::styled(
-            if has_rest { format!("  {}", fit(rest, room)) } else { count },
-            theme.label,
-        ));
+        let shows_extra = !extra.is_empty() && text.width() + extra.width() + 2 <= room;
+        let suffix = if shows_extra { format!("  {}", fit(extra, room)) } else { count };
+
+        let is_heading = matches!(self.place, Place::Heading(_));
+        line.push_span(if is_heading { text.bold() } else { text.into() });
+        line.push_span(Span::styled(suffix, theme.label));
         line
     }
 }
@@ -121,19 +129,23 @@ fn symbol(context: &Context, event: &Event) -> (&'static str, Style) {
 
 /// Joins the end of each operation to its start. Events and rows are the newest first.
 pub fn join_operations(events: impl IntoIterator<Item = Event>) -> Vec<EventRow> {
-    let (mut rows, mut ends) = (Vec::<Option<EventRow>>::new(), BTreeMap::<&str, usize>::new());
+    // An end has its own row until its start is found. That leaves `None`, so indices stay valid.
+    let mut rows = Vec::<Option<EventRow>>::new();
+    let mut unmatched_ends = BTreeMap::<&str, usize>::new();
     for event in events {
-        let end = match &event.kind {
-            EventKind::OperationStarted { kind, .. } => {
-                ends.remove(kind.key).and_then(|index| rows[index].take())
-            }
+        let mut row = EventRow::new(event);
+        match &row.event.kind {
             EventKind::OperationEnded { kind, .. } => {
-                ends.insert(kind.key, rows.len());
-                None
+                unmatched_ends.insert(kind.key, rows.len());
             }
-            _ => None,
-        };
-        rows.push(Some(EventRow { end: end.map(|row| row.event), ..EventRow::new(event) }));
+            EventKind::OperationStarted { kind, .. } => {
+                if let Some(index) = unmatched_ends.remove(kind.key) {
+                    row.end = rows[index].take().map(|end| end.event);
+                }
+            }
+            _ => {}
+        }
+        rows.push(Some(row));
     }
     rows.into_iter().flatten().collect()
 }
@@ -141,39 +153,46 @@ pub fn join_operations(events: impl IntoIterator<Item = Event>) -> Vec<EventRow>
 /// Puts the rows of each incident below its heading. Its steps replace the findings that say the
 /// same in more words.
 pub fn fold(rows: Vec<EventRow>, incidents: &[Incident]) -> Vec<EventRow> {
-    let within = |at: Timestamp| {
-        let index = incidents
-            .partition_point(|it| it.period[0].as_second() <= at.as_second())
-            .checked_sub(1)?;
-        (at.as_second() <= incidents[index].period[1].as_second() + 1).then_some(index)
-    };
     let mut all = Vec::with_capacity(rows.len());
     for row in rows {
-        let (event, index) = (&row.event, within(row.event.at));
-        let is_finding = matches!(
-            event.kind,
-            EventKind::Finding { .. }
-                | EventKind::FindingResolved { .. }
-                | EventKind::Recommendation { .. }
-        );
-        let is_told =
-            index.is_some_and(|index| incidents[index].tells_of(event.at, event.kind.droplet()));
-        if !is_finding || !is_told || is_of_final_logs(event) {
-            all.push(EventRow { place: index.map_or(Place::Alone, Place::Within), ..row });
-        }
+        let place = match incident_at(row.event.at, incidents) {
+            Some(index) if is_replaced_by_step(&row.event, &incidents[index]) => continue,
+            Some(index) => Place::Within(index),
+            None => Place::Alone,
+        };
+        all.push(EventRow { place, ..row });
     }
     for (index, incident) in incidents.iter().enumerate() {
         all.push(EventRow { place: Place::Heading(index), ..EventRow::new(heading(incident)) });
-        all.extend(
-            steps(incident)
-                .into_iter()
-                .map(|step| EventRow { place: Place::Within(index), ..EventRow::new(step) }),
-        );
+        for step in steps(incident) {
+            all.push(EventRow { place: Place::Within(index), ..EventRow::new(step) });
+        }
     }
+
+    // The newest comes first. An incident is sorted as one block, with its heading on top.
     all.stable_sort_by_key(|row| {
-        let (at, index) = (row.event.at.as_second(), row.incident());
-        let position = index.map_or(at, |index| incidents[index].at.as_second());
-        Reverse((position, index, matches!(row.place, Place::Heading(_)), at))
+        let block_time = row.incident().map_or(row.event.at, |index| incidents[index].at);
+        let is_heading = matches!(row.place, Place::Heading(_));
+        Reverse((block_time.as_second(), row.incident(), is_heading, row.event.at.as_second()))
     });
     all
+}
+
+/// Returns the index of the incident that was going on at a time.
+fn incident_at(at: Timestamp, incidents: &[Incident]) -> Option<usize> {
+    let second = at.as_second();
+    let started = incidents.partition_point(|incident| incident.period[0].as_second() <= second);
+    let latest = started.checked_sub(1)?;
+    let [_, end] = incidents[latest].period;
+    (second <= end.as_second() + 1).then_some(latest)
+}
+
+fn is_replaced_by_step(event: &Event, incident: &Incident) -> bool {
+    let is_finding = matches!(
+        event.kind,
+        EventKind::Finding { .. }
+            | EventKind::FindingResolved { .. }
+            | EventKind::Recommendation { .. }
+    );
+    is_finding && !is_of_final_logs(event) && incident.tells_of(event.at, event.kind.droplet())
 }
