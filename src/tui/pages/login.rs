@@ -27,33 +27,29 @@ impl LoginPage {
         Self { tab, scope }
     }
 
-    /// Returns what the tab shows, and the question.
-    fn describe(&self, context: &Context) -> [String; 2] {
-        let members =
-            context.cluster.observation.iter().flat_map(|observation| &observation.members);
-        let all = || {
-            plural(
-                members.filter(|member| check_running(&member.droplet).is_ok()).count(),
-                "droplet",
-            )
-        };
-        let only =
-            self.scope.droplet.filter(|_| self.tab == Tab::Logs).map(|id| context.member(id));
-        let question = match only {
-            Some(None) => "The selected droplet was removed, so its logs are gone.".to_owned(),
-            Some(Some(member)) => format!("Log in to {} over SSH?", member.droplet.name),
-            None => format!("Log in to {} over SSH?", all()),
-        };
-        let shown = match (self.tab, self.scope.moment) {
-            (Tab::Live, _) => "This tab shows each droplet's CPU, memory, disks and programs, \
-                               every second."
-                .to_owned(),
-            (_, None) => "This tab follows the logs.".to_owned(),
-            (_, Some(at)) => {
-                format!("This tab shows the logs up to {}.", date(at, &context.options.zone))
-            }
-        };
-        [question, shown]
+    fn question(&self, context: &Context) -> String {
+        if self.tab == Tab::Logs
+            && let Some(id) = self.scope.droplet
+        {
+            return match context.member(id) {
+                Some(member) => format!("Log in to {} over SSH?", member.droplet.name),
+                None => "The selected droplet was removed, so its logs are gone.".to_owned(),
+            };
+        }
+
+        let members = context.cluster.observation.iter().flat_map(|seen| &seen.members);
+        let running = members.filter(|member| check_running(&member.droplet).is_ok()).count();
+        format!("Log in to {} over SSH?", plural(running, "droplet"))
+    }
+
+    fn describe_tab(&self, context: &Context) -> String {
+        if self.tab == Tab::Live {
+            "This tab shows each droplet's CPU, memory, disks and programs, every second.".into()
+        } else if let Some(at) = self.scope.moment {
+            format!("This tab shows the logs up to {}.", date(at, &context.options.zone))
+        } else {
+            "This tab follows the logs.".into()
+        }
     }
 }
 
@@ -72,13 +68,15 @@ impl View for LoginPage {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        let [question, shown] = self.describe(context);
+        let question = self.question(context);
+        let shown = self.describe_tab(context);
         let key = context.key(KeyContext::Page, KeyAction::Open);
         let button = Span::styled(format!(" Log in ({key}) "), context.theme().selected);
         let lines =
             [question.bold().into(), Line::default(), shown.into(), Line::default(), button.into()];
         let lines: Vec<Line> =
             lines.iter().flat_map(|line| wrap(line, TEXT_WIDTH.min(area.width))).collect();
+
         let height = u16::try_from(lines.len()).unwrap_or(u16::MAX);
         let area = area.centered(Constraint::Length(TEXT_WIDTH), Constraint::Length(height));
         frame.render_widget(Paragraph::new(lines).centered(), area);

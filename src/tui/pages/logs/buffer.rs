@@ -12,11 +12,16 @@ use crate::util::text::contains_ignoring_case;
 /// The most lines that are kept. As many can wait during a pause.
 pub const MAX_LINES: usize = 20_000;
 
+struct Entry {
+    line: LogLine,
+    /// Whether the line matches the filter.
+    matches: bool,
+}
+
 /// The newest lines in order of time.
 #[derive(Default)]
 pub struct LogBuffer {
-    /// Each line, and whether it matches the filter.
-    lines: VecDeque<(LogLine, bool)>,
+    lines: VecDeque<Entry>,
     waiting: VecDeque<LogLine>,
     filter: LineFilter,
 }
@@ -47,11 +52,11 @@ impl LogBuffer {
     /// Puts the waiting lines in their places.
     pub fn show_waiting(&mut self) {
         for line in self.waiting.drain(..) {
-            let place = self.lines.partition_point(|(other, _)| other.at <= line.at);
+            let place = self.lines.partition_point(|other| other.line.at <= line.at);
             let matches = self.filter.matches(&line);
-            self.lines.insert(place, (line, matches));
+            self.lines.insert(place, Entry { line, matches });
         }
-        trim(&mut self.lines, |(line, _)| line.origin.id);
+        trim(&mut self.lines, |entry| entry.line.origin.id);
     }
 
     /// Returns true if the filter has changed.
@@ -59,7 +64,7 @@ impl LogBuffer {
         if filter == self.filter {
             return false;
         }
-        for (line, matches) in &mut self.lines {
+        for Entry { line, matches } in &mut self.lines {
             *matches = filter.matches(line);
         }
         self.filter = filter;
@@ -71,20 +76,23 @@ impl LogBuffer {
     }
 
     pub fn all(&self) -> impl DoubleEndedIterator<Item = &LogLine> + ExactSizeIterator {
-        self.lines.iter().map(|(line, _)| line)
+        self.lines.iter().map(|entry| &entry.line)
     }
 
     pub fn matching(&self) -> impl DoubleEndedIterator<Item = &LogLine> {
-        self.lines.iter().filter_map(|(line, matches)| matches.then_some(line))
+        self.lines.iter().filter_map(|entry| entry.matches.then_some(&entry.line))
     }
 
     /// Returns the number of matching errors of each droplet that has lines, the highest first.
     pub fn count_errors(&self) -> Vec<(&Arc<LogOrigin>, usize)> {
         let mut counts = BTreeMap::new();
-        for (line, matches) in &self.lines {
-            counts.entry(line.origin.id).or_insert((&line.origin, 0)).1 +=
-                usize::from(*matches && line.severity == Severity::Error);
+        for Entry { line, matches } in &self.lines {
+            let (_, count) = counts.entry(line.origin.id).or_insert((&line.origin, 0));
+            if *matches && line.severity == Severity::Error {
+                *count += 1;
+            }
         }
+
         let mut counts: Vec<_> = counts.into_values().collect();
         counts.stable_sort_by_key(|(_, count)| std::cmp::Reverse(*count));
         counts
@@ -97,14 +105,27 @@ fn trim<T>(lines: &mut VecDeque<T>, droplet: fn(&T) -> DropletId) {
     if lines.len() <= MAX_LINES {
         return;
     }
+
     let mut counts = BTreeMap::<DropletId, usize>::new();
-    let count =
-        |line: &T| *counts.entry(droplet(line)).and_modify(|count| *count += 1).or_default();
-    // Each line with the number of newer ones from its droplet.
-    let ranks: Vec<(usize, usize)> = lines.iter().rev().map(count).zip(0..).collect();
-    let first_dropped = *ranks.clone().select_nth_unstable(MAX_LINES).1;
-    let mut ranks = ranks.into_iter().rev();
-    lines.retain(|_| ranks.next().is_some_and(|rank| rank < first_dropped));
+    let mut ages = Vec::with_capacity(lines.len());
+    for (newer_in_all, line) in lines.iter().rev().enumerate() {
+        let count = counts.entry(droplet(line)).or_default();
+        ages.push(LineAge { newer_of_droplet: *count, newer_in_all });
+        *count += 1;
+    }
+    ages.reverse();
+
+    // The youngest `MAX_LINES` stay. `retain` visits the lines in the order of `ages`.
+    let (_, &mut cutoff, _) = ages.clone().select_nth_unstable(MAX_LINES);
+    let mut ages = ages.into_iter();
+    lines.retain(|_| ages.next().is_some_and(|age| age < cutoff));
+}
+
+/// How many lines are newer than a line. Those of its own droplet count first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct LineAge {
+    newer_of_droplet: usize,
+    newer_in_all: usize,
 }
 
 #[cfg(test)]

@@ -43,36 +43,45 @@ pub fn draw(
 }
 
 fn draw_chart(frame: &mut Frame, area: Rect, context: &Context, buffer: &LogBuffer) {
-    let Some((first, last)) = buffer.all().next().zip(buffer.all().next_back()) else { return };
-    let steps = STEP_SECONDS.map(Duration::from_secs);
-    let step = steps
-        .into_iter()
-        .find(|step| *step * STEPS >= elapsed(first.at, last.at))
-        .unwrap_or(steps[steps.len() - 1]);
+    let all: Vec<Timestamp> = buffer.all().map(|line| line.at).collect();
+    let (Some(&first), Some(&last)) = (all.first(), all.last()) else { return };
+    let covered = elapsed(first, last);
+    let step = step_for(covered);
+
+    // The period grows by five steps at a time, since each growth moves the whole chart.
+    let range = Duration::from_secs((covered.as_secs() + 1).next_multiple_of(step.as_secs() * 5));
+    let charts = Charts::new(context).over(Period { end: last, range });
+
     let errors: Vec<Timestamp> = buffer
         .matching()
         .filter(|line| line.severity == Severity::Error)
         .map(|line| line.at)
         .collect();
-    let all: Vec<Timestamp> = buffer.all().map(|line| line.at).collect();
-    let in_step = |times: &[Timestamp], end| {
-        times.partition_point(|at| *at <= end)
-            - times.partition_point(|at| elapsed(*at, end) >= step)
-    };
-    // A step without lines is a gap, because its lines may have been skipped.
-    let count = |end| (in_step(&all, end) > 0).then(|| in_step(&errors, end) as f64);
-    // A period that grows with each line would move the whole chart.
-    let growth = step.as_secs() * 5;
-    let range =
-        Duration::from_secs((elapsed(first.at, last.at).as_secs() + 1).next_multiple_of(growth));
-    let charts = Charts::new(context).over(Period { end: last.at, range });
-    charts.errors(frame, area, &format!("Errors per {}", format_duration(step)), count);
+    charts.errors(frame, area, &format!("Errors per {}", format_duration(step)), |end| {
+        // A step without lines is a gap, because its lines may have been skipped.
+        let has_lines = count_in_step(&all, end, step) > 0;
+        has_lines.then(|| count_in_step(&errors, end, step) as f64)
+    });
+}
+
+fn step_for(period: Duration) -> Duration {
+    let steps = STEP_SECONDS.map(Duration::from_secs);
+    let [.., longest] = steps;
+    steps.into_iter().find(|step| *step * STEPS >= period).unwrap_or(longest)
+}
+
+fn count_in_step(times: &[Timestamp], end: Timestamp, step: Duration) -> usize {
+    let until_end = times.partition_point(|at| *at <= end);
+    let before_start = times.partition_point(|at| elapsed(*at, end) >= step);
+    until_end - before_start
 }
 
 fn draw_droplets(frame: &mut Frame, area: Rect, context: &Context, buffer: &LogBuffer) {
-    let (theme, counts) = (context.theme(), buffer.count_errors());
+    let theme = context.theme();
+    let counts = buffer.count_errors();
     let highest = counts.first().map_or(0, |(_, count)| *count).max(1);
     let width = usize::from(area.width).saturating_sub(NAME_WIDTH + COUNT_WIDTH + 6);
+
     let lines = counts.iter().take(area.height.into()).map(|(origin, count)| {
         let filled = (count * width).div_ceil(highest);
         Line::from(vec![

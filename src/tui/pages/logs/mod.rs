@@ -6,6 +6,7 @@ mod notices;
 mod rows;
 mod tail;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use buffer::{LineFilter, LogBuffer, MAX_LINES};
@@ -62,9 +63,10 @@ impl LogsPage {
         let query = LogQuery {
             source: context.cluster.spec.logs.clone(),
             since: scope.moment.unwrap_or(context.now).checked_sub(PAST).unwrap_or_default(),
-            end: scope
-                .moment
-                .map_or(LogEnd::Never, |at| LogEnd::At(at.checked_add(AFTER_MOMENT).unwrap_or(at))),
+            end: match scope.moment {
+                Some(at) => LogEnd::At(at.checked_add(AFTER_MOMENT).unwrap_or(at)),
+                None => LogEnd::Never,
+            },
             grep: String::new(),
             max_past_lines: MAX_LINES,
         };
@@ -89,7 +91,10 @@ impl LogsPage {
             text: context.filter.trim().to_lowercase(),
             has_only_errors: self.scope.has_only_errors,
         };
-        if self.buffer.set_filter(filter) && self.selection.take().is_some() {
+        let has_changed = self.buffer.set_filter(filter);
+        if has_changed && self.selection.is_some() {
+            // The selected index means another line now, so the pause restarts at the last line.
+            self.selection = None;
             self.pause();
         }
     }
@@ -118,7 +123,7 @@ impl LogsPage {
 
     fn open_current(&self) -> Vec<Effect> {
         self.current()
-            .map(|line| Effect::Show(Box::new(LineDetails::new(line.clone()))))
+            .map(|line| Effect::overlay(LineDetails::new(line.clone())))
             .into_iter()
             .collect()
     }
@@ -128,7 +133,13 @@ impl LogsPage {
     fn before(&self, moment: Timestamp) -> Option<Timestamp> {
         let oldest =
             self.buffer.all().next().and_then(|line| line.at.checked_sub(AFTER_MOMENT).ok());
-        moment.checked_sub(STEP).ok().max(oldest.filter(|at| *at < moment))
+        let full_step = moment.checked_sub(STEP).ok();
+        match oldest {
+            Some(oldest) if oldest < moment && full_step.is_none_or(|at| at < oldest) => {
+                Some(oldest)
+            }
+            _ => full_step,
+        }
     }
 
     fn go_to(&self, moment: Option<Timestamp>, context: &Context) -> Vec<Effect> {
@@ -140,27 +151,50 @@ impl LogsPage {
 
     /// Returns the droplets to choose from, those with the most errors first.
     fn choose_droplet(&self, context: &Context) -> List {
-        let (scope, counts) = (self.scope, self.buffer.count_errors());
-        let errors = |member: &Member| {
-            counts
-                .iter()
-                .find(|(origin, _)| origin.id == member.droplet.id)
-                .map(|(_, count)| *count)
-        };
+        let counts = self.buffer.count_errors();
+        let errors: BTreeMap<DropletId, usize> =
+            counts.into_iter().map(|(origin, count)| (origin.id, count)).collect();
         let mut members: Vec<&Member> =
             context.cluster.observation.iter().flat_map(|seen| &seen.members).collect();
-        members.stable_sort_by_key(|member| std::cmp::Reverse(errors(member)));
-        let entry = |label: &str, errors: Option<usize>, droplet| {
-            let detail = errors.map_or_else(String::new, |count| plural(count, "error"));
-            ListEntry::new(label, detail, move || {
-                vec![Effect::ShowLogs(LogScope { droplet, ..scope })]
-            })
-        };
-        let all = scope.droplet.map(|_| entry("All droplets", None, None));
-        let each = members
-            .into_iter()
-            .map(|member| entry(&member.droplet.name, errors(member), Some(member.droplet.id)));
-        List::new("Logs of", all.into_iter().chain(each).collect()).with_filter()
+        // Droplets without lines have no count, and come last.
+        members.stable_sort_by_key(|member| std::cmp::Reverse(errors.get(&member.droplet.id)));
+
+        let mut entries = Vec::new();
+        if self.scope.droplet.is_some() {
+            entries.push(self.droplet_entry("All droplets", "", None));
+        }
+        for Member { droplet, .. } in members {
+            let detail =
+                errors.get(&droplet.id).map(|count| plural(*count, "error")).unwrap_or_default();
+            entries.push(self.droplet_entry(&droplet.name, &detail, Some(droplet.id)));
+        }
+        List::new("Logs of", entries).with_filter()
+    }
+
+    fn droplet_entry(&self, label: &str, detail: &str, droplet: Option<DropletId>) -> ListEntry {
+        let scope = LogScope { droplet, ..self.scope };
+        ListEntry::new(label, detail, move || vec![Effect::ShowLogs(scope)])
+    }
+
+    /// Handles the keys that pause, resume or move the selection. Returns false for others.
+    fn handle_selection_key(&mut self, action: KeyAction) -> bool {
+        let is_paused = self.selection.is_some();
+        match action {
+            KeyAction::Last | KeyAction::Pause if is_paused => {
+                self.resume();
+                true
+            }
+            // The first key selects the last line.
+            KeyAction::Pause | KeyAction::Up | KeyAction::PageUp if !is_paused => {
+                self.pause();
+                true
+            }
+            _ if is_paused || action == KeyAction::First => {
+                let indices = self.indices();
+                self.pause().handle_key(action, &indices)
+            }
+            _ => false,
+        }
     }
 
     /// Returns the name for the title, or `None` for a removed droplet.
@@ -171,29 +205,29 @@ impl LogsPage {
 
     fn title(&self, context: &Context) -> String {
         let kind = if self.scope.has_only_errors { "Errors" } else { "Logs" };
-        let filter = Some(context.filter.trim()).filter(|text| !text.is_empty());
-        let filter = filter.map_or_else(String::new, |text| format!(" matching {text:?}"));
-        format!("{kind} of {}{filter}", self.subject(context).unwrap_or("a removed droplet"))
+        let subject = self.subject(context).unwrap_or("a removed droplet");
+        match context.filter.trim() {
+            "" => format!("{kind} of {subject}"),
+            filter => format!("{kind} of {subject} matching {filter:?}"),
+        }
     }
 
     fn status(&self, context: &Context) -> Span<'static> {
-        let (theme, waiting) = (context.theme(), self.buffer.count_waiting());
-        match (self.pending, self.scope.moment) {
-            _ if self.selection.is_some() && (self.scope.moment.is_none() || waiting > 0) => {
-                let sign = if waiting == MAX_LINES { "≥" } else { "" };
-                Span::styled(
-                    format!(" paused, {sign}{}", plural(waiting, "new line")),
-                    theme.warning,
-                )
-            }
-            (Some(pending @ 1..), _) => {
-                Span::styled(format!(" waiting for {}", plural(pending, "droplet")), theme.label)
-            }
-            (_, Some(at)) => {
-                Span::styled(format!(" at {}", date(at, &context.options.zone)), theme.warning)
-            }
-            _ if self.subject(context).is_none() => Span::default(),
-            _ => Span::styled(" ● following", theme.ok),
+        let theme = context.theme();
+        let waiting = self.buffer.count_waiting();
+        let gets_new_lines = self.scope.moment.is_none() || waiting > 0;
+
+        if self.selection.is_some() && gets_new_lines {
+            let sign = if waiting == MAX_LINES { "≥" } else { "" };
+            Span::styled(format!(" paused, {sign}{}", plural(waiting, "new line")), theme.warning)
+        } else if let Some(pending @ 1..) = self.pending {
+            Span::styled(format!(" waiting for {}", plural(pending, "droplet")), theme.label)
+        } else if let Some(at) = self.scope.moment {
+            Span::styled(format!(" at {}", date(at, &context.options.zone)), theme.warning)
+        } else if self.subject(context).is_some() {
+            Span::styled(" ● following", theme.ok)
+        } else {
+            Span::default()
         }
     }
 
@@ -210,32 +244,42 @@ impl LogsPage {
 
     /// Returns the notices in at most a quarter of the page.
     fn notice_lines(&self, context: &Context, area: Rect) -> Vec<Line<'static>> {
-        let (theme, room) = (context.theme(), usize::from(area.height / 4).max(2));
+        let theme = context.theme();
+        let room = usize::from(area.height / 4).max(2);
         let mut lines = self.notices.lines(theme);
         if self.scope.moment.is_some() && self.scope.droplet.is_none() {
             lines.push(Line::styled("· The logs of removed droplets are gone", theme.label));
         }
+
         let wrapped: Vec<Line> = lines.iter().flat_map(|line| wrap(line, area.width)).collect();
+        if wrapped.len() <= room {
+            return wrapped;
+        }
+
+        // Without room to wrap, each notice gets one row.
         if lines.len() > room {
             let hidden = lines.split_off(room - 1).len();
             lines.push(Line::styled(format!("  and {hidden} more"), theme.label));
         }
-        if wrapped.len() <= room { wrapped } else { lines }
+        lines
     }
 
     fn draw_lines(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        let (indices, height) = (self.indices(), usize::from(area.height));
+        let indices = self.indices();
+        let height = usize::from(area.height);
         if indices.is_empty() {
             frame.render_widget(
                 Line::styled(self.explain_emptiness(context), context.theme().label).centered(),
                 area,
             );
         }
+
         let first = match &mut self.selection {
             Some(selection) => selection.visible_rows(&indices, height).start,
             None => indices.len().saturating_sub(height),
         };
-        for ((index, line), row) in (0..).zip(self.buffer.matching()).skip(first).zip(area.rows()) {
+        let numbered = (0..).zip(self.buffer.matching());
+        for ((index, line), row) in numbered.skip(first).zip(area.rows()) {
             frame.render_widget(self.columns.row(context, line, row.width.into()), row);
             context.target(row, Target::Row(index));
             if self.selection.as_ref().and_then(RowSelection::id) == Some(index) {
@@ -268,37 +312,25 @@ impl View for LogsPage {
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
         self.apply_filter(context);
-        match (action, self.scope.moment) {
-            (KeyAction::Open, _) => return Some(self.open_current()),
-            (KeyAction::Filter, _) => {
-                return Some(vec![Effect::Show(Box::new(Filter::new(context)))]);
+
+        let moment = self.scope.moment;
+        let effects = match action {
+            KeyAction::Open => self.open_current(),
+            KeyAction::Filter => vec![Effect::overlay(Filter::new(context))],
+            KeyAction::LogDroplet => vec![Effect::overlay(self.choose_droplet(context))],
+            KeyAction::OnlyErrors => {
+                self.scope.has_only_errors = !self.scope.has_only_errors;
+                Vec::new()
             }
-            (KeyAction::LogDroplet, _) => {
-                return Some(vec![Effect::Show(Box::new(self.choose_droplet(context)))]);
+            KeyAction::Refresh => self.go_to(moment, context),
+            KeyAction::Left => self.go_to(self.before(moment.unwrap_or(context.now)), context),
+            KeyAction::Right if moment.is_some() => {
+                self.go_to(moment?.checked_add(STEP).ok(), context)
             }
-            (KeyAction::Refresh, at) => return Some(self.go_to(at, context)),
-            (KeyAction::Left, at) => {
-                return Some(self.go_to(self.before(at.unwrap_or(context.now)), context));
-            }
-            (KeyAction::Right, Some(at)) => {
-                return Some(self.go_to(at.checked_add(STEP).ok(), context));
-            }
-            (KeyAction::Last, Some(_)) => return Some(self.go_to(None, context)),
-            (KeyAction::OnlyErrors, _) => self.scope.has_only_errors = !self.scope.has_only_errors,
-            (KeyAction::Last | KeyAction::Pause, _) if self.selection.is_some() => self.resume(),
-            // The first key selects the last line.
-            (KeyAction::Pause | KeyAction::Up | KeyAction::PageUp, _)
-                if self.selection.is_none() =>
-            {
-                _ = self.pause()
-            }
-            _ if self.selection.is_some() || action == KeyAction::First => {
-                let indices = self.indices();
-                return self.pause().handle_key(action, &indices).then(Vec::new);
-            }
-            _ => return None,
-        }
-        Some(Vec::new())
+            KeyAction::Last if moment.is_some() => self.go_to(None, context),
+            _ => return self.handle_selection_key(action).then(Vec::new),
+        };
+        Some(effects)
     }
 
     fn click(&mut self, target: Target, _context: &Context) -> Vec<Effect> {
@@ -310,10 +342,12 @@ impl View for LogsPage {
 
     fn add_logs(&mut self, batch: LogBatch) {
         let LogBatch { lines, notices, pending, left_out } = batch;
-        (self.pending, self.notices.left_out) = (Some(pending), left_out);
+        self.pending = Some(pending);
+        self.notices.left_out = left_out;
         for (origin, notice) in notices {
             self.notices.add(origin, notice);
         }
+
         for line in &lines {
             self.columns.widen(line, self.scope.droplet.is_none());
         }
@@ -325,9 +359,10 @@ impl View for LogsPage {
 
     /// The last line changes too quickly to count as a choice.
     fn droplet(&self) -> Option<DropletId> {
-        self.scope
-            .droplet
-            .or_else(|| self.selection.as_ref().and(self.current()).map(|line| line.origin.id))
+        match self.scope.droplet {
+            None if self.selection.is_some() => self.current().map(|line| line.origin.id),
+            chosen => chosen,
+        }
     }
 
     fn copy(&self, _context: &Context) -> Vec<(&'static str, String)> {
@@ -364,6 +399,7 @@ impl View for LogsPage {
             Constraint::Fill(1),
         ])
         .areas(area);
+
         if has_charts {
             errors::draw(frame, charts, context, &self.buffer, self.scope.droplet.is_none());
         }

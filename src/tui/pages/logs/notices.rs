@@ -25,16 +25,21 @@ pub struct Notices {
 
 impl Notices {
     pub fn add(&mut self, origin: Arc<LogOrigin>, mut notice: LogNotice) {
-        let (replaces_all, kind) =
-            (matches!(notice, LogNotice::Connected | LogNotice::Removed), discriminant(&notice));
-        for (_, old) in self.all.extract_if(.., |(other, old)| {
+        let replaces_all = matches!(notice, LogNotice::Connected | LogNotice::Removed);
+        let kind = discriminant(&notice);
+        let replaced = self.all.extract_if(.., |(other, old)| {
             *other == origin && (replaces_all || discriminant(old) == kind)
-        }) {
+        });
+        for (_, old) in replaced {
             add_skipped(&mut notice, &old);
         }
         if notice != LogNotice::Connected {
             self.all.push((origin, notice));
         }
+        self.forget_oldest_removal();
+    }
+
+    fn forget_oldest_removal(&mut self) {
         let removed =
             self.all.iter().enumerate().filter(|(_, (_, notice))| *notice == LogNotice::Removed);
         if let Some((oldest, _)) = removed.rev().nth(MAX_REMOVED) {
@@ -44,38 +49,56 @@ impl Notices {
 
     /// Returns a line for each notice with all of its droplets, failures first.
     pub fn lines(&self, theme: &Theme) -> Vec<Line<'static>> {
-        let mut groups: Vec<(LogNotice, Vec<&str>)> = Vec::new();
+        let mut lines = Vec::new();
+        if self.left_out > 0 {
+            let all = MAX_DROPLETS + self.left_out;
+            let text = format!("{MAX_DROPLETS} of {all} droplets, the least healthy first");
+            lines.push(line(theme, Level::Info, text));
+        }
+
+        for Group { notice, mut names } in self.groups() {
+            names.sort_unstable();
+            let text = format!("{}: {notice}", short_list(&names, |name| *name));
+            lines.push(line(theme, level(&notice), text));
+        }
+        lines
+    }
+
+    fn groups(&self) -> Vec<Group<'_>> {
+        let mut groups: Vec<Group> = Vec::new();
         for (origin, notice) in &self.all {
-            let group = groups.iter_mut().find_map(|(other, names)| {
-                (add_skipped(other, notice) || other == notice).then_some(names)
-            });
-            match group {
-                Some(names) => names.push(&origin.name),
-                None => groups.push((notice.clone(), vec![&origin.name])),
+            if let Some(group) = groups.iter_mut().find(|group| are_alike(&group.notice, notice)) {
+                add_skipped(&mut group.notice, notice);
+                group.names.push(&origin.name);
+            } else {
+                groups.push(Group { notice: notice.clone(), names: vec![&origin.name] });
             }
         }
-        groups.stable_sort_by_key(|(notice, _)| Reverse(level(notice)));
-        let all = MAX_DROPLETS + self.left_out;
-        let limit = (self.left_out > 0).then(|| {
-            (Level::Info, format!("{MAX_DROPLETS} of {all} droplets, the least healthy first"))
-        });
-        let texts = groups.into_iter().map(|(notice, mut names)| {
-            names.sort_unstable();
-            (level(&notice), format!("{}: {notice}", short_list(&names, |name| *name)))
-        });
-        let line = |(level, text): (Level, String)| {
-            let (symbol, style) = theme.level(level);
-            Line::from(vec![Span::raw(format!("{symbol} ")), text.into()]).style(style)
-        };
-        limit.into_iter().chain(texts).map(line).collect()
+        groups.stable_sort_by_key(|group| Reverse(level(&group.notice)));
+        groups
     }
 }
 
-/// Adds up two numbers of skipped lines. Returns false for other notices.
-fn add_skipped(sum: &mut LogNotice, other: &LogNotice) -> bool {
-    let (LogNotice::Skipped(sum), LogNotice::Skipped(lines)) = (sum, other) else { return false };
-    *sum += lines;
-    true
+/// Adds up two numbers of skipped lines. Other notices stay as they are.
+fn add_skipped(sum: &mut LogNotice, other: &LogNotice) {
+    if let (LogNotice::Skipped(sum), LogNotice::Skipped(lines)) = (sum, other) {
+        *sum += lines;
+    }
+}
+
+/// A notice, and the droplets that have it.
+struct Group<'a> {
+    notice: LogNotice,
+    names: Vec<&'a str>,
+}
+
+fn are_alike(notice: &LogNotice, other: &LogNotice) -> bool {
+    notice == other || matches!((notice, other), (LogNotice::Skipped(_), LogNotice::Skipped(_)))
+}
+
+fn line(theme: &Theme, level: Level, text: String) -> Line<'static> {
+    let (symbol, style) = theme.level(level);
+    Line::from(vec![Span::raw(format!("{symbol} ")), text.into()]).style(style)
 }
 
 fn level(notice: &LogNotice) -> Level {

@@ -28,16 +28,17 @@ impl LogColumns {
         let theme = context.theme();
         let mut row =
             Line::from(Span::styled(clock(line.at, &context.options.zone) + " ", theme.label));
-        let (name, source) = (self.name.min(width / 6), self.source.min(width / 10));
-        if name > 0 {
-            row.push_span(droplet_name(theme, &line.origin, name));
+
+        let name_width = self.name.min(width / 6);
+        if name_width > 0 {
+            row.push_span(droplet_name(theme, &line.origin, name_width));
         }
-        if source > 0 {
-            row.push_span(Span::styled(
-                format!("{:source$} ", fit(&line.source, source)),
-                theme.label,
-            ));
+        let source_width = self.source.min(width / 10);
+        if source_width > 0 {
+            let source = fit(&line.source, source_width);
+            row.push_span(Span::styled(format!("{source:source_width$} "), theme.label));
         }
+
         let (symbol, style) = match line.severity {
             Severity::Info => (" ", Style::new()),
             Severity::Warning => theme.level(Level::Warning),

@@ -30,15 +30,15 @@ impl LogTail {
     pub fn add(&mut self, batch: LogBatch) {
         self.has_answered = batch.pending == 0;
         // The panel never claims to have all lines.
-        for (origin, notice) in batch
-            .notices
-            .into_iter()
-            .filter(|(_, notice)| !matches!(notice, LogNotice::Truncated(_)))
-        {
-            self.notices.add(origin, notice);
+        for (origin, notice) in batch.notices {
+            if !matches!(notice, LogNotice::Truncated(_)) {
+                self.notices.add(origin, notice);
+            }
         }
+
+        let shows_name = false;
         for line in batch.lines {
-            self.columns.widen(&line, false);
+            self.columns.widen(&line, shows_name);
             self.lines.push_back(line);
         }
         self.lines.drain(..self.lines.len().saturating_sub(TAIL_LINES));
@@ -46,23 +46,22 @@ impl LogTail {
 
     /// During a pause, it ends at the moment of the charts.
     pub fn draw(&self, frame: &mut Frame, area: Rect, context: &Context) {
-        let (theme, until) =
-            (context.theme(), context.live.and_then(Live::moment).filter(|_| context.is_paused));
+        let theme = context.theme();
+        let until = if context.is_paused { context.live.and_then(Live::moment) } else { None };
         let status = if until.is_some() { "paused" } else { "following" };
         let block = panel(theme, "Logs".bold()).title(note(Span::styled(status, theme.label)));
-        let (inner, mut lines) = (block.inner(area), self.notices.lines(theme));
-        let shown = self
-            .lines
-            .iter()
-            .filter(|line| until.is_none_or(|until| line.at.as_second() <= until.as_second()));
-        let newest: Vec<&LogLine> =
-            shown.rev().take(usize::from(inner.height).saturating_sub(lines.len())).collect();
-        lines.extend(
-            newest
-                .into_iter()
-                .rev()
-                .map(|line| self.columns.row(context, line, inner.width.into())),
-        );
+
+        let inner = block.inner(area);
+        let mut lines = self.notices.lines(theme);
+        let mut shown: Vec<&LogLine> = self.lines.iter().collect();
+        if let Some(until) = until {
+            shown.retain(|line| line.at.as_second() <= until.as_second());
+        }
+        let room = usize::from(inner.height).saturating_sub(lines.len());
+        for line in &shown[shown.len().saturating_sub(room)..] {
+            lines.push(self.columns.row(context, line, inner.width.into()));
+        }
+
         if lines.is_empty() {
             lines.push(Line::styled(
                 if self.has_answered { "No recent lines" } else { "Connecting …" },
