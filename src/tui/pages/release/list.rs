@@ -22,62 +22,48 @@ struct Entry {
     host: String,
 }
 
+fn has_image(releases: &[PastRelease], image: u64) -> bool {
+    releases.iter().any(|past| past.record.version.image == image)
+}
+
 impl Comparison<'_> {
     /// Says what a snapshot is good for now.
     fn role(&self, image: u64) -> Option<String> {
-        let (seen, key) =
-            (self.observation, self.context.key(KeyContext::Page, KeyAction::TakeBack));
+        let seen = self.observation;
         if image == self.release.in_use.image {
-            Some("in use".to_owned())
-        } else if Deployment::is_undo_advisable(seen)
-            && Deployment::undo(seen)?.version().image == image
-        {
-            Some(format!("{key} rolls back to it"))
-        } else {
-            let unused = unused_snapshots(seen, &self.context.cluster.spec);
-            unused
-                .iter()
-                .any(|it| it.id == image)
-                .then(|| "its snapshot is no longer needed".to_owned())
+            return Some("in use".to_owned());
         }
+        if Deployment::is_undo_advisable(seen) && Deployment::undo(seen)?.version().image == image {
+            let key = self.context.key(KeyContext::Page, KeyAction::TakeBack);
+            return Some(format!("{key} rolls back to it"));
+        }
+
+        let unused = unused_snapshots(seen, &self.context.cluster.spec);
+        let is_unused = unused.iter().any(|snapshot| snapshot.id == image);
+        is_unused.then(|| "its snapshot is no longer needed".to_owned())
     }
 
     /// `is_latest` is true for the last release of its snapshot.
     fn entry(&self, past: &PastRelease, is_latest: bool) -> Entry {
-        let (theme, record) = (self.context.theme(), &past.record);
-        // The headline has the reason of the last one.
+        let theme = self.context.theme();
+        let record = &past.record;
         let is_current = record.id == self.record.id;
-        let role = self.role(record.version.image).filter(|_| is_latest);
-        let (symbol, parts) = match &record.verdict {
-            Some(Verdict::Fails(why)) => {
-                let word = if past.is_renewal { past.outcome() } else { "rejected" };
-                (
-                    Span::styled("✗ ", theme.error),
-                    [
-                        Some(if is_current { word.to_owned() } else { format!("{word}: {why}") }),
-                        None,
-                    ],
-                )
-            }
-            _ if past.rejection.is_some() => {
-                (Span::styled("✗ ", theme.warning), [Some(past.outcome().to_owned()), None])
-            }
-            _ if is_current && self.is_running() => {
-                (Span::styled("● ", theme.capacity), [Some("running".to_owned()), None])
-            }
-            Some(works @ Verdict::Works { .. }) if is_current => {
-                (Span::styled("✓ ", theme.ok), [role, Some(works.reason())])
-            }
-            Some(Verdict::Works { .. }) => {
-                (Span::styled("✓ ", theme.ok), [role.or(Some("worked".to_owned())), None])
-            }
-            None if record.kind != ReleaseKind::Release => (
-                Span::styled("· ", theme.label),
-                [role, Some(format!("{} {}", record.kind.word(), past.outcome()))],
-            ),
-            _ => (Span::styled("· ", theme.label), [role, Some(past.outcome().to_owned())]),
+
+        let (symbol, text) = if let Some(Verdict::Fails(why)) = &record.verdict {
+            let word = if past.is_renewal { past.outcome() } else { "rejected" };
+            // The headline has the reason for the current release.
+            let text = if is_current { word.to_owned() } else { format!("{word}: {why}") };
+            (Span::styled("✗ ", theme.error), text)
+        } else if past.rejection.is_some() {
+            (Span::styled("✗ ", theme.warning), past.outcome().to_owned())
+        } else if is_current && self.is_running() {
+            (Span::styled("● ", theme.capacity), "running".to_owned())
+        } else if matches!(record.verdict, Some(Verdict::Works { .. })) {
+            (Span::styled("✓ ", theme.ok), self.describe_finished(past, is_latest))
+        } else {
+            (Span::styled("· ", theme.label), self.describe_finished(past, is_latest))
         };
-        let text = parts.into_iter().flatten().collect::<Vec<_>>().join("; ");
+
         Entry {
             at: Some(record.at),
             name: past.snapshot.clone(),
@@ -87,52 +73,78 @@ impl Comparison<'_> {
         }
     }
 
+    /// Describes a release that has ended without a rejection.
+    fn describe_finished(&self, past: &PastRelease, is_latest: bool) -> String {
+        let record = &past.record;
+        let role = if is_latest { self.role(record.version.image) } else { None };
+        let outcome = match &record.verdict {
+            Some(works @ Verdict::Works { .. }) if record.id == self.record.id => works.reason(),
+            Some(Verdict::Works { .. }) => return role.unwrap_or_else(|| "worked".to_owned()),
+            None if record.kind != ReleaseKind::Release => {
+                format!("{} {}", record.kind.word(), past.outcome())
+            }
+            _ => past.outcome().to_owned(),
+        };
+
+        match role {
+            Some(role) => format!("{role}; {outcome}"),
+            None => outcome,
+        }
+    }
+
     fn entries(&self) -> Vec<Entry> {
-        let (seen, all) = (self.observation, PastRelease::all(self.observation));
-        let has = |releases: &[PastRelease], image| {
-            releases.iter().any(|past| past.record.version.image == image)
+        let releases = PastRelease::all(self.observation);
+        let mut entries = Vec::new();
+        for (index, past) in releases.iter().enumerate().rev() {
+            let is_latest = !has_image(&releases[index + 1..], past.record.version.image);
+            entries.push(self.entry(past, is_latest));
+        }
+        entries.extend(self.first_version(&releases));
+        entries
+    }
+
+    /// Returns the version that the cluster started with, which was never released.
+    fn first_version(&self, releases: &[PastRelease]) -> Option<Entry> {
+        let mut images = vec![self.release.in_use.image];
+        images.extend(self.observation.previous_version().map(|version| version.image));
+        let image = images.into_iter().find(|image| !has_image(releases, *image))?;
+
+        Some(Entry {
+            at: None,
+            name: self.observation.image_name(image),
+            symbol: Span::styled("✓ ", self.context.theme().ok),
+            text: self.role(image)?,
+            host: String::new(),
+        })
+    }
+
+    fn short_time(&self, at: Timestamp) -> String {
+        let hours_ago = elapsed(at, self.observation.at).as_secs() / 3600;
+        let format = match hours_ago {
+            0..20 => "%H:%M",
+            20..144 => "%a",
+            _ => "%b %d",
         };
-        let entry = |(index, past): (usize, &PastRelease)| {
-            self.entry(past, !has(&all[index + 1..], past.record.version.image))
-        };
-        // The first version was never released.
-        let first =
-            [Some(self.release.in_use.clone()), seen.previous_version()].into_iter().flatten();
-        let first =
-            first.filter(|version| !has(&all, version.image)).take(1).filter_map(|version| {
-                let (name, text) = (seen.image_name(version.image), self.role(version.image)?);
-                Some(Entry {
-                    at: None,
-                    name,
-                    symbol: Span::styled("✓ ", self.context.theme().ok),
-                    text,
-                    host: String::new(),
-                })
-            });
-        all.iter().enumerate().rev().map(entry).chain(first).collect()
+        at.to_zoned_datetime(self.context.options.zone.clone()).strftime(format).to_string()
     }
 
     pub fn releases(&self) -> Vec<Line<'static>> {
-        let (theme, entries) = (self.context.theme(), self.entries());
+        let theme = self.context.theme();
+        let entries = self.entries();
         let width = entries.iter().map(|entry| entry.name.width()).max().unwrap_or(0).min(MAX_NAME);
-        let time = |at: Timestamp| {
-            let format = match elapsed(at, self.observation.at).as_secs() / 3600 {
-                0..20 => "%H:%M",
-                20..144 => "%a",
-                _ => "%b %d",
-            };
-            at.to_zoned_datetime(self.context.options.zone.clone()).strftime(format).to_string()
-        };
-        let line = |Entry { at, name, symbol, text, host }: Entry| {
+
+        let mut lines = Vec::new();
+        for Entry { at, name, symbol, text, host } in entries {
+            let time = at.map(|at| self.short_time(at)).unwrap_or_default();
             let host = if host.is_empty() { host } else { format!("  from {host}") };
-            Line::from(vec![
-                Span::styled(format!("{:<6} ", at.map(time).unwrap_or_default()), theme.label),
+            lines.push(Line::from(vec![
+                Span::styled(format!("{time:<6} "), theme.label),
                 format!("{:<width$}  ", fit_name(&name, width)).bold(),
                 symbol,
                 text.into(),
                 Span::styled(host, theme.label),
-            ])
-        };
-        entries.into_iter().map(line).collect()
+            ]));
+        }
+        lines
     }
 }

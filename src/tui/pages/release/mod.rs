@@ -5,21 +5,21 @@ mod lanes;
 mod list;
 mod steps;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
-use ratatui::style::Stylize;
+use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 use steps::{Progress, first_steps};
 
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::control::recording::{Lane, LastWords};
+use crate::control::recording::Lane;
 use crate::control::scaling::{Deployment, Outcome};
 use crate::control::worker::EventKind;
 use crate::model::cluster::{
-    DropletId, Image, Member, Metric, Observation, Release, ReleaseFailure, ReleaseRecord,
-    ReleaseState, Role, Trial, Verdict, plural,
+    DropletId, Member, Metric, Observation, Release, ReleaseFailure, ReleaseRecord, ReleaseState,
+    Role, Trial, Verdict, Version, plural,
 };
 use crate::tui::format::{UNKNOWN, clock, fit, fit_name};
 use crate::tui::overlays::describe_snapshots;
@@ -36,6 +36,8 @@ const WIDE: u16 = 110;
 /// The rows of the charts at least.
 const MIN_CHART: u16 = 6;
 
+const BORDER_ROWS: u16 = 2;
+
 pub struct ReleasePage;
 
 struct VersionState<'a> {
@@ -43,6 +45,20 @@ struct VersionState<'a> {
     clones: Vec<&'a Member>,
     /// Whether the base droplet serves it.
     has_base: bool,
+}
+
+impl<'a> VersionState<'a> {
+    fn new(version: &Version, observation: &'a Observation, context: &Context) -> Self {
+        let clones = observation
+            .members
+            .iter()
+            .filter(|member| member.role == Role::Clone)
+            .filter(|member| version.is_of(&member.droplet, &context.cluster.spec) == Some(true))
+            .collect();
+        let has_base = observation.base_image() == Some(version.image)
+            && observation.base_member().is_some_and(Member::serves);
+        Self { name: observation.version_name(version), clones, has_base }
+    }
 }
 
 /// The last release, compared with what was in use before.
@@ -59,34 +75,24 @@ impl<'a> Comparison<'a> {
     fn new(context: Context<'a>) -> Option<Self> {
         let observation = context.cluster.observation.as_deref()?;
         let release = observation.release.as_ref()?;
-        let (new, old) = match release.state {
+        let record = observation.release_record()?;
+        let (new_version, old_version) = match release.state {
             ReleaseState::Accepted => (&release.in_use, &release.other),
             ReleaseState::Trial | ReleaseState::Rejected => (&release.other, &release.in_use),
         };
-        let renewed_at = observation.renewal().map(|record| record.at);
-        let state = |version: &crate::model::cluster::Version, is_new: bool| {
-            let is_clone = |member: &&Member| {
-                let is_of_age =
-                    renewed_at.is_none_or(|at| (member.droplet.created_at >= at) == is_new);
-                is_of_age
-                    && member.role == Role::Clone
-                    && version.is_of(&member.droplet, &context.cluster.spec) == Some(true)
-            };
-            let clones = observation.members.iter().filter(is_clone).collect();
-            let is_on_base = observation.base_image() == Some(version.image)
-                && (!is_new || old.image != new.image);
-            let has_base = is_on_base && observation.base_member().is_some_and(Member::serves);
-            VersionState { name: observation.version_name(version), clones, has_base }
-        };
-        let record = observation.release_record()?;
-        Some(Self {
-            context,
-            observation,
-            release,
-            record,
-            old: state(old, false),
-            new: state(new, true),
-        })
+
+        let mut old = VersionState::new(old_version, observation, &context);
+        let mut new = VersionState::new(new_version, observation, &context);
+        // If both versions have the same snapshot, the base droplet counts as the old one.
+        if old_version.image == new_version.image {
+            new.has_base = false;
+        }
+        // Only their age tells the clones of a renewal apart.
+        if let Some(renewal) = observation.renewal() {
+            old.clones.retain(|clone| clone.droplet.created_at < renewal.at);
+            new.clones.retain(|clone| clone.droplet.created_at >= renewal.at);
+        }
+        Some(Self { context, observation, release, record, old, new })
     }
 
     fn is_running(&self) -> bool {
@@ -128,6 +134,7 @@ impl<'a> Comparison<'a> {
         if draw_responses(frame, area, &self.context, charts, self.observation.trial.as_ref()) {
             return;
         }
+
         let running: Vec<_> = [&self.old, &self.new]
             .into_iter()
             .filter(|version| !version.clones.is_empty())
@@ -146,105 +153,125 @@ impl<'a> Comparison<'a> {
 
     /// Returns a row for each version, while clones of both serve.
     fn versions(&self) -> Option<Evidence> {
-        let (theme, serving) = (self.context.theme(), self.observation.serving().count().max(1));
-        let row = |(version, style): (&VersionState, _)| {
-            let clones: Vec<&Member> =
-                version.clones.iter().copied().filter(|clone| clone.serves()).collect();
-            let share =
-                100.0 * (clones.len() + usize::from(version.has_base)) as f64 / serving as f64;
-            let name = Span::styled(
-                format!("{:<VERSION_WIDTH$} ", fit_name(&version.name, VERSION_WIDTH)),
-                style,
-            );
-            let traffic = format!("{:<10} {share:>3.0}% of traffic", plural(clones.len(), "clone"));
-            let means = [(Metric::Cpu, "CPU"), (Metric::Memory, "memory"), (Metric::Load, "load")]
-                .map(|(metric, name)| {
-                    let mean = value::mean(&clones, metric)
-                        .map_or(UNKNOWN.to_owned(), |mean| metric.format(mean));
-                    [Span::styled(format!("  {name} "), theme.label), format!("{mean:>4}").into()]
-                });
-            (!clones.is_empty()).then(|| {
-                [name, traffic.into()].into_iter().chain(means.into_iter().flatten()).collect()
-            })
-        };
-        let lines: Option<Vec<Line>> =
-            [(&self.old, theme.text), (&self.new, theme.capacity)].into_iter().map(row).collect();
-        Some(Evidence { title: "Versions".to_owned(), note: String::new(), lines: lines? })
+        let theme = self.context.theme();
+        let lines = vec![
+            self.version_row(&self.old, theme.text)?,
+            self.version_row(&self.new, theme.capacity)?,
+        ];
+        Some(Evidence { title: "Versions".to_owned(), note: String::new(), lines })
+    }
+
+    fn version_row(&self, version: &VersionState, style: Style) -> Option<Line<'static>> {
+        let clones: Vec<&Member> =
+            version.clones.iter().copied().filter(|clone| clone.serves()).collect();
+        if clones.is_empty() {
+            return None;
+        }
+
+        let droplets = if version.has_base { clones.len() + 1 } else { clones.len() };
+        let share = 100.0 * droplets as f64 / self.observation.serving().count().max(1) as f64;
+        let name = format!("{:<VERSION_WIDTH$} ", fit_name(&version.name, VERSION_WIDTH));
+        let traffic = format!("{:<10} {share:>3.0}% of traffic", plural(clones.len(), "clone"));
+        let mut line = Line::from(vec![Span::styled(name, style), traffic.into()]);
+
+        for (metric, label) in
+            [(Metric::Cpu, "CPU"), (Metric::Memory, "memory"), (Metric::Load, "load")]
+        {
+            let mean =
+                value::mean(&clones, metric).map_or(UNKNOWN.to_owned(), |mean| metric.format(mean));
+            line.push_span(Span::styled(format!("  {label} "), self.context.theme().label));
+            line.push_span(format!("{mean:>4}"));
+        }
+        Some(line)
     }
 
     /// Returns at most this many of the final log lines of a clone of the new version.
     fn final_logs(&self, rows: u16) -> Option<Evidence> {
-        let replay =
-            &self.context.recorded.filter(|_| self.release.state != ReleaseState::Accepted)?.replay;
-        let lane = |words: &LastWords| {
-            replay.lane(DropletId(words.droplet)).filter(|lane| self.is_of_new_version(lane))
+        if self.release.state == ReleaseState::Accepted {
+            return None;
+        }
+        let replay = &self.context.recorded?.replay;
+        let (logs, lane) = replay
+            .last_words
+            .iter()
+            .filter_map(|logs| Some((logs, replay.lane(DropletId(logs.droplet))?)))
+            .rfind(|(_, lane)| self.is_of_new_version(lane))?;
+
+        // The logs of an earlier attempt say nothing about the current canary.
+        if self.release.state == ReleaseState::Trial && logs.at < self.record.at.as_second() {
+            return None;
+        }
+
+        let note = match lane.gone_by {
+            Some(at) => format!("deleted at {}", clock(at, &self.context.options.zone)),
+            None => String::new(),
         };
-        let (words, lane) =
-            replay.last_words.iter().rev().find_map(|words| Some((words, lane(words)?)))?;
-        // Those of an earlier attempt say nothing about this one.
-        let is_earlier =
-            self.release.state == ReleaseState::Trial && words.at < self.record.at.as_second();
-        let deleted =
-            |at: Timestamp| format!("deleted at {}", clock(at, &self.context.options.zone));
-        (!is_earlier).then(|| Evidence {
-            title: format!("Final logs of {}", words.name),
-            note: lane.gone_by.map(deleted).unwrap_or_default(),
-            lines: last_lines(words, rows.into(), &self.context),
-        })
+        let lines = last_lines(logs, rows.into(), &self.context);
+        Some(Evidence { title: format!("Final logs of {}", logs.name), note, lines })
     }
 
     /// Returns the last error of a step, unless the verdict says more.
     fn failed_step(&self, width: u16) -> Option<Evidence> {
-        let matters = self
-            .failure()
-            .map_or(self.is_running(), |failure| *failure == ReleaseFailure::NotStarted);
-        let events = self
-            .context
-            .cluster
-            .events
-            .iter()
-            .rev()
-            .take_while(|event| matters && event.at >= self.record.at);
-        let mut failures = events.filter_map(|event| match &event.kind {
-            EventKind::OperationEnded { kind, outcome: Outcome::Failed(text), .. }
-                if kind.is_of_release() =>
+        let context = &self.context;
+        let matters = match self.failure() {
+            Some(failure) => *failure == ReleaseFailure::NotStarted,
+            None => self.is_running(),
+        };
+        if !matters {
+            return None;
+        }
+
+        let newest_first = context.cluster.events.iter().rev();
+        for event in newest_first.take_while(|event| event.at >= self.record.at) {
+            if let EventKind::OperationEnded { kind, outcome, .. } = &event.kind
+                && let Outcome::Failed(text) = outcome
+                && kind.is_of_release()
             {
-                Some((event.at, text))
+                return Some(Evidence {
+                    title: "Last failure".to_owned(),
+                    note: clock(event.at, &context.options.zone),
+                    lines: wrap(&Line::from(context.complete(&context.sentence(text))), width),
+                });
             }
-            _ => None,
-        });
-        let (at, text) = failures.next()?;
-        let lines = wrap(&Line::from(self.context.complete(&self.context.sentence(text))), width);
-        Some(Evidence {
-            title: "Last failure".to_owned(),
-            note: clock(at, &self.context.options.zone),
-            lines,
-        })
+        }
+        None
+    }
+
+    fn best_evidence(&self, page: Rect) -> Option<Evidence> {
+        if let Some(logs) = self.final_logs(page.height / 4) {
+            return Some(logs);
+        }
+        if let Some(failure) = self.failed_step(indented(page).width.saturating_sub(2)) {
+            return Some(failure);
+        }
+        self.versions()
     }
 
     fn draw(&self, frame: &mut Frame, area: Rect) {
-        let (theme, width, is_wide) =
-            (self.context.theme(), indented(area).width, area.width >= WIDE);
+        let theme = self.context.theme();
+        let width = indented(area).width;
+        let is_wide = area.width >= WIDE;
         let mut text = wrap(&Line::from(vec![self.title(), "  ".into(), self.sentence()]), width);
         text.push(self.steps());
-        let evidence = self
-            .final_logs(area.height / 4)
-            .or_else(|| self.failed_step(width.saturating_sub(2)))
-            .or_else(|| self.versions());
-        let evidence_rows =
-            evidence.as_ref().map_or(0, |it| (rows_of(&it.lines) + 2).min(area.height / 3 + 1));
-        let (lanes, releases) = (self.lanes(), self.releases());
+        let evidence = self.best_evidence(area);
+        let lanes = self.lanes();
+        let releases = self.releases();
+
+        let evidence_rows = match &evidence {
+            Some(evidence) => (rows_of(&evidence.lines) + BORDER_ROWS).min(area.height / 3 + 1),
+            None => 0,
+        };
         let room = area.height.saturating_sub(rows_of(&text) + evidence_rows);
-        let [chart_rows, lane_rows, release_rows] =
-            share_rows(room, [rows_of(&lanes), rows_of(&releases)], is_wide);
-        let heights = [rows_of(&text), chart_rows, lane_rows + release_rows, evidence_rows];
+        let rows = share_rows(room, rows_of(&lanes), rows_of(&releases), is_wide);
+        let heights = [rows_of(&text), rows.charts, rows.lanes + rows.releases, evidence_rows];
         let [top, charts, lists, bottom] =
             Layout::vertical(heights.map(Constraint::Length)).areas(area);
         let [droplets, list] = if is_wide {
             Layout::horizontal([Constraint::Fill(1); 2]).areas(lists)
         } else {
-            Layout::vertical([lane_rows, release_rows].map(Constraint::Length)).areas(lists)
+            Layout::vertical([rows.lanes, rows.releases].map(Constraint::Length)).areas(lists)
         };
+
         frame.render_widget(Paragraph::new(text), indented(top));
         self.draw_charts(frame, charts);
         self.draw_lanes(frame, droplets, &lanes);
@@ -267,24 +294,35 @@ struct Evidence {
     lines: Vec<Line<'static>>,
 }
 
-/// Divides rows among the charts, the droplets and the releases. If these are side by side, the
-/// releases need none of their own.
-fn share_rows(room: u16, [lanes, releases]: [u16; 2], is_wide: bool) -> [u16; 3] {
-    let (lanes, releases) = if is_wide {
-        (lanes.max(releases + 1), 0)
-    } else {
-        (lanes, releases.min(room / 8).max(1) + 2)
-    };
-    // In a small terminal, the droplets matter more than earlier releases.
-    let releases = if room >= MIN_CHART + releases + 5 { releases } else { 0 };
-    let rest = room - releases;
-    let most = if rest >= MIN_CHART + 3 { (rest * 3 / 5).min(rest - MIN_CHART) } else { rest };
-    let lanes = lanes.saturating_add(2).min(most);
-    [if rest - lanes >= MIN_CHART { rest - lanes } else { 0 }, lanes, releases]
+struct Heights {
+    charts: u16,
+    lanes: u16,
+    releases: u16,
 }
 
-/// Shortens lines that end with a result and a machine. The machine goes first. Then the result is
-/// wrapped, or cut if rows are scarce.
+/// Divides rows among the charts, the droplets and the releases. If these are side by side, the
+/// releases need none of their own.
+fn share_rows(room: u16, lane_count: u16, release_count: u16, is_wide: bool) -> Heights {
+    const ONE_LANE: u16 = 1 + BORDER_ROWS;
+    const THREE_LANES: u16 = 3 + BORDER_ROWS;
+
+    // In a small terminal, the droplets matter more than earlier releases.
+    let wanted_releases = release_count.min(room / 8).max(1) + BORDER_ROWS;
+    let releases_fit = room >= MIN_CHART + THREE_LANES + wanted_releases;
+    let releases = if releases_fit && !is_wide { wanted_releases } else { 0 };
+
+    let rest = room - releases;
+    let charts_fit = rest >= MIN_CHART + ONE_LANE;
+    let max_lanes = if charts_fit { (rest * 3 / 5).min(rest - MIN_CHART) } else { rest };
+    let wanted_lanes = if is_wide { lane_count.max(release_count + 1) } else { lane_count };
+    let lanes = wanted_lanes.saturating_add(BORDER_ROWS).min(max_lanes);
+
+    let charts = if rest - lanes >= MIN_CHART { rest - lanes } else { 0 };
+    Heights { charts, lanes, releases }
+}
+
+/// Shortens lines that end with a result and a machine. The machine is dropped first. Then the
+/// result is wrapped, or cut if rows are scarce.
 fn fit_lines(lines: Vec<Line<'static>>, area: Rect) -> Vec<Line<'static>> {
     let mut spare = area.height.saturating_sub(rows_of(&lines));
     let mut fitted = Vec::new();
@@ -293,23 +331,35 @@ fn fit_lines(lines: Vec<Line<'static>>, area: Rect) -> Vec<Line<'static>> {
             fitted.push(line);
             continue;
         }
-        line.spans.pop();
-        let Some(text) = line.spans.pop() else { continue };
-        let (indent, room) =
-            (line.width(), area.width.saturating_sub(u16::try_from(line.width()).unwrap_or(0)));
-        let mut rows = wrap(&Line::from(text.clone()), room);
-        match spare.checked_sub(rows_of(&rows) - 1) {
-            Some(left) => spare = left,
-            None => rows = vec![Span::styled(fit(&text.content, room.into()), text.style).into()],
+
+        let _machine = line.spans.pop();
+        let Some(result) = line.spans.pop() else { continue };
+        let indent = line.width();
+        let room = area.width.saturating_sub(u16::try_from(indent).unwrap_or(0));
+
+        let mut rows = wrap(&Line::from(result.clone()), room);
+        let extra_rows = rows_of(&rows) - 1;
+        if extra_rows <= spare {
+            spare -= extra_rows;
+        } else {
+            rows = vec![Span::styled(fit(&result.content, room.into()), result.style).into()];
         }
-        let starts = [line].into_iter().chain(std::iter::repeat(" ".repeat(indent).into()));
-        fitted.extend(
-            starts
-                .zip(rows)
-                .map(|(start, row)| start.spans.into_iter().chain(row.spans).collect::<Line>()),
-        );
+
+        for (index, row) in rows.into_iter().enumerate() {
+            let start =
+                if index == 0 { line.spans.clone() } else { vec![" ".repeat(indent).into()] };
+            fitted.push(Line::from([start, row.spans].concat()));
+        }
     }
     fitted
+}
+
+fn before_and_since(canary: &Trial, metric: Metric) -> Option<String> {
+    let [before, since] = match metric {
+        Metric::Errors => [canary.errors_before? * 100.0, canary.errors_since? * 100.0],
+        _ => [canary.response_time_before?, canary.response_time_since?],
+    };
+    Some(format!("{} before, {} since", metric.format(before), metric.format(since)))
 }
 
 /// Draws errors and response time. Returns false if the cluster has neither.
@@ -318,22 +368,16 @@ fn draw_responses(
     area: Rect,
     context: &Context,
     charts: Charts,
-    trial: Option<&Trial>,
+    canary: Option<&Trial>,
 ) -> bool {
     let is_known = |metric: &Metric| {
-        value::series(context.cluster, *metric, None).is_some_and(|it| !it.is_empty())
+        value::series(context.cluster, *metric, None).is_some_and(|series| !series.is_empty())
     };
     let metrics: Vec<Metric> =
         [Metric::Errors, Metric::ResponseTime].into_iter().filter(is_known).collect();
     let places = Layout::horizontal(vec![Constraint::Fill(1); metrics.len()]).split(area);
     for (metric, place) in metrics.iter().zip(places.iter()) {
-        let values = trial.and_then(|trial| match metric {
-            Metric::Errors => Some([trial.errors_before? * 100.0, trial.errors_since? * 100.0]),
-            _ => Some([trial.response_time_before?, trial.response_time_since?]),
-        });
-        let note = values.map(|[before, since]| {
-            format!("{} before, {} since", metric.format(before), metric.format(since))
-        });
+        let note = canary.and_then(|canary| before_and_since(canary, *metric));
         charts.noting(&note.unwrap_or_default()).metric(frame, *place, *metric, None);
     }
     !metrics.is_empty()
@@ -341,34 +385,46 @@ fn draw_responses(
 
 impl View for ReleasePage {
     fn hints(&self, context: &Context) -> Vec<Hint> {
-        let can_undo = context.cluster.observation.as_deref().and_then(Deployment::undo).is_some();
-        let take_back = (can_undo || context.cluster.awaited_snapshot().is_some())
-            .then_some((KeyAction::TakeBack, "roll back"));
-        [(KeyAction::NewRelease, "new release")].into_iter().chain(take_back).collect()
+        let mut hints = vec![(KeyAction::NewRelease, "new release")];
+        let rollback = context.cluster.observation.as_deref().and_then(Deployment::undo);
+        if rollback.is_some() || context.cluster.awaited_snapshot().is_some() {
+            hints.push((KeyAction::TakeBack, "roll back"));
+        }
+        hints
     }
 
     fn handle_key(&mut self, _action: KeyAction, _context: &Context) -> Option<Vec<Effect>> {
         None
     }
 
-    fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        let taking = context.cluster.awaited_snapshot().map(|name| {
-            let title =
-                Span::styled(format!("Taking snapshot {name}  "), context.theme().capacity).bold();
-            [title]
-                .into_iter()
-                .chain(first_steps(context.theme(), 0, Progress::Running))
-                .collect::<Line>()
-        });
-        let [top, area] =
-            Layout::vertical([Constraint::Length(taking.is_some().into()), Constraint::Fill(1)])
-                .areas(area);
-        frame.render_widget(taking.unwrap_or_default(), indented(top));
-        if let Some(comparison) = Comparison::new(*context) {
-            return comparison.draw(frame, area);
+    fn draw(&mut self, frame: &mut Frame, mut area: Rect, context: &Context) {
+        if let Some(name) = context.cluster.awaited_snapshot() {
+            let theme = context.theme();
+            let mut spans =
+                vec![Span::styled(format!("Taking snapshot {name}  "), theme.capacity).bold()];
+            spans.extend(first_steps(theme, 0, Progress::Running));
+
+            let [top, rest] =
+                Layout::vertical([Constraint::Length(1), Constraint::Fill(1)]).areas(area);
+            frame.render_widget(Line::from(spans), indented(top));
+            area = rest;
         }
-        draw_before_first(frame, area, context);
+
+        match Comparison::new(*context) {
+            Some(comparison) => comparison.draw(frame, area),
+            None => draw_before_first(frame, area, context),
+        }
     }
+}
+
+fn snapshot_lines(context: &Context) -> Vec<Line<'static>> {
+    let Some(observation) = &context.cluster.observation else { return Vec::new() };
+    let mut lines = Vec::new();
+    for (image, details) in describe_snapshots(observation) {
+        let name = format!("{:<VERSION_WIDTH$}  ", image.name).bold();
+        lines.push(Line::from(vec![name, Span::styled(details, context.theme().label)]));
+    }
+    lines
 }
 
 /// Draws what a release would be compared with, and what could be released.
@@ -379,19 +435,7 @@ fn draw_before_first(frame: &mut Frame, area: Rect, context: &Context) {
     );
     let lines = ["No version has been released yet.".bold().into(), how.into()];
     let lines: Vec<Line> = lines.iter().flat_map(|line| wrap(line, indented(area).width)).collect();
-    let line = |(image, details): (&Image, String)| {
-        Line::from(vec![
-            format!("{:<VERSION_WIDTH$}  ", image.name).bold(),
-            Span::styled(details, context.theme().label),
-        ])
-    };
-    let snapshots: Vec<Line> = context
-        .cluster
-        .observation
-        .iter()
-        .flat_map(|seen| describe_snapshots(seen))
-        .map(line)
-        .collect();
+
     let heights = [
         Constraint::Length(rows_of(&lines)),
         Constraint::Length(area.height / 2),
@@ -399,13 +443,11 @@ fn draw_before_first(frame: &mut Frame, area: Rect, context: &Context) {
     ];
     let [text, charts, list] = Layout::vertical(heights).areas(area);
     frame.render_widget(Paragraph::new(lines), indented(text));
-    let list = if draw_responses(frame, charts, context, Charts::new(context), None) {
-        list
-    } else {
-        charts.union(list)
-    };
+
+    let has_charts = draw_responses(frame, charts, context, Charts::new(context), None);
+    let list = if has_charts { list } else { charts.union(list) };
     frame.render_widget(
-        Paragraph::new(snapshots).block(panel(context.theme(), "Snapshots".bold())),
+        Paragraph::new(snapshot_lines(context)).block(panel(context.theme(), "Snapshots".bold())),
         list,
     );
 }

@@ -1,10 +1,12 @@
 //! How far a release is: its verdict in one sentence, and its steps in one row.
 
+use std::time::Duration;
+
 use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 
 use super::Comparison;
-use crate::control::scaling::CloneProgress;
+
 use crate::model::cluster::{
     Health, Member, ReleaseFailure, ReleaseKind, ReleaseState, Verdict, format_duration, plural,
 };
@@ -25,6 +27,22 @@ pub enum Progress {
 
 /// What a new version goes through before it replaces more than one clone.
 const FIRST_STEPS: [&str; 4] = ["snapshot", "booted", "healthy", "canary"];
+
+/// How many of the first steps are done in each state.
+const SNAPSHOT_TAKEN: usize = 1;
+const BOOTED: usize = 2;
+const HEALTHY: usize = 3;
+
+fn steps_done(clone: &Member) -> usize {
+    let mut done = SNAPSHOT_TAKEN;
+    if clone.is_active() {
+        done += 1;
+    }
+    if clone.serves() && clone.health == Health::Healthy {
+        done += 1;
+    }
+    done
+}
 
 fn step(theme: &Theme, progress: Progress, name: &str) -> Span<'static> {
     let name =
@@ -51,70 +69,83 @@ pub fn first_steps(theme: &Theme, done: usize, next: Progress) -> Vec<Span<'stat
 impl Comparison<'_> {
     pub fn title(&self) -> Span<'static> {
         let theme = self.context.theme();
-        let (old, new) = (&self.old.name, &self.new.name);
+        let old = &self.old.name;
+        let new = &self.new.name;
         let in_use = self.observation.version_name(&self.release.in_use);
-        let (text, style) = match (self.release.state, self.is_running()) {
+        let (text, style) = match self.release.state {
             _ if self.record.kind == ReleaseKind::Repair => {
                 (format!("{in_use} is in use"), theme.ok)
             }
-            (ReleaseState::Rejected, _) if self.is_renewal() => {
+            ReleaseState::Rejected if self.is_renewal() => {
                 ("The renewal has stopped".to_owned(), theme.error)
             }
-            (_, true) if self.is_renewal() => {
+            _ if self.is_running() && self.is_renewal() => {
                 (format!("Renewing the clones of {in_use}"), theme.capacity)
             }
-            (ReleaseState::Trial, _) => (format!("Trying {new}"), theme.capacity),
-            (ReleaseState::Accepted, true) => (format!("Replacing {old} by {new}"), theme.capacity),
-            (ReleaseState::Accepted, false) => (format!("{new} is in use"), theme.ok),
-            (ReleaseState::Rejected, _) if self.failure().is_some() => {
+            ReleaseState::Trial => (format!("Trying {new}"), theme.capacity),
+            ReleaseState::Accepted if self.is_running() => {
+                (format!("Replacing {old} by {new}"), theme.capacity)
+            }
+            ReleaseState::Accepted => (format!("{new} is in use"), theme.ok),
+            ReleaseState::Rejected if self.failure().is_some() => {
                 (format!("{new} was rejected"), theme.error)
             }
-            (ReleaseState::Rejected, true) => (format!("Rolling back to {old}"), theme.warning),
-            (ReleaseState::Rejected, false) => (format!("{new} was rolled back"), theme.warning),
+            ReleaseState::Rejected if self.is_running() => {
+                (format!("Rolling back to {old}"), theme.warning)
+            }
+            ReleaseState::Rejected => (format!("{new} was rolled back"), theme.warning),
         };
         Span::styled(text, style).bold()
     }
 
     /// Says why the version was rejected, and what happens now or what serves.
     pub fn sentence(&self) -> Span<'static> {
-        let (context, cluster) = (&self.context, self.context.cluster);
+        let context = &self.context;
+        let cluster = self.context.cluster;
         let progress = ReleaseProgress::new(self.observation, &cluster.spec, &cluster.policy);
-        // Then the text of the end has advice.
-        let needs_more =
+        // After a renewal or an unchecked release, the text of the progress has advice.
+        let has_advice =
             self.is_renewal() || matches!(self.record.verdict, Some(Verdict::NotChecked(_)));
-        let now = match (&progress.step, RunningOperation::find(context)) {
-            (NextStep::Ended, _) if needs_more => {
-                return format!("{}.", context.complete(&context.sentence(&progress.text))).into();
+        if has_advice && matches!(progress.step, NextStep::Ended) {
+            return format!("{}.", context.complete(&context.sentence(&progress.text))).into();
+        }
+
+        let mut sentences = Vec::new();
+        if let Some(why) = self.failure() {
+            sentences.push(context.sentence(&why.to_string()) + ".");
+        }
+        if let Some(present) = self.describe_present(&progress) {
+            sentences.push(present + ".");
+        }
+
+        let is_blocked = matches!(progress.step, NextStep::Blocked(_));
+        let style = if is_blocked { context.theme().error } else { Style::new() };
+        Span::styled(sentences.join(" "), style)
+    }
+
+    fn describe_present(&self, progress: &ReleaseProgress) -> Option<String> {
+        if matches!(progress.step, NextStep::Ended) {
+            return Some(self.describe_serving(progress) + &self.advice().unwrap_or_default());
+        }
+
+        if matches!(progress.step, NextStep::Wait(Waiting::Lock(_)))
+            && let Some(running) = RunningOperation::find(&self.context)
+        {
+            if !running.state.kind.is_of_release() {
+                return Some(format!("{} first", running.title));
             }
-            (NextStep::Ended, _) => {
-                Some(self.describe_serving(&progress) + &self.advice().unwrap_or_default())
-            }
-            (NextStep::Wait(Waiting::Lock(_)), Some(own)) if own.state.kind.is_of_release() => {
-                let step = |clone: &CloneProgress| {
-                    Some(format!("{}: {}", clone.name.as_ref()?, clone.current()?.phase.describe()))
-                };
-                own.state.clones.iter().find_map(step)
-            }
-            (NextStep::Wait(Waiting::Lock(_)), Some(other)) => {
-                Some(format!("{} first", other.title))
-            }
-            _ => Some(context.complete(&progress.text)),
-        };
-        let parts =
-            self.failure().map(|why| context.sentence(&why.to_string())).into_iter().chain(now);
-        let text = parts.map(|part| part + ".").collect::<Vec<_>>().join(" ");
-        Span::styled(
-            text,
-            if matches!(progress.step, NextStep::Blocked(_)) {
-                context.theme().error
-            } else {
-                Style::new()
-            },
-        )
+            return running.state.clones.iter().find_map(|clone| {
+                Some(format!("{}: {}", clone.name.as_ref()?, clone.current()?.phase.describe()))
+            });
+        }
+        Some(self.context.complete(&progress.text))
     }
 
     fn advice(&self) -> Option<String> {
-        self.observation.outdated_base().filter(|base| self.observation.runs_rejected(base))?;
+        let base = self.observation.outdated_base()?;
+        if !self.observation.runs_rejected(base) {
+            return None;
+        }
         let command = command_to_retire_base(self.observation, &self.context.cluster.spec)?;
         Some(
             self.context.complete(&format!(
@@ -124,24 +155,26 @@ impl Comparison<'_> {
     }
 
     fn describe_serving(&self, progress: &ReleaseProgress) -> String {
-        let (seen, in_use) = (self.observation, &self.release.in_use);
+        let seen = self.observation;
+        let in_use = &self.release.in_use;
         let name = if self.release.state == ReleaseState::Accepted {
             "It".to_owned()
         } else {
             seen.version_name(in_use)
         };
-        let base = seen.outdated_base();
-        let others = || {
-            seen.serving()
-                .filter(|member| Some(member.droplet.id) != base.map(|base| base.droplet.id))
-        };
-        let count = others().count();
-        match base {
-            _ if count == 0
-                || others().any(|member| seen.image_of(member) != Some(in_use.image)) =>
-            {
-                progress.serving()
-            }
+
+        let outdated_base = seen.outdated_base();
+        let mut others: Vec<&Member> = seen.serving().collect();
+        if let Some(base) = outdated_base {
+            others.retain(|member| member.droplet.id != base.droplet.id);
+        }
+        let is_mixed = others.iter().any(|member| seen.image_of(member) != Some(in_use.image));
+        if others.is_empty() || is_mixed {
+            return progress.serving();
+        }
+
+        let count = others.len();
+        match outdated_base {
             None if count == 1 => format!("{name} serves on the only droplet"),
             None => format!("{name} serves on all {count} droplets"),
             Some(base) => {
@@ -160,37 +193,43 @@ impl Comparison<'_> {
     /// Returns the steps, and how long the release has taken or will take.
     pub fn steps(&self) -> Line<'static> {
         let theme = self.context.theme();
-        let last = if self.is_running() { Progress::Running } else { Progress::Done };
-        let back =
-            step(theme, last, if self.is_running() { "rolling back" } else { "rolled back" });
-        let (mut steps, left) = match (self.release.state, self.failure()) {
-            _ if self.record.kind == ReleaseKind::Repair => {
-                (vec![step(theme, last, "outdated clones replaced")], 0)
+        let last_progress = if self.is_running() { Progress::Running } else { Progress::Done };
+
+        let mut steps = Vec::new();
+        let mut batches_left = 0;
+        if self.record.kind == ReleaseKind::Repair {
+            steps.push(step(theme, last_progress, "outdated clones replaced"));
+        } else if self.release.state == ReleaseState::Rejected {
+            if let Some(failure) = self.failure() {
+                steps.extend(self.failed_steps(failure));
+                steps.push(step(theme, Progress::Pending, "all"));
             }
-            (ReleaseState::Rejected, None) => (vec![back], 0),
-            (ReleaseState::Rejected, Some(failure)) => (
-                [self.failed_steps(failure), vec![step(theme, Progress::Pending, "all"), back]]
-                    .concat(),
-                0,
-            ),
-            (ReleaseState::Trial | ReleaseState::Accepted, _) => self.forward_steps(),
-        };
-        let per_step = release_step_duration(&self.context.cluster.spec.timing)
-            + self.observation.preparation_time();
-        let time = match self.record.minutes {
-            _ if left > 0 => {
-                Some(format!("about {} left", format_duration(per_step.saturating_mul(left))))
-            }
-            Some(0) => Some("<1m in all".to_owned()),
-            minutes => minutes.map(|it| {
-                format!(
-                    "{} in all",
-                    format_duration(std::time::Duration::from_secs(u64::from(it) * 60))
-                )
-            }),
-        };
-        steps.extend(time.map(|time| Span::styled(time, theme.label)));
+            let rollback = if self.is_running() { "rolling back" } else { "rolled back" };
+            steps.push(step(theme, last_progress, rollback));
+        } else {
+            steps = self.forward_steps();
+            batches_left = self.batches_left();
+        }
+
+        if let Some(time) = self.describe_time(batches_left) {
+            steps.push(Span::styled(time, theme.label));
+        }
         steps.into()
+    }
+
+    fn describe_time(&self, batches_left: u32) -> Option<String> {
+        if batches_left > 0 {
+            let per_batch = release_step_duration(&self.context.cluster.spec.timing)
+                + self.observation.preparation_time();
+            let left = format_duration(per_batch.saturating_mul(batches_left));
+            return Some(format!("about {left} left"));
+        }
+
+        let total = match self.record.minutes? {
+            0 => "<1m".to_owned(),
+            minutes => format_duration(Duration::from_secs(u64::from(minutes) * 60)),
+        };
+        Some(format!("{total} in all"))
     }
 
     fn failed_steps(&self, failure: &ReleaseFailure) -> Vec<Span<'static>> {
@@ -206,51 +245,63 @@ impl Comparison<'_> {
             ReleaseFailure::Unhealthy { .. }
             | ReleaseFailure::Stopped { .. }
             | ReleaseFailure::HealthUnknown { .. }
-            | ReleaseFailure::Worker { .. } => first_steps(theme, 2, Progress::Failed),
+            | ReleaseFailure::Worker { .. } => first_steps(theme, BOOTED, Progress::Failed),
             ReleaseFailure::Errors { .. }
             | ReleaseFailure::ClientErrors { .. }
             | ReleaseFailure::Slow { .. }
-            | ReleaseFailure::Strict => first_steps(theme, 3, Progress::Failed),
+            | ReleaseFailure::Strict => first_steps(theme, HEALTHY, Progress::Failed),
         }
     }
 
-    /// Returns the steps of a release that has not failed, and how many batches are left.
-    fn forward_steps(&self) -> (Vec<Span<'static>>, u32) {
-        let (theme, is_accepted) =
-            (self.context.theme(), self.release.state == ReleaseState::Accepted);
-        let is_counted = |member: &&&Member| {
-            is_replaceable(member, &self.context.cluster.spec) && member.replaces.is_none()
-        };
-        let [old, new] =
-            [&self.old, &self.new].map(|version| version.clones.iter().filter(is_counted).count());
-        let passed = |clone: &&Member| {
-            1 + usize::from(clone.is_active())
-                + usize::from(clone.serves() && clone.health == Health::Healthy)
-        };
+    /// Returns the steps of a release that has not failed.
+    fn forward_steps(&self) -> Vec<Span<'static>> {
+        let theme = self.context.theme();
+        let is_accepted = self.release.state == ReleaseState::Accepted;
         let done = if is_accepted {
             FIRST_STEPS.len()
         } else {
-            self.new.clones.iter().map(passed).max().unwrap_or(1)
+            self.new.clones.iter().copied().map(steps_done).max().unwrap_or(SNAPSHOT_TAKEN)
         };
         let mut steps = first_steps(theme, done, Progress::Running);
-        if !self.is_running() {
-            steps.push(step(
-                theme,
-                if old == 0 { Progress::Done } else { Progress::Pending },
-                "all",
-            ));
-            return (steps, 0);
+
+        let outdated = self.count_replaceable(&self.old.clones);
+        let replaced = self.count_replaceable(&self.new.clones);
+        if self.is_running() {
+            let progress = if is_accepted { Progress::Running } else { Progress::Pending };
+            let total = outdated + replaced;
+            steps.push(step(theme, progress, &format!("{replaced} of {total} replaced")));
+        } else {
+            let progress = if outdated == 0 { Progress::Done } else { Progress::Pending };
+            steps.push(step(theme, progress, "all"));
         }
-        let progress = if is_accepted { Progress::Running } else { Progress::Pending };
-        steps.push(step(theme, progress, &format!("{new} of {} replaced", old + new)));
-        let ends = release_batches(old + new).into_iter().scan(0, |sum, batch| {
-            *sum += batch;
-            Some(*sum)
-        });
-        (
-            steps,
-            u32::try_from(ends.filter(|end| !is_accepted || (old > 0 && *end > new)).count())
-                .unwrap_or(0),
-        )
+        steps
+    }
+
+    fn batches_left(&self) -> u32 {
+        if !self.is_running() {
+            return 0;
+        }
+        let is_accepted = self.release.state == ReleaseState::Accepted;
+        let outdated = self.count_replaceable(&self.old.clones);
+        let replaced = self.count_replaceable(&self.new.clones);
+
+        let mut left = 0;
+        let mut replaced_after_batch = 0;
+        for size in release_batches(outdated + replaced) {
+            replaced_after_batch += size;
+            let is_done = is_accepted && (outdated == 0 || replaced >= replaced_after_batch);
+            if !is_done {
+                left += 1;
+            }
+        }
+        left
+    }
+
+    fn count_replaceable(&self, clones: &[&Member]) -> usize {
+        let spec = &self.context.cluster.spec;
+        clones
+            .iter()
+            .filter(|clone| is_replaceable(clone, spec) && clone.replaces.is_none())
+            .count()
     }
 }
