@@ -14,37 +14,58 @@ use crate::tui::theme::MetricLimits;
 use crate::tui::view::Context;
 use crate::tui::widgets::{Period, fact, needed_droplets, value};
 
+/// A time during which the number of droplets did not change.
+struct Stretch {
+    droplets: f64,
+    duration: Duration,
+}
+
 /// Returns each number of droplets with the time for which it lasted. Scaling records go back
 /// further than the charts usually do.
-fn counts(context: &Context, end: Timestamp) -> Vec<(f64, Duration)> {
-    let (log, serving) = (&context.cluster.log, context.cluster.history.serving.samples());
-    let now = context.cluster.observation.as_ref().map_or(0, |seen| seen.count());
-    // A scaling may fail, so the next record knows better what came of it.
-    let after = log.iter().skip(1).map(|next| next.from).chain([now]);
-    let recorded: Vec<Sample> = log
-        .iter()
-        .zip(after)
-        .map(|(it, count)| Sample { at: it.at, value: count as f64 })
-        .collect();
+fn stretches(context: &Context, end: Timestamp) -> Vec<Stretch> {
+    let recorded = counts_from_records(context);
+    let charted = context.cluster.history.serving.samples();
     let start = |counts: &[Sample]| counts.first().map_or(end, |first| first.at);
-    let counts = if start(&recorded) < start(serving) { &recorded } else { serving };
-    let ends = counts.iter().skip(1).map(|next| next.at.min(end)).chain([end]);
-    let lasted =
-        counts.iter().zip(ends).map(|(count, until)| (count.value, elapsed(count.at, until)));
-    lasted.filter(|(_, time)| !time.is_zero()).collect()
+    let counts = if start(&recorded) < start(charted) { &recorded } else { charted };
+
+    let mut stretches = Vec::new();
+    for (index, count) in counts.iter().enumerate() {
+        let until = counts.get(index + 1).map_or(end, |next| next.at.min(end));
+        let duration = elapsed(count.at, until);
+        if !duration.is_zero() {
+            stretches.push(Stretch { droplets: count.value, duration });
+        }
+    }
+    stretches
+}
+
+fn counts_from_records(context: &Context) -> Vec<Sample> {
+    let log = &context.cluster.log;
+    let current = context.cluster.observation.as_ref().map_or(0, |seen| seen.count());
+    // Scaling may fail, so its result is the count from which the next record starts.
+    let results = log.iter().skip(1).map(|next| next.from).chain([current]);
+    log.iter()
+        .zip(results)
+        .map(|(record, count)| Sample { at: record.at, value: count as f64 })
+        .collect()
 }
 
 /// Returns what the droplets cost at the rate of this time.
-fn savings(context: &Context, counts: &[(f64, Duration)], total: Duration) -> Vec<Line<'static>> {
+fn savings(context: &Context, stretches: &[Stretch], total: Duration) -> Vec<Line<'static>> {
     let theme = context.theme();
-    let (least, most) =
-        counts.iter().fold((f64::MAX, 0.0), |(least, most), (it, _)| (it.min(least), it.max(most)));
+    let least = stretches.iter().map(|stretch| stretch.droplets).fold(f64::MAX, f64::min);
+    let most = stretches.iter().map(|stretch| stretch.droplets).fold(0.0, f64::max);
     if most <= least {
         return vec![fact(theme, "Droplets", format!("always {most:.0}"))];
     }
-    let mean = counts.iter().map(|(count, time)| count * time.div_duration_f64(total)).sum::<f64>();
+
+    let mean = stretches
+        .iter()
+        .map(|stretch| stretch.droplets * stretch.duration.div_duration_f64(total))
+        .sum::<f64>();
     let mut lines =
         vec![fact(theme, "Droplets", format!("{least:.0} to {most:.0}, {mean:.1} on average"))];
+
     if let Some(price) = context.cluster.observation.as_deref().and_then(mean_price) {
         let [cost, fixed] = [mean, most].map(|count| (count * price.monthly).round());
         let saved = format!("{}/mo, or {:.0}%", dollars(fixed - cost), (1.0 - mean / most) * 100.0);
@@ -62,16 +83,19 @@ fn savings(context: &Context, counts: &[(f64, Duration)], total: Duration) -> Ve
 fn shortage(context: &Context, total: Duration) -> Option<Line<'static>> {
     let needed = needed_droplets(context);
     let known = age(elapsed(needed.samples().first()?.at, needed.last()?.at));
-    let is_short = |sample: &Sample| {
-        value::serving_at(context.cluster, sample.at)
-            .is_some_and(|it| sample.value > it * MetricLimits::TOLERANCE)
-    };
-    // A gap in the samples is not a shortage.
-    let length = |pair: &[Sample]| {
-        elapsed(pair[0].at, pair[1].at).min(total / 50 + context.cluster.policy.metrics_step)
-    };
-    let short: Duration =
-        needed.samples().windows(2).filter(|pair| is_short(&pair[1])).map(length).sum();
+
+    // A gap in the samples is not a shortage, so each sample counts for a limited time.
+    let max_interval = total / 50 + context.cluster.policy.metrics_step;
+    let mut short = Duration::ZERO;
+    for pair in needed.samples().windows(2) {
+        if let [previous, need] = pair
+            && let Some(serving) = value::serving_at(context.cluster, need.at)
+            && need.value > serving * MetricLimits::TOLERANCE
+        {
+            short += elapsed(previous.at, need.at).min(max_interval);
+        }
+    }
+
     let period = if known == age(total) { String::new() } else { format!(" in the last {known}") };
     let text = match short {
         Duration::ZERO => format!("never{period}").into(),
@@ -81,28 +105,29 @@ fn shortage(context: &Context, total: Duration) -> Option<Line<'static>> {
 }
 
 pub fn panel(context: &Context) -> Panel {
-    let (cluster, theme) = (context.cluster, context.theme());
-    let counts = counts(context, Period::new(context).end);
-    let total: Duration = counts.iter().map(|(_, time)| *time).sum();
+    let cluster = context.cluster;
+    let theme = context.theme();
+    let stretches = stretches(context, Period::new(context).end);
+    let total: Duration = stretches.iter().map(|stretch| stretch.duration).sum();
     let (title, mut lines) = match total {
         Duration::ZERO => ("Costs".to_owned(), Vec::new()),
-        _ => (format!("Last {}", age(total)), savings(context, &counts, total)),
+        _ => (format!("Last {}", age(total)), savings(context, &stretches, total)),
     };
     lines.extend(shortage(context, total));
-    lines.extend(cluster.bill.map(|bill| {
+
+    if let Some(bill) = cluster.bill {
         let [so_far, forecast] = [bill.so_far, bill.forecast].map(|amount| at_least(&bill, amount));
         let label = Span::styled(
             format!("{:<12}", bill.month.strftime("%b bill").to_string()),
             theme.label,
         );
-        Line::from(vec![label, format!("{so_far} so far, {forecast} by its end").into()])
-    }));
-    lines.extend(
-        cluster
-            .policy
-            .max_monthly_cost
-            .map(|cost| fact(theme, "Spending", format!("at most ${cost}/mo"))),
-    );
+        let amounts = format!("{so_far} so far, {forecast} by its end");
+        lines.push(Line::from(vec![label, amounts.into()]));
+    }
+    if let Some(cost) = cluster.policy.max_monthly_cost {
+        lines.push(fact(theme, "Spending", format!("at most ${cost}/mo")));
+    }
+
     let has_balancer = cluster.bill.is_some_and(|bill| bill.load_balancer.is_some());
     Panel {
         note: if has_balancer { "bill with load balancer" } else { "" }.to_owned(),

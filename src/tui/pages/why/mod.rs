@@ -46,30 +46,44 @@ pub struct WhyPage {
 struct Panel {
     title: String,
     note: String,
+    /// Its place on a page of any height, once it is arranged.
+    place: Rect,
     lines: Vec<Line<'static>>,
 }
 
 impl Panel {
     fn new(title: &str, lines: Vec<Line<'static>>) -> Self {
-        Self { title: title.to_owned(), note: String::new(), lines }
+        Self { title: title.to_owned(), lines, ..Self::default() }
+    }
+
+    /// Wraps the text to a width, and makes the panel as tall as that needs.
+    fn placed(self, x: u16, y: u16, width: u16) -> Self {
+        let text_width = width.saturating_sub(AROUND_TEXT);
+        let lines: Vec<Line> = self.lines.iter().flat_map(|line| wrap(line, text_width)).collect();
+        let place = Rect::new(x, y, width, rows_of(&lines).saturating_add(2));
+        Self { place, lines, ..self }
     }
 }
 
 /// Returns the verdict and its reason, and what a running operation is doing.
 fn headline(context: &Context, width: u16) -> Vec<Line<'static>> {
     let mut autoscaler = Autoscaler::new(context);
-    let decision = context.cluster.decision.as_deref().filter(|_| autoscaler.is_steady);
-    if let Some(Decision { serving, .. }) = decision.filter(|decision| is_right(decision)) {
-        autoscaler.title = format!(
-            "{} {} right",
-            plural(*serving, "droplet"),
-            if *serving == 1 { "is" } else { "are" }
-        );
+    if autoscaler.is_steady
+        && let Some(decision) = &context.cluster.decision
+        && is_right(decision)
+    {
+        let verb = if decision.serving == 1 { "is" } else { "are" };
+        autoscaler.title = format!("{} {verb} right", plural(decision.serving, "droplet"));
         autoscaler.style = context.theme().ok;
     }
-    // Panels have these.
+
+    // The problems and the limits have their own panels.
     autoscaler.problems.clear();
-    autoscaler.lines.truncate(usize::from(!autoscaler.shows_limits));
+    if autoscaler.shows_limits {
+        autoscaler.lines.clear();
+    } else {
+        autoscaler.lines.truncate(1);
+    }
     [autoscaler.headline(width)].into_iter().chain(autoscaler.body(width)).collect()
 }
 
@@ -108,47 +122,54 @@ fn last_changes(context: &Context, count: u16, width: u16) -> Panel {
 }
 
 /// Returns the panels below the chart, with their places on a page of any height.
-fn arrange(context: &Context, Rect { width, height, .. }: Rect) -> Vec<(Rect, Panel)> {
-    let left = if width >= WIDE { width * 5 / 8 } else { width };
-    let (text_width, decision) =
-        (left.saturating_sub(AROUND_TEXT), context.cluster.decision.as_deref());
-    let needs =
-        decision.map(|decision| needs::panel(context, decision, text_width)).unwrap_or_default();
-    let right = if left < width { (width - left).saturating_sub(AROUND_TEXT) } else { text_width };
-    let conditions =
-        decision.map(|decision| conditions::panel(context, decision, right)).unwrap_or_default();
-    let changes = last_changes(context, (height / 6).max(3), text_width);
-    let pairs = [
-        [problem_list(context), Panel::default()],
-        [needs, conditions],
-        [changes, costs::panel(context)],
-    ];
-    let (mut placed, mut y) = (Vec::new(), 0);
-    for mut pair in pairs {
-        let is_split = left < width && pair.iter().all(|panel| !panel.lines.is_empty());
-        let columns = if is_split { [(0, left), (left, width - left)] } else { [(0, width); 2] };
-        for (panel, (_, width)) in pair.iter_mut().zip(columns) {
-            panel.lines = panel
-                .lines
-                .iter()
-                .flat_map(|line| wrap(line, width.saturating_sub(AROUND_TEXT)))
-                .collect();
-        }
-        let tallest = rows_of(&pair[0].lines).max(rows_of(&pair[1].lines));
-        for (panel, (x, width)) in
-            pair.into_iter().zip(columns).filter(|(panel, _)| !panel.lines.is_empty())
-        {
-            let area = Rect::new(
-                x,
-                y,
-                width,
-                if is_split { tallest } else { rows_of(&panel.lines) }.saturating_add(2),
-            );
-            y = if is_split && x == 0 { y } else { area.bottom() };
-            placed.push((area, panel));
+fn arrange(context: &Context, Rect { width, height, .. }: Rect) -> Vec<Panel> {
+    let is_wide = width >= WIDE;
+    let left_width = if is_wide { width * 5 / 8 } else { width };
+    let right_width = if is_wide { width - left_width } else { width };
+
+    let mut panels = Vec::new();
+    for [left, right] in panel_pairs(context, left_width, right_width, height) {
+        if is_wide && !left.lines.is_empty() && !right.lines.is_empty() {
+            let y = total_height(&panels);
+            let mut left = left.placed(0, y, left_width);
+            let mut right = right.placed(left_width, y, right_width);
+            let tallest = left.place.height.max(right.place.height);
+            left.place.height = tallest;
+            right.place.height = tallest;
+            panels.extend([left, right]);
+        } else {
+            for panel in [left, right].into_iter().filter(|panel| !panel.lines.is_empty()) {
+                panels.push(panel.placed(0, total_height(&panels), width));
+            }
         }
     }
-    placed
+    panels
+}
+
+/// Returns the panels that are side by side on a wide page.
+fn panel_pairs(
+    context: &Context,
+    left_width: u16,
+    right_width: u16,
+    height: u16,
+) -> Vec<[Panel; 2]> {
+    let left_text = left_width.saturating_sub(AROUND_TEXT);
+    let right_text = right_width.saturating_sub(AROUND_TEXT);
+
+    let mut pairs = vec![[problem_list(context), Panel::default()]];
+    if let Some(decision) = &context.cluster.decision {
+        pairs.push([
+            needs::panel(context, decision, left_text),
+            conditions::panel(context, decision, right_text),
+        ]);
+    }
+    let change_count = (height / 6).max(3);
+    pairs.push([last_changes(context, change_count, left_text), costs::panel(context)]);
+    pairs
+}
+
+fn total_height(panels: &[Panel]) -> u16 {
+    panels.last().map_or(0, |panel| panel.place.bottom())
 }
 
 impl WhyPage {
@@ -158,15 +179,16 @@ impl WhyPage {
         frame: &mut Frame,
         area: Rect,
         context: &Context,
-        panels: Vec<(Rect, Panel)>,
+        panels: Vec<Panel>,
     ) {
-        let (theme, total) =
-            (context.theme(), panels.last().map_or(0, |(place, _)| place.bottom()));
+        let theme = context.theme();
+        let total = total_height(&panels);
         let mut page = Buffer::empty(Rect::new(0, 0, area.width, total));
-        for (place, Panel { title, note: text, lines }) in panels {
+        for Panel { title, note: text, place, lines } in panels {
             let block = panel(theme, title.bold()).title(note(Span::styled(text, theme.label)));
             Paragraph::new(lines).block(block).render(place, &mut page);
         }
+
         self.scroll = self.scroll.min(total.saturating_sub(area.height));
         let visible =
             page.content.into_iter().skip(usize::from(self.scroll) * usize::from(area.width));
@@ -229,8 +251,10 @@ impl View for WhyPage {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        let (headline, panels) = (headline(context, indented(area).width), arrange(context, area));
-        let text = panels.last().map_or(0, |(place, _)| place.bottom());
+        let headline = headline(context, indented(area).width);
+        let panels = arrange(context, area);
+
+        let text = total_height(&panels);
         let spare = area.height.saturating_sub(rows_of(&headline)).saturating_sub(text);
         let chart = if spare >= MIN_CHART || area.height >= MIN_HEIGHT_WITH_CHART {
             spare.max(MIN_CHART)
@@ -243,6 +267,7 @@ impl View for WhyPage {
             Constraint::Fill(1),
         ];
         let [top, chart, rest] = Layout::vertical(heights).areas(area);
+
         frame.render_widget(Paragraph::new(headline), indented(top));
         if !chart.is_empty() {
             self.cursor.place(context, Charts::new(context).demand(frame, chart));

@@ -42,10 +42,10 @@ impl<'a> Row<'a> {
     }
 }
 
-fn metric_row<'a>(context: &Context, decision: &Decision, rule: &'a Rule) -> Row<'a> {
-    let (theme, metric) = (context.theme(), rule.metric);
+fn demand<'a>(context: &Context, decision: &Decision, rule: &'a Rule) -> Demand<'a> {
+    let theme = context.theme();
     let remark = |text: &str, style| Demand::Remark(Span::styled(text.to_owned(), style));
-    let demand = match (rule.vote, rule.need) {
+    match (rule.vote, rule.need) {
         (Vote::Unknown, _) => {
             let missing = format!(
                 "no data from {}",
@@ -67,13 +67,22 @@ fn metric_row<'a>(context: &Context, decision: &Decision, rule: &'a Rule) -> Row
         },
         (_, None) if rule.target.is_some() => remark("no data", theme.label),
         (_, None) => Demand::Thresholds(rule),
+    }
+}
+
+fn metric_row<'a>(context: &Context, decision: &Decision, rule: &'a Rule) -> Row<'a> {
+    let metric = rule.metric;
+    let value = decision.format_value(rule).unwrap_or_else(|| UNKNOWN.to_owned());
+    let detail = if let Some(need) = rule.need
+        && need.forecast.is_some()
+    {
+        format!("{value}, up to {}", metric.format(need.limit()))
+    } else if let Some(target) = rule.target {
+        format!("{value}, target {}", metric.format(target))
+    } else {
+        value
     };
-    let limit = match rule.need.filter(|need| need.forecast.is_some()) {
-        Some(need) => Some(format!(", up to {}", metric.format(need.limit()))),
-        None => rule.target.map(|target| format!(", target {}", metric.format(target))),
-    };
-    let detail = decision.format_value(rule).unwrap_or_else(|| UNKNOWN.to_owned())
-        + &limit.unwrap_or_default();
+    let demand = demand(context, decision, rule);
     Row { label: metric.title(), detail, demand }
 }
 
@@ -87,6 +96,7 @@ fn reserve_rows(decision: &Decision, need: &Need) -> Vec<Row<'static>> {
             need.droplets,
         ));
     }
+
     // An earlier need only keeps droplets, and never adds any.
     let kept = need.recent.min(decision.current);
     if kept > need.droplets {
@@ -124,62 +134,77 @@ fn forecast_row(context: &Context, decision: &Decision) -> Option<Row<'static>> 
     Some(row)
 }
 
+fn minimum_row(context: &Context) -> Row<'static> {
+    let mut detail = String::new();
+    if let Some(observation) = &context.cluster.observation
+        && let Some(limits) = observation.temporary_limits()
+        && limits.min > 0
+    {
+        let until = limits.until.to_zoned_datetime(context.options.zone.clone());
+        detail = until.strftime("until %a %H:%M").to_string();
+    }
+    Row::new("Minimum", detail, context.cluster.policy.min)
+}
+
 fn rows<'a>(context: &Context, decision: &'a Decision) -> Vec<Row<'a>> {
     let mut rows: Vec<Row> =
         decision.rules.iter().map(|rule| metric_row(context, decision, rule)).collect();
     let needs = decision.rules.iter().filter_map(|rule| rule.need).filter(Need::is_shared);
-    rows.extend(
-        needs
-            .max_by_key(|need| (need.recent, need.droplets))
-            .iter()
-            .flat_map(|it| reserve_rows(decision, it)),
-    );
+    if let Some(highest) = needs.max_by_key(|need| (need.recent, need.droplets)) {
+        rows.extend(reserve_rows(decision, &highest));
+    }
     rows.extend(forecast_row(context, decision));
     if let Reason::Surge { surge } = decision.reason {
         rows.push(Row::new("Fast path", format!("live CPU {:.0}%", surge.cpu), surge.droplets));
     }
     if !context.cluster.policy.targets.is_empty() {
-        let limits = context.cluster.observation.as_ref().and_then(|seen| seen.temporary_limits());
-        let until = limits
-            .filter(|it| it.min > 0)
-            .map(|it| it.until.to_zoned_datetime(context.options.zone.clone()));
-        let detail = until.map(|until| until.strftime("until %a %H:%M").to_string());
-        rows.push(Row::new("Minimum", detail.unwrap_or_default(), context.cluster.policy.min));
+        rows.push(minimum_row(context));
     }
+
     rows.stable_sort_by_key(|row| std::cmp::Reverse(row.droplets()));
     rows
 }
 
-pub fn panel(context: &Context, decision: &Decision, width: u16) -> Panel {
-    let (theme, rows) = (context.theme(), rows(context, decision));
-    let widest = |width: fn(&Row) -> usize| rows.iter().map(width).max().unwrap_or(0);
-    let (labels, details) =
-        (widest(|row| row.label.width()).min(MAX_LABEL), widest(|row| row.detail.width()));
-    let room = usize::from(width).saturating_sub(labels + details + 4);
-    let most = rows.iter().map(Row::droplets).max().unwrap_or(0);
-    let line = |(index, row): (usize, &Row)| {
-        let is_decisive = index == 0 && most > 0;
-        let end = match &row.demand {
-            Demand::Droplets(count) => {
-                let length = room.saturating_sub(COUNT_WIDTH).min(MAX_BAR) * count
-                    / most.max(decision.current).max(1);
-                let style = if is_decisive { theme.capacity } else { theme.calm };
-                vec![Span::styled("━".repeat(length.max(1)), style), format!(" {count}").bold()]
-            }
-            Demand::Thresholds(rule) => {
-                track(context, rule, room.saturating_sub(THRESHOLDS_WIDTH).clamp(4, MAX_BAR))
-            }
-            Demand::Remark(text) => vec![text.clone()],
+fn lines(context: &Context, decision: &Decision, width: u16) -> Vec<Line<'static>> {
+    let theme = context.theme();
+    let rows = rows(context, decision);
+    let label_width = rows.iter().map(|row| row.label.width()).max().unwrap_or(0).min(MAX_LABEL);
+    let detail_width = rows.iter().map(|row| row.detail.width()).max().unwrap_or(0);
+    let room = usize::from(width).saturating_sub(label_width + detail_width + 4);
+    let bar_width = room.saturating_sub(COUNT_WIDTH).min(MAX_BAR);
+    let track_width = room.saturating_sub(THRESHOLDS_WIDTH).clamp(4, MAX_BAR);
+
+    let highest = rows.iter().map(Row::droplets).max().unwrap_or(0);
+    let full_bar = highest.max(decision.current).max(1);
+
+    let mut lines = Vec::new();
+    for (index, row) in rows.iter().enumerate() {
+        let is_decisive = index == 0 && highest > 0;
+        let [label_style, detail_style, bar_style] = if is_decisive {
+            [Style::new().bold(), theme.text, theme.capacity]
+        } else {
+            [theme.text, theme.label, theme.calm]
         };
-        let (label, detail) =
-            if is_decisive { (Style::new().bold(), theme.text) } else { (theme.text, theme.label) };
-        let label = Span::styled(format!("{:<labels$}  ", fit(row.label, labels)), label);
-        [label, Span::styled(format!("{:<details$}  ", row.detail), detail)]
-            .into_iter()
-            .chain(end)
-            .collect()
-    };
-    let lines = rows.iter().enumerate().map(line).collect::<Vec<Line>>();
+
+        let mut spans = vec![
+            Span::styled(format!("{:<label_width$}  ", fit(row.label, label_width)), label_style),
+            Span::styled(format!("{:<detail_width$}  ", row.detail), detail_style),
+        ];
+        match &row.demand {
+            Demand::Droplets(count) => {
+                let bar = "━".repeat((bar_width * count / full_bar).max(1));
+                spans.extend([Span::styled(bar, bar_style), format!(" {count}").bold()]);
+            }
+            Demand::Thresholds(rule) => spans.extend(track(context, rule, track_width)),
+            Demand::Remark(text) => spans.push(text.clone()),
+        }
+        lines.push(Line::from(spans));
+    }
+    lines
+}
+
+pub fn panel(context: &Context, decision: &Decision, width: u16) -> Panel {
+    let lines = lines(context, decision, width);
     if context.cluster.policy.targets.is_empty() {
         Panel::new("Thresholds", lines)
     } else {
@@ -193,10 +218,12 @@ pub fn panel(context: &Context, decision: &Decision, width: u16) -> Panel {
 /// Returns a line with both thresholds, and the value between or beyond them.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "limited to the width")]
 fn track(context: &Context, rule: &Rule, width: usize) -> Vec<Span<'static>> {
-    let (theme, limits) =
-        (context.theme(), MetricLimits::new(rule.metric, &context.cluster.policy));
+    let theme = context.theme();
+    let limits = MetricLimits::new(rule.metric, &context.cluster.policy);
     let top = limits.top(rule.value.unwrap_or(0.0));
     let column = |value: f64| ((value / top * width as f64).round() as usize).min(width - 1);
+
+    // Each threshold has a mark on the track, and its value after the track.
     let mut line = vec![Span::styled("─", theme.border); width];
     for (value, symbol, vote) in [(rule.down, "▼", Vote::Down), (rule.up, "▲", Vote::Up)] {
         if let Some(value) = value {
@@ -205,6 +232,7 @@ fn track(context: &Context, rule: &Rule, width: usize) -> Vec<Span<'static>> {
             line.push(Span::styled(format!("  {symbol} {}", rule.metric.format(value)), style));
         }
     }
+
     if let Some(value) = rule.value {
         line[column(value)] = Span::styled("●", theme.zone(limits.zone(value))).bold();
     }
