@@ -95,18 +95,20 @@ impl View for LargeChart {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        let serving = if area.height >= 16 { (area.height / 3).max(6) } else { 0 };
+        let has_room_for_droplets = area.height >= 16;
+        let serving = if has_room_for_droplets { (area.height / 3).max(6) } else { 0 };
         let [chart, capacity] =
             Layout::vertical([Constraint::Fill(1), Constraint::Length(serving)]).areas(area);
+
         let charts = Charts::new(context);
         let is_decisive = context.cluster.policy.metrics().any(|metric| metric == self.metric);
         let subject = if self.metric.is_total() && !is_decisive {
-            ChartSubject::Total
+            ChartSubject::Total(self.metric)
         } else {
-            ChartSubject::Metric
+            ChartSubject::Metric(self.metric)
         };
-        let values = charts.draw(frame, chart, subject(self.metric));
-        if serving > 0 {
+        let values = charts.draw(frame, chart, subject);
+        if has_room_for_droplets {
             charts.draw(frame, capacity, ChartSubject::Droplets);
         }
         self.cursor.place(context, values);

@@ -32,6 +32,12 @@ impl ClustersPage {
     }
 }
 
+fn column_widths(context: &Context) -> impl Iterator<Item = Constraint> {
+    let longest = context.state.clusters.iter().map(|cluster| cluster.spec.name.len()).max();
+    let name = u16::try_from(longest.unwrap_or(0)).unwrap_or(u16::MAX).clamp(4, 20);
+    [name, 18, 8, 5, 4, 6].map(Constraint::Length).into_iter().chain([Constraint::Fill(1)])
+}
+
 fn ids(context: &Context) -> Vec<u64> {
     (0..context.state.clusters.len() as u64).collect()
 }
@@ -48,14 +54,10 @@ fn row<'a>(context: &Context, cluster: &'a ClusterState, is_selected: bool) -> R
     let autoscaler = Autoscaler::new(&context);
     let activity =
         [Span::styled(autoscaler.title, autoscaler.style), "  ".into(), autoscaler.reason.into()];
+    let name_style = if is_selected { theme.selected } else { theme.text };
+
     Row::new([
-        Line::from(
-            Span::styled(
-                fit(&cluster.spec.name, 20),
-                if is_selected { theme.selected } else { theme.text },
-            )
-            .bold(),
-        ),
+        Line::from(Span::styled(fit(&cluster.spec.name, 20), name_style).bold()),
         Status::of_cluster(&context).span(theme).into(),
         count.into(),
         Value::new(&context, Metric::Cpu, None).span(&context).into(),
@@ -74,7 +76,7 @@ impl View for ClustersPage {
         match action {
             KeyAction::Open => Some(self.open_selected()),
             KeyAction::Page("clusters") => None,
-            // These are about the selected cluster, and not about the one below this list.
+            // These keys are about the selected cluster, and not about the one below this list.
             _ if action.needs_configuration()
                 || matches!(action, KeyAction::Page(_) | KeyAction::Logs) =>
             {
@@ -110,25 +112,28 @@ impl View for ClustersPage {
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let theme = context.theme();
-        let (block, ids) = (panel(theme, "Clusters".bold()), ids(context));
+        let block = panel(theme, "Clusters".bold());
+        let ids = ids(context);
+        // The border and the header take three rows.
         let list = Constraint::Length(rows_of(&ids).saturating_add(3));
         let [list, charts] = Layout::vertical([list, Constraint::Fill(1)]).areas(area);
         let inner = block.inner(list);
         frame.render_widget(block, list);
+
         let body = Rect { y: inner.y + 1, height: inner.height.saturating_sub(1), ..inner };
         let visible = self.selection.place(frame, body, context, &ids);
         let is_selected = |index: usize| self.selection.id() == Some(ids[index]);
         let rows = visible
             .iter()
             .map(|(_, index)| row(context, &context.state.clusters[*index], is_selected(*index)));
-        let longest =
-            context.state.clusters.iter().map(|cluster| cluster.spec.name.len()).max().unwrap_or(0);
-        let name = u16::try_from(longest).unwrap_or(u16::MAX).clamp(4, 20);
-        let widths =
-            [name, 18, 8, 5, 4, 6].map(Constraint::Length).into_iter().chain([Constraint::Fill(1)]);
+
         let header = Row::new(["NAME", "STATUS", "SERVING", "CPU", "AUTO", "$/MO", "AUTOSCALER"])
             .style(theme.label);
-        frame.render_widget(Table::new(rows, widths).header(header).column_spacing(2), inner);
+        frame.render_widget(
+            Table::new(rows, column_widths(context)).header(header).column_spacing(2),
+            inner,
+        );
+
         if let Some((_, index)) = visible.iter().find(|(_, index)| is_selected(*index)) {
             draw_story(
                 frame,

@@ -38,8 +38,11 @@ impl LivePage {
 
 impl View for LivePage {
     fn hints(&self, context: &Context) -> Vec<Hint> {
-        let demo = context.state.demo.then_some((KeyAction::Runaway, "runaway"));
-        let rest = [
+        let mut hints = time_hints(context).to_vec();
+        if context.state.demo {
+            hints.push((KeyAction::Runaway, "runaway"));
+        }
+        hints.extend([
             (KeyAction::Open, "details"),
             (KeyAction::Ssh, "ssh"),
             (KeyAction::Logs, "logs"),
@@ -47,13 +50,20 @@ impl View for LivePage {
             (KeyAction::LongerRange, "zoom"),
             (KeyAction::Filter, "filter"),
             (KeyAction::Sort, "sort"),
-        ];
-        time_hints(context).iter().copied().chain(demo).chain(rest).collect()
+        ]);
+        hints
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
-        let own = move_in_time(action, context).or_else(|| zoom(action, context.live?));
-        own.or_else(|| self.droplets.handle_key(action, context))
+        if let Some(effects) = move_in_time(action, context) {
+            return Some(effects);
+        }
+        if let Some(live) = context.live
+            && let Some(effects) = zoom(action, live)
+        {
+            return Some(effects);
+        }
+        self.droplets.handle_key(action, context)
     }
 
     fn click(&mut self, target: Target, context: &Context) -> Vec<Effect> {
@@ -81,12 +91,17 @@ impl View for LivePage {
         let top = Constraint::Length((area.height / 4 + 2).min(13));
         let [top, rest] = Layout::vertical([top, Constraint::Fill(1)]).areas(area);
         draw_top(frame, top, context);
+
         let table = DropletTable::new(context).with_columns(ColumnSet::Live);
-        let least_programs = if rest.height < 12 { 0 } else { (rest.height / 4).max(5) };
+        let min_program_rows = if rest.height < 12 { 0 } else { (rest.height / 4).max(5) };
+        let room = rest.height - min_program_rows;
         // Only the rows have a heading that names the filter.
-        let grid = PanelGrid::new(table.count(), rest.width, rest.height - least_programs)
-            .filter(|_| context.filter.is_empty());
-        let rows = table.height(frame).min(rest.height - least_programs);
+        let grid = if context.filter.is_empty() {
+            PanelGrid::new(table.count(), rest.width, room)
+        } else {
+            None
+        };
+        let rows = table.height(frame).min(room);
         let layout = match grid {
             Some(grid) => {
                 Layout::vertical([Constraint::Length(grid.height()), Constraint::Fill(1)])
@@ -96,6 +111,7 @@ impl View for LivePage {
             }
             None => Layout::vertical([Constraint::Length(rows), Constraint::Fill(1)]),
         };
+
         let [droplets, programs] = layout.areas(rest);
         match grid {
             Some(grid) => self.droplets.draw_panels(frame, droplets, context, grid),
@@ -110,8 +126,10 @@ fn draw_top(frame: &mut Frame, area: Rect, context: &Context) {
     let height = Constraint::Length(rows_of(&lines));
     let [text, charts] = Layout::vertical([height, Constraint::Fill(1)]).areas(area);
     frame.render_widget(Paragraph::new(lines), indented(text));
-    let gauges =
-        || CHARTS.into_iter().filter(|(_, from)| area.width >= *from).map(|(gauge, _)| gauge);
+
+    let gauges = || {
+        CHARTS.into_iter().filter(|(_, min_width)| area.width >= *min_width).map(|(gauge, _)| gauge)
+    };
     let widths = gauges().map(|gauge| Constraint::Fill(if gauge == Gauge::Cpu { 3 } else { 2 }));
     for (gauge, place) in gauges().zip(Layout::horizontal(widths).split(charts).iter()) {
         draw_chart(

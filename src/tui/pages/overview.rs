@@ -20,10 +20,8 @@ use crate::tui::widgets::{
 };
 
 /// From this size on, the events are beside the droplets.
-const WIDE: (u16, u16) = (160, 34);
-
-/// From which height on the charts get how many rows at least, and the last events.
-const LEAST_ROWS: [(u16, u16, u16); 4] = [(28, 14, 4), (23, 10, 2), (15, 10, 0), (10, 6, 0)];
+const WIDE: u16 = 160;
+const TALL: u16 = 34;
 
 /// The most rows for what the autoscaler is doing, as a part of the page.
 const STATUS_PART: u16 = 4;
@@ -73,29 +71,58 @@ impl Areas {
     /// `table` and `known_events` are the rows that both could fill. The charts get what they
     /// leave.
     fn new(area: Rect, table: u16, known_events: u16) -> Self {
-        let (_, charts, events) =
-            LEAST_ROWS.into_iter().find(|(from, ..)| area.height >= *from).unwrap_or_default();
-        let is_wide = area.width >= WIDE.0 && area.height >= WIDE.1;
-        let (charts, events) =
-            if is_wide { (area.height * 2 / 5, 0) } else { (charts, events.min(known_events)) };
-        let droplets = table.min(area.height - charts - events);
-        let spare = area.height - charts - events - droplets;
-        let events =
-            if is_wide { 0 } else { events.max(if charts == 0 { spare } else { spare.min(2) }) };
-        let rows = [Constraint::Fill(1), Constraint::Length(droplets), Constraint::Length(events)];
-        let [charts, droplets, events] = Layout::vertical(rows).areas(area);
-        let beside = Layout::horizontal([Constraint::Fill(3), Constraint::Fill(2)]);
-        let [droplets, events] = if is_wide { beside.areas(droplets) } else { [droplets, events] };
+        if area.width >= WIDE && area.height >= TALL {
+            return Self::side_by_side(area, table);
+        }
+
+        let (min_charts, wanted_events) = match area.height {
+            28.. => (14, 4),
+            23.. => (10, 2),
+            15.. => (10, 0),
+            10.. => (6, 0),
+            _ => (0, 0),
+        };
+        let min_events = known_events.min(wanted_events);
+        let room = area.height - min_charts - min_events;
+        let droplet_rows = table.min(room);
+
+        // If there are charts, the events get at most two of the rows that the table leaves.
+        let spare = room - droplet_rows;
+        let event_rows = min_events.max(if min_charts == 0 { spare } else { spare.min(2) });
+
+        let heights =
+            [Constraint::Fill(1), Constraint::Length(droplet_rows), Constraint::Length(event_rows)];
+        let [charts, droplets, events] = Layout::vertical(heights).areas(area);
+        Self { charts, droplets, events, programs: Rect::ZERO }
+    }
+
+    fn side_by_side(area: Rect, table: u16) -> Self {
+        let min_charts = area.height * 2 / 5;
+        let height = Constraint::Length(table.min(area.height - min_charts));
+        let [charts, bottom] = Layout::vertical([Constraint::Fill(1), height]).areas(area);
+        let [droplets, events] =
+            Layout::horizontal([Constraint::Fill(3), Constraint::Fill(2)]).areas(bottom);
         Self { charts, droplets, events, programs: Rect::ZERO }
     }
 }
 
 /// Returns the panels of a large page, unless the user has chosen columns or a filter.
 fn panel_grid(area: Rect, context: &Context, count: usize) -> Option<PanelGrid> {
-    let is_large = area.width >= WIDE.0 && area.height >= MIN_HEIGHT_WITH_PANELS;
-    let has_panels = is_large && context.settings.columns.is_none() && context.filter.is_empty();
-    has_panels
-        .then(|| PanelGrid::new(count, area.width, area.height - ABOVE_PANELS - BELOW_PANELS))?
+    let is_large = area.width >= WIDE && area.height >= MIN_HEIGHT_WITH_PANELS;
+    if !is_large || context.settings.columns.is_some() || !context.filter.is_empty() {
+        return None;
+    }
+    PanelGrid::new(count, area.width, area.height - ABOVE_PANELS - BELOW_PANELS)
+}
+
+fn is_useful(action: KeyAction, context: &Context) -> bool {
+    let is_watched = context.cluster.group.is_some();
+    match action {
+        KeyAction::Page("clusters") => context.state.clusters.len() > 1,
+        KeyAction::Account => !is_watched && context.state.account.is_some(),
+        _ if context.options.keymap.is_of_demo(action) => context.state.demo && !is_watched,
+        _ => !is_watched || !action.needs_configuration(),
+    }
 }
 
 impl Overview {
@@ -128,7 +155,7 @@ impl View for Overview {
         if let Some(enlarged) = self.enlarged() {
             return enlarged.hints(context);
         }
-        let is_watched = context.cluster.group.is_some();
+
         let auto = if context.cluster.auto { "stop auto" } else { "start auto" };
         let hints = [
             (KeyAction::Operate("up"), "scale up"),
@@ -147,15 +174,7 @@ impl View for Overview {
             (KeyAction::ShorterRange, ""),
             (KeyAction::LongerRange, "time range"),
         ];
-        let is_useful = |(action, _): &Hint| match action {
-            KeyAction::Page("clusters") => context.state.clusters.len() > 1,
-            KeyAction::Account => !is_watched && context.state.account.is_some(),
-            action if context.options.keymap.is_of_demo(*action) => {
-                context.state.demo && !is_watched
-            }
-            action => !is_watched || !action.needs_configuration(),
-        };
-        hints.into_iter().filter(is_useful).collect()
+        hints.into_iter().filter(|(action, _)| is_useful(*action, context)).collect()
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
@@ -206,12 +225,14 @@ impl View for Overview {
         if self.enlarged.is_some() {
             return self.focused().draw(frame, area, context);
         }
+
         let table = DropletTable::new(context);
         let mut lines = status_lines(&Autoscaler::new(context), indented(area).width);
         lines.extend(notices(context, None, MAX_NOTICES));
         let height = Constraint::Length(rows_of(&lines).min((area.height / STATUS_PART).max(3)));
         let [status, rest] = Layout::vertical([height, Constraint::Fill(1)]).areas(area);
         frame.render_widget(Paragraph::new(lines), indented(status));
+
         let grid = panel_grid(area, context, table.count());
         let areas = match grid {
             Some(grid) => Areas::with_panels(rest, grid, context.live.is_some()),
@@ -221,6 +242,7 @@ impl View for Overview {
                 rows_of(&context.cluster.all_events().collect::<Vec<_>>()).max(1),
             ),
         };
+
         draw_story(frame, areas.charts, context);
         match grid {
             Some(grid) => self.droplets.draw_panels(frame, areas.droplets, context, grid),
