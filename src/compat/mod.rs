@@ -2,8 +2,8 @@
 //! so the program has its own inputs. The old ones are here, each with a conversion from old to
 //! new.
 //!
-//! Each module stands in for the program's module of the same name: it offers all of that, and
-//! replaces what has changed since.
+//! Each module stands in for the program's module of the same name. It exports by name, because a
+//! glob would release, and so freeze, whatever the program adds next.
 
 pub mod commands;
 pub mod observe;

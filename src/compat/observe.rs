@@ -4,7 +4,10 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use crate::control::observe::*;
+pub use crate::control::observe::{
+    Capacity, MetricSelection, PastTraffic, Samples, detail_interval, find_image, steps_per_reading,
+};
+use crate::control::observe::{ClusterObserver, read_traffic};
 use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{ClusterSpec, Metric, Observation, Series};
 

@@ -4,7 +4,12 @@
 #[doc(hidden)]
 pub use crate::model::cluster::ReleaseFailure;
 use crate::model::cluster::{ClusterSpec, DropletId, Member, Observation, Verdict, Version};
-pub use crate::model::policy::*;
+pub use crate::model::policy::{
+    Decision, FORECAST_RANGE, Forecast, ForecastMode, Limits, Need, NotChanged, NotReleased,
+    NotRemovable, Policy, Projected, Reason, Refusal, ReleasePolicy, Rule, ScalingAction,
+    ScalingMode, Schedule, ScheduleEntry, SchedulePeriod, Surge, Thresholds, Vote, decide,
+    forecast, target,
+};
 use crate::model::release::{NextStep, Rollout, StepAction};
 #[doc(hidden)]
 pub use crate::model::release::{

@@ -3,7 +3,10 @@
 use std::marker::PhantomData;
 
 use crate::control::setup::ClusterBuilder;
-pub use crate::control::setup::*;
+pub use crate::control::setup::{
+    Candidate, Cluster, Configured, Inventory, Proposal, ProposalError, SNAPSHOT_TIME, SetupError,
+    SetupStep, Wanted, Wishes, propose,
+};
 use crate::control::worker::cancelled_by;
 use crate::io::cloud::Cloud;
 use crate::model::cluster::{Droplet, Image};

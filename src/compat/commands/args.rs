@@ -17,7 +17,10 @@ use crate::io::trace::TraceOptions;
 /// the program accepts, which are in brackets. So a later flag gets its default, and needs no
 /// change here.
 macro_rules! released {
-    ($($(#[$meta:meta])* $name:ident($($required:literal),*) { $($(#[$arg:meta])* $field:ident: $type:ty,)* })*) => {$(
+    ($(
+        $(#[$meta:meta])*
+        $name:ident($($required:literal),*) { $($(#[$arg:meta])* $field:ident: $type:ty,)* }
+    )*) => {$(
         #[derive(Debug, Clone, Args)]
         $(#[$meta])*
         pub struct $name {
@@ -60,9 +63,10 @@ impl Upgrade<Option<When>> for Option<Moment> {
 }
 
 fn pause_time(text: &str) -> Result<Moment, String> {
-    parse_pause_time(text)?
-        .duration()
-        .map_or_else(|| Moment::parse(text), |time| Ok(Moment::After(time)))
+    match parse_pause_time(text)?.duration() {
+        Some(duration) => Ok(Moment::After(duration)),
+        None => Moment::parse(text),
+    }
 }
 
 released! {
@@ -101,7 +105,8 @@ released! {
         snapshot: Option<String>,
         #[arg(long, value_name = "SIZE")] size: Option<String>,
         #[arg(long)] extra: bool,
-        #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true)]
+        #[arg(default_missing_value = "true")]
         retire_base: Option<bool>,
         #[arg(long)] strict: bool,
         #[arg(long, conflicts_with_all = ["snapshot", "size"])] undo: bool,
@@ -109,7 +114,8 @@ released! {
     }
     AutoArgs() {
         #[arg(long)] watch: bool,
-        #[arg(long, value_name = "TIME", default_value = "60s", value_parser = interval, requires = "watch")]
+        #[arg(long, value_name = "TIME", default_value = "60s")]
+        #[arg(value_parser = interval, requires = "watch")]
         every: Duration,
         #[arg(long, requires = "watch")] all: bool,
         #[arg(long, value_name = "ADDRESS", requires = "watch", value_parser = listen_address)]
@@ -118,9 +124,11 @@ released! {
     }
     #[derive(Default)]
     LimitsArgs() {
-        #[arg(long, value_name = "NUMBER", value_parser = value_parser!(u16).range(1..=1000), requires = "until")]
+        #[arg(long, value_name = "NUMBER")]
+        #[arg(value_parser = value_parser!(u16).range(1..=1000), requires = "until")]
         min: Option<u16>,
-        #[arg(long, value_name = "NUMBER", value_parser = value_parser!(u16).range(1..=1000), requires = "until")]
+        #[arg(long, value_name = "NUMBER")]
+        #[arg(value_parser = value_parser!(u16).range(1..=1000), requires = "until")]
         max: Option<u16>,
         #[arg(long, value_name = "TIME", value_parser = Moment::parse)] until: Option<Moment>,
         #[arg(long, conflicts_with_all = ["min", "max", "until"])] end: bool,
@@ -133,9 +141,11 @@ released! {
         #[arg(short, long)] yes: bool,
     }
     BacktestArgs() {
-        #[arg(long, value_name = "NUMBER", default_value_t = 7, value_parser = value_parser!(u32).range(1..=90))]
+        #[arg(long, value_name = "NUMBER", default_value_t = 7)]
+        #[arg(value_parser = value_parser!(u32).range(1..=90))]
         days: u32,
-        #[arg(long, value_name = "PERCENT", default_value = "50,60,70", value_delimiter = ',', value_parser = percent)]
+        #[arg(long, value_name = "PERCENT", default_value = "50,60,70", value_delimiter = ',')]
+        #[arg(value_parser = percent)]
         targets: Vec<f64>,
         #[arg(long, value_name = "FILE")] trace: Option<PathBuf>,
         #[command(flatten)] trace_options: TraceOptions,
@@ -157,15 +167,18 @@ released! {
     }
     RunArgs("--", "true") {
         #[arg(long, value_name = "NAMES", value_delimiter = ',')] on: Vec<String>,
-        #[arg(long, value_name = "TIME", default_value = "5m", value_parser = interval)] timeout: Duration,
+        #[arg(long, value_name = "TIME", default_value = "5m", value_parser = interval)]
+        timeout: Duration,
         #[arg(long)] stdin: bool,
         #[arg(long)] rolling: bool,
-        #[arg(long, value_name = "NUMBER", requires = "rolling", default_value = "1")] batch: NonZeroUsize,
+        #[arg(long, value_name = "NUMBER", requires = "rolling", default_value = "1")]
+        batch: NonZeroUsize,
         #[arg(last = true, required = true)] command: Vec<String>,
     }
     LogsArgs() {
         #[arg(short, long)] follow: bool,
-        #[arg(long, value_name = "TIME", default_value = "10m", value_parser = Moment::parse_past)] since: Moment,
+        #[arg(long, value_name = "TIME", default_value = "10m", value_parser = Moment::parse_past)]
+        since: Moment,
         #[arg(long, value_name = "TEXT")] grep: Option<String>,
         #[arg(long, value_name = "NAMES", value_delimiter = ',')] on: Vec<String>,
         #[arg(short, long, group = "source", value_delimiter = ',')] unit: Vec<String>,
@@ -184,7 +197,8 @@ released! {
         #[arg(long, value_name = "NUMBER", default_value_t = 1)] seed: u64,
     }
     SimulateArgs() {
-        #[arg(long, value_name = "NUMBER", default_value_t = 0, hide_default_value = true)] port: u16,
+        #[arg(long, value_name = "NUMBER", default_value_t = 0, hide_default_value = true)]
+        port: u16,
         #[arg(long, value_name = "NAME|FILE", default_value = "demo")] scenario: String,
         #[arg(long, value_name = "NUMBER", default_value_t = 1)] seed: u64,
     }
@@ -193,19 +207,23 @@ released! {
         #[arg(short, long)] yes: bool,
         #[arg(long, value_name = "NAME|ID")] droplet: Option<String>,
         #[arg(long, value_name = "NAME|ID")] load_balancer: Option<String>,
-        #[arg(long, conflicts_with_all = ["load_balancer", "port", "health_path", "from_env", "undo"])]
+        #[arg(long)]
+        #[arg(conflicts_with_all = ["load_balancer", "port", "health_path", "from_env", "undo"])]
         no_load_balancer: bool,
         #[arg(long, value_name = "NAME|ID")] snapshot: Option<String>,
         #[arg(long)] tag: Option<String>,
         #[arg(long)] prefix: Option<String>,
-        #[arg(long, value_name = "NUMBER", value_parser = value_parser!(u16).range(1..=1000))] max: Option<u16>,
-        #[arg(long, value_name = "NUMBER", value_parser = value_parser!(u16).range(1..))] port: Option<u16>,
+        #[arg(long, value_name = "NUMBER", value_parser = value_parser!(u16).range(1..=1000))]
+        max: Option<u16>,
+        #[arg(long, value_name = "NUMBER", value_parser = value_parser!(u16).range(1..))]
+        port: Option<u16>,
         #[arg(long, value_name = "PATH")] health_path: Option<String>,
         #[arg(long)] power_off: bool,
         #[arg(long, value_name = "FILE")] from_env: Option<PathBuf>,
         #[arg(long)] print: bool,
-        #[arg(long, conflicts_with_all = ["droplet", "load_balancer", "snapshot", "tag", "prefix", "max", "port"])]
-        #[arg(conflicts_with_all = ["health_path", "power_off", "from_env", "print"])] undo: bool,
+        #[arg(long, conflicts_with_all = ["droplet", "load_balancer", "snapshot", "tag", "prefix"])]
+        #[arg(conflicts_with_all = ["max", "port", "health_path", "power_off", "from_env", "print"])]
+        undo: bool,
         #[arg(long, requires = "undo")] keep_clones: bool,
     }
 }

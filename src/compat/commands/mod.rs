@@ -3,7 +3,11 @@
 
 mod args;
 
-pub use args::*;
+pub use args::{
+    AdoptArgs, AttachArgs, AutoArgs, BacktestArgs, DemoArgs, DeployArgs, DoctorArgs, DownArgs,
+    DropletArgs, HistoryArgs, InitArgs, LimitsArgs, LogsArgs, PauseArgs, RunArgs, ScaleArgs,
+    SimulateArgs, SshArgs, StatusArgs, TopArgs, UnlockArgs, UpArgs,
+};
 use clap::{Parser, Subcommand};
 
 use crate::app::commands::{self as program, CliCommand as New, accept_yes, help};
@@ -138,8 +142,8 @@ mod tests {
         assert_eq!(lines.split('|').count(), Cli::command().get_subcommands().count());
         for line in lines.split('|') {
             let words = || ["dropscale"].into_iter().chain(line.split(' '));
-            let (old, new) =
-                (Cli::parse_from(words()).command, program::Cli::parse_from(words()).command);
+            let old = Cli::parse_from(words()).command;
+            let new = program::Cli::parse_from(words()).command;
             assert_eq!(
                 format!("{:?}", old.unwrap().upgrade().unwrap()),
                 format!("{:?}", new.unwrap())

@@ -12,7 +12,13 @@ use super::scaling::{Change, Operation, Plan};
 use crate::control::next::{
     Attempts, Goal, Next, decided_change, due_operation, next, release_operation,
 };
-pub use crate::control::worker::*;
+#[doc(hidden)]
+pub use crate::control::worker::{AccountSetup, AccountState};
+pub use crate::control::worker::{
+    AppState, ClusterSetup, ClusterState, ConnectionState, DemoCommand, DetailSeries,
+    DropletDetail, Evaluation, Event, EventKind, FileSystem, Outage, PastMetrics, Quantity,
+    ReleaseEnd, ReleaseError, Retry, Setup, cluster_flag,
+};
 #[doc(hidden)]
 pub use crate::control::{next::allows_next, worker::PastMetrics as History};
 use crate::model::cluster::ClusterSpec;

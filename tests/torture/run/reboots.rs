@@ -8,9 +8,9 @@ use std::time::Duration;
 use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{DropletId, Role};
 use dropscale::control::scaling as program;
+use dropscale::control::worker::RebootSeries;
 use dropscale::observe::{MetricSelection, Observer};
 use dropscale::scaling::{Phase, Reporter, Scaler};
-use dropscale::worker::RebootSeries;
 use fastrand::Rng;
 use tokio::time::sleep;
 
