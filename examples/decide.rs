@@ -1,10 +1,10 @@
 //! Decides like `dropscale auto`, for tools that judge autoscalers on recorded traffic.
 //!
 //! Reads one JSON object per line and answers each with the desired number of droplets, or `null`
-//! for no change: `{"now", "serving", "booting", "leaving", "samples": [{"at", "cpu", "load",
-//! "requests", "p95", "serving",
-//! "reporting"}]}`. Times are in seconds, `cpu` is from 0 to 1, `requests` are per second at the load balancer or null, and `samples`
-//! are only the new ones.
+//! for no change. An object has `now`, `serving`, `booting`, `leaving` and `samples`, which are
+//! only the new ones. A sample has `at`, `cpu`, `load`, `requests`, `p95`, `serving` and
+//! `reporting`. Times are in seconds, `cpu` is from 0 to 1, and `requests` are per second at the
+//! load balancer, or null.
 //!
 //! `cargo run --profile dist --example decide` uses the defaults of a new configuration. Arguments
 //! set another CPU target or turn the forecast on: `decide 70 full`. The policy gets what the API

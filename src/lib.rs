@@ -1,8 +1,40 @@
 //! `dropscale` monitors and autoscales a cluster of DigitalOcean Droplets from the terminal.
 //!
-//! The library contains all code; `main.rs` only starts it. It is there for the program and its
-//! tests, and for tools that reuse the scaling rule ([`policy`]) or the simulated cloud
-//! ([`simulator`]). `docs/architecture.md` explains the folders and their order.
+//! Most people want the program. The library is for tools that reuse one of its parts:
+//!
+//! - [`policy`] is the scaling rule. It turns an observation of a [`cluster`] into a decision.
+//! - [`observe`] reads a cluster through the [`cloud`] API, and [`scaling`] changes it.
+//! - [`worker`] is the control loop, which does all of that continuously.
+//! - [`simulator`] is a simulated DigitalOcean, and [`backtest`] replays recorded traffic.
+//!
+//! # Example
+//!
+//! Ask the scaling rule about a cluster that has two droplets, but a minimum of three:
+//!
+//! ```
+//! use dropscale::policy::{Policy, ScalingAction, decide};
+//! use dropscale::simulator::Scenario;
+//!
+//! let spec = Scenario::named("demo")?.cluster_spec();
+//! let now = "2026-01-05T09:00:00Z".parse()?;
+//! let observation = dropscale::backtest::cluster::observe(&spec, now, 2, None);
+//!
+//! let policy = Policy { min: 3, max: 10, ..Policy::default() };
+//! let decision = decide(&observation, &spec, &policy);
+//!
+//! assert_eq!(decision.action, ScalingAction::Up);
+//! assert_eq!(decision.desired, 3);
+//! println!("{decision}");
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # Stability
+//!
+//! A program that uses what these pages show keeps compiling with later versions. The types here
+//! therefore get no new fields or variants, and newer features exist only in the program.
+//!
+//! Items marked `#[doc(hidden)]` are only there for dropscale's own tests. They can change or
+//! disappear in any version, unless an earlier version documented them.
 
 #[cfg(not(unix))]
 compile_error!("dropscale only runs on Linux and macOS");
