@@ -16,7 +16,8 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { os: ubuntu-24.04, rust: stable, part: all }
+          - { os: ubuntu-24.04, rust: lint, part: lint }
+          - { os: ubuntu-24.04, rust: stable, part: test }
           - { os: ubuntu-24.04, rust: oldest, part: test }
           - { os: macos-15, rust: stable, part: test }
     runs-on: ${{ matrix.os }}
