@@ -2,7 +2,7 @@
 //! for the servers that they start.
 
 use std::env;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 /// What some tests need. They are ignored without the `cfg`, which is set if all of its programs
@@ -41,15 +41,13 @@ fn find_servers(optimised: bool) {
             println!("cargo::rustc-cfg={cfg}");
         }
     }
+
     if missing.is_empty() || optimised {
         return;
     }
-    // Look again after a package was installed. `PATH` is not watched: an editor and a shell would
-    // rebuild the crate in turns.
-    for folder in ["/usr/bin", "/usr/sbin"].into_iter().filter(|folder| Path::new(folder).exists())
-    {
-        println!("cargo::rerun-if-changed={folder}");
-    }
+
+    // Neither `PATH` nor its folders are watched, or every new package would recompile the crate.
+    // `.ci/run` sets this variable after it has installed the servers.
     println!("cargo::rerun-if-env-changed={REQUIRE_SERVERS}");
     if env::var_os(REQUIRE_SERVERS).is_some() {
         println!(
@@ -74,7 +72,10 @@ fn find_program(name: &str) -> bool {
         "cargo::rustc-env=DROPSCALE_PATH_{name}={}",
         path.as_deref().unwrap_or(Path::new(name)).display()
     );
-    path.inspect(|path| println!("cargo::rerun-if-changed={}", path.display())).is_some()
+
+    let Some(path) = path else { return false };
+    println!("cargo::rerun-if-changed={}", path.display());
+    true
 }
 
 /// Returns the short hash of `HEAD`, and asks cargo to run this script again when it changes.
@@ -98,9 +99,12 @@ fn read_commit() -> Option<String> {
 /// Watches one of git's files. Returns false if it is missing: cargo would treat it as changed in
 /// every build.
 fn watch(name: &str) -> bool {
-    let path =
-        git(&["rev-parse", "--git-path", name]).map(PathBuf::from).filter(|path| path.exists());
-    path.inspect(|path| println!("cargo::rerun-if-changed={}", path.display())).is_some()
+    let Some(path) = git(&["rev-parse", "--git-path", name]) else { return false };
+    if !Path::new(&path).exists() {
+        return false;
+    }
+    println!("cargo::rerun-if-changed={path}");
+    true
 }
 
 fn git(arguments: &[&str]) -> Option<String> {
