@@ -190,7 +190,7 @@ impl Plan {
             (Change::Deploy(deployment), Ok(uses)) => {
                 uses.deletable_after(deployment, observation, settings, retention)
             }
-            (Change::Deploy(deployment), Err(error)) if !deployment.is_undo() => {
+            (Change::Deploy(deployment), Err(error)) if !deployment.is_rollback() => {
                 self.warnings.push(format!(
                     "cannot tell which older snapshots the release deletes: {error}. This plan \
                      allows no deletion"

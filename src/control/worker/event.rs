@@ -266,7 +266,7 @@ fn success_level(kind: &'static OperationKind, droplet: Option<DropletId>) -> Le
         return Level::Info;
     }
     // The steps of a rollback succeed, but the release has failed.
-    if kind.is_going_back() {
+    if kind.is_rolling_back() {
         return if droplet.is_some() { Level::Info } else { Level::Warning };
     }
     Level::Done

@@ -180,7 +180,7 @@ fn suspect_version(observation: &Observation) -> Option<String> {
     let has_just_ended =
         record.ended_at().is_some_and(|end| elapsed(end, observation.at) <= RECENT_RELEASE);
     let is_recent = has_just_ended || observation.releasing.is_some();
-    if !is_recent || !Deployment::is_undo_advisable(observation) {
+    if !is_recent || !Deployment::is_rollback_advisable(observation) {
         return None;
     }
     Some(observation.version_name(&record.version))

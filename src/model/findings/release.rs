@@ -106,7 +106,7 @@ fn check_new_clones(observation: &Observation, spec: &ClusterSpec) -> Option<Rel
     let has_previous_image = observation.previous_version().is_some_and(|previous| {
         previous.image != release.in_use.image && observation.image(previous.image).is_some()
     });
-    let can_roll_back = has_previous_image && Deployment::is_undo_advisable(observation);
+    let can_roll_back = has_previous_image && Deployment::is_rollback_advisable(observation);
     let command = if can_roll_back { "dropscale deploy --undo" } else { "dropscale deploy" };
     Some(ReleaseFinding::ClonesFail { version: observation.version_name(&release.in_use), command })
 }

@@ -9,10 +9,10 @@
 mod baseline;
 pub(crate) mod batches;
 mod blockage;
-mod going_back;
 mod progress;
 mod renewal;
 mod request;
+mod rollback;
 pub(crate) mod rollout;
 mod snapshots;
 mod step;

@@ -12,7 +12,7 @@ impl Deployment {
     #[doc(hidden)]
     #[must_use]
     pub fn renewing(self) -> Self {
-        if self.is_undo() || self.is_resumed || self.release.in_use != self.release.other {
+        if self.is_rollback() || self.is_resumed || self.release.in_use != self.release.other {
             return self;
         }
         // A renewal names the accepted release with which it ends.

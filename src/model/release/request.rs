@@ -169,7 +169,7 @@ impl Deployment {
     }
 
     /// Returns true if a rollback is possible, and does not lead to a rejected version.
-    pub(crate) fn is_undo_advisable(observation: &Observation) -> bool {
+    pub(crate) fn is_rollback_advisable(observation: &Observation) -> bool {
         Self::undo(observation)
             .is_some_and(|undo| observation.rejection(undo.version().image).is_none())
     }
@@ -250,7 +250,7 @@ impl Deployment {
         self.release.target()
     }
 
-    pub(crate) fn is_undo(&self) -> bool {
+    pub(crate) fn is_rollback(&self) -> bool {
         self.release.state == ReleaseState::Rejected
     }
 
@@ -258,7 +258,8 @@ impl Deployment {
     pub(crate) fn is_part_of(&self, rollout: &Rollout<'_>) -> bool {
         let is_rolled_back = rollout.release.state == ReleaseState::Rejected
             && rollout.release.other == *self.version();
-        let follows_rollback = self.is_resumed || (rollout.record.has_failed() && !self.is_undo());
+        let follows_rollback =
+            self.is_resumed || (rollout.record.has_failed() && !self.is_rollback());
         rollout.target() == self.version() || (is_rolled_back && follows_rollback)
     }
 
@@ -275,7 +276,7 @@ impl Deployment {
             && (record.kind == ReleaseKind::Cancel || record.has_failed())
         {
             // A stopped renewal leaves the version in use, but only a rollback has asked for that.
-            return self.is_undo() || observation.renewal().is_none();
+            return self.is_rollback() || observation.renewal().is_none();
         }
 
         let is_served = observation
@@ -321,7 +322,7 @@ impl Deployment {
         }
 
         let retires_by_default = match running {
-            Some(running) if self.is_undo() => running.record.retires_base,
+            Some(running) if self.is_rollback() => running.record.retires_base,
             _ => policy.release.retires_base,
         };
         let retires_base = self.retires_base.unwrap_or(retires_by_default);
@@ -331,7 +332,7 @@ impl Deployment {
     /// Returns true if it joins the running release, and false if it takes its place. Fails if it
     /// may do neither.
     fn joins(&self, running: &Rollout<'_>) -> Result<bool, NotReleased> {
-        let stops_renewal = self.is_undo() && running.is_renewal() && running.is_judged();
+        let stops_renewal = self.is_rollback() && running.is_renewal() && running.is_judged();
         if stops_renewal {
             return Ok(false);
         }
@@ -344,7 +345,7 @@ impl Deployment {
         if self.is_part_of(running) && (self.is_resumed || is_progressing) {
             return Ok(true);
         }
-        if is_progressing && !self.is_undo() {
+        if is_progressing && !self.is_rollback() {
             return Err(NotReleased::Running);
         }
         Ok(false)
@@ -465,7 +466,7 @@ impl Deployment {
         if is_in_use && let Some(current) = &observation.release {
             return self.cancel_or_repair(current, observation);
         }
-        if self.is_undo() {
+        if self.is_rollback() {
             self.require_same_rollback(observation)?;
             return Ok((ReleaseKind::Undo, requested));
         }
@@ -487,13 +488,13 @@ impl Deployment {
         observation: &Observation,
     ) -> Result<(ReleaseKind, Release), Refusal> {
         let is_renewing = observation.releasing.is_some() && observation.renewal().is_some();
-        if is_renewing && self.is_undo() {
+        if is_renewing && self.is_rollback() {
             return Ok((ReleaseKind::Cancel, current.rejected()));
         }
         if current.state != ReleaseState::Trial {
             return Ok((ReleaseKind::Repair, current.clone()));
         }
-        if self.is_undo() {
+        if self.is_rollback() {
             self.require_same_rollback(observation)?;
         }
         Ok((ReleaseKind::Cancel, current.rejected()))
@@ -605,7 +606,7 @@ impl Rollout<'_> {
         let mut peak = total;
         for old in &outdated {
             // A rollback can remove a clone first.
-            peak = peak.max(if self.is_going_back() { total } else { total + price });
+            peak = peak.max(if self.is_rolling_back() { total } else { total + price });
             total += price - old.droplet.size.price?.monthly;
         }
 

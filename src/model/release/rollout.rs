@@ -209,7 +209,7 @@ impl<'a> Rollout<'a> {
         };
 
         let mut replaced: Vec<DropletId> = outdated.iter().map(|clone| clone.droplet.id).collect();
-        if self.is_going_back() {
+        if self.is_rolling_back() {
             // A rollback is urgent, so it has no batches.
             let retires_base = self.must_retire_base()
                 && self.check_base_can_leave().is_ok()

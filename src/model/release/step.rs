@@ -203,7 +203,7 @@ impl Rollout<'_> {
                 let refusal = Refusal::of_drains(self.observation, self.spec)?;
                 // A rollback goes on despite a stuck drain, since the command may work on other
                 // clones.
-                if self.is_going_back() && refusal != Refusal::NoDrainCommand {
+                if self.is_rolling_back() && refusal != Refusal::NoDrainCommand {
                     return None;
                 }
                 Some(NextStep::Blocked(refusal.into()))

@@ -11,7 +11,7 @@ use crate::model::cluster::{DropletId, Role};
 use crate::tui::command::open_ssh;
 use crate::tui::overlays::{
     Confirm, Help, LimitsDialog, Question, SnapshotList, choose_copy, choose_export, confirm,
-    palette, take_back,
+    palette, roll_back,
 };
 use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Effect, Settings, Task, View};
@@ -49,7 +49,7 @@ impl App {
             }
             KeyAction::ToggleAuto => vec![Effect::overlay(Confirm::new(Question::Auto))],
             KeyAction::Limits => vec![Effect::overlay(LimitsDialog::new(&context))],
-            KeyAction::TakeBack => take_back(&context),
+            KeyAction::TakeBack => roll_back(&context),
             KeyAction::NewRelease => vec![
                 Command::Refresh { cluster }.into(),
                 Effect::overlay(SnapshotList::new(&context)),

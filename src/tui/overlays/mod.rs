@@ -22,4 +22,4 @@ pub use limits::LimitsDialog;
 pub use list::{List, ListEntry};
 pub use log_line::LineDetails;
 pub use palette::palette;
-pub use release::{SnapshotList, describe_snapshots, take_back};
+pub use release::{SnapshotList, describe_snapshots, roll_back};

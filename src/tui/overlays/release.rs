@@ -20,7 +20,7 @@ use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::util::sort::Sort;
 
 /// Asks whether to roll back to the previous version.
-pub fn take_back(context: &Context) -> Vec<Effect> {
+pub fn roll_back(context: &Context) -> Vec<Effect> {
     // Cancelling a release that waits for its snapshot changes nothing in the cloud, so it needs no
     // confirmation.
     if let Some(mut waiting) = context.cluster.release_after_snapshot().cloned() {

@@ -22,7 +22,7 @@ pub async fn add_to_plan(
 ) -> Vec<UnneededSnapshot> {
     let retention = session.snapshot_retention();
     let policy = session.policy().in_force(observation);
-    if retention.keep.is_none() || deployment.is_undo() {
+    if retention.keep.is_none() || deployment.is_rollback() {
         return Vec::new();
     }
 

@@ -37,7 +37,7 @@ impl OperationKind {
 impl Deployment {
     /// Returns the title of its confirmation.
     pub(crate) fn title(&self) -> String {
-        if self.is_undo() {
+        if self.is_rollback() {
             format!("Roll back to {}", self.snapshot)
         } else if self.is_resumed {
             "Continue the release".to_owned()
@@ -210,7 +210,7 @@ fn describe_effort(rollout: &Rollout<'_>) -> Option<String> {
         );
     };
 
-    let batches = if rollout.is_going_back() { vec![count] } else { release_batches(count) };
+    let batches = if rollout.is_rolling_back() { vec![count] } else { release_batches(count) };
     let steps: usize = batches.iter().map(|batch| batch.div_ceil(room)).sum();
     let largest_step = batches.into_iter().max().unwrap_or(1).min(room);
     let mut sentences = vec![format!(

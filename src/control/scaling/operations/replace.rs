@@ -39,10 +39,10 @@ impl OperationKind {
         request: |_| None,
     };
 
-    pub(crate) const GO_BACK: &'static Self = &ROLLBACK;
+    pub(crate) const ROLL_BACK: &'static Self = &ROLLBACK;
 
-    pub(crate) fn is_going_back(&self) -> bool {
-        std::ptr::eq(self, Self::GO_BACK)
+    pub(crate) fn is_rolling_back(&self) -> bool {
+        std::ptr::eq(self, Self::ROLL_BACK)
     }
 }
 

@@ -246,7 +246,7 @@ impl ClusterTask<'_> {
             && let Some(release) = observation.release_record()
             && release.has_failed()
         {
-            return OperationKind::GO_BACK;
+            return OperationKind::ROLL_BACK;
         }
         operation.kind
     }

@@ -19,7 +19,7 @@ impl ClusterTask<'_> {
     pub(super) fn request_snapshot(&mut self, confirmed: ConfirmedRelease) {
         let deployment = &confirmed.deployment;
         self.cancel_snapshot();
-        if deployment.is_undo() {
+        if deployment.is_rollback() {
             return;
         }
         if let Some(queued) = &self.inbox.queued

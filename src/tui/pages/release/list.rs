@@ -33,7 +33,9 @@ impl Comparison<'_> {
         if image == self.release.in_use.image {
             return Some("in use".to_owned());
         }
-        if Deployment::is_undo_advisable(seen) && Deployment::undo(seen)?.version().image == image {
+        if Deployment::is_rollback_advisable(seen)
+            && Deployment::undo(seen)?.version().image == image
+        {
             let key = self.context.key(KeyContext::Page, KeyAction::TakeBack);
             return Some(format!("{key} rolls back to it"));
         }

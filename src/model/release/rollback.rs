@@ -12,14 +12,14 @@ use crate::model::policy::Refusal;
 const BEARABLE_CPU: f64 = 80.0;
 
 impl Rollout<'_> {
-    pub fn is_going_back(&self) -> bool {
+    pub fn is_rolling_back(&self) -> bool {
         !self.is_judged() && self.record.kind != ReleaseKind::Repair
     }
 
     /// Returns true if a clone may leave before its successor serves. If most droplets fail
     /// whatever their version, none does.
     fn may_remove_first(&self) -> bool {
-        if !self.is_going_back() {
+        if !self.is_rolling_back() {
             return false;
         }
         let observation = self.observation;
@@ -92,7 +92,7 @@ impl Rollout<'_> {
     pub(super) fn combine_with_addition(&self, step: &NextStep) -> Option<NextStep> {
         let NextStep::Do(StepAction::Remove(needless)) = step else { return None };
         let has_successors = self.observation.replacements().any(|clone| self.has_target(clone));
-        if !self.is_going_back() || has_successors {
+        if !self.is_rolling_back() || has_successors {
             return None;
         }
 
