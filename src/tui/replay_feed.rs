@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use crate::control::journal::{self, SERVICE_FOLDER};
 use crate::control::recording::{
-    Incident, LastWords, Playback, RecordedPeriod, Recorder, RecordingKey, find_incidents,
+    FinalLogs, Incident, Playback, RecordedPeriod, Recorder, RecordingKey, find_incidents,
     read_live,
 };
 use crate::control::worker::{AppState, PastMetrics};
@@ -57,8 +57,8 @@ pub struct RecordedPast {
 }
 
 impl RecordedPast {
-    pub(super) fn final_logs(&self, id: DropletId) -> Option<&LastWords> {
-        self.replay.last_words.iter().rfind(|words| words.droplet == id.0)
+    pub(super) fn final_logs(&self, id: DropletId) -> Option<&FinalLogs> {
+        self.replay.final_logs.iter().rfind(|logs| logs.droplet == id.0)
     }
 }
 

@@ -18,7 +18,7 @@ pub use super::task::Task;
 use super::{Options, Theme};
 use crate::config::column::{self, Column};
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::control::recording::LastWords;
+use crate::control::recording::FinalLogs;
 use crate::control::worker::{AppState, ClusterState, Command, cluster_flag};
 use crate::control::worker::{Review, Reviews};
 use crate::io::logs::LogBatch;
@@ -183,7 +183,7 @@ impl<'a> Context<'a> {
     }
 
     /// Returns the final logs of a droplet that no longer exists.
-    pub(crate) fn kept_lines(&self, id: DropletId) -> Option<&'a LastWords> {
+    pub(crate) fn final_logs(&self, id: DropletId) -> Option<&'a FinalLogs> {
         let exists =
             self.cluster.observation.as_ref().is_some_and(|seen| seen.member(id).is_some());
         if exists {

@@ -193,7 +193,7 @@ fn a_hanging_login_and_endless_output_do_not_prevent_a_removal_and_a_healthy_clo
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-fn the_restricted_key_gives_last_words_only_with_its_entry() {
+fn the_restricted_key_gives_final_logs_only_with_its_entry() {
     let fleet = Fleet::start(3);
     configure(&fleet, "max = 30", "record = true");
     for (name, entry) in [("web001", ""), ("web002", " --last-words")] {

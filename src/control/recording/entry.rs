@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::symptom::{Sighting, Symptom};
 use crate::io::hook::FailedClone;
 use crate::io::live::StoredSample;
-use crate::io::logs::LastLines;
+use crate::io::logs::FetchedFinalLogs;
 use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, Health, Member, Observation, ReleaseKind, ReleaseState,
     Role, Size, Timing, elapsed,
@@ -21,12 +21,20 @@ use crate::model::findings::Level;
 pub enum RecordedEntry {
     Droplet(RecordedDroplet),
     Seen(RecordedRefresh),
-    Metrics { droplet: u64, at: i64, values: BTreeMap<String, f64> },
-    Traffic { at: i64, values: BTreeMap<String, f64> },
+    Metrics {
+        droplet: u64,
+        at: i64,
+        values: BTreeMap<String, f64>,
+    },
+    Traffic {
+        at: i64,
+        values: BTreeMap<String, f64>,
+    },
     Release(RecordedRelease),
     Event(RecordedEvent),
     Live(u64, StoredSample),
-    LastWords(LastWords),
+    #[serde(rename = "last_words")]
+    FinalLogs(FinalLogs),
 }
 
 /// What does not change about a droplet. Each file repeats it.
@@ -202,7 +210,7 @@ impl RecordedEvent {
 
 /// What was read from a failed clone before its removal.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct LastWords {
+pub struct FinalLogs {
     pub at: i64,
     pub droplet: u64,
     pub name: String,
@@ -215,10 +223,10 @@ pub struct LastWords {
     pub base: Option<u64>,
 }
 
-impl LastWords {
+impl FinalLogs {
     pub(crate) fn new(
         clone: &FailedClone,
-        LastLines { log, cloud_init, problem }: LastLines,
+        FetchedFinalLogs { log, cloud_init, problem }: FetchedFinalLogs,
     ) -> Self {
         Self {
             at: clone.at.as_second(),

@@ -9,11 +9,11 @@ use jiff::Timestamp;
 use tokio::time::timeout;
 
 use super::Recorder;
-use super::entry::{LastWords, RecordedDroplet, RecordedEntry};
+use super::entry::{FinalLogs, RecordedDroplet, RecordedEntry};
 use crate::io::cloud::SystemClock;
 use crate::io::hook::{CloneCall, CloneHooks, FailedClone, HookCall, HookEnd, HookError, Hooks};
 use crate::io::live::{LiveSample, Sampler, StoredSample};
-use crate::io::logs::read_last_lines;
+use crate::io::logs::fetch_final_logs;
 use crate::io::ssh::{ConfiguredHooks, Ssh};
 use crate::model::cluster::{ClusterSpec, Droplet, Member, Nonce, Outliers, Role};
 
@@ -26,7 +26,7 @@ pub struct FinalLogsHooks {
     hooks: Arc<ConfiguredHooks>,
     recorder: Option<Arc<Recorder>>,
     /// `Some` if a command wants them, whatever the configuration says.
-    collected: Arc<Mutex<Option<Vec<LastWords>>>>,
+    collected: Arc<Mutex<Option<Vec<FinalLogs>>>>,
 }
 
 impl FinalLogsHooks {
@@ -39,7 +39,7 @@ impl FinalLogsHooks {
         *lock(&self.collected) = Some(Vec::new());
     }
 
-    pub fn take(&self) -> Vec<LastWords> {
+    pub fn take(&self) -> Vec<FinalLogs> {
         lock(&self.collected).take().unwrap_or_default()
     }
 }
@@ -78,10 +78,10 @@ impl Hooks for FinalLogsHooks {
         let collected = Arc::clone(&self.collected);
 
         async move {
-            let read_lines = read_last_lines(&ssh, &clone.droplet, &spec.logs, READING_TIME);
+            let read_lines = fetch_final_logs(&ssh, &clone.droplet, &spec.logs, READING_TIME);
             let read_sample = timeout(READING_TIME, sample(&ssh, &clone.droplet));
             let (lines, sample) = join(read_lines, read_sample).await;
-            let final_logs = LastWords::new(&clone, lines);
+            let final_logs = FinalLogs::new(&clone, lines);
 
             if let Some(recorder) = recorder {
                 recorder.keep_final_logs(&spec.name, &clone, &final_logs, sample.ok().flatten());
@@ -103,14 +103,14 @@ impl Recorder {
         &self,
         cluster: &str,
         clone: &FailedClone,
-        final_logs: &LastWords,
+        final_logs: &FinalLogs,
         sample: Option<LiveSample>,
     ) {
         let at = final_logs.at;
         let droplet = RecordedDroplet::of(&as_member(&clone.droplet));
         let mut entries = vec![
             (at, RecordedEntry::Droplet(droplet)),
-            (at, RecordedEntry::LastWords(final_logs.clone())),
+            (at, RecordedEntry::FinalLogs(final_logs.clone())),
         ];
         if let Some(sample) = sample {
             // The sample gets the server's time, from which the local clock may differ.

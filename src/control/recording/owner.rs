@@ -121,7 +121,7 @@ impl OwnDroplets {
                 Ok(RecordedEntry::Droplet(droplet)) => {
                     searched.droplets.insert(droplet.id);
                 }
-                Ok(RecordedEntry::LastWords(final_logs)) => {
+                Ok(RecordedEntry::FinalLogs(final_logs)) => {
                     searched.droplets.insert(final_logs.droplet);
                     self.with_final_logs.insert(final_logs.droplet);
                     if let Some(base) = final_logs.base {

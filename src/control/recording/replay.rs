@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
-use super::entry::{LaneState, LastWords, RecordedDroplet, RecordedEvent, RecordedRefresh, time};
+use super::entry::{FinalLogs, LaneState, RecordedDroplet, RecordedEvent, RecordedRefresh, time};
 use super::{RecordedPeriod, traffic};
 use crate::control::worker::PastMetrics;
 use crate::model::cluster::{DropletId, Metric, Sample, Scope, Series};
@@ -31,7 +31,7 @@ pub struct Playback {
     /// Those of other processes, the oldest first.
     pub events: Vec<RecordedEvent>,
     /// The oldest first.
-    pub last_words: Vec<LastWords>,
+    pub final_logs: Vec<FinalLogs>,
 }
 
 /// The life of a droplet.
@@ -72,7 +72,7 @@ impl Lane {
 impl Playback {
     /// `history` is what the API still knows.
     pub fn new(recording: &RecordedPeriod, history: &PastMetrics, own_run: &str) -> Self {
-        let mut final_logs = recording.last_words.clone();
+        let mut final_logs = recording.final_logs.clone();
         final_logs.stable_sort_by_key(|logs| logs.at);
 
         let lanes = lanes(recording);
@@ -91,7 +91,7 @@ impl Playback {
             means,
             traffic: traffic::combine(recording, history),
             events: recording.events_without(own_run),
-            last_words: final_logs,
+            final_logs,
         }
     }
 
@@ -159,7 +159,7 @@ fn lanes(recording: &RecordedPeriod) -> Vec<Lane> {
     add_refreshes(&mut lanes, recording);
 
     // A command records no refreshes, so only the final logs show when its clone was removed.
-    for final_logs in &recording.last_words {
+    for final_logs in &recording.final_logs {
         if let Some(lane) = lanes.get_mut(&final_logs.droplet)
             && lane.spans.is_empty()
             && lane.gone_by.is_none()

@@ -6,8 +6,8 @@
 //! lines in order. A `notice` explains every line that is missing.
 
 mod collector;
+mod final_logs;
 mod formats;
-mod last_lines;
 mod merge;
 mod notice;
 mod parse;
@@ -21,9 +21,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use collector::{Collector, LogBatch};
+pub(crate) use final_logs::{FetchedFinalLogs, fetch_final_logs};
 use futures::future::BoxFuture;
 use jiff::Timestamp;
-pub(crate) use last_lines::{LastLines, read_last_lines};
 pub use notice::LogNotice;
 pub use severity::Severity;
 use tokio::sync::mpsc;

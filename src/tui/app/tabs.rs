@@ -6,7 +6,7 @@ use crate::config::keymap::KeyAction;
 use crate::io::logs::LogBatch;
 use crate::model::cluster::DropletId;
 use crate::tui::header::Location;
-use crate::tui::pages::{self, KeptLinesPage, LoginPage, LogsPage, Overview};
+use crate::tui::pages::{self, FinalLogsPage, LoginPage, LogsPage, Overview};
 use crate::tui::tab::Tab;
 use crate::tui::view::{Effect, LogScope, Task, View};
 
@@ -163,9 +163,9 @@ impl App {
     }
 
     pub(super) fn show_logs(&mut self, scope: LogScope) {
-        if let Some(final_logs) = scope.droplet.and_then(|id| self.context().kept_lines(id)) {
+        if let Some(final_logs) = scope.droplet.and_then(|id| self.context().final_logs(id)) {
             return self
-                .apply(vec![Effect::Open(Box::new(KeptLinesPage::new(final_logs.clone())))]);
+                .apply(vec![Effect::Open(Box::new(FinalLogsPage::new(final_logs.clone())))]);
         }
 
         // The log page has a pause of its own.

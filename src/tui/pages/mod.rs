@@ -6,7 +6,7 @@ mod clusters;
 mod droplet;
 mod droplets;
 mod events;
-mod kept_lines;
+mod final_logs;
 mod live;
 mod login;
 mod logs;
@@ -16,7 +16,7 @@ mod why;
 
 pub use account::AccountPage;
 pub use droplet::DropletPage;
-pub use kept_lines::KeptLinesPage;
+pub use final_logs::FinalLogsPage;
 pub use login::LoginPage;
 pub use logs::LogsPage;
 pub use overview::Overview;

@@ -27,7 +27,7 @@ pub use droplets::{
 };
 pub use graph::Curve;
 pub use lanes::lanes_within;
-pub use moment::{draw_moment, last_lines, sample_near};
+pub use moment::{draw_moment, final_log_lines, sample_near};
 pub use period::{Period, end_with};
 pub use programs::{draw_program_totals, draw_programs};
 pub use progress::RunningOperation;

@@ -8,7 +8,7 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{Block, Paragraph};
 
 use super::{note, panel};
-use crate::control::recording::LastWords;
+use crate::control::recording::FinalLogs;
 use crate::io::live::{Gauge, LiveSample, ProgramUsage, format_bytes};
 use crate::io::logs::Severity;
 use crate::model::cluster::DropletId;
@@ -76,7 +76,7 @@ pub fn draw_moment(
             lines.push(Line::default());
         }
         lines.push(Line::styled("FINAL LOGS", context.theme().label));
-        for line in last_lines(final_logs, height.saturating_sub(lines.len()), context) {
+        for line in final_log_lines(final_logs, height.saturating_sub(lines.len()), context) {
             lines.push(Line::styled(fit(&line.to_string(), inner.width.into()), line.style));
         }
     }
@@ -153,7 +153,7 @@ fn table_row(name: &str, cpu: &str, memory: &str) -> String {
 }
 
 /// Returns the end of the final logs. If that has no error, the last errors come before it.
-pub fn last_lines(logs: &LastWords, rows: usize, context: &Context) -> Vec<Line<'static>> {
+pub fn final_log_lines(logs: &FinalLogs, rows: usize, context: &Context) -> Vec<Line<'static>> {
     let theme = context.theme();
     let mut lines = Vec::new();
     if let Some(why) = &logs.problem {

@@ -311,7 +311,7 @@ fn the_recording_follows_a_new_user_and_pauses_no_hook() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-fn a_worker_that_never_passes_its_check_has_last_words() {
+fn a_worker_that_never_passes_its_check_has_final_logs() {
     let workers = Workers::start(
         0,
         Key::Unrestricted,

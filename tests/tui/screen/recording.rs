@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crossterm::event::KeyCode;
-use dropscale::recording::{LastWords, LiveRecorder, Playback, find_incidents, read_live};
+use dropscale::recording::{FinalLogs, LiveRecorder, Playback, find_incidents, read_live};
 use dropscale::tui::RecordedPast;
 use dropscale::tui::fixtures::{self, Fixture};
 use dropscale::tui::task::Task;
@@ -33,7 +33,7 @@ fn night(droplets: usize, size: (u16, u16)) -> Screen {
     let log = (1..=12).map(|page| format!("GET /page/{page} 200")).chain(log.map(str::to_owned));
     let log =
         log.map(|text| format!("2025-11-24T11:37:55+0000 {name} shop[811]: {text}")).collect();
-    recording.last_words.push(LastWords {
+    recording.final_logs.push(FinalLogs {
         base: None,
         at: now - 1325,
         droplet: lost.0,

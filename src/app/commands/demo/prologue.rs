@@ -14,11 +14,11 @@ use tokio::time::sleep;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::random_nonces;
 use crate::app::program::signals::Signals;
-use crate::control::recording::{LastWords, Recorder, RecordingLimits, record_live, record_state};
+use crate::control::recording::{FinalLogs, Recorder, RecordingLimits, record_live, record_state};
 use crate::control::worker::{self, ClusterSetup, Setup};
 use crate::io::cloud::{Clock, SystemClock};
 use crate::io::hook::{CloneHooks, FailedClone, HookCall, HookError, Hooks, Processes};
-use crate::io::logs::LastLines;
+use crate::io::logs::FetchedFinalLogs;
 use crate::model::cluster::ClusterSpec;
 use crate::model::policy::Policy;
 use crate::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock, World};
@@ -187,8 +187,8 @@ impl Hooks for DemoHooks {
 
     fn keep_final_logs(&self, spec: &ClusterSpec, clone: FailedClone) -> BoxFuture<'static, ()> {
         let log = self.world.with(|world| world.last_log_lines(&clone.droplet));
-        let lines = LastLines { log, cloud_init: Vec::new(), problem: None };
-        self.recorder.keep_final_logs(&spec.name, &clone, &LastWords::new(&clone, lines), None);
+        let lines = FetchedFinalLogs { log, cloud_init: Vec::new(), problem: None };
+        self.recorder.keep_final_logs(&spec.name, &clone, &FinalLogs::new(&clone, lines), None);
         async {}.boxed()
     }
 }

@@ -1,7 +1,7 @@
 //! `deploy`: releases a new version to all clones, and waits until that has ended. Any machine that
 //! scales the cluster continues if this one stops.
 
-mod kept_logs;
+mod final_logs;
 mod old_snapshots;
 
 use clap::Args;
@@ -137,7 +137,7 @@ pub async fn run(args: &DeployArgs, session: &Session, console: Console) -> Resu
         // Bad clones are removed by a rollback that succeeds, and by a release that fails.
         let has_removed_bad_clones =
             if args.undo { result == Ok(Exit::Done) } else { result == Ok(Exit::Failed) };
-        kept_logs::report(has_removed_bad_clones && !session.dry_run, session, console);
+        final_logs::report(has_removed_bad_clones && !session.dry_run, session, console);
     }
     result
 }

@@ -29,7 +29,7 @@ use crate::app::program::options::{Global, OutputFormat};
 use crate::config::{self, Config, Environment, When};
 use crate::control::journal::{self, Record, RecordKind, SERVICE_FOLDER, Tail};
 use crate::control::recording::{
-    Incident, LastWords, Playback, RecordedEvent, RecordedPeriod, STORY_BEFORE_S, find_incidents,
+    FinalLogs, Incident, Playback, RecordedEvent, RecordedPeriod, STORY_BEFORE_S, find_incidents,
 };
 use crate::control::worker::PastMetrics;
 use crate::io::cloud::DropletAction;
@@ -70,7 +70,7 @@ enum HistoryEntry {
     /// A problem that was recorded, and the name of its droplet.
     Problem(RecordedEvent, String),
     Incident(Box<Incident>),
-    FinalLogs(LastWords),
+    FinalLogs(FinalLogs),
 }
 
 pub async fn run(
@@ -345,7 +345,7 @@ fn merge(
         }
     }
     entries.extend(incidents.into_iter().map(Box::new).map(HistoryEntry::Incident));
-    entries.extend(recording.last_words.into_iter().map(HistoryEntry::FinalLogs));
+    entries.extend(recording.final_logs.into_iter().map(HistoryEntry::FinalLogs));
 
     entries.stable_sort_by_key(HistoryEntry::at);
     entries
@@ -370,7 +370,7 @@ impl HistoryEntry {
             Self::Scaling(entry) => entry.at,
             Self::Release(release) => release.record.at,
             Self::Incident(incident) => incident.at,
-            Self::Problem(RecordedEvent { at, .. }, _) | Self::FinalLogs(LastWords { at, .. }) => {
+            Self::Problem(RecordedEvent { at, .. }, _) | Self::FinalLogs(FinalLogs { at, .. }) => {
                 Timestamp::from_second(*at).unwrap_or_default()
             }
         }

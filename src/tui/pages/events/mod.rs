@@ -339,7 +339,7 @@ impl EventsPage {
 impl View for EventsPage {
     fn hints(&self, context: &Context) -> Vec<Hint> {
         let has_final_logs =
-            self.log_scope(context).droplet.is_some_and(|id| context.kept_lines(id).is_some());
+            self.log_scope(context).droplet.is_some_and(|id| context.final_logs(id).is_some());
         let mut hints = vec![
             (KeyAction::Logs, if has_final_logs { "final logs" } else { "logs" }),
             (KeyAction::Open, "details"),
@@ -401,7 +401,7 @@ impl View for EventsPage {
         let mut droplet = row.droplet();
         if droplet.is_none()
             && let Some((shown, _)) = self.subject(context)
-            && context.kept_lines(shown).is_some()
+            && context.final_logs(shown).is_some()
         {
             droplet = Some(shown);
         }

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 
 use jiff::Timestamp;
 
-use crate::control::recording::{Incident, LastWords, RecordedEvent};
+use crate::control::recording::{FinalLogs, Incident, RecordedEvent};
 use crate::control::scaling::{OperationKind, Outcome};
 use crate::control::worker::{Event, EventKind};
 use crate::model::cluster::DropletId;
@@ -41,7 +41,7 @@ pub fn last_events(context: &Context, count: usize) -> Vec<Event> {
     let restored = newest.iter().map(|event| (time(event.at), restore(event)));
     events.extend(assign_ids(RECORDED, restored));
     let final_logs =
-        replay.last_words.iter().map(|logs| (time(logs.at), describe_final_logs(logs)));
+        replay.final_logs.iter().map(|logs| (time(logs.at), describe_final_logs(logs)));
     events.extend(assign_ids(FINAL_LOGS, final_logs));
 
     events.stable_sort_by_key(|event| Reverse(event.at.as_second()));
@@ -116,7 +116,7 @@ fn time(second: i64) -> Timestamp {
     Timestamp::from_second(second).unwrap_or_default()
 }
 
-fn describe_final_logs(logs: &LastWords) -> EventKind {
+fn describe_final_logs(logs: &FinalLogs) -> EventKind {
     let level = if logs.log.is_empty() { Level::Warning } else { Level::Info };
     EventKind::Finding { level, droplet: Some(DropletId(logs.droplet)), text: logs.summary() }
 }

@@ -25,7 +25,7 @@ use crate::tui::format::{UNKNOWN, clock, fit, fit_name};
 use crate::tui::overlays::describe_snapshots;
 use crate::tui::view::{Context, Effect, Hint, View};
 use crate::tui::widgets::{
-    ChartSubject, Charts, indented, last_lines, note, panel, rows_of, value, wrap,
+    ChartSubject, Charts, final_log_lines, indented, note, panel, rows_of, value, wrap,
 };
 
 const VERSION_WIDTH: usize = 18;
@@ -192,7 +192,7 @@ impl<'a> Comparison<'a> {
         }
         let replay = &self.context.recorded?.replay;
         let (logs, lane) = replay
-            .last_words
+            .final_logs
             .iter()
             .filter_map(|logs| Some((logs, replay.lane(DropletId(logs.droplet))?)))
             .rfind(|(_, lane)| self.is_of_new_version(lane))?;
@@ -206,7 +206,7 @@ impl<'a> Comparison<'a> {
             Some(at) => format!("deleted at {}", clock(at, &self.context.options.zone)),
             None => String::new(),
         };
-        let lines = last_lines(logs, rows.into(), &self.context);
+        let lines = final_log_lines(logs, rows.into(), &self.context);
         Some(Evidence { title: format!("Final logs of {}", logs.name), note, lines })
     }
 

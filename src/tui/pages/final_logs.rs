@@ -8,26 +8,26 @@ use ratatui::text::Span;
 use serde_json::json;
 
 use crate::config::keymap::KeyAction;
-use crate::control::recording::LastWords;
+use crate::control::recording::FinalLogs;
 use crate::tui::export::Records;
 use crate::tui::format::date;
 use crate::tui::view::{Context, Effect, Hint, View};
-use crate::tui::widgets::{heading, indented, last_lines, scrollbar, scrolled_text};
+use crate::tui::widgets::{final_log_lines, heading, indented, scrollbar, scrolled_text};
 
-pub struct KeptLinesPage {
-    logs: LastWords,
+pub struct FinalLogsPage {
+    logs: FinalLogs,
     scroll: u16,
     height: u16,
 }
 
-impl KeptLinesPage {
+impl FinalLogsPage {
     /// Starts at the last line.
-    pub fn new(logs: LastWords) -> Self {
+    pub fn new(logs: FinalLogs) -> Self {
         Self { logs, scroll: u16::MAX, height: 0 }
     }
 }
 
-impl View for KeptLinesPage {
+impl View for FinalLogsPage {
     fn title(&self, _context: &Context) -> Option<String> {
         Some(self.logs.name.clone())
     }
@@ -69,7 +69,7 @@ impl View for KeptLinesPage {
         let total = scrolled_text(
             frame,
             inner,
-            &last_lines(&self.logs, usize::MAX, context),
+            &final_log_lines(&self.logs, usize::MAX, context),
             &mut self.scroll,
         );
         scrollbar(frame, theme, inner, self.scroll.into(), inner.height.into(), total);

@@ -14,7 +14,7 @@ use crate::util::text::{clean, fit};
 const MAX_LINE_WIDTH: usize = 500;
 
 /// The ends of a droplet's log, and of the output of cloud-init.
-pub struct LastLines {
+pub struct FetchedFinalLogs {
     pub log: Vec<String>,
     pub cloud_init: Vec<String>,
     /// Why lines may be missing.
@@ -23,12 +23,12 @@ pub struct LastLines {
 
 /// A command that follows its log never ends. Then the result is what it has printed until the
 /// limit.
-pub async fn read_last_lines(
+pub async fn fetch_final_logs(
     ssh: &Ssh,
     droplet: &Droplet,
     source: &LogSource,
     limit: Duration,
-) -> LastLines {
+) -> FetchedFinalLogs {
     let mut output = FinalOutput::default();
     let end = timeout(limit, output.read(ssh, droplet, source)).await;
 
@@ -43,7 +43,11 @@ pub async fn read_last_lines(
     } else {
         Some("the key may be restricted to another command".to_owned())
     };
-    LastLines { log: printable(&output.log), cloud_init: printable(&output.cloud_init), problem }
+    FetchedFinalLogs {
+        log: printable(&output.log),
+        cloud_init: printable(&output.cloud_init),
+        problem,
+    }
 }
 
 /// What the script for final logs has printed so far.
