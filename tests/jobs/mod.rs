@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 pub use crate::common::workers_configuration as configuration;
 use crate::release::driver::{MINUTE, cluster};
 use crate::scaling::bench::Bench;
-use crate::torture::run::workers::{Queue, Workers, use_workers};
+use crate::torture::run::queue_workers::{Queue, Workers, use_workers};
 
 pub const BACKLOG: &str = "metrics.backlog = { command = 'count', per_droplet = 8 }";
 

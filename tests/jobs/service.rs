@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{BACKLOG, workers};
 use crate::release::driver::MINUTE;
 use crate::scaling::bench::Bench;
-use crate::torture::run::workers::Workers;
+use crate::torture::run::queue_workers::Workers;
 
 /// Workers on which the check of one droplet takes long.
 #[derive(Debug)]

@@ -16,10 +16,10 @@ use futures::future::BoxFuture;
 use tokio::time::sleep;
 
 use super::bench::Bench;
-use crate::jobs::workers;
+use crate::jobs::queue_workers;
 use crate::release::driver::{MINUTE, cluster};
 use crate::sample::{sample, small_or_full};
-use crate::torture::run::workers::Workers;
+use crate::torture::run::queue_workers::Workers;
 
 const UNPREPARED: &str = "dropscale:unprepared";
 const BY_TAG: &str = "load_balancer.tag = 'web'";

@@ -355,7 +355,7 @@ pub fn with_config(config: &Config, options: Options) -> Options {
 pub fn runtime() -> Result<Runtime, Failure> {
     tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
-        .thread_name("worker")
+        .thread_name("control loop")
         .enable_all()
         .build()
         .map_err(|error| {

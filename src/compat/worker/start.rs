@@ -1,4 +1,4 @@
-//! The worker with the commands of 0.2.0.
+//! The control loop with the commands of 0.2.0.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -102,27 +102,28 @@ impl Command {
     }
 }
 
-/// A running worker. It ends when this is dropped.
+/// A running control loop. It ends when this is dropped.
 pub struct Handle {
     pub state: watch::Receiver<Arc<AppState>>,
     pub commands: mpsc::Sender<Command>,
-    worker: program::Handle,
+    control_loop: program::Handle,
 }
 
 impl Handle {
-    /// Ends the worker, and waits at most `longest` for a running operation to release its lock.
+    /// Ends the control loop, and waits at most `longest` for a running operation to release its
+    /// lock.
     pub async fn stop(&self, longest: Duration) {
-        self.worker.stop(longest).await;
+        self.control_loop.stop(longest).await;
     }
 }
 
-/// Starts the worker on the current runtime.
+/// Starts the control loop on the current runtime.
 pub fn start<C: Cloud>(cloud: Arc<C>, setup: Setup) -> Handle {
     let hooks = cloud.hooks();
-    let worker = program::start(cloud, hooks, setup);
-    let (commands, received) = mpsc::channel(worker.commands.max_capacity());
-    tokio::spawn(convert(received, worker.commands.clone(), New::from));
-    Handle { state: worker.state.clone(), commands, worker }
+    let control_loop = program::start(cloud, hooks, setup);
+    let (commands, received) = mpsc::channel(control_loop.commands.max_capacity());
+    tokio::spawn(convert(received, control_loop.commands.clone(), New::from));
+    Handle { state: control_loop.state.clone(), commands, control_loop }
 }
 
 /// Passes commands on until either side has ended.

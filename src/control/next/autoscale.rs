@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::finish::{self, ask_workers, clones_to_drain, recovery};
+use super::finish::{self, ask_queue_workers, clones_to_drain, recovery};
 use super::{Attempts, BlockReason, Delay, Next, NextOperation, Situation, release};
 use crate::control::scaling::{Change, Operation, Plan, Selection};
 use crate::io::cloud::ApiRequest;
@@ -31,7 +31,7 @@ pub(super) fn next(
     if is_held_by_base(decision, situation) {
         return Next::Blocked(BlockReason::BusyBase);
     }
-    if let Some(wait) = ask_workers(situation, attempts) {
+    if let Some(wait) = ask_queue_workers(situation, attempts) {
         return wait;
     }
     blocked_change(decision).unwrap_or_else(|| under_way(situation))
@@ -179,13 +179,13 @@ pub(crate) fn plan_dry_run(
     decision: &Arc<Decision>,
     situation: Situation<'_>,
 ) -> Option<Result<Plan, Refusal>> {
-    let workers = clones_to_drain(situation.observation, situation.spec);
+    let queue_workers = clones_to_drain(situation.observation, situation.spec);
     let mut planned = match plan_round(decision, situation) {
         Some(planned) => planned,
-        None => plan_round_if_idle(&workers, decision, situation)?,
+        None => plan_round_if_idle(&queue_workers, decision, situation)?,
     };
 
-    let running: Vec<&Member> = workers.into_iter().filter(|clone| !clone.is_off()).collect();
+    let running: Vec<&Member> = queue_workers.into_iter().filter(|clone| !clone.is_off()).collect();
     if let Ok(plan) = &mut planned
         && !running.is_empty()
     {
@@ -210,14 +210,14 @@ fn plan_round(decision: &Arc<Decision>, situation: Situation<'_>) -> Option<Resu
 
 /// Plans a round as if the drain command had reported these queue workers idle.
 fn plan_round_if_idle(
-    workers: &[&Member],
+    queue_workers: &[&Member],
     decision: &Arc<Decision>,
     situation: Situation<'_>,
 ) -> Option<Result<Plan, Refusal>> {
     let mut drained = situation.observation.clone();
     let mut reports = Vec::new();
     for member in &mut drained.members {
-        if !workers.iter().any(|worker| *worker == member) {
+        if !queue_workers.iter().any(|queue_worker| *queue_worker == member) {
             continue;
         }
         if let Some(removal) = member.droplet.finishing() {

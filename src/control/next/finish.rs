@@ -50,12 +50,12 @@ pub(crate) fn clones_to_drain<'a>(
 }
 
 /// Waits for the drain command, for goals that ask each queue worker only once.
-pub(super) fn ask_workers(situation: Situation<'_>, attempts: &Attempts) -> Option<Next> {
-    let workers = ids(clones_to_drain(situation.observation, situation.spec));
-    if attempts.has_asked_workers || workers.is_empty() {
+pub(super) fn ask_queue_workers(situation: Situation<'_>, attempts: &Attempts) -> Option<Next> {
+    let queue_workers = ids(clones_to_drain(situation.observation, situation.spec));
+    if attempts.has_asked_queue_workers || queue_workers.is_empty() {
         return None;
     }
-    Some(Next::Wait(Delay::DrainCommand(workers)))
+    Some(Next::Wait(Delay::DrainCommand(queue_workers)))
 }
 
 fn ids<'a>(members: impl IntoIterator<Item = &'a Member>) -> Vec<DropletId> {
@@ -122,7 +122,7 @@ pub(super) fn repair(situation: Situation<'_>, attempts: &Attempts) -> Next {
         return Next::Do(Operation::requested(Change::Replace).into());
     }
 
-    if let Some(wait) = ask_workers(situation, attempts) {
+    if let Some(wait) = ask_queue_workers(situation, attempts) {
         return wait;
     }
     let mut being_created = ids(observation.being_created());

@@ -71,7 +71,7 @@ pub(crate) struct Situation<'a> {
 pub(crate) struct Attempts {
     pub operations: Vec<OperationState>,
     /// Whether the drain commands have had their time to answer.
-    pub has_asked_workers: bool,
+    pub has_asked_queue_workers: bool,
     /// How long it has waited for another machine since that last did anything.
     pub quiet_for: Duration,
 }
@@ -79,7 +79,7 @@ pub(crate) struct Attempts {
 impl Attempts {
     /// For those who do not wait for the drain commands.
     pub const WHILE_DRAINING: Self =
-        Self { operations: Vec::new(), has_asked_workers: true, quiet_for: Duration::ZERO };
+        Self { operations: Vec::new(), has_asked_queue_workers: true, quiet_for: Duration::ZERO };
 
     pub fn record_wait(&mut self, answer: &Next, time: Duration) {
         let is_quiet = matches!(answer, Next::Wait(Delay::Continuation(_)));
@@ -134,10 +134,10 @@ impl Goal {
 
     /// Returns true if the drain command runs for finishing queue workers beside whatever comes
     /// next.
-    pub fn asks_workers(&self, situation: Situation<'_>, attempts: &Attempts) -> bool {
+    pub fn asks_queue_workers(&self, situation: Situation<'_>, attempts: &Attempts) -> bool {
         match self {
             Self::Autoscale(_) => {
-                situation.policy.mode != ScalingMode::Advise && !attempts.has_asked_workers
+                situation.policy.mode != ScalingMode::Advise && !attempts.has_asked_queue_workers
             }
             Self::Finish(_) | Self::Discard(..) | Self::Release(_) => true,
             Self::Request(_) | Self::Repair | Self::Roll(_) | Self::Deploy(_) | Self::Idle => false,

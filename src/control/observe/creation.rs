@@ -11,7 +11,7 @@ use crate::model::cluster::{
 /// Returns true if a clone would be judged too early without the creation time: a slow creation
 /// makes a clone look older than it is.
 pub(super) fn matters(observation: &Observation, spec: &ClusterSpec) -> bool {
-    has_new_workers(observation, spec)
+    has_new_queue_workers(observation, spec)
         || observation.members.iter().any(|member| seems_broken(member, observation, spec))
 }
 
@@ -24,7 +24,7 @@ fn seems_broken(member: &Member, observation: &Observation, spec: &ClusterSpec) 
 
 /// Returns true if a release has queue workers as canaries, which are judged for a time after their
 /// boot.
-pub(super) fn has_new_workers(observation: &Observation, spec: &ClusterSpec) -> bool {
+pub(super) fn has_new_queue_workers(observation: &Observation, spec: &ClusterSpec) -> bool {
     !spec.has_load_balancer() && observation.replacements().next().is_some()
 }
 

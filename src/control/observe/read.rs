@@ -159,7 +159,7 @@ impl ClusterObserver {
 
     /// Returns a temporary error, and adds a lasting one to the observation as a problem.
     async fn fill_in_canary(&mut self, observation: &mut Observation) -> Result<(), CloudError> {
-        if creation::has_new_workers(observation, &self.spec) {
+        if creation::has_new_queue_workers(observation, &self.spec) {
             observation.creation_time = self.creation_time.read(&*self.cloud, observation).await;
         }
         if observation.require_intake(&self.spec).is_err() {

@@ -11,8 +11,8 @@ use fastrand::Rng;
 use tokio::time::sleep;
 
 use super::plan::{ActorKind, Plan};
+use super::queue_workers::use_workers;
 use super::releases::HELPER;
-use super::workers::use_workers;
 use super::{RandomRun, lock};
 
 pub const LONGEST_JOB: Duration = Duration::from_secs(900);

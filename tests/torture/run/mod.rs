@@ -13,11 +13,11 @@ mod jobs;
 mod old;
 mod people;
 mod plan;
+pub mod queue_workers;
 mod reboots;
 pub mod recording;
 mod releases;
 mod snapshots;
-pub mod workers;
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -29,9 +29,9 @@ use dropscale::simulator::{Call, SharedWorld, SshServers, TokioClock};
 use jiff::Timestamp;
 pub use plan::LATE_SEEDS;
 use plan::{Actor, ActorKind, Plan};
+use queue_workers::{Queue, Workers};
 use tokio::runtime::Builder;
 use tokio::time::{Instant, sleep};
-use workers::{Queue, Workers};
 
 /// When each run starts, in seconds since 1970.
 const EPOCH: i64 = 1_780_000_000;

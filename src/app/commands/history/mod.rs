@@ -3,9 +3,9 @@
 
 mod cloud;
 mod own;
+mod queue_workers;
 mod rows;
 mod summary;
-mod workers;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -20,7 +20,7 @@ use tokio::time::sleep;
 
 use self::cloud::CloudHistory;
 use self::own::Identity;
-use self::workers::LaterDeletions;
+use self::queue_workers::LaterDeletions;
 use super::find::find_start;
 use super::text::TextTable;
 use crate::app::program::console::{Console, Style};

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use super::HistoryEntry;
-use super::workers::is_phase;
+use super::queue_workers::is_phase;
 use crate::app::commands::text::{Cell, colored, plain};
 use crate::app::program::console::{Ink, Style, safe};
 use crate::control::journal::{Record, RecordKind};

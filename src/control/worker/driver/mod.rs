@@ -143,7 +143,7 @@ impl<'a> Driver<'a> {
                 let policy = self.controller.policy.in_force(&observation);
                 let situation =
                     Situation { observation: &observation, spec: &spec, policy: &policy };
-                if goal.asks_workers(situation, &self.attempts) {
+                if goal.asks_queue_workers(situation, &self.attempts) {
                     self.controller.start_drains(&observation);
                 }
 
@@ -386,7 +386,7 @@ impl<'a> Driver<'a> {
             Delay::Lock(_) => self.wait_for_lock().await,
             Delay::DrainCommand(_) => {
                 self.controller.start_drains(observation);
-                self.attempts.has_asked_workers = true;
+                self.attempts.has_asked_queue_workers = true;
                 let is_any_idle = self.wait_for_drains(DRAIN_PATIENCE).await?;
                 // If all clones are still busy, there is no need to read the cluster again.
                 self.is_current = !is_any_idle;

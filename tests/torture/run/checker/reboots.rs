@@ -7,7 +7,7 @@ use dropscale::cloud::{Clock, RebootMethod};
 use dropscale::simulator::{Call, World};
 
 use super::super::plan::ActorKind;
-use super::super::workers::passes_check;
+use super::super::queue_workers::passes_check;
 use super::Checker;
 use super::seen::Seen;
 

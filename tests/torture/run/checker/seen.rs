@@ -6,7 +6,7 @@ use dropscale::cluster::OperationTag;
 use dropscale::simulator::{Droplet, World};
 use jiff::Timestamp;
 
-use super::super::workers::passes_check;
+use super::super::queue_workers::passes_check;
 use super::Checker;
 
 /// A droplet after the last step.
