@@ -325,6 +325,10 @@ fn print_truth(truth: &Truth, events: &[Event]) {
             [Fact::Exists, Fact::Serves, Fact::Unhealthy].map(|fact| relative(fact(*id)));
         println!("  {id} {name} exists {exists:?}, serves {serves:?}, fails {fails:?}");
     }
+    for sample in &truth.traffic {
+        let at = sample.at - truth.night[0];
+        println!("  {at}: {:.1}% errors, {:.0} ms", sample.error_percent, sample.response_ms);
+    }
 }
 
 #[tokio::test(start_paused = true)]
