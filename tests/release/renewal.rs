@@ -6,7 +6,7 @@ use dropscale::scaling::Change;
 use tokio::time::{sleep, timeout};
 
 use super::driver::{MINUTE, OLD, cluster};
-use crate::jobs::queue_workers;
+use crate::jobs::workers;
 use crate::sample::{pairs, sample};
 use crate::scaling::bench::{Bench, EPOCH, OWNERSHIP};
 

@@ -16,7 +16,7 @@ use futures::future::BoxFuture;
 use tokio::time::sleep;
 
 use super::bench::Bench;
-use crate::jobs::queue_workers;
+use crate::jobs::workers;
 use crate::release::driver::{MINUTE, cluster};
 use crate::sample::{sample, small_or_full};
 use crate::torture::run::queue_workers::Workers;
