@@ -8,7 +8,7 @@ use ratatui::text::Span;
 
 use super::Theme;
 use super::view::Context;
-use crate::control::scaling::{OperationKind, Phase};
+use crate::control::scaling::{Kind, Phase};
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{Absence, Health, LoadBalancer, Member, Stage, elapsed, plural};
@@ -102,7 +102,7 @@ impl Status {
         let id = member.droplet.id;
         // The start of a release only writes tags to the base droplet.
         if let Some(operation) = cluster.running()
-            && operation.kind != OperationKind::DEPLOY
+            && operation.kind.id() != Kind::Deploy
             && let Some(clone) = operation.clones.iter().find(|clone| clone.droplet == Some(id))
             && let Some(phase) = clone.current()
         {

@@ -77,7 +77,7 @@ use crate::app::program::{diagnostics, open_files};
 use crate::app::service;
 pub use crate::app::service::AutoArgs;
 use crate::config::Environment;
-use crate::control::scaling::OperationKind;
+use crate::control::scaling::Kind;
 
 /// Runs the command line of this process.
 pub fn run_process() -> Exit {
@@ -154,14 +154,14 @@ impl Invocation<'_> {
             C::Top(args) => {
                 self.watch(args.target(), async |subject| top::run(args, subject, console).await)
             }
-            C::Up(args) => operate(OperationKind::UP, None, args.yes),
-            C::Down(args) => operate(OperationKind::DOWN, args.name.as_deref(), args.yes),
-            C::Detach(args) => operate(OperationKind::DETACH, Some(&args.name), args.yes),
+            C::Up(args) => operate(Kind::Up, None, args.yes),
+            C::Down(args) => operate(Kind::Down, args.name.as_deref(), args.yes),
+            C::Detach(args) => operate(Kind::Detach, Some(&args.name), args.yes),
             C::Attach(args) if args.all => {
                 self.change(async |session| scale::attach_all(args.yes, session, console).await)
             }
-            C::Attach(args) => operate(OperationKind::ATTACH, args.name.as_deref(), args.yes),
-            C::PowerOn(args) => operate(OperationKind::POWER_ON, Some(&args.name), args.yes),
+            C::Attach(args) => operate(Kind::Attach, args.name.as_deref(), args.yes),
+            C::PowerOn(args) => operate(Kind::PowerOn, Some(&args.name), args.yes),
             C::Reboot(args) => {
                 self.change(async |session| reboot::run(args, session, console).await)
             }

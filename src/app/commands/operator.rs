@@ -12,7 +12,7 @@ use crate::app::program::session::Session;
 use crate::app::program::signals::{ABANDONED, Signals};
 use crate::control::next::{BlockReason, Goal, allows_next};
 use crate::control::scaling::{
-    Change, CloneProgress, Operation, OperationKind, OperationState, Outcome, Phase, Reporter,
+    Change, CloneProgress, Kind, Operation, OperationState, Outcome, Phase, Reporter,
 };
 use crate::control::worker::{ClusterController, Driver, DriverError, Evaluation};
 use crate::model::cluster::{DropletId, Observation};
@@ -135,7 +135,7 @@ impl<'a> Operator<'a> {
 
         // The requested operation is the last one, unless the driver only got as far as a recovery.
         match operations.pop() {
-            Some(state) if !state.kind.is_recovery() => Ok(state),
+            Some(state) if !state.kind.id().is_recovery() => Ok(state),
             Some(recovery) if !allows_next(&recovery) => {
                 let why = outcome(&recovery);
                 let text = format!(
@@ -243,7 +243,7 @@ impl<'a> Operator<'a> {
                 print(state);
             }
 
-            if state.kind == OperationKind::UP
+            if state.kind.id() == Kind::Up
                 && let Some(clone) = first_created_clone(state)
             {
                 created.send_if_modified(|created| {

@@ -16,8 +16,8 @@ use crate::app::program::options::OutputFormat;
 use crate::app::program::session::Session;
 use crate::app::program::{Stream, json};
 use crate::control::scaling::{
-    Change, CloneProgress, Operation, OperationKind, OperationState, Outcome, Phase, PhaseState,
-    Plan, PlanOptions, Reporter, Selection, change_to_count, has_unfinished,
+    Change, CloneProgress, Kind, Operation, OperationState, Outcome, Phase, PhaseState, Plan,
+    PlanOptions, Reporter, Selection, change_to_count, has_unfinished,
 };
 use crate::control::worker::{ClusterController, Evaluation};
 use crate::io::cloud::ApiRequest;
@@ -151,7 +151,7 @@ pub struct Preview {
 
 /// Runs an operation of this kind on the named droplet, or on one that it chooses.
 pub async fn run(
-    kind: &OperationKind,
+    kind: Kind,
     name: Option<&str>,
     yes: bool,
     session: &Session,
@@ -164,7 +164,7 @@ pub async fn run(
         Some(name) => Some(find_member(&evaluation.observation, name, Role::Clone)?.droplet.id),
         None => None,
     };
-    let Some(change) = Change::of_key(kind.key, droplet) else {
+    let Some(change) = Change::of_key(kind, droplet) else {
         return Err(Failure::new(Exit::Usage, "name a droplet"));
     };
     scale(&change, yes, &evaluation, controller, session, console).await
@@ -243,7 +243,7 @@ async fn scale(
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let is_addition = change.kind() == OperationKind::UP;
+    let is_addition = change.kind().id() == Kind::Up;
     let evaluation = &if is_addition {
         controller.count_other_droplets(evaluation).await
     } else {
@@ -395,9 +395,9 @@ fn describe_phase(state: &OperationState, clone: &CloneProgress, phase: &PhaseSt
 /// A release and a rolling command take many operations, each of which locks the cluster and writes
 /// its tags.
 fn is_bookkeeping(state: &OperationState, clone: &CloneProgress) -> bool {
-    let is_step = [OperationKind::REPLACE, OperationKind::ROLL].contains(&state.kind);
+    let is_step = matches!(state.kind.id(), Kind::Replace | Kind::RollBack | Kind::Roll);
     let is_locking = clone.current().is_some_and(|now| now.phase == Phase::Lock);
-    state.kind == OperationKind::DEPLOY || (is_step && (is_locking || clone.name.is_none()))
+    state.kind.id() == Kind::Deploy || (is_step && (is_locking || clone.name.is_none()))
 }
 
 /// The exit code for the result of an operation.

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::clusters::Running;
 use super::documents::{self, STOPPED};
 use crate::app::program::json::{info, operation, refused};
-use crate::control::scaling::{Change, Operation, OperationKind};
+use crate::control::scaling::{Change, Kind, Operation};
 use crate::control::worker::{AppState, ClusterState, Command, ConnectionState, Event, EventKind};
 use crate::io::cloud::DynCloud;
 use crate::io::cloud::digitalocean::Client;
@@ -108,8 +108,8 @@ impl Function {
                 self.current_state(cluster)?;
                 documents::auto(&cluster.config, &mut cluster.handle.state.clone()).await
             }
-            "up" => Ok(scale(cluster, OperationKind::UP).await),
-            _ => Ok(scale(cluster, OperationKind::DOWN).await),
+            "up" => Ok(scale(cluster, Kind::Up).await),
+            _ => Ok(scale(cluster, Kind::Down).await),
         }
     }
 
@@ -167,7 +167,7 @@ fn find<'a>(clusters: &'a [Arc<Running>], name: Option<&str>) -> Result<&'a Runn
 }
 
 /// Adds or removes a clone, and waits for the result. A refusal costs no API request.
-async fn scale(running: &Running, kind: &OperationKind) -> Value {
+async fn scale(running: &Running, kind: Kind) -> Value {
     let mut states = running.handle.state.clone();
     let before = Arc::clone(&states.borrow_and_update());
     // Two requests at the same time could not tell their results apart.
@@ -199,13 +199,13 @@ async fn scale(running: &Running, kind: &OperationKind) -> Value {
     }
 }
 
-fn plan(state: &AppState, kind: &OperationKind) -> Result<Operation, String> {
+fn plan(state: &AppState, kind: Kind) -> Result<Operation, String> {
     if let Some(refusal) = state.refusal() {
         return Err(refusal.to_string());
     }
 
     let cluster = &state.clusters[0];
-    let change = Change::of_key(kind.key, None).ok_or(documents::NOT_READ)?;
+    let change = Change::of_key(kind, None).ok_or(documents::NOT_READ)?;
     match cluster.plan_change(&change) {
         Some(Ok(plan)) => Ok(Operation::requested(plan.change)),
         Some(Err(refusal)) => Err(cluster.explain(&refusal)),
@@ -214,11 +214,7 @@ fn plan(state: &AppState, kind: &OperationKind) -> Result<Operation, String> {
 }
 
 /// Returns the event that ends an operation, if it is newer than the `known` one.
-fn ending<'a>(
-    cluster: &'a ClusterState,
-    wanted: &OperationKind,
-    known: Option<&Event>,
-) -> Option<&'a Event> {
+fn ending<'a>(cluster: &'a ClusterState, wanted: Kind, known: Option<&Event>) -> Option<&'a Event> {
     // A repeated event keeps its ID, and raises its count.
     let is_new = |event: &&Event| {
         known.is_none_or(|known| (event.id, event.count) > (known.id, known.count))
@@ -226,11 +222,13 @@ fn ending<'a>(
     cluster.events.iter().rev().take_while(is_new).find(|event| is_end_of(wanted, event))
 }
 
-fn is_end_of(wanted: &OperationKind, event: &Event) -> bool {
+fn is_end_of(wanted: Kind, event: &Event) -> bool {
     match &event.kind {
         EventKind::OperationEnded { kind, .. }
         | EventKind::OperationRefused { kind, .. }
-        | EventKind::OperationDropped(kind) => *kind == wanted && !kind.is_recovery(),
+        | EventKind::OperationDropped(kind) => {
+            kind.id().whole() == wanted && !kind.id().is_recovery()
+        }
         EventKind::OperationCrashed(_) => true,
         _ => false,
     }

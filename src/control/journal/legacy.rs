@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 
 use super::{Record, RecordKind};
+use crate::control::scaling::Kind;
 use crate::model::cluster::{Droplet, DropletId, Nonce};
 
 /// The kind of record that is written when a clone is adopted.
@@ -28,7 +29,7 @@ pub(super) fn clones(records: &[Record]) -> BTreeSet<DropletId> {
 }
 
 fn is_legacy_addition(record: &Record) -> bool {
-    let is_addition = record.kind.as_deref() == Some("up") && record.operation.is_some();
+    let is_addition = record.operation_kind() == Kind::Up && record.operation.is_some();
     is_addition && record.phase.as_deref().is_some_and(|phase| LEGACY_PHASES.contains(&phase))
 }
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::Author;
-use crate::control::scaling::{CloneProgress, OperationKind, OperationState, Outcome};
+use crate::control::scaling::{CloneProgress, Kind, OperationKind, OperationState, Outcome};
 use crate::io::cloud::SentRequest;
 use crate::model::policy::{Decision, Explanation};
 
@@ -150,6 +150,10 @@ impl Record {
             Outcome::Failed(_) => "failed",
         };
         Self { outcome: Some(word.to_owned()), text: Some(outcome.text().to_owned()), ..self }
+    }
+
+    pub(crate) fn operation_kind(&self) -> Kind {
+        self.kind.as_deref().map_or(Kind::Unknown, Kind::from_key)
     }
 }
 

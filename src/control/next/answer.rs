@@ -107,7 +107,7 @@ impl Next {
     /// release say the same.
     pub fn remark(&self, situation: Situation<'_>) -> Option<String> {
         match self {
-            Self::Do(next) if next.operation.kind().is_recovery() => {
+            Self::Do(next) if next.operation.kind().id().is_recovery() => {
                 Some(format!("Next: {}", self.describe(situation)))
             }
             Self::Wait(Delay::HealthChecks(_))

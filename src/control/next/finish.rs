@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::{Attempts, BlockReason, Delay, Next, NextOperation, Situation};
 use crate::control::scaling::{
-    Change, Operation, OperationKind, OperationState, has_unfinished, unfinished_clones,
+    Change, Operation, OperationState, has_unfinished, unfinished_clones,
 };
 use crate::model::cluster::{ClusterSpec, DropletId, Member, Observation, Stage};
 use crate::model::findings::{Finding, FindingKind, findings};
@@ -117,7 +117,7 @@ pub(super) fn repair(situation: Situation<'_>, attempts: &Attempts) -> Next {
     }
 
     // A step of a release restores the tags that the base droplet has lost.
-    let is_restored = operations.iter().any(|operation| operation.kind == OperationKind::REPLACE);
+    let is_restored = operations.iter().any(|operation| operation.kind.id().is_release_step());
     if !observation.lost.restorable.is_empty() && !is_restored {
         return Next::Do(Operation::requested(Change::Replace).into());
     }

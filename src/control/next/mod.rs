@@ -113,7 +113,7 @@ impl Goal {
             Self::Autoscale(_) => true,
             Self::Request(requested) => operation == requested || !allows_next(state),
             Self::Finish(_) => !is_done && !is_refused,
-            Self::Roll(_) if is_done => !operation.kind().is_recovery(),
+            Self::Roll(_) if is_done => !operation.kind().id().is_recovery(),
             Self::Roll(_) => !state.was_refused_at_start(),
             Self::Deploy(_) => !is_refused,
             Self::Repair | Self::Discard(..) | Self::Release(_) | Self::Idle => false,

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use super::finish::{self, recover_first};
 use super::{Attempts, Delay, Next, NextOperation, Situation};
 use crate::control::scaling::{
-    Change, Operation, OperationKind, OperationState, Outcome, RollingTask, Selection,
+    Change, Kind, Operation, OperationState, Outcome, RollingTask, Selection,
 };
 use crate::model::cluster::DropletId;
 
@@ -20,10 +20,10 @@ pub fn allows_next(recovery: &OperationState) -> bool {
 
 pub(super) fn next(operation: &Operation, situation: Situation<'_>, attempts: &Attempts) -> Next {
     // Other limits, a pause and another version are the way out of a recovery that keeps failing.
-    let is_way_out = [OperationKind::LIMIT, OperationKind::DEPLOY].contains(&operation.kind())
-        || operation.kind().is_of_pause();
+    let is_way_out = matches!(operation.kind().id(), Kind::Limit | Kind::Deploy)
+        || operation.kind().id().is_of_pause();
     let recovers_first =
-        attempts.operations.is_empty() && !is_way_out && !operation.kind().is_recovery();
+        attempts.operations.is_empty() && !is_way_out && !operation.kind().id().is_recovery();
     if recovers_first && let Some(recovery) = recover_first(situation.observation) {
         return recovery;
     }

@@ -13,7 +13,7 @@ use super::entry::{
 use super::files::HOUR_S;
 use super::writer::Entries;
 use super::{symptom, traffic};
-use crate::control::scaling::{OperationKind, Outcome};
+use crate::control::scaling::Outcome;
 use crate::control::worker::{AppState, ClusterState, EventKind, PastMetrics};
 use crate::model::cluster::{
     DropletId, Health, Member, Metric, Observation, Problem, Series, Stage, elapsed,
@@ -263,7 +263,7 @@ impl StateRecorder {
                 }
                 // Releases and pauses have no event for their start.
                 EventKind::OperationEnded { kind, outcome, .. }
-                    if !kind.is_of_release() && !kind.is_of_pause() =>
+                    if !kind.id().is_of_release() && !kind.id().is_of_pause() =>
                 {
                     recorded.ended = Some((kind.key.to_owned(), outcome.text().to_owned()));
                 }
@@ -304,7 +304,7 @@ fn is_being_removed(member: &Member, cluster: &ClusterState) -> bool {
     }
     // A removal can fit between two refreshes.
     let Some(operation) = &cluster.operation else { return false };
-    operation.kind == OperationKind::DOWN
+    operation.kind.id().is_scale_down()
         && operation.outcome.as_ref().is_none_or(Outcome::is_done)
         && operation.droplets().any(|id| id == member.droplet.id)
 }

@@ -11,6 +11,7 @@
 mod adopt;
 mod droplet;
 mod housekeeping;
+mod kind;
 mod old_snapshots;
 mod operation;
 mod operations;
@@ -25,8 +26,10 @@ pub use adopt::{AdoptError, adopt, check_adoptable, operation_tags};
 pub(crate) use droplet::jobs::{DrainAnswer, ask_if_idle};
 pub(crate) use housekeeping::delete_each_tag;
 pub use housekeeping::{expired_tags, has_recent_unused_tags, unused_tags};
+pub(crate) use kind::Kind;
+pub use kind::OperationKind;
 pub(crate) use operation::ConfirmedRelease;
-pub use operation::{Operation, OperationKind};
+pub use operation::Operation;
 pub(crate) use operations::deploy::SNAPSHOT_TIME;
 pub(crate) use operations::first_tags;
 pub use operations::{

@@ -3,12 +3,9 @@
 
 use std::sync::Arc;
 
-use serde::{Serialize, Serializer};
-
-use super::{Change, Deployment, Phase};
-use crate::compat::scaling as released;
-use crate::model::cluster::{DropletId, SnapshotProof};
-use crate::model::policy::{Decision, Explanation, ScalingAction};
+use super::{Change, Deployment, OperationKind};
+use crate::model::cluster::SnapshotProof;
+use crate::model::policy::{Decision, Explanation};
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Operation {
@@ -68,64 +65,6 @@ pub(crate) struct ConfirmedRelease {
 impl From<ConfirmedRelease> for Operation {
     fn from(ConfirmedRelease { deployment, approved_snapshots }: ConfirmedRelease) -> Self {
         Self { approved_snapshots, ..Self::requested(Change::Deploy(deployment)) }
-    }
-}
-
-/// The words and properties of a kind of operation. Screen, logs and documents take them from here.
-#[derive(Debug)]
-pub struct OperationKind {
-    /// Its name in documents, metrics, the journal and key bindings, such as `up`.
-    pub key: &'static str,
-    /// The operation, at the start of a sentence: `Scale-up`.
-    pub name: &'static str,
-    /// What it does, such as `Scaling up`.
-    pub activity: &'static str,
-    /// The title of its confirmation, such as `Scale up`.
-    pub title: &'static str,
-    /// The button that confirms it, such as `add`.
-    pub button: &'static str,
-    /// What the command line asks about one droplet, and about several.
-    pub questions: [&'static str; 2],
-    /// Whether more or fewer droplets serve afterwards.
-    pub direction: ScalingAction,
-    /// Whether it belongs to scaling: then a failure delays automatic operations, and a later one
-    /// finishes it.
-    pub is_scaling: bool,
-    /// Its phases, in order. Those of a recovery depend on what is unfinished.
-    pub phases: &'static [Phase],
-    /// Returns the change that a key or a command asks for while this droplet is selected. Only
-    /// other programs use it.
-    pub request: fn(Option<DropletId>) -> Option<released::Change>,
-}
-
-impl OperationKind {
-    /// Returns true for the start and the steps of a release.
-    pub(crate) fn is_of_release(&self) -> bool {
-        [Self::DEPLOY, Self::REPLACE].contains(&self)
-    }
-
-    /// Returns true for the start and the end of a pause, which can run beside any other operation.
-    pub(crate) fn is_of_pause(&self) -> bool {
-        [Self::PAUSE, Self::RESUME].contains(&self)
-    }
-
-    /// Returns true if it continues what earlier operations have started.
-    pub(crate) fn is_recovery(&self) -> bool {
-        self == Self::RECOVER || self.removes_idle()
-    }
-}
-
-impl PartialEq for OperationKind {
-    fn eq(&self, other: &Self) -> bool {
-        self.key == other.key
-    }
-}
-
-impl Eq for OperationKind {}
-
-impl Serialize for OperationKind {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(self.key)
     }
 }
 

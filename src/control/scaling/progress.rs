@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::OperationKind;
+use super::{Kind, OperationKind};
 use crate::model::cluster::{DropletId, Nonce, Timing};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
@@ -216,11 +216,11 @@ impl OperationState {
     /// Describes a phase in a few words. Some phases mean something else outside of scaling.
     pub(crate) fn describe(&self, phase: Phase) -> &'static str {
         match phase {
-            Phase::Mark if self.kind == OperationKind::DETACH => "marking as detached",
-            Phase::Mark if self.kind == OperationKind::DEPLOY || self.names().is_empty() => {
+            Phase::Mark if self.kind.id() == Kind::Detach => "marking as detached",
+            Phase::Mark if self.kind.id() == Kind::Deploy || self.names().is_empty() => {
                 "recording the release"
             }
-            Phase::Cleanup if self.kind == OperationKind::LIMIT => "writing the limits",
+            Phase::Cleanup if self.kind.id() == Kind::Limit => "writing the limits",
             phase => phase.describe(),
         }
     }
@@ -252,7 +252,7 @@ impl OperationState {
     pub(crate) fn left_finishing(&self) -> impl Iterator<Item = DropletId> {
         self.clones
             .iter()
-            .filter(|clone| self.kind == OperationKind::DOWN && clone.is_done_after(Phase::Mark))
+            .filter(|clone| self.kind.id().is_scale_down() && clone.is_done_after(Phase::Mark))
             .filter_map(|clone| clone.droplet)
     }
 

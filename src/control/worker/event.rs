@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use serde::ser::{Serialize, SerializeStruct, Serializer};
 
 use super::{ClusterState, ConnectionState};
-use crate::control::scaling::{OperationKind, Outcome};
+use crate::control::scaling::{Kind, OperationKind, Outcome};
 use crate::io::cloud::{CloudError, Usage, WrongClock};
 use crate::model::cluster::{DropletId, Sample, ScalingRecord, elapsed, format_duration, plural};
 use crate::model::findings::Level;
@@ -168,7 +168,7 @@ impl EventKind {
             Self::Finding { level, .. } => *level == Level::Info,
             // A step that stays impossible becomes a finding.
             Self::OperationEnded { kind, outcome: Outcome::Refused(_), .. } => {
-                *kind == OperationKind::REPLACE
+                kind.id().is_release_step()
             }
             Self::Recommendation { decision, is_autoscaling } => {
                 *is_autoscaling && !decision.blocked_by.iter().any(is_worth_logging)
@@ -215,7 +215,7 @@ impl EventKind {
                 format!("Autoscaling is off here. Recommended: {decision}")
             }
             Self::OperationStarted { kind, reason, .. } => {
-                let verb = if kind.removes_idle() { "continues" } else { "started" };
+                let verb = if kind.id() == Kind::RemoveIdle { "continues" } else { "started" };
                 format!("{} {verb}: {reason}", kind.name)
             }
             Self::OperationEnded { kind, outcome, .. } => describe_outcome(kind, outcome),
@@ -262,11 +262,11 @@ impl EventKind {
 }
 
 fn success_level(kind: &'static OperationKind, droplet: Option<DropletId>) -> Level {
-    if kind.only_starts_draining() {
+    if kind.id() == Kind::StartDraining {
         return Level::Info;
     }
     // The steps of a rollback succeed, but the release has failed.
-    if kind.is_rolling_back() {
+    if kind.id() == Kind::RollBack {
         return if droplet.is_some() { Level::Info } else { Level::Warning };
     }
     Level::Done
@@ -274,7 +274,11 @@ fn success_level(kind: &'static OperationKind, droplet: Option<DropletId>) -> Le
 
 fn refusal_level(kind: &'static OperationKind) -> Level {
     // These are refused when another controller was faster.
-    if kind.is_recovery() || kind == OperationKind::REPLACE { Level::Info } else { Level::Warning }
+    if kind.id().is_recovery() || kind.id().is_release_step() {
+        Level::Info
+    } else {
+        Level::Warning
+    }
 }
 
 fn is_worth_logging(refusal: &Refusal) -> bool {
@@ -288,10 +292,12 @@ fn is_worth_logging(refusal: &Refusal) -> bool {
 
 fn describe_outcome(kind: &'static OperationKind, outcome: &Outcome) -> String {
     let result = match outcome {
-        Outcome::Done(text) if kind.is_of_release() || kind.is_of_pause() => return text.clone(),
+        Outcome::Done(text) if kind.id().is_of_release() || kind.id().is_of_pause() => {
+            return text.clone();
+        }
         // The step that rejects a version has done its job, and its text says what has failed.
-        Outcome::Failed(text) if kind == OperationKind::REPLACE => return text.clone(),
-        Outcome::Done(_) if kind.only_starts_draining() => "is waiting",
+        Outcome::Failed(text) if kind.id().is_release_step() => return text.clone(),
+        Outcome::Done(_) if kind.id() == Kind::StartDraining => "is waiting",
         Outcome::Done(_) => "finished",
         Outcome::Refused(_) => "refused",
         Outcome::Failed(_) => "failed",

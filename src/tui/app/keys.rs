@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::App;
 use crate::config::keymap::KeyAction;
-use crate::control::scaling::OperationKind;
+use crate::control::scaling::Kind;
 use crate::control::worker::Command;
 use crate::model::cluster::{DropletId, Role};
 
@@ -39,7 +39,7 @@ impl App {
         let view = self.pages[self.pages.len() - 1].view.as_ref();
         let selected = view.droplet();
         match action {
-            KeyAction::Operate(key) if key == OperationKind::DOWN.key => {
+            KeyAction::Operate(key) if Kind::from_key(key) == Kind::Down => {
                 // Only clones can be removed. If another droplet is selected, dropscale chooses.
                 confirm(key, selected.filter(|id| is_clone(&context, *id)))
             }

@@ -12,7 +12,7 @@ use ratatui::widgets::Padding;
 
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::{
-    Change, Operation, OperationKind, Plan, PlannedDroplets, Selection, change_to_count,
+    Change, Kind, Operation, OperationKind, Plan, PlannedDroplets, Selection, change_to_count,
 };
 use crate::control::worker::{ClusterState, Command, ConnectionState};
 use crate::io::cloud::ApiRequest;
@@ -102,7 +102,7 @@ struct ConfirmedEffect {
 
 /// Asks whether to run an operation of the kind with this key, on this droplet if it is about one.
 pub fn confirm(key: &str, droplet: Option<DropletId>) -> Vec<Effect> {
-    vec![match Change::of_key(key, droplet) {
+    vec![match Change::of_key(Kind::from_key(key), droplet) {
         Some(change) => Effect::overlay(Confirm::new(Question::Operate(change))),
         None => Effect::Toast(Level::Info, "Select a droplet first".to_owned()),
     }]
@@ -311,7 +311,8 @@ impl Confirm {
 /// Plans an operation, or explains why that is impossible at the moment.
 fn plan(context: &Context, change: &Change) -> Result<Plan, String> {
     // A release is queued behind the running operation, and a pause does not have to wait.
-    let is_allowed_meanwhile = change.kind().is_of_release() || change.kind().is_of_pause();
+    let is_allowed_meanwhile =
+        change.kind().id().is_of_release() || change.kind().id().is_of_pause();
     if context.cluster.is_operating() && !is_allowed_meanwhile {
         let time =
             RunningOperation::find(context).map(|running| format!(" ({})", running.time(context)));

@@ -33,7 +33,7 @@ impl<'a> RunningOperation<'a> {
         };
 
         let mut title = operation.kind.activity.to_owned();
-        if operation.kind == OperationKind::REPLACE
+        if operation.kind.id().is_release_step()
             && let Some(observation) = &context.cluster.observation
             && let Some(release) = describe_release(observation)
         {
@@ -64,7 +64,7 @@ impl<'a> RunningOperation<'a> {
         match self.state.reason.as_str() {
             "" => String::new(),
             // The title says it all.
-            _ if self.state.kind.is_of_release() => String::new(),
+            _ if self.state.kind.id().is_of_release() => String::new(),
             reason => {
                 format!("{reason} (at {})", clock(self.state.started_at, &context.options.zone))
             }

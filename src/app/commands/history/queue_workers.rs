@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::json;
 
 use crate::control::journal::{Record, RecordKind};
-use crate::control::scaling::{OperationKind, Phase};
+use crate::control::scaling::{Kind, OperationKind, Phase};
 
 /// Finds the operations that only delete queue workers. It remembers those that have not ended, for
 /// the next records.
@@ -25,7 +25,7 @@ impl LaterDeletions {
         let mut later_deletions = BTreeSet::new();
         for record in &*records {
             let Some(id) = &record.operation else { continue };
-            if record.kind.as_deref() != Some(OperationKind::DOWN.key) {
+            if record.operation_kind() != Kind::Down {
                 continue;
             }
             self.track(id, record);

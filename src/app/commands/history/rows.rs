@@ -11,7 +11,7 @@ use super::queue_workers::is_phase;
 use crate::app::commands::text::{Cell, colored, plain};
 use crate::app::program::console::{Ink, Style, safe};
 use crate::control::journal::{Record, RecordKind};
-use crate::control::scaling::{OperationKind, Phase};
+use crate::control::scaling::{Kind, Phase};
 use crate::io::cloud::{ActionStatus, DropletAction};
 use crate::model::cluster::{ScalingRecord, elapsed, format_duration};
 use crate::model::release::PastRelease;
@@ -40,8 +40,8 @@ struct RecordedOperation<'a> {
 impl RecordedOperation<'_> {
     /// Returns the droplets that a scale-down has left to finish their jobs.
     fn left_to_drain(&self) -> Vec<u64> {
-        let kind = self.last.kind.as_deref().and_then(OperationKind::find);
-        let is_removal = kind == Some(OperationKind::DOWN) && self.last.event == RecordKind::Ended;
+        let is_removal =
+            self.last.operation_kind() == Kind::Down && self.last.event == RecordKind::Ended;
         if !is_removal {
             return Vec::new();
         }
@@ -61,8 +61,7 @@ impl RecordedOperation<'_> {
     /// The row of a release stands for all of its steps that went well, and for the one that only
     /// gave its verdict.
     fn is_covered_by(&self, releases: &[&PastRelease]) -> bool {
-        let kind = self.last.kind.as_deref().and_then(OperationKind::find);
-        if !kind.is_some_and(OperationKind::is_of_release) {
+        if !self.last.operation_kind().is_of_release() {
             return false;
         }
         let mut earlier = releases.iter().take_while(|release| release.record.at <= self.last.at);
@@ -125,7 +124,7 @@ fn join_removals<'a>(
             }
         }
 
-        let is_recovery = operation.last.kind.as_deref() == Some(OperationKind::RECOVER.key);
+        let is_recovery = operation.last.operation_kind() == Kind::Recover;
         if is_recovery && !finished_scale_downs.is_empty() {
             for &scale_down in &finished_scale_downs {
                 joined[scale_down].ended_at = operation.ended_at;

@@ -101,7 +101,7 @@ fn plan(
 fn failed_operation(series: &RebootSeries) -> Option<Failure> {
     let state = series.failed.as_ref()?;
     let outcome = scale::outcome(state);
-    let text = if state.kind.is_recovery() {
+    let text = if state.kind.id().is_recovery() {
         format!("cannot finish an earlier operation, so nothing else was started: {outcome}")
     } else {
         format!("stopped at {}: {outcome}", series.waiting.front()?.name)

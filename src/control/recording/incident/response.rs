@@ -4,7 +4,7 @@
 use super::coverage::LAG_STEPS;
 use super::{ANOMALY_STEPS, Evidence, Group, LONG_STEPS};
 use crate::control::recording::{Lane, LaneState};
-use crate::control::scaling::OperationKind;
+use crate::control::scaling::Kind;
 
 /// The periods in which operations were running.
 pub struct Operations {
@@ -15,8 +15,8 @@ pub struct Operations {
 impl Operations {
     pub fn new(evidence: &Evidence) -> Self {
         Self {
-            adding: Periods::new(evidence, OperationKind::UP),
-            removing: Periods::new(evidence, OperationKind::DOWN),
+            adding: Periods::new(evidence, Kind::Up),
+            removing: Periods::new(evidence, Kind::Down),
         }
     }
 }
@@ -25,8 +25,8 @@ impl Operations {
 struct Periods(Vec<[i64; 2]>);
 
 impl Periods {
-    fn new(evidence: &Evidence, kind: &OperationKind) -> Self {
-        let is_of_kind = |key: &str| key == kind.key || key == OperationKind::RECOVER.key;
+    fn new(evidence: &Evidence, kind: Kind) -> Self {
+        let is_of_kind = |key: &str| [kind, Kind::Recover].contains(&Kind::from_key(key));
 
         let mut periods = Vec::<[i64; 2]>::new();
         for event in &evidence.events {

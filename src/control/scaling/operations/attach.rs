@@ -1,36 +1,19 @@
 //! Puts a droplet back behind the load balancer, and waits until it is healthy. If it is not, it
 //! stays there: the load balancer sends it no requests until it passes its health check.
 
-use crate::compat::scaling as released;
 use crate::control::scaling::droplet::balancer::HealthResults;
 use crate::control::scaling::droplet::outside;
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
 use crate::control::scaling::result::{DropletResult, OperationError};
 use crate::control::scaling::run::Run;
-use crate::control::scaling::{Change, OperationKind, Phase, Plan};
+use crate::control::scaling::{Change, Plan};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
     ClusterSpec, DETACHED_TAG, Droplet, DropletId, LoadBalancer, MAX_MEMBERS_BY_ID, Member,
     Membership, PROTECT_TAG, Problem, RETIRED_TAG, UNPREPARED_TAG, plural, short_list,
 };
 use crate::model::findings::attach_command;
-use crate::model::policy::{NotChanged, Refusal, ScalingAction};
-
-impl OperationKind {
-    /// Puts a droplet back behind the load balancer.
-    pub const ATTACH: &'static Self = &Self {
-        key: "attach",
-        name: "Attaching",
-        activity: "Putting a droplet behind the load balancer",
-        title: "Put behind the load balancer",
-        button: "put back",
-        questions: ["Put it back?", "Put them back?"],
-        direction: ScalingAction::Up,
-        is_scaling: false,
-        phases: &[Phase::Lock, Phase::Attach, Phase::Cleanup, Phase::Health],
-        request: |droplet| droplet.map(released::Change::Attach),
-    };
-}
+use crate::model::policy::{NotChanged, Refusal};
 
 /// Plans to put this droplet back.
 pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {

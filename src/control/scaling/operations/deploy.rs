@@ -6,33 +6,17 @@ use std::time::Duration;
 use crate::control::scaling::plan::{PlanContext, UPGRADE_OTHERS, format_price};
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run};
-use crate::control::scaling::{Change, OperationKind, Phase, Plan, host_name, release_tags};
+use crate::control::scaling::{Change, Phase, Plan, host_name, release_tags};
 use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{
     Droplet, Member, Observation, Release, ReleaseKind, Role, SnapshotProof, Verdict,
     deploying_tag, format_duration, plural, renewing_tag, short_list,
 };
-use crate::model::policy::{NotReleased, Refusal, ScalingAction};
+use crate::model::policy::{NotReleased, Refusal};
 use crate::model::release::{
     Deployment, ReleaseStart, Rollout, deploy_command, is_replaceable, release_batches,
     release_step_duration,
 };
-
-impl OperationKind {
-    /// Starts a release, or rolls it back.
-    pub const DEPLOY: &'static Self = &Self {
-        key: "deploy",
-        name: "Release",
-        activity: "Starting a release",
-        title: "Release",
-        button: "start",
-        questions: ["Release it?"; 2],
-        direction: ScalingAction::NoChange,
-        is_scaling: false,
-        phases: &[Phase::Lock, Phase::Mark],
-        request: |_| None,
-    };
-}
 
 impl Deployment {
     /// Returns the title of its confirmation.

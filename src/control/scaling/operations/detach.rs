@@ -1,32 +1,15 @@
 //! Takes a droplet out of the load balancer, for example to debug it. It keeps running.
 
-use crate::compat::scaling as released;
 use crate::control::scaling::droplet::outside::{self, check_minimum, needs_protection};
 use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{DropletResult, OperationError};
 use crate::control::scaling::run::Run;
-use crate::control::scaling::{Change, OperationKind, Phase, Plan};
+use crate::control::scaling::{Change, Plan};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
     DETACHED_TAG, DropletId, LoadBalancer, Member, Membership, Observation, PROTECT_TAG, Role,
 };
-use crate::model::policy::{NotChanged, Refusal, ScalingAction};
-
-impl OperationKind {
-    /// Takes a droplet out of the load balancer.
-    pub const DETACH: &'static Self = &Self {
-        key: "detach",
-        name: "Detaching",
-        activity: "Taking a droplet out of the load balancer",
-        title: "Take out of the load balancer",
-        button: "take out",
-        questions: ["Take it out?"; 2],
-        direction: ScalingAction::Down,
-        is_scaling: false,
-        phases: &[Phase::Lock, Phase::Mark, Phase::Detach],
-        request: |droplet| droplet.map(released::Change::Detach),
-    };
-}
+use crate::model::policy::{NotChanged, Refusal};
 
 /// Plans to take this droplet out of the load balancer.
 pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {

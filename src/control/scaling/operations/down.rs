@@ -3,7 +3,6 @@
 
 use std::borrow::Cow;
 use std::fmt::{Display, Write};
-use std::ptr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -12,7 +11,6 @@ use serde::Serialize;
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::Instant;
 
-use crate::compat::scaling as released;
 use crate::control::scaling::droplet::leave::{Removal, RemovalOptions};
 use crate::control::scaling::droplet::{Form, TaggedClone};
 use crate::control::scaling::plan::{
@@ -20,66 +18,13 @@ use crate::control::scaling::plan::{
 };
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
 use crate::control::scaling::run::{DropletWork, Run};
-use crate::control::scaling::{Change, OperationKind, Phase, Plan, Selection};
+use crate::control::scaling::{Change, Plan, Selection};
 use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{
     Cost, Droplet, DropletId, FailureClass, Health, Intake, Member, Observation, REBOOTING_TAG,
     Role,
 };
-use crate::model::policy::{NotRemovable, Refusal, ScalingAction};
-
-impl OperationKind {
-    pub const DOWN: &'static Self = &Self {
-        key: "down",
-        name: "Scale-down",
-        activity: "Scaling down",
-        title: "Scale down",
-        button: "remove",
-        questions: ["Remove it?", "Remove them?"],
-        direction: ScalingAction::Down,
-        is_scaling: true,
-        phases: &[
-            Phase::Lock,
-            Phase::Mark,
-            Phase::Detach,
-            Phase::Drain,
-            Phase::Shutdown,
-            Phase::Delete,
-            Phase::Cleanup,
-        ],
-        request: |droplet| {
-            Some(released::Change::Down(
-                droplet.map_or(Selection::Count(1), |droplet| Selection::Droplets(vec![droplet])),
-            ))
-        },
-    };
-
-    pub(crate) const START_DRAINING: &'static Self = &START_DRAINING;
-    pub(crate) const REMOVE_IDLE: &'static Self = &REMOVE_IDLE;
-
-    pub(crate) fn only_starts_draining(&self) -> bool {
-        ptr::eq(self, Self::START_DRAINING)
-    }
-
-    pub(crate) fn removes_idle(&self) -> bool {
-        ptr::eq(self, Self::REMOVE_IDLE)
-    }
-}
-
-/// The first part of scaling down for queue workers, which leaves them to finish their jobs. Both
-/// parts are equal to the whole, since they are one operation for people. They are statics, so that
-/// their addresses identify them.
-static START_DRAINING: OperationKind =
-    OperationKind { phases: &[Phase::Lock, Phase::Mark], ..*OperationKind::DOWN };
-
-/// The second part, after their last jobs.
-static REMOVE_IDLE: OperationKind = OperationKind {
-    activity: "Removing idle queue workers",
-    // The first part has changed the number of droplets that serve.
-    direction: ScalingAction::NoChange,
-    phases: &[],
-    ..*OperationKind::DOWN
-};
+use crate::model::policy::{NotRemovable, Refusal};
 
 /// The operation ended before it worked on the clone.
 const UNCHANGED: ResultText = ResultText::unfinished(["was not changed", "were not changed"]);

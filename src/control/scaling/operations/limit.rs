@@ -4,26 +4,10 @@
 use crate::control::scaling::plan::{PlanContext, UPGRADE_OTHERS};
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
 use crate::control::scaling::run::Run;
-use crate::control::scaling::{Change, OperationKind, Phase, Plan};
+use crate::control::scaling::{Change, Phase, Plan};
 use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{MAX_MEMBERS_BY_ID, Membership, Observation, TemporaryLimits, plural};
-use crate::model::policy::{Limits, Refusal, ScalingAction};
-
-impl OperationKind {
-    /// Sets limits for a while, or ends them.
-    pub const LIMIT: &'static Self = &Self {
-        key: "limits",
-        name: "Change of the limits",
-        activity: "Changing the limits",
-        title: "Change the limits",
-        button: "change",
-        questions: ["Change them?"; 2],
-        direction: ScalingAction::NoChange,
-        is_scaling: false,
-        phases: &[Phase::Cleanup],
-        request: |_| None,
-    };
-}
+use crate::model::policy::{Limits, Refusal};
 
 const SET: ResultText = ResultText::new(["apply on every machine"; 2]);
 const ENDED: ResultText = ResultText::new(["have ended"; 2]);

@@ -1,6 +1,6 @@
-//! The kinds of operations, one file for each: its words, its plan with the price, and the steps of
-//! `droplet` that it is composed of. A new kind is a file here, a variant of [`Change`], and a key
-//! or a command that requests it.
+//! The kinds of operations, one file for each: its plan with the price, and the steps of `droplet`
+//! that it is composed of. A new kind is a file here, a variant of [`Change`], its words in `kind`,
+//! and a key or a command that requests it.
 
 mod attach;
 pub(super) mod deploy;
@@ -26,7 +26,7 @@ use super::droplet::balancer::HealthResults;
 use super::plan::PlanContext;
 use super::result::{DropletResult, OperationError};
 use super::run::{BackoffScope, Pace, Reads, Run, RunOptions};
-use super::{Operation, OperationKind, Plan, PlanOptions};
+use super::{Kind, Operation, OperationKind, Plan, PlanOptions};
 use crate::io::cloud::RebootMethod;
 use crate::model::cluster::{ClusterSpec, DropletId, Member, Observation, Pause, TemporaryLimits};
 use crate::model::policy::{Policy, Refusal};
@@ -73,48 +73,20 @@ pub enum Selection {
     Droplets(Vec<DropletId>),
 }
 
-impl OperationKind {
-    /// The kinds of 0.2.0, which the service counts.
-    pub const ALL: [&'static Self; 10] = [
-        Self::UP,
-        Self::DOWN,
-        Self::RECOVER,
-        Self::DETACH,
-        Self::ATTACH,
-        Self::POWER_ON,
-        Self::DEPLOY,
-        Self::REPLACE,
-        Self::LIMIT,
-        Self::ROLL,
-    ];
-
-    pub fn find(key: &str) -> Option<&'static Self> {
-        Self::ALL.into_iter().find(|kind| kind.key == key)
-    }
-
-    /// Also finds the kinds that were added later.
-    pub(crate) fn find_any(key: &str) -> Option<&'static Self> {
-        let later = [Self::REBOOT, Self::POWER_CYCLE];
-        Self::ALL.into_iter().chain(later).find(|kind| kind.key == key)
-    }
-}
-
 impl Change {
     /// Returns what the key or command of this kind asks for while this droplet is selected.
-    pub(crate) fn of_key(key: &str, droplet: Option<DropletId>) -> Option<Self> {
-        let candidates = match droplet {
-            None => vec![Self::Up(1), Self::Down(Selection::Count(1))],
-            Some(id) => vec![
-                Self::Up(1),
-                Self::Down(Selection::Droplets(vec![id])),
-                Self::Detach(id),
-                Self::Attach(id),
-                Self::PowerOn(id),
-                Self::Reboot(id, RebootMethod::Graceful),
-                Self::Reboot(id, RebootMethod::PowerCycle),
-            ],
-        };
-        candidates.into_iter().find(|change| change.kind().key == key)
+    pub(crate) fn of_key(kind: Kind, droplet: Option<DropletId>) -> Option<Self> {
+        match (kind, droplet) {
+            (Kind::Up, _) => Some(Self::Up(1)),
+            (Kind::Down, None) => Some(Self::Down(Selection::Count(1))),
+            (Kind::Down, Some(id)) => Some(Self::Down(Selection::Droplets(vec![id]))),
+            (Kind::Detach, Some(id)) => Some(Self::Detach(id)),
+            (Kind::Attach, Some(id)) => Some(Self::Attach(id)),
+            (Kind::PowerOn, Some(id)) => Some(Self::PowerOn(id)),
+            (Kind::Reboot, Some(id)) => Some(Self::Reboot(id, RebootMethod::Graceful)),
+            (Kind::PowerCycle, Some(id)) => Some(Self::Reboot(id, RebootMethod::PowerCycle)),
+            _ => None,
+        }
     }
 
     pub fn kind(&self) -> &'static OperationKind {

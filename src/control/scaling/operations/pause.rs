@@ -3,37 +3,10 @@
 use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::Run;
-use crate::control::scaling::{
-    Change, OperationKind, Phase, Plan, PlannedDroplet, PlannedDroplets,
-};
+use crate::control::scaling::{Change, Phase, Plan, PlannedDroplet, PlannedDroplets};
 use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{Observation, Pause};
-use crate::model::policy::{Refusal, ScalingAction};
-
-impl OperationKind {
-    pub(crate) const PAUSE: &'static Self = &Self {
-        key: "pause",
-        name: "Pause",
-        activity: "Pausing autoscaling",
-        title: "Pause autoscaling",
-        button: "pause",
-        questions: ["Pause it?"; 2],
-        direction: ScalingAction::NoChange,
-        is_scaling: false,
-        phases: &[Phase::Cleanup],
-        request: |_| None,
-    };
-
-    pub(crate) const RESUME: &'static Self = &Self {
-        key: "resume",
-        name: "End of the pause",
-        activity: "Ending the pause",
-        title: "End the pause",
-        button: "end it",
-        questions: ["End it?"; 2],
-        ..*Self::PAUSE
-    };
-}
+use crate::model::policy::Refusal;
 
 /// Returns the tags that this pause replaces, including expired and lost ones.
 fn replaced_pause_tags(

@@ -1,30 +1,14 @@
 //! Powers a droplet on. If it is behind the load balancer, this waits until it is healthy.
 
-use crate::compat::scaling as released;
 use crate::control::scaling::droplet::{Form, power};
 use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
 use crate::control::scaling::run::Run;
-use crate::control::scaling::{Change, OperationKind, Phase, Plan};
+use crate::control::scaling::{Change, Plan};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::DropletId;
 use crate::model::findings::power_on_command;
-use crate::model::policy::{NotChanged, Refusal, ScalingAction};
-
-impl OperationKind {
-    pub const POWER_ON: &'static Self = &Self {
-        key: "power_on",
-        name: "Power-on",
-        activity: "Powering a droplet on",
-        title: "Power on",
-        button: "power on",
-        questions: ["Power it on?"; 2],
-        direction: ScalingAction::Up,
-        is_scaling: false,
-        phases: &[Phase::Lock, Phase::Boot, Phase::Health],
-        request: |droplet| droplet.map(released::Change::PowerOn),
-    };
-}
+use crate::model::policy::{NotChanged, Refusal};
 
 const ON: ResultText = ResultText::new(["is on"; 2]);
 

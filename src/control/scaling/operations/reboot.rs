@@ -8,45 +8,13 @@ use crate::control::scaling::result::{
     Done, DropletResult, HOW_TO_PUT_BACK, OperationError, ResultText,
 };
 use crate::control::scaling::run::{DropletWork, Run};
-use crate::control::scaling::{Change, OperationKind, Phase, Plan};
+use crate::control::scaling::{Change, Plan};
 use crate::io::cloud::{ApiRequest, RebootMethod};
 use crate::model::cluster::{
     Droplet, DropletId, FailureClass, LoadBalancer, Member, Membership, Observation,
 };
-use crate::model::policy::{NotChanged, NotReleased, Refusal, ScalingAction};
+use crate::model::policy::{NotChanged, NotReleased, Refusal};
 use crate::util::advice;
-
-impl OperationKind {
-    pub(crate) const REBOOT: &'static Self = &Self {
-        key: "reboot",
-        name: "Reboot",
-        activity: "Rebooting a droplet",
-        title: "Reboot",
-        button: "reboot",
-        questions: ["Reboot it?"; 2],
-        direction: ScalingAction::NoChange,
-        is_scaling: false,
-        phases: &[
-            Phase::Lock,
-            Phase::Detach,
-            Phase::Drain,
-            Phase::Boot,
-            Phase::Attach,
-            Phase::Health,
-        ],
-        request: |_| None,
-    };
-
-    pub(crate) const POWER_CYCLE: &'static Self = &Self {
-        key: "power_cycle",
-        name: "Power cycle",
-        activity: "Power-cycling a droplet",
-        title: "Cut the power",
-        button: "cut the power",
-        questions: ["Cut its power?"; 2],
-        ..*Self::REBOOT
-    };
-}
 
 const REBOOTED: ResultText = ResultText::new(["was rebooted and is back in service"; 2]);
 const REBOOTED_OUTSIDE: ResultText = ResultText::new(["was rebooted and stays out of service"; 2]);

@@ -11,7 +11,6 @@ use futures::{FutureExt, future};
 
 use super::down::{Departure, marked_removal_requests};
 use super::replace::is_broken;
-use crate::compat::scaling as released;
 use crate::control::scaling::droplet::balancer::HealthResults;
 use crate::control::scaling::droplet::join::Readiness;
 use crate::control::scaling::droplet::leave::{FINISHING, REMOVED, RemovalOptions};
@@ -19,30 +18,14 @@ use crate::control::scaling::droplet::{TaggedClone, creation, join, outside, reb
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
 use crate::control::scaling::result::{DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Leftover, Run};
-use crate::control::scaling::{Change, OperationKind, Plan};
+use crate::control::scaling::{Change, Plan};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, FailureClass, Member, Observation, OperationTag,
     REBOOTING_TAG, Release, Stage, UNPREPARED_TAG, elapsed, legacy, parse_replaces,
 };
-use crate::model::policy::{Refusal, ScalingAction};
+use crate::model::policy::Refusal;
 use crate::model::release::Rollout;
-
-impl OperationKind {
-    /// Finishes or undoes unfinished operations.
-    pub const RECOVER: &'static Self = &Self {
-        key: "recover",
-        name: "Recovery",
-        activity: "Resuming an earlier operation",
-        title: "Finish interrupted operations",
-        button: "finish",
-        questions: ["Finish it?", "Finish them?"],
-        direction: ScalingAction::NoChange,
-        is_scaling: true,
-        phases: &[],
-        request: |_| Some(released::Change::Recover),
-    };
-}
 
 /// Returns the clones with an unfinished operation, or none while a controller works on the
 /// cluster.

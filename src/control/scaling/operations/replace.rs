@@ -13,42 +13,16 @@ use crate::control::scaling::old_snapshots::delete_old_snapshots;
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run, batch};
-use crate::control::scaling::{Change, OperationKind, Phase, Plan, release_tags};
+use crate::control::scaling::{Change, Phase, Plan, release_tags};
 use crate::model::cluster::{
     DropletId, FailureClass, Member, Observation, OperationTag, RETIRED_TAG, ReleaseFailure,
     ReleaseRecord, Verdict, replaces_tag,
 };
-use crate::model::policy::{NotReleased, Refusal, ScalingAction};
+use crate::model::policy::{NotReleased, Refusal};
 use crate::model::release::{
     NextStep, Rollout, StepAction, Waiting, describe_end, droplet_names, next_step, remark_on_times,
 };
 use crate::util::text::capitalize;
-
-impl OperationKind {
-    /// Makes the next step of a release.
-    pub const REPLACE: &'static Self = &Self {
-        key: "replace",
-        name: "Release step",
-        activity: "Releasing a new version",
-        title: "Continue the release",
-        button: "continue",
-        questions: ["Continue?"; 2],
-        direction: ScalingAction::NoChange,
-        is_scaling: true,
-        phases: &[],
-        request: |_| None,
-    };
-
-    pub(crate) const ROLL_BACK: &'static Self = &ROLLBACK;
-
-    pub(crate) fn is_rolling_back(&self) -> bool {
-        std::ptr::eq(self, Self::ROLL_BACK)
-    }
-}
-
-/// A step after the new version has failed. It is equal to any other step.
-static ROLLBACK: OperationKind =
-    OperationKind { direction: ScalingAction::Down, ..*OperationKind::REPLACE };
 
 /// Returns the step to make now, or why there is none.
 fn next_action(context: &PlanContext<'_>) -> Result<StepAction, Refusal> {

@@ -12,33 +12,10 @@ use crate::control::scaling::droplet::outside::{self, STAYED_OUT};
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets};
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run};
-use crate::control::scaling::{Change, OperationKind, Phase, Plan};
+use crate::control::scaling::{Change, Phase, Plan};
 use crate::model::cluster::{Droplet, DropletId, FailureClass, Member, Observation, ROLLING_TAG};
-use crate::model::policy::{Refusal, ScalingAction};
+use crate::model::policy::Refusal;
 use crate::model::release::droplet_names;
-
-impl OperationKind {
-    /// Runs a command on droplets while they get no requests.
-    pub const ROLL: &'static Self = &Self {
-        key: "run",
-        name: "Rolling command",
-        activity: "Running a command outside the load balancer",
-        title: "Run a command",
-        button: "run",
-        questions: ["Run it?"; 2],
-        direction: ScalingAction::NoChange,
-        is_scaling: false,
-        phases: &[
-            Phase::Lock,
-            Phase::Detach,
-            Phase::Drain,
-            Phase::Command,
-            Phase::Attach,
-            Phase::Health,
-        ],
-        request: |_| None,
-    };
-}
 
 /// A task for some droplets.
 #[derive(Clone)]

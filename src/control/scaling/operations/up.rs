@@ -4,43 +4,20 @@
 use futures::future;
 use tokio::sync::Semaphore;
 
-use crate::compat::scaling as released;
 use crate::control::scaling::droplet::join;
 use crate::control::scaling::plan::{
     CostChange, PlanContext, PlannedDroplets, format_price, with_lock,
 };
 use crate::control::scaling::result::{DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run, batch, lock};
-use crate::control::scaling::{Change, OperationKind, Phase, Plan, PlanOptions};
+use crate::control::scaling::{Change, Plan, PlanOptions};
 use crate::io::cloud::{ApiRequest, DynCloud, NewDroplet};
 use crate::model::cluster::{
     ClusterSpec, Cost, Droplet, Image, Intake, MAX_NEW_DROPLETS, Membership, Observation,
     OperationTag, UNPREPARED_TAG, elapsed, format_duration, free_clone_names,
 };
 use crate::model::findings::firewall_gaps;
-use crate::model::policy::{Refusal, ScalingAction};
-
-impl OperationKind {
-    pub const UP: &'static Self = &Self {
-        key: "up",
-        name: "Scale-up",
-        activity: "Scaling up",
-        title: "Scale up",
-        button: "add",
-        questions: ["Add it?", "Add them?"],
-        direction: ScalingAction::Up,
-        is_scaling: true,
-        phases: &[
-            Phase::Lock,
-            Phase::Create,
-            Phase::Boot,
-            Phase::Attach,
-            Phase::Health,
-            Phase::Cleanup,
-        ],
-        request: |_| Some(released::Change::Up(1)),
-    };
-}
+use crate::model::policy::Refusal;
 
 /// Plans to add this many clones, or as many as possible. Refuses if none is possible.
 pub fn plan(count: usize, context: &PlanContext<'_>) -> Result<Plan, Refusal> {

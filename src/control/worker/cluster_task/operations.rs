@@ -8,7 +8,7 @@ use tokio::task::JoinError;
 use super::{ClusterJob, ClusterTask};
 use crate::control::next::{BlockReason, Goal, Next, allows_next};
 use crate::control::scaling::{
-    Change, ConfirmedRelease, Operation, OperationKind, OperationState, Outcome, Reporter,
+    Change, ConfirmedRelease, Kind, Operation, OperationKind, OperationState, Outcome, Reporter,
 };
 use crate::control::worker::{ClusterState, Evaluation, EventKind};
 use crate::model::cluster::Observation;
@@ -21,7 +21,7 @@ impl ClusterTask<'_> {
             self.log_refusal(&operation, refusal);
             return;
         }
-        if operation.kind().is_of_pause() {
+        if operation.kind().id().is_of_pause() {
             self.run_beside(operation);
             return;
         }
@@ -36,7 +36,7 @@ impl ClusterTask<'_> {
         }
 
         // Autoscaling would often be in the way of a release, so a release may wait for its turn.
-        let is_deployment = operation.kind() == OperationKind::DEPLOY;
+        let is_deployment = operation.kind().id() == Kind::Deploy;
         let may_wait = is_deployment && self.inbox.queued.is_none();
         if self.operation.is_some() && !may_wait {
             self.log_refusal(&operation, Refusal::InFlight { host: None, lock_expires_in: None });
@@ -187,11 +187,11 @@ impl ClusterTask<'_> {
 
     fn start(&mut self, operation: Operation) {
         let kind = operation.kind();
-        if kind == OperationKind::DEPLOY {
+        if kind.id() == Kind::Deploy {
             self.changes.is_release_own = true;
         }
         // A release only logs the results of its steps.
-        if !kind.is_of_release() {
+        if !kind.id().is_of_release() {
             self.log(EventKind::OperationStarted {
                 kind,
                 droplet: operation.change.droplet(),
@@ -218,7 +218,7 @@ impl ClusterTask<'_> {
     pub(super) fn record_end(&mut self, operation: &OperationState) {
         let Some(outcome) = operation.outcome.clone() else { return };
         let is_counted = match outcome {
-            Outcome::Done(_) => !operation.kind.removes_idle(),
+            Outcome::Done(_) => operation.kind.id() != Kind::RemoveIdle,
             Outcome::Refused(_) => false,
             Outcome::Failed(_) => true,
         };
@@ -228,7 +228,7 @@ impl ClusterTask<'_> {
         }
 
         let kind = self.logged_kind(operation, &outcome);
-        if kind == OperationKind::DEPLOY && !outcome.is_done() {
+        if kind.id() == Kind::Deploy && !outcome.is_done() {
             self.changes.is_release_own = false;
         }
         self.log(EventKind::OperationEnded { kind, droplet: operation.droplet(), outcome });
@@ -241,7 +241,7 @@ impl ClusterTask<'_> {
             return OperationKind::START_DRAINING;
         }
 
-        if operation.kind == OperationKind::REPLACE
+        if operation.kind.id().is_release_step()
             && let Some(observation) = &self.state.observation
             && let Some(release) = observation.release_record()
             && release.has_failed()
@@ -287,7 +287,7 @@ impl ClusterTask<'_> {
 }
 
 fn may_follow(next: &Operation, ended: &OperationState) -> bool {
-    next.kind().is_of_release() || allows_next(ended)
+    next.kind().id().is_of_release() || allows_next(ended)
 }
 
 /// Marks an operation as failed if its task crashed before it could report the result.

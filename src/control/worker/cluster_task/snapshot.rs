@@ -6,7 +6,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use super::{ClusterJob, ClusterTask};
-use crate::control::scaling::{ConfirmedRelease, OperationKind, Outcome};
+use crate::control::scaling::{ConfirmedRelease, Kind, OperationKind, Outcome};
 use crate::control::setup::{SNAPSHOT_TIME, SetupError, SnapshotTaker};
 use crate::control::worker::{ClusterState, EventKind, event};
 use crate::io::cloud::ConsistentCloud;
@@ -23,7 +23,7 @@ impl ClusterTask<'_> {
             return;
         }
         if let Some(queued) = &self.inbox.queued
-            && queued.kind() == OperationKind::DEPLOY
+            && queued.kind().id() == Kind::Deploy
         {
             self.inbox.queued = None;
             self.log(EventKind::OperationDropped(OperationKind::DEPLOY));

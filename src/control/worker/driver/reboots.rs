@@ -68,7 +68,7 @@ impl Driver<'_> {
                 series.waiting.pop_front();
                 continue;
             };
-            if !state.kind.is_recovery() {
+            if !state.kind.id().is_recovery() {
                 series.operations.push(state.clone());
             }
             let Some(Outcome::Done(text)) = &state.outcome else {
@@ -132,7 +132,7 @@ impl Driver<'_> {
         }
 
         let last = operations.pop().ok_or(DriverError::Stopped)?;
-        let was_stopped_after_recovery = last.kind.is_recovery() && allows_next(&last);
+        let was_stopped_after_recovery = last.kind.id().is_recovery() && allows_next(&last);
         if was_stopped_after_recovery {
             return Err(DriverError::Stopped);
         }

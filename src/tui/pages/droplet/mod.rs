@@ -107,7 +107,7 @@ impl DropletPage {
     }
 
     fn is_possible(&self, kind: &OperationKind, context: &Context) -> bool {
-        let Some(change) = Change::of_key(kind.key, Some(self.id)) else { return false };
+        let Some(change) = Change::of_key(kind.id(), Some(self.id)) else { return false };
         change.droplet() == Some(self.id)
             && matches!(context.cluster.plan_change(&change), Some(Ok(_)))
     }

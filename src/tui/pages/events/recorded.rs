@@ -133,7 +133,7 @@ fn restore(event: &RecordedEvent) -> EventKind {
 
     // The recording only keeps the level of an outcome.
     let (kind, outcome) = match event.level {
-        Level::Info if kind == OperationKind::DOWN => {
+        Level::Info if kind.id().is_scale_down() => {
             (OperationKind::START_DRAINING, Outcome::Done(text))
         }
         Level::Done => (kind, Outcome::Done(text)),

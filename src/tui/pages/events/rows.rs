@@ -11,7 +11,7 @@ use unicode_width::UnicodeWidthStr;
 
 use super::recorded::{heading, is_of_final_logs, steps};
 use crate::control::recording::Incident;
-use crate::control::scaling::{OperationKind, Outcome};
+use crate::control::scaling::{Kind, Outcome};
 use crate::control::worker::{Event, EventKind};
 use crate::model::cluster::{DropletId, ScalingRecord};
 use crate::model::policy::ScalingAction;
@@ -75,7 +75,7 @@ impl EventRow {
             return Wording { marked_by: end, text: end.text(), extra: "" };
         };
 
-        if [OperationKind::UP, OperationKind::DOWN].contains(kind) {
+        if matches!(kind.id().whole(), Kind::Up | Kind::Down) {
             Wording { marked_by: start, text: context.sentence(reason), extra: result }
         } else {
             Wording { marked_by: end, text: context.sentence(result), extra: reason }
@@ -131,15 +131,15 @@ fn symbol(context: &Context, event: &Event) -> (&'static str, Style) {
 pub fn join_operations(events: impl IntoIterator<Item = Event>) -> Vec<EventRow> {
     // An end has its own row until its start is found. That leaves `None`, so indices stay valid.
     let mut rows = Vec::<Option<EventRow>>::new();
-    let mut unmatched_ends = BTreeMap::<&str, usize>::new();
+    let mut unmatched_ends = BTreeMap::<Kind, usize>::new();
     for event in events {
         let mut row = EventRow::new(event);
         match &row.event.kind {
             EventKind::OperationEnded { kind, .. } => {
-                unmatched_ends.insert(kind.key, rows.len());
+                unmatched_ends.insert(kind.id().whole(), rows.len());
             }
             EventKind::OperationStarted { kind, .. } => {
-                if let Some(index) = unmatched_ends.remove(kind.key) {
+                if let Some(index) = unmatched_ends.remove(&kind.id().whole()) {
                     row.end = rows[index].take().map(|end| end.event);
                 }
             }

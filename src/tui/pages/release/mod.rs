@@ -225,7 +225,7 @@ impl<'a> Comparison<'a> {
         for event in newest_first.take_while(|event| event.at >= self.record.at) {
             if let EventKind::OperationEnded { kind, outcome, .. } = &event.kind
                 && let Outcome::Failed(text) = outcome
-                && kind.is_of_release()
+                && kind.id().is_of_release()
             {
                 return Some(Evidence {
                     title: "Last failure".to_owned(),

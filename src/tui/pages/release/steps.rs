@@ -131,7 +131,7 @@ impl Comparison<'_> {
         if matches!(progress.step, NextStep::Wait(Waiting::Lock(_)))
             && let Some(running) = RunningOperation::find(&self.context)
         {
-            if !running.state.kind.is_of_release() {
+            if !running.state.kind.id().is_of_release() {
                 return Some(format!("{} first", running.title));
             }
             return running.state.clones.iter().find_map(|clone| {
