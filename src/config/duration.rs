@@ -53,7 +53,12 @@ fn spell_out(text: &str) -> Option<String> {
         }
     }
 
-    // In `1h30`, the last number has the next smaller unit. `1h5` could be meant as 1.5 hours.
+    add_last_unit(text)
+}
+
+/// Turns `1h30` into `1h30m`, and `1m30` into `1m30s`. That takes two digits, because `1h5` could
+/// be meant as 1.5 hours.
+fn add_last_unit(text: String) -> Option<String> {
     let before_digits = text.trim_end_matches(|c: char| c.is_ascii_digit());
     let last_unit = before_digits.chars().last()?;
     let digit_count = text.len() - before_digits.len();

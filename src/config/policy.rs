@@ -11,7 +11,7 @@ use super::field::{Section, count, duration, flag, one_of, percent_or_off, thres
 use super::input::Input;
 use super::metrics::read_metrics;
 use super::schedule::{schedule, time_zone};
-use crate::model::cluster::{Metric, Timing, Unit};
+use crate::model::cluster::{Busy, Metric, Timing, Unit};
 use crate::model::policy::{ForecastMode, Policy, ScalingMode, Schedule, Thresholds};
 
 static TARGET: Section = Section {
@@ -247,7 +247,7 @@ fn read_thresholds(
                 field.variable(format!("SCALE_{direction}_WHEN_{}", metric.key()).to_uppercase());
         }
 
-        let rises_with_load = metric.is_busier(2.0, 1.0);
+        let rises_with_load = metric.busy() == Busy::High;
         let triggers_above = if is_up { rises_with_load } else { !rises_with_load };
         let side = if triggers_above { "above" } else { "below" };
         let doc =
@@ -290,7 +290,8 @@ fn convert_shares(
     down: &mut Thresholds,
 ) {
     for metric in Metric::ALL.into_iter().filter(|metric| metric.unit() == Unit::Percent) {
-        // Alone, a threshold for scaling down can really be below 1%.
+        // A threshold for scaling down can really be below 1%, so only the other two show that the
+        // user writes shares.
         if share(targets, metric).is_some() || share(up, metric).is_some() {
             convert_share(input, &TARGET, targets, metric);
             convert_share(input, &SCALE_UP, up, metric);
@@ -346,6 +347,7 @@ pub fn check_policy(input: &mut Input<'_>, policy: &Policy, timing: &Timing, nam
     if policy.min > policy.max {
         input.contradiction("min", "max", "min must not exceed max");
     }
+    // The first limits are `min` and `max` themselves.
     let scheduled_limits = policy.all_limits().skip(1);
     for limits in scheduled_limits {
         if limits.min > limits.max {

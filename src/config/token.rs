@@ -73,11 +73,12 @@ pub(crate) fn team_warning(flags: &Flags, environment: &Environment) -> Option<S
     let doctl_token = doctl::find(environment, None).ok().flatten();
     for name in TOKEN_VARIABLES {
         if let Some(text) = environment.variable(name) {
-            let ignored = describe_ignored_token(&extract(text), doctl_token, environment)?;
-            return Some(format!("using the token in {name}, {ignored}"));
+            let ignored = describe_ignored_token(&extract(text), doctl_token, environment);
+            return ignored.map(|ignored| format!("using the token in {name}, {ignored}"));
         }
     }
 
+    // No variable has a token. An empty one suggests that it was meant to have one.
     let empty = TOKEN_VARIABLES.into_iter().find(|name| environment.is_empty(name))?;
     let context = doctl_token?.context;
     Some(format!("{empty} is set but empty, so the token of the doctl context {context:?} is used"))
@@ -164,7 +165,8 @@ fn check(text: &str, origin: String, path: Option<&Path>) -> Result<Token, Token
 /// Finds the token in a text as people paste it: alone, in quotes, after a comment, or as
 /// `NAME=token`, such as in an `.env` file.
 fn extract(text: &str) -> String {
-    let variables = parse_env_file(text, |_| false).unwrap_or_default();
+    let ignore_mistakes = |_: &str| false;
+    let variables = parse_env_file(text, ignore_mistakes).unwrap_or_default();
     if let Some(token) = TOKEN_VARIABLES.into_iter().find_map(|name| variables.get(name)) {
         return token.clone();
     }

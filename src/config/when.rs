@@ -128,7 +128,8 @@ fn parse_moment(text: &str, purpose: TimeUse) -> Option<Moment> {
 /// Parses `now`, `now-2h`, `last 2h`, `for 2h` and `@1795845600`.
 fn parse_offset(text: &str, purpose: TimeUse) -> Option<Moment> {
     if let Some(seconds) = text.strip_prefix('@') {
-        return Timestamp::from_second(seconds.parse().ok()?).ok().map(Moment::Exact);
+        let unix_time = seconds.parse().ok()?;
+        return Timestamp::from_second(unix_time).ok().map(Moment::Exact);
     }
     if text.eq_ignore_ascii_case("now") {
         return Some(Moment::After(Duration::ZERO));
@@ -385,13 +386,17 @@ impl TimeWords {
         let today = zone.to_datetime(now).date();
 
         if let Some(days) = self.days_from_today {
-            return self.time_on(today.checked_add(days.days()).ok()?, zone);
+            let date = today.checked_add(days.days()).ok()?;
+            return self.time_on(date, zone);
         }
         if let Some(year) = self.year {
-            return self.time_on(Date::new(year, self.month?, self.day?).ok()?, zone);
+            let (Some(month), Some(day)) = (self.month, self.day) else { return None };
+            let date = Date::new(year, month, day).ok()?;
+            return self.time_on(date, zone);
         }
 
-        // `next Thursday` and `last Thursday` are never today.
+        // Search day by day for the nearest date that fits the words. `next Thursday` and
+        // `last Thursday` are never today.
         let distances =
             if self.direction.is_some() { 1..MAX_SEARCHED_DAYS } else { 0..MAX_SEARCHED_DAYS };
         distances
