@@ -88,14 +88,15 @@ impl View for LivePage {
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         // Notices take their rows from the charts, so that the droplets stay where they are.
-        let top = Constraint::Length((area.height / 4 + 2).min(13));
-        let [top, rest] = Layout::vertical([top, Constraint::Fill(1)]).areas(area);
+        let top_height = Constraint::Length((area.height / 4 + 2).min(13));
+        let [top, rest] = Layout::vertical([top_height, Constraint::Fill(1)]).areas(area);
         draw_top(frame, top, context);
 
         let table = DropletTable::new(context).with_columns(ColumnSet::Live);
         let min_program_rows = if rest.height < 12 { 0 } else { (rest.height / 4).max(5) };
         let room = rest.height - min_program_rows;
-        // Only the rows have a heading that names the filter.
+        // Filtered droplets are shown as a table, because panels have no heading to name the
+        // filter.
         let grid = if context.filter.is_empty() {
             PanelGrid::new(table.count(), rest.width, room)
         } else {
@@ -122,7 +123,10 @@ impl View for LivePage {
 }
 
 fn draw_top(frame: &mut Frame, area: Rect, context: &Context) {
-    let lines = notices(context, None, usize::from(area.height.saturating_sub(4)).clamp(1, 3));
+    const MIN_CHART_ROWS: u16 = 4;
+
+    let max_notices = area.height.saturating_sub(MIN_CHART_ROWS).clamp(1, 3);
+    let lines = notices(context, None, max_notices.into());
     let height = Constraint::Length(rows_of(&lines));
     let [text, charts] = Layout::vertical([height, Constraint::Fill(1)]).areas(area);
     frame.render_widget(Paragraph::new(lines), indented(text));

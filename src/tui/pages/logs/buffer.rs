@@ -106,6 +106,16 @@ fn trim<T>(lines: &mut VecDeque<T>, droplet: fn(&T) -> DropletId) {
         return;
     }
 
+    let ages = line_ages(lines, droplet);
+    let (_, &mut youngest_dropped, _) = ages.clone().select_nth_unstable(MAX_LINES);
+
+    // `retain` visits the lines in the order of `ages`.
+    let mut is_kept = ages.into_iter().map(|age| age < youngest_dropped);
+    lines.retain(|_| is_kept.next() == Some(true));
+}
+
+/// Returns the age of each line, in the order of the lines.
+fn line_ages<T>(lines: &VecDeque<T>, droplet: fn(&T) -> DropletId) -> Vec<LineAge> {
     let mut counts = BTreeMap::<DropletId, usize>::new();
     let mut ages = Vec::with_capacity(lines.len());
     for (newer_in_all, line) in lines.iter().rev().enumerate() {
@@ -114,11 +124,7 @@ fn trim<T>(lines: &mut VecDeque<T>, droplet: fn(&T) -> DropletId) {
         *count += 1;
     }
     ages.reverse();
-
-    // The youngest `MAX_LINES` stay. `retain` visits the lines in the order of `ages`.
-    let (_, &mut cutoff, _) = ages.clone().select_nth_unstable(MAX_LINES);
-    let mut ages = ages.into_iter();
-    lines.retain(|_| ages.next().is_some_and(|age| age < cutoff));
+    ages
 }
 
 /// How many lines are newer than a line. Those of its own droplet count first.

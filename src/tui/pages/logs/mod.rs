@@ -184,14 +184,16 @@ impl LogsPage {
                 self.resume();
                 true
             }
-            // The first key selects the last line.
+            // Pausing selects the last line, so these keys move no further yet.
             KeyAction::Pause | KeyAction::Up | KeyAction::PageUp if !is_paused => {
                 self.pause();
                 true
             }
+            // Other keys move an existing selection. The jump to the top also starts one.
             _ if is_paused || action == KeyAction::First => {
                 let indices = self.indices();
-                self.pause().handle_key(action, &indices)
+                let selection = self.pause();
+                selection.handle_key(action, &indices)
             }
             _ => false,
         }
@@ -325,7 +327,8 @@ impl View for LogsPage {
             KeyAction::Refresh => self.go_to(moment, context),
             KeyAction::Left => self.go_to(self.before(moment.unwrap_or(context.now)), context),
             KeyAction::Right if moment.is_some() => {
-                self.go_to(moment?.checked_add(STEP).ok(), context)
+                let later = moment.and_then(|at| at.checked_add(STEP).ok());
+                self.go_to(later, context)
             }
             KeyAction::Last if moment.is_some() => self.go_to(None, context),
             _ => return self.handle_selection_key(action).then(Vec::new),

@@ -34,18 +34,22 @@ impl VersionLane<'_> {
     }
 
     fn state_in(&self, period: Period, column: usize, columns: usize) -> Option<LaneState> {
-        let start = period.start_of(column, columns);
-        let end = period.start_of(column + 1, columns);
-        let recorded =
-            self.recorded.and_then(|lane| lane.condition(start?, end.unwrap_or(Timestamp::MAX)));
-        let Some(member) = self.member else { return recorded };
+        let next_start = period.start_of(column + 1, columns);
+        let is_last_column = next_start.is_none();
+        let end = next_start.unwrap_or(Timestamp::MAX);
+        let recorded = match (self.recorded, period.start_of(column, columns)) {
+            (Some(lane), Some(start)) => lane.condition(start, end),
+            _ => None,
+        };
 
-        // Without a recording, only the present is known, so an earlier failure is not drawn.
-        let is_present = end.is_none();
-        if is_present || (recorded.is_none() && member.is_pending()) {
-            Some(current_state(member))
-        } else {
-            recorded
+        match self.member {
+            Some(member) if is_last_column => Some(current_state(member)),
+            // A droplet that is still starting has been so all along. For the others, the current
+            // state says nothing about the past.
+            Some(member) if recorded.is_none() && member.is_pending() => {
+                Some(current_state(member))
+            }
+            _ => recorded,
         }
     }
 }

@@ -20,23 +20,11 @@ fn condition(context: &Context, decision: &Decision, rule: &Rule, is_up: bool) -
 
     let droplets = decision.current.max(1) as f64;
     let shared = rule.need.filter(Need::is_shared);
-    let limit = if let Some(need) = shared {
-        // To scale down, the load has to fit on one droplet less.
-        let share = if is_up { 1.0 } else { (droplets - 1.0) / droplets };
-        need.ceiling() * share
-    } else if is_up {
-        rule.target.or(rule.up)?
-    } else if let Some(need) = rule.need {
-        need.calm_below()?
-    } else {
-        rule.down?
-    };
+    let limit = if is_up { limit_for_one_more(rule)? } else { limit_for_one_less(rule, droplets)? };
 
-    let side = match rule.metric.busy() {
-        Busy::High if is_up => "above",
-        Busy::Low if !is_up => "above",
-        _ => "below",
-    };
+    let rises_with_load = rule.metric.busy() == Busy::High;
+    let triggers_above = if is_up { rises_with_load } else { !rises_with_load };
+    let side = if triggers_above { "above" } else { "below" };
     let text = format!("{} {side} {}", rule.metric.title(), rule.metric.format(limit));
     match shared.and_then(|need| requests_at(context, &need, limit * droplets)) {
         Some(rate) => Some(format!("{text} (about {rate:.0} req/s)")),
@@ -53,6 +41,23 @@ fn requests_at(context: &Context, need: &Need, load: f64) -> Option<f64> {
     let unit = 10_f64.powf((rate.log10() - 1.0).floor().max(0.0));
     // Near idle, the load is not that of the requests.
     (is_related && factor < MAX_EXTRAPOLATION && rate >= 1.0).then(|| (rate / unit).round() * unit)
+}
+
+fn limit_for_one_more(rule: &Rule) -> Option<f64> {
+    match rule.need {
+        Some(need) if need.is_shared() => Some(need.ceiling()),
+        _ => rule.target.or(rule.up),
+    }
+}
+
+fn limit_for_one_less(rule: &Rule, droplets: f64) -> Option<f64> {
+    let Some(need) = rule.need else { return rule.down };
+    if !need.is_shared() {
+        return need.calm_below();
+    }
+    // The load has to fit on the droplets that remain.
+    let remaining_share = (droplets - 1.0) / droplets;
+    Some(need.ceiling() * remaining_share)
 }
 
 /// Returns the conditions for one more or one less, in a single line if that fits.

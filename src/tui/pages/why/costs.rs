@@ -82,9 +82,12 @@ fn savings(context: &Context, stretches: &[Stretch], total: Duration) -> Vec<Lin
 /// Says for how long the droplets were clearly too few, as far as the metrics go back.
 fn shortage(context: &Context, total: Duration) -> Option<Line<'static>> {
     let needed = needed_droplets(context);
-    let known = age(elapsed(needed.samples().first()?.at, needed.last()?.at));
+    let first = needed.samples().first()?;
+    let last = needed.last()?;
+    let covered = age(elapsed(first.at, last.at));
 
-    // A gap in the samples is not a shortage, so each sample counts for a limited time.
+    // A gap in the samples is not a shortage, so each sample counts for at most one step plus 2% of
+    // the period.
     let max_interval = total / 50 + context.cluster.policy.metrics_step;
     let mut short = Duration::ZERO;
     for pair in needed.samples().windows(2) {
@@ -96,7 +99,8 @@ fn shortage(context: &Context, total: Duration) -> Option<Line<'static>> {
         }
     }
 
-    let period = if known == age(total) { String::new() } else { format!(" in the last {known}") };
+    let period =
+        if covered == age(total) { String::new() } else { format!(" in the last {covered}") };
     let text = match short {
         Duration::ZERO => format!("never{period}").into(),
         _ => Span::styled(format!("for {}{period}", age(short)), context.theme().warning),

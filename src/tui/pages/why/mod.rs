@@ -254,23 +254,25 @@ impl View for WhyPage {
         let headline = headline(context, indented(area).width);
         let panels = arrange(context, area);
 
-        let text = total_height(&panels);
-        let spare = area.height.saturating_sub(rows_of(&headline)).saturating_sub(text);
-        let chart = if spare >= MIN_CHART || area.height >= MIN_HEIGHT_WITH_CHART {
+        let panel_rows = total_height(&panels);
+        let spare = area.height.saturating_sub(rows_of(&headline)).saturating_sub(panel_rows);
+        // A tall page has a chart even if the panels then have to scroll.
+        let chart_rows = if spare >= MIN_CHART || area.height >= MIN_HEIGHT_WITH_CHART {
             spare.max(MIN_CHART)
         } else {
             0
         };
         let heights = [
             Constraint::Length(rows_of(&headline)),
-            Constraint::Length(chart),
+            Constraint::Length(chart_rows),
             Constraint::Fill(1),
         ];
         let [top, chart, rest] = Layout::vertical(heights).areas(area);
 
         frame.render_widget(Paragraph::new(headline), indented(top));
         if !chart.is_empty() {
-            self.cursor.place(context, Charts::new(context).demand(frame, chart));
+            let past_area = Charts::new(context).demand(frame, chart);
+            self.cursor.place(context, past_area);
         }
         self.draw_panels(frame, rest, context, panels);
     }

@@ -45,28 +45,35 @@ impl<'a> Row<'a> {
 fn demand<'a>(context: &Context, decision: &Decision, rule: &'a Rule) -> Demand<'a> {
     let theme = context.theme();
     let remark = |text: &str, style| Demand::Remark(Span::styled(text.to_owned(), style));
-    match (rule.vote, rule.need) {
-        (Vote::Unknown, _) => {
-            let missing = format!(
-                "no data from {}",
-                plural(rule.serving.saturating_sub(rule.known), "droplet")
-            );
-            remark(rule.explain_unknown().unwrap_or(&missing), theme.warning)
-        }
-        (Vote::Ignored, _) => remark("impossible on this size, ignored", theme.warning),
-        (_, Some(need)) if need.is_shared() => {
-            Demand::Droplets(need.plain_count().min(need.droplets))
-        }
-        (Vote::Up, Some(need)) => Demand::Droplets(need.droplets),
-        (_, Some(need)) => match need.explain_patience() {
-            Some(why) => remark(why, theme.warning),
-            None if need.recent >= decision.current => {
-                remark(&format!("keeps {}", need.recent), theme.text)
-            }
-            None => remark("asks for no more", theme.label),
-        },
-        (_, None) if rule.target.is_some() => remark("no data", theme.label),
-        (_, None) => Demand::Thresholds(rule),
+    if rule.vote == Vote::Unknown {
+        let silent = rule.serving.saturating_sub(rule.known);
+        let missing = format!("no data from {}", plural(silent, "droplet"));
+        return remark(rule.explain_unknown().unwrap_or(&missing), theme.warning);
+    }
+    if rule.vote == Vote::Ignored {
+        return remark("impossible on this size, ignored", theme.warning);
+    }
+
+    // Only a target leads to a number of droplets.
+    let Some(need) = rule.need else {
+        return match rule.target {
+            Some(_) => remark("no data", theme.label),
+            None => Demand::Thresholds(rule),
+        };
+    };
+    if need.is_shared() {
+        return Demand::Droplets(need.plain_count().min(need.droplets));
+    }
+
+    // More droplets may not improve this metric, so it only has a number while it asks for more.
+    if rule.vote == Vote::Up {
+        Demand::Droplets(need.droplets)
+    } else if let Some(why) = need.explain_patience() {
+        remark(why, theme.warning)
+    } else if need.recent >= decision.current {
+        remark(&format!("keeps {}", need.recent), theme.text)
+    } else {
+        remark("asks for no more", theme.label)
     }
 }
 
@@ -179,6 +186,7 @@ fn lines(context: &Context, decision: &Decision, width: u16) -> Vec<Line<'static
 
     let mut lines = Vec::new();
     for (index, row) in rows.iter().enumerate() {
+        // The rows are sorted by their droplets, so the first one decides.
         let is_decisive = index == 0 && highest > 0;
         let [label_style, detail_style, bar_style] = if is_decisive {
             [Style::new().bold(), theme.text, theme.capacity]
