@@ -20,13 +20,12 @@ impl TimeCursor {
     /// Returns the time to which a key moves it.
     pub fn moved(self, action: KeyAction, context: &Context) -> Option<Timestamp> {
         let period = Period::new(context);
-        // Without a cursor, the newest column is shown.
-        let here = context
-            .settings
-            .cursor
-            .and_then(|at| period.column_of(at, self.columns))
-            .unwrap_or(self.columns);
-
+        // The present is one past the last column. It has no start, so moving there removes the
+        // cursor.
+        let present = self.columns;
+        let cursor_column =
+            context.settings.cursor.and_then(|at| period.column_of(at, self.columns));
+        let here = cursor_column.unwrap_or(present);
         let page = (self.columns / PAGE).max(1);
         let column = match action {
             KeyAction::Left => here.saturating_sub(1),
@@ -34,7 +33,7 @@ impl TimeCursor {
             KeyAction::PageUp => here.saturating_sub(page),
             KeyAction::PageDown => here + page,
             KeyAction::First => 0,
-            _ => self.columns,
+            _ => present,
         };
         period.start_of(column, self.columns)
     }

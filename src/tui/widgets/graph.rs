@@ -103,10 +103,12 @@ impl Graph {
         let per_column = usize::from(self.values_per_column());
         let first = column * per_column;
         let last = first + per_column - 1;
-        let known = (first..=last).filter_map(|index| Some((index, curve.value(index)?)));
+        let known =
+            (first..=last).filter_map(|index| curve.value(index).map(|value| (index, value)));
         let (peak_index, peak) = known.max_by(|(_, left), (_, right)| left.total_cmp(right))?;
 
-        let height_at = |index| Some(height(curve.value(index)? / curve.top, self.steps()));
+        let height_at =
+            |index| curve.value(index).map(|value| height(value / curve.top, self.steps()));
         // On a slope, the edge reaches down to the neighbours.
         let with_neighbours = first.saturating_sub(1)..=last + 1;
         Some(Bar {
@@ -130,8 +132,9 @@ impl Graph {
             }
 
             // The top cell has the colour of the peak, and each other cell that of its middle.
-            let middle = (bottom + top) as f64 / 2.0 / self.steps() as f64 * curve.top;
-            let value = if top >= bar_height { bar.peak } else { middle };
+            let middle_step = (bottom + top) as f64 / 2.0;
+            let middle_value = middle_step / self.steps() as f64 * curve.top;
+            let value = if top >= bar_height { bar.peak } else { middle_value };
             let mut style = (curve.style)(bar.peak_index, value);
             if top < bar.edge {
                 style = style.add_modifier(self.fill);

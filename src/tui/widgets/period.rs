@@ -92,7 +92,9 @@ impl Period {
 
         // The times are round in the local zone, not in UTC.
         let offset = i64::from(zone.to_offset(self.end).seconds());
-        let last = (self.end.as_second() + offset).div_euclid(step) * step - offset;
+        let local_end = self.end.as_second() + offset;
+        let rounded_down = local_end.div_euclid(step) * step;
+        let last = rounded_down - offset;
         let ticks = (0..=range / step).map(|number| last - number * step);
         ticks.filter_map(|second| Timestamp::from_second(second).ok()).collect()
     }
@@ -121,6 +123,8 @@ impl Period {
         between: fn(Sample, Sample, i64) -> f64,
     ) -> Vec<Option<f64>> {
         let busiest = if busy == Busy::High { f64::max } else { f64::min };
+        // A column without samples gets its value from those around it, unless they are too far
+        // apart.
         self.collect(series, columns, busiest, |past, future, at| {
             let before = *past.last()?;
             let max_gap = usual_distance_ms(past, future).saturating_mul(MAX_DISTANCE);

@@ -74,6 +74,7 @@ pub fn draw_story(frame: &mut Frame, area: Rect, context: &Context) {
     let mut subjects = subjects(context);
     let columns = usize::from(area.width / MIN_WIDTH).max(1);
     let has_two_rows = area.height >= 2 * MIN_HEIGHT && subjects.len() > FIRST_ROW;
+    // A single row is drawn as the lower one, below an empty upper row.
     let upper_count = if has_two_rows { FIRST_ROW.min(columns) } else { 0 };
     subjects.truncate(upper_count + columns);
 

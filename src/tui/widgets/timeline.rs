@@ -168,6 +168,7 @@ impl Timeline {
         if at >= present.end {
             return None;
         }
+        // A period in the past stays where it is as long as it shows the moment.
         if self.end.is_some() && is_well_within(at, self.period(context)) {
             return self.end;
         }
@@ -186,7 +187,8 @@ impl Timeline {
         }
     }
 
-    /// Returns the time one column away. After the last one, that is the present.
+    /// Returns the time one column away. In `from` and in the result, `None` is the present, which
+    /// follows the last column.
     pub fn moved(
         &self,
         from: Option<Timestamp>,
@@ -199,7 +201,8 @@ impl Timeline {
             return if is_forward { None } else { period.start_of(columns - 1, columns) };
         };
 
-        let step = period.range / u32::try_from(columns).ok()?;
+        let column_count = u32::try_from(columns).ok()?;
+        let step = period.range / column_count;
         if is_forward {
             let present = Period::new(context).end;
             from.checked_add(step).ok().filter(|next| *next <= present)
@@ -320,7 +323,7 @@ impl Timeline {
         let format = if period.range > DAY { "%a %H:%M" } else { "%H:%M" };
         let label =
             |at, style| Span::styled(format!(" {} ", local_time(at, format, context)), style);
-        let x_of = |at| Some(values.x + to_u16(period.column_of(at, self.columns)?));
+        let x_of = |at| period.column_of(at, self.columns).map(|column| values.x + to_u16(column));
 
         if let Some(at) = self.cursor
             && let Some(x) = x_of(at)

@@ -148,7 +148,10 @@ fn recent_value(cluster: &ClusterState, metric: Metric, member: Option<&Member>)
         // The first samples of a droplet that is starting mean nothing.
         Some(member) if member.is_off() || member.is_pending() => return None,
         Some(member) => member.readings.get(&metric).copied(),
-        None => cluster.observation.as_ref()?.cluster_reading(metric).map(|(reading, _)| reading),
+        None => {
+            let observation = cluster.observation.as_ref()?;
+            observation.cluster_reading(metric).map(|(reading, _)| reading)
+        }
     };
     // Disks are read rarely, so an old reading of them still counts.
     if let Some(reading) = reading
@@ -157,7 +160,8 @@ fn recent_value(cluster: &ClusterState, metric: Metric, member: Option<&Member>)
         return Some(reading.value);
     }
 
-    let last = series(cluster, metric, member)?.last()?;
+    let history = series(cluster, metric, member)?;
+    let last = history.last()?;
     is_recent(last.at, cluster).then_some(last.value)
 }
 

@@ -77,6 +77,7 @@ impl Charts<'_> {
         let full_length = usize::from(chart.graph.capacity());
 
         let count = cluster.observation.as_ref().map(|seen| seen.serving().count() as f64);
+        // The forecast is a flat line that starts where the past ends.
         let mut expected = vec![None; past_length];
         expected.resize(full_length, forecast.map(|forecast| forecast.droplets as f64));
         let demand = Demand {
@@ -87,10 +88,8 @@ impl Charts<'_> {
 
         let top = demand.top(chart.graph.area.height);
         let curve = Curve { values: &demand.serving, top, style: &|_, _| theme.capacity };
-        let guides = match cluster.policy.max {
-            0 => Vec::new(),
-            max => vec![max as f64],
-        };
+        let has_maximum = cluster.policy.max > 0;
+        let guides = if has_maximum { vec![cluster.policy.max as f64] } else { Vec::new() };
         self.finish(frame, &chart, self.demand_heading(count), &curve, &guides);
         if demand.serving.iter().any(Option::is_some) {
             self.draw_demand_lines(frame, &chart, &demand, top);

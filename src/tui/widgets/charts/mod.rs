@@ -134,7 +134,8 @@ impl<'a> Charts<'a> {
         let mut note = self.note;
 
         if member.is_none() {
-            // The reason above the chart names this sample, and not the mean of several.
+            // The heading shows the value that the autoscaler quotes above the chart, so that the
+            // two agree.
             if let Some(value) = self.decisive_value(metric) {
                 current = current.replace(Some(value));
             }
