@@ -93,13 +93,19 @@ pub fn adapt_advice(message: &str, context: &Context) -> String {
         return add_flags(message, &context.command_flags());
     }
 
-    let mut parts: Vec<String> = message.split('`').map(str::to_owned).collect();
-    for index in 1..parts.len() {
-        let Some(command) = parts[index].strip_prefix("dropscale ") else { continue };
-        let Some(Shortcut { verb, keys }) = find_shortcut(command, context) else { continue };
-        parts[index] = keys;
-        if let Some(start) = parts[index - 1].strip_suffix("run ") {
-            parts[index - 1] = format!("{start}{verb} ");
+    // Commands stand in backticks: "run `dropscale up`" becomes "press `u`".
+    let mut parts: Vec<String> = Vec::new();
+    for part in message.split('`') {
+        if let Some(text_before) = parts.last_mut()
+            && let Some(command) = part.strip_prefix("dropscale ")
+            && let Some(Shortcut { verb, keys }) = find_shortcut(command, context)
+        {
+            if let Some(start) = text_before.strip_suffix("run ") {
+                *text_before = format!("{start}{verb} ");
+            }
+            parts.push(keys);
+        } else {
+            parts.push(part.to_owned());
         }
     }
     add_flags(&parts.join("`"), &context.command_flags())
@@ -112,16 +118,18 @@ struct Shortcut {
 }
 
 fn find_shortcut(command: &str, context: &Context) -> Option<Shortcut> {
-    match (context.parse_command)(command, context) {
-        Ok(Request::Press(action)) => {
-            let keys = context.key(KeyContext::Page, action);
-            if !keys.is_empty() {
-                return Some(Shortcut { verb: "press", keys });
-            }
+    let parsed = (context.parse_command)(command, context);
+    // A command that would be refused now counts too, so that a past event keeps its words.
+    let exists_here = matches!(parsed, Ok(_) | Err(CommandError::Refused(_)));
+    if !exists_here {
+        return None;
+    }
+
+    if let Ok(Request::Press(action)) = parsed {
+        let keys = context.key(KeyContext::Page, action);
+        if !keys.is_empty() {
+            return Some(Shortcut { verb: "press", keys });
         }
-        // A command that would be refused now counts too, so that a past event keeps its words.
-        Ok(_) | Err(CommandError::Refused(_)) => {}
-        Err(_) => return None,
     }
 
     let palette_key = context.key(KeyContext::Page, KeyAction::Palette);

@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::{io, mem};
+use std::{io, iter};
 
 use crossterm::event::Event;
 use futures::future::OptionFuture;
@@ -148,15 +148,17 @@ impl EventLoop {
                 continue;
             }
 
-            // A terminal that is gone may only be noticed by this error.
-            if mem::take(&mut self.needs_redraw)
-                && self.session.draw(|frame| self.app.draw(frame)).is_err()
-            {
-                return Ok(TuiExit::Hangup);
+            if self.needs_redraw {
+                self.needs_redraw = false;
+                // A terminal that is gone may only be noticed by this error.
+                if self.session.draw(|frame| self.app.draw(frame)).is_err() {
+                    return Ok(TuiExit::Hangup);
+                }
             }
             self.request_what_is_shown();
 
             let redraw_after = self.app.redraw_after();
+            // These yield `Some(Some(…))` if the feed exists and has not ended.
             let next_logs = OptionFuture::from(self.logs.as_mut().map(mpsc::Receiver::recv));
             let next_live = OptionFuture::from(self.live.as_mut().map(LiveFeed::next));
             let next_past = OptionFuture::from(self.replay.as_mut().map(ReplayFeed::next));
@@ -225,13 +227,12 @@ impl EventLoop {
         first: Event,
         input: &mut mpsc::Receiver<Event>,
     ) -> Option<TuiExit> {
-        let mut next = Some(first);
-        while let Some(event) = next {
+        let queued = iter::from_fn(|| input.try_recv().ok());
+        for event in iter::once(first).chain(queued) {
             let tasks = self.app.handle_input(&event);
             if let Some(exit) = self.run_tasks(tasks) {
                 return Some(exit);
             }
-            next = input.try_recv().ok();
         }
         None
     }
@@ -342,15 +343,19 @@ impl EventLoop {
     }
 
     fn read_live(&mut self, request: Option<LiveRequest>) {
-        if let Some(request) = &request
-            && let Some(feed) = &self.live
-            && feed.update(request)
-        {
+        let Some(request) = request else {
+            self.live = None;
             return;
+        };
+        if let Some(feed) = &self.live {
+            let has_taken_request = feed.update(&request);
+            if has_taken_request {
+                return;
+            }
         }
 
+        // A feed serves one cluster. The old one ends before the new one starts.
         self.live = None;
-        let Some(request) = request else { return };
         let started = LiveFeed::start(request, &self.options.borrow(), self.state.clone());
         match started {
             Ok(feed) => self.live = Some(feed),

@@ -53,7 +53,7 @@ pub fn draw_footer(
         room -= hint.line.width();
         shown.push(hint);
     }
-    // The first of two keys with one label is useless alone.
+    // A key without a label shares that of the next key, so it must not be the last one shown.
     if let Some((_, label)) = hints[..shown.len()].last()
         && label.is_empty()
     {
@@ -83,12 +83,15 @@ fn format_hints(hints: &[Hint], keys: KeyContext, context: &Context) -> Vec<Foot
 }
 
 fn draw_hints(frame: &mut Frame, area: Rect, context: &Context, hints: Vec<FooterHint>) {
+    const TRAILING_SPACES: u16 = 2;
+
     let mut x = area.x;
     for FooterHint { action, line } in hints {
         let room = area.right().saturating_sub(x);
         let width = u16::try_from(line.width()).unwrap_or(u16::MAX);
         // The spaces after a hint need no room.
-        if width > room + 2 {
+        let text_width = width.saturating_sub(TRAILING_SPACES);
+        if text_width > room {
             break;
         }
 

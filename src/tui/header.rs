@@ -43,21 +43,21 @@ enum TabForm {
 /// if the tabs have their keys.
 pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context, location: &Location) -> bool {
     let is_narrow = area.width < NARROW;
-    // The name of the demo's cluster says less than that it is a demo.
-    let is_named_demo = is_narrow && context.state.demo && context.cluster.group.is_none();
-    let cluster = describe_cluster(context, is_named_demo);
+    // Without room for both, the DEMO badge matters more than the name of the cluster.
+    let demo_replaces_name = is_narrow && context.state.demo && context.cluster.group.is_none();
+    let cluster = describe_cluster(context, demo_replaces_name);
     let mut mode = describe_mode(context, is_narrow);
 
     let room = usize::from(area.width).saturating_sub(cluster.width() + mode.width());
     let form = widest_form(context, location, room);
     let tabs = tab_links(context, location, form);
 
-    let mut room = room.saturating_sub(total_width(&tabs) + 1);
-    for extra in extras(context, room, is_named_demo) {
-        if extra.width() > room {
+    let mut spare = room.saturating_sub(total_width(&tabs) + 1);
+    for extra in extras(context, spare, demo_replaces_name) {
+        if extra.width() > spare {
             break;
         }
-        room -= extra.width();
+        spare -= extra.width();
         mode.spans.insert(0, extra);
     }
 
@@ -168,7 +168,7 @@ fn other_tab(context: &Context, tab: Tab, form: TabForm, gap: &str) -> Line<'sta
 }
 
 /// Returns the name of the cluster, its health, and why that may be outdated.
-fn describe_cluster(context: &Context, is_named_demo: bool) -> Line<'static> {
+fn describe_cluster(context: &Context, demo_replaces_name: bool) -> Line<'static> {
     let theme = context.theme();
     let cluster = context.cluster;
     let usage = &context.state.usage;
@@ -179,7 +179,7 @@ fn describe_cluster(context: &Context, is_named_demo: bool) -> Line<'static> {
         Some(group) => fit(&group.name, MAX_NAME),
         None => fit(&cluster.spec.name, MAX_NAME),
     };
-    let name = if is_named_demo {
+    let name = if demo_replaces_name {
         badge(" DEMO ", theme.capacity)
     } else {
         format!(" {name} ").bold().reversed()
@@ -250,10 +250,10 @@ fn describe_autoscaling(context: &Context, is_narrow: bool) -> Span<'static> {
 }
 
 /// Returns what is shown if there is room, the most important first.
-fn extras(context: &Context, room: usize, is_named_demo: bool) -> Vec<Span<'static>> {
+fn extras(context: &Context, room: usize, demo_replaces_name: bool) -> Vec<Span<'static>> {
     let theme = context.theme();
     let mut spans = Vec::new();
-    if context.state.demo && !is_named_demo {
+    if context.state.demo && !demo_replaces_name {
         let padded = " DEMO ";
         spans.push(badge(if room < padded.len() { "DEMO" } else { padded }, theme.capacity));
     }

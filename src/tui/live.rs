@@ -40,13 +40,15 @@ impl Live {
             ..Self::default()
         };
         // An empty batch at the end makes all recorded seconds count as the past.
-        let end = LiveBatch { second: batches.last()?.second + 1, updates: Vec::new() };
+        let last = batches.last()?;
+        let end = LiveBatch { second: last.second + 1, updates: Vec::new() };
         for batch in batches {
             live.timeline.add(batch.clone());
         }
         live.timeline.add(end);
 
         live.timeline.show(second);
+        // Moving by nothing finds the anomalies of that second.
         live.move_by(0, cluster);
         Some(live)
     }
@@ -67,19 +69,22 @@ impl Live {
 
     /// Shows an earlier or a later second, also one that has arrived during the pause.
     pub fn move_by(&mut self, seconds: i64, cluster: &ClusterState) {
-        let mut second = self.second_after(seconds);
-
-        let mut due_count = self.waiting.partition_point(|batch| batch.second <= second);
-        // After a long pause, the next second that was kept is much later.
-        if due_count == 0 && !self.waiting.is_empty() && second > self.timeline.newest() {
+        let wanted = self.second_after(seconds);
+        let mut due_count = self.waiting.partition_point(|batch| batch.second <= wanted);
+        // A long pause leaves a gap between the timeline and the waiting batches. A move into that
+        // gap jumps to the first batch after it.
+        let is_in_gap =
+            wanted > self.timeline.newest() && due_count == 0 && !self.waiting.is_empty();
+        if is_in_gap {
             due_count = 1;
         }
-        for batch in self.waiting.drain(..due_count) {
-            second = batch.second;
+
+        let due: Vec<LiveBatch> = self.waiting.drain(..due_count).collect();
+        let shown = due.last().map_or(wanted, |batch| batch.second);
+        for batch in due {
             self.timeline.add(batch);
         }
-
-        self.timeline.show(second);
+        self.timeline.show(shown);
         self.anomalies =
             find_anomalies(&self.timeline, cluster.spec.timing.boot, cluster.policy.warn_disk);
     }

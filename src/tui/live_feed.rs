@@ -84,7 +84,8 @@ async fn feed(
             }
         }
 
-        // The control loop cannot publish while the state is borrowed.
+        // The request or the state has changed, so the sampler may need other droplets. The state
+        // is cloned, because the control loop cannot publish while it is borrowed.
         let state = Arc::clone(&state.borrow_and_update());
         let request = request.borrow_and_update().clone();
         let cluster = state.cluster(request.cluster);

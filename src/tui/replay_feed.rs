@@ -139,6 +139,7 @@ impl PastReader {
             if let Some(past) = self.read(request, known) {
                 results.send_replace(past);
             }
+            // Only the newest request counts. Without one, the last is repeated, as the files grow.
             request = match requests.recv_timeout(INTERVAL) {
                 Ok(next) => requests.try_iter().last().unwrap_or(next),
                 Err(RecvTimeoutError::Timeout) => request,
@@ -156,19 +157,23 @@ impl PastReader {
         let now = seen.at.as_second();
         let range = request.range.max(MIN_RANGE);
 
-        let has_restarted = self.prepare(Extent { key, range, hour: now / RESTART_S }, seen);
-        let start = now - i64::try_from(range.as_secs()).ok()?;
+        // Reading starts over each hour, which forgets what has left the range.
+        let extent = Extent { key, range, hour: now / RESTART_S };
+        let has_restarted = self.prepare(extent, seen);
+        let range_s = i64::try_from(range.as_secs()).ok()?;
+        let start = now - range_s;
         let (has_news, problem) = self.read_files(key, [start, now + RESTART_S]);
 
         let has_new_history = !Arc::ptr_eq(&self.history, &cluster.history);
-        let is_changed = has_restarted || has_news || has_new_history;
-        if !is_changed && self.moment == request.moment && problem == known.problem {
+        let has_new_data = has_restarted || has_news || has_new_history;
+        let has_changed = has_new_data || self.moment != request.moment || problem != known.problem;
+        if !has_changed {
             return None;
         }
 
         self.moment = request.moment;
         self.history = Arc::clone(&cluster.history);
-        let (replay, incidents) = if is_changed {
+        let (replay, incidents) = if has_new_data {
             let replay = Playback::new(&self.recording, &self.history, self.recorder.run());
             let incidents = find_incidents(&self.recording, &replay, &cluster.policy, seen.at);
             (Arc::new(replay), Arc::new(incidents))

@@ -64,12 +64,9 @@ impl App {
         };
         let tabs_have_keys = draw_header(frame, header, &latest, &location);
         if !tabs_have_keys {
-            // The keys for moving around come first in the footer instead.
-            hints.stable_sort_by_key(|(action, _)| {
-                !matches!(action, KeyAction::Back | KeyAction::PreviousTab | KeyAction::NextTab)
-            });
+            // The footer has to show these keys instead.
+            move_navigation_to_front(&mut hints);
         }
-
         view.draw(frame, body, &context);
         let mut keys = KeyContext::Page;
         if let Some(overlay) = &mut self.overlay {
@@ -83,10 +80,17 @@ impl App {
             hints = overlay.hints(&context);
         }
 
-        let room = match self.toasts.last() {
+        let hint_area = match self.toasts.last() {
             Some(toast) => frame::draw_toast(frame, footer, &context, toast),
             None => footer,
         };
-        frame::draw_footer(frame, room, &context, keys, &hints);
+        frame::draw_footer(frame, hint_area, &context, keys, &hints);
     }
+}
+
+fn move_navigation_to_front(hints: &mut [(KeyAction, &str)]) {
+    hints.stable_sort_by_key(|(action, _)| match action {
+        KeyAction::Back | KeyAction::PreviousTab | KeyAction::NextTab => 0,
+        _ => 1,
+    });
 }

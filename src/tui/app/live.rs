@@ -14,8 +14,8 @@ impl App {
     /// Adds the samples of some seconds.
     pub fn add_live(&mut self, batches: Vec<LiveBatch>) {
         // While a recording plays, new samples are kept for the return to the present.
-        if let Some(Present(live)) = &mut self.present {
-            if let Some(live) = live {
+        if let Some(Present(live_before_replay)) = &mut self.present {
+            if let Some(live) = live_before_replay {
                 for batch in batches {
                     live.receive(batch);
                 }

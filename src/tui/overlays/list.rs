@@ -82,8 +82,8 @@ impl List {
         Self { selection: RowSelection::new(index as u64), ..self }
     }
 
-    /// Returns the indices of the entries that contain all words of the filter. The one with this
-    /// name comes first, then the text itself.
+    /// Returns the indices of the entries that contain all words of the filter. In the palette, an
+    /// action with exactly that name comes first, followed by `TYPED` if the filter is a command.
     fn matches(&self) -> Vec<u64> {
         let text =
             self.input.as_ref().map(|input| input.value().to_lowercase()).unwrap_or_default();

@@ -33,7 +33,7 @@ pub struct InputParser {
     timed_out: Vec<u8>,
     /// Whether the start of the pending mouse report was taken for a key. That may have closed what
     /// was clicked.
-    is_spoiled: bool,
+    discards_pending: bool,
 }
 
 impl InputParser {
@@ -52,6 +52,7 @@ impl InputParser {
         }
 
         let mut events = Vec::new();
+        // Bytes that have waited in vain for the rest of a mouse report were a key.
         if self.is_overdue && !continues_mouse_report(&self.pending, bytes) {
             events.extend(self.flush());
         }
@@ -59,13 +60,14 @@ impl InputParser {
         self.resume_late_mouse_report(bytes);
 
         for &byte in bytes {
-            if let Some(event) = self.push(byte)
-                && !self.is_spoiled
+            let completed = self.push(byte);
+            if let Some(event) = completed
+                && !self.discards_pending
             {
                 events.push(event);
             }
             if self.pending.is_empty() {
-                self.is_spoiled = false;
+                self.discards_pending = false;
             }
         }
         events
@@ -77,7 +79,7 @@ impl InputParser {
         let start = mem::take(&mut self.timed_out);
         if continues_mouse_report(&start, bytes) {
             self.pending = start;
-            self.is_spoiled = true;
+            self.discards_pending = true;
         }
     }
 

@@ -129,6 +129,7 @@ enum Layer {
 
 /// The 16 basic colours use the codes that every terminal with colours supports.
 fn push_color(codes: &mut String, color: Color, layer: Layer) {
+    // ANSI counts from 30 for the foreground and from 40 for the background. Bright colours add 60.
     let base = layer as u8;
     let _ = match color {
         Color::Reset => write!(codes, "{}", base + 9),
