@@ -127,16 +127,20 @@ fn reconstruct(lock: &Lock, members: &[Member]) -> OperationState {
     let mut removed = Vec::new();
     for member in members {
         match member.stage() {
-            Stage::Creating | Stage::Joining | Stage::Abandoned if !is_left_to_cloud(member) => {
-                added.push(member);
+            Stage::Creating | Stage::Joining => {
+                if !is_left_to_cloud(member) {
+                    added.push(member);
+                }
             }
-            Stage::Leaving | Stage::Abandoned => removed.push(member),
-            Stage::Creating
-            | Stage::Joining
-            | Stage::InService
-            | Stage::Out(_)
-            | Stage::Off
-            | Stage::Finishing => {}
+            Stage::Abandoned => {
+                if is_left_to_cloud(member) {
+                    removed.push(member);
+                } else {
+                    added.push(member);
+                }
+            }
+            Stage::Leaving => removed.push(member),
+            Stage::InService | Stage::Out(_) | Stage::Off | Stage::Finishing => {}
         }
     }
 
@@ -168,13 +172,21 @@ fn is_left_to_cloud(member: &Member) -> bool {
 }
 
 fn clone_progress(kind: &OperationKind, member: &Member, started_at: Timestamp) -> CloneProgress {
-    let current = match (kind.direction, member.droplet.status) {
-        (ScalingAction::Down, _) if member.attached => Phase::Detach,
-        (ScalingAction::Down, DropletStatus::Active) => Phase::Drain,
-        (ScalingAction::Down, _) => Phase::Delete,
-        (_, DropletStatus::New) => Phase::Boot,
-        _ if !member.attached => Phase::Attach,
-        _ => Phase::Health,
+    let status = member.droplet.status;
+    let current = if kind.direction == ScalingAction::Down {
+        if member.attached {
+            Phase::Detach
+        } else if status == DropletStatus::Active {
+            Phase::Drain
+        } else {
+            Phase::Delete
+        }
+    } else if status == DropletStatus::New {
+        Phase::Boot
+    } else if member.attached {
+        Phase::Health
+    } else {
+        Phase::Attach
     };
 
     let state = |phase, ended_at| PhaseState { phase, started_at, ended_at, note: None };

@@ -69,9 +69,11 @@ impl EventRow {
         let (EventKind::OperationStarted { kind, reason, .. }, Some(end)) =
             (&start.kind, &self.end)
         else {
+            // The row is a single event.
             return Wording { marked_by: start, text: start.text(), extra: "" };
         };
         let EventKind::OperationEnded { outcome: Outcome::Done(result), .. } = &end.kind else {
+            // The operation has not succeeded, and its end says why.
             return Wording { marked_by: end, text: end.text(), extra: "" };
         };
 
@@ -129,7 +131,8 @@ fn symbol(context: &Context, event: &Event) -> (&'static str, Style) {
 
 /// Joins the end of each operation to its start. Events and rows are the newest first.
 pub fn join_operations(events: impl IntoIterator<Item = Event>) -> Vec<EventRow> {
-    // An end has its own row until its start is found. That leaves `None`, so indices stay valid.
+    // An end comes before its start, and gets a row of its own. The start then takes it out of that
+    // row and leaves `None` there, so that the other indices stay valid.
     let mut rows = Vec::<Option<EventRow>>::new();
     let mut unmatched_ends = BTreeMap::<Kind, usize>::new();
     for event in events {

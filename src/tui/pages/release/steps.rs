@@ -135,7 +135,9 @@ impl Comparison<'_> {
                 return Some(format!("{} first", running.title));
             }
             return running.state.clones.iter().find_map(|clone| {
-                Some(format!("{}: {}", clone.name.as_ref()?, clone.current()?.phase.describe()))
+                let name = clone.name.as_ref()?;
+                let step = clone.current()?;
+                Some(format!("{name}: {}", step.phase.describe()))
             });
         }
         Some(self.context.complete(&progress.text))
@@ -289,6 +291,7 @@ impl Comparison<'_> {
         let mut replaced_after_batch = 0;
         for size in release_batches(outdated + replaced) {
             replaced_after_batch += size;
+            // Even the first batch, the canary, is only done once the version is accepted.
             let is_done = is_accepted && (outdated == 0 || replaced >= replaced_after_batch);
             if !is_done {
                 left += 1;
