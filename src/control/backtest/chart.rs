@@ -76,6 +76,7 @@ pub fn draw(
         .map(|column| column.serving.max(column.busy))
         .fold(1.0, f64::max)
         .ceil();
+    // A small cluster gets several rows for each droplet.
     let droplets_per_row = match highest {
         ..=2.0 => 0.25,
         ..=5.0 => 0.5,
@@ -83,7 +84,8 @@ pub fn draw(
     };
 
     let mut text = String::new();
-    let mut top = (highest / droplets_per_row).ceil() * droplets_per_row;
+    let row_count = (highest / droplets_per_row).ceil();
+    let mut top = row_count * droplets_per_row;
     while top > 0.0 {
         let _ = writeln!(text, "{}", row(columns, top, droplets_per_row, ascii).trim_end());
         top -= droplets_per_row;
@@ -127,15 +129,18 @@ fn cell(column: ChartColumn, bottom: f64, droplets_per_row: f64, ascii: bool) ->
     let filled = ((column.busy - bottom) / droplets_per_row).clamp(0.0, 1.0);
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "at most 8")]
     let eighths = (filled * 8.0).round() as usize;
-    let is_spare = column.serving > bottom + droplets_per_row / 2.0;
+    let middle = bottom + droplets_per_row / 2.0;
+    let is_spare = column.serving > middle;
 
-    match eighths {
-        4.. if ascii => '#',
-        1.. if !ascii => EIGHTHS[eighths - 1],
-        _ if is_spare && ascii => '.',
-        _ if is_spare => '░',
-        _ => ' ',
+    // ASCII has no partial blocks, so there a cell has to be half full.
+    let is_busy = if ascii { eighths >= 4 } else { eighths >= 1 };
+    if is_busy {
+        return if ascii { '#' } else { EIGHTHS[eighths - 1] };
     }
+    if is_spare {
+        return if ascii { '.' } else { '░' };
+    }
+    ' '
 }
 
 /// Returns a line with as many days or hours as fit.

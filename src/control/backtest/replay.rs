@@ -194,6 +194,8 @@ impl<'a> Replay<'a> {
     fn advance(&mut self, rate: Option<f64>) -> bool {
         let now = self.observation.at;
         self.continue_operation(now);
+
+        // As at DigitalOcean, a sample only becomes visible after a delay.
         while self.delayed.front().is_some_and(|sample| sample.at + METRICS_DELAY <= now) {
             self.observation.history.extend(self.delayed.pop_front());
             self.record_readings();

@@ -86,17 +86,13 @@ impl Savings {
         let spec = ClusterSpec::watched("", Timing::default());
         // Without further targets, the assumed policy is the only row.
         let mut report = Report::new(input, &[], &spec, &assumed_policy(observation));
-        let outcome = report.rows.pop().ok_or(NoEstimate::NoCapacity)?.outcome;
+        let row = report.rows.pop().ok_or(NoEstimate::NoCapacity)?;
+        let monthly = row.outcome.monthly_cost.ok_or(NoEstimate::NoPrice)?;
 
         let current = price.monthly * observation.serving().count() as f64;
         let actual_monthly =
             report.actual.and_then(|actual| actual.monthly_cost).unwrap_or(current);
-        Ok(Self {
-            known,
-            monthly: outcome.monthly_cost.ok_or(NoEstimate::NoPrice)?,
-            outcome,
-            actual_monthly,
-        })
+        Ok(Self { known, monthly, outcome: row.outcome, actual_monthly })
     }
 
     /// Returns the period in words: `7d`.

@@ -27,9 +27,13 @@ impl Traffic {
     /// Converts samples, oldest first, with any time between them. A sample is the mean since the
     /// previous one. Returns `None` if there are fewer than two.
     pub fn new(samples: &[Sample]) -> Option<Self> {
-        let step_ms = i64::try_from(usual_step(samples)?.as_millis()).ok()?;
-        let start_ms = ms(samples.first()?.at) - step_ms;
-        let mut ticks = Ticks::covering(start_ms, ms(samples.last()?.at))?;
+        let first = samples.first()?;
+        let last = samples.last()?;
+        let step = usual_step(samples)?;
+        let step_ms = i64::try_from(step.as_millis()).ok()?;
+        // The first sample covers the step before it.
+        let start_ms = ms(first.at) - step_ms;
+        let mut ticks = Ticks::covering(start_ms, ms(last.at))?;
 
         let mut previous_ms = start_ms;
         for sample in samples {
@@ -41,8 +45,9 @@ impl Traffic {
             previous_ms = end_ms;
         }
 
+        let start = Timestamp::from_millisecond(ticks.first * TICK_MS).ok()?;
         Some(Self {
-            start: Timestamp::from_millisecond(ticks.first * TICK_MS).ok()?,
+            start,
             rates: ticks.sums.iter().map(TickSum::mean).collect(),
             resolution: Duration::from_millis(step_ms.unsigned_abs()),
         })

@@ -205,7 +205,8 @@ impl Peers<'_> {
 }
 
 fn check_allow_list(list: &AllowList, peers: &Peers<'_>) -> Option<Diagnosis> {
-    let base = peers.describe_base(peers.find_base(&list.sources)?);
+    let base_source = peers.find_base(&list.sources)?;
+    let base = peers.describe_base(base_source);
     if peers.are_clones_in(&list.sources) {
         return None;
     }

@@ -71,6 +71,7 @@ impl<'a> Facts<'a> {
         findings: &'a [Finding],
         program: Program,
     ) -> (Self, Vec<Unchecked>) {
+        // The other load balancers only matter if no droplet is behind the configured one.
         let is_detached =
             spec.has_load_balancer() && !observation.members.iter().any(|member| member.attached);
         let (account, base_actions, sizes, load_balancers) = future::join4(
@@ -80,7 +81,9 @@ impl<'a> Facts<'a> {
             OptionFuture::from(is_detached.then(|| cloud.load_balancers())),
         )
         .await;
+        // A request that was not needed counts as an empty list.
         let base_actions = base_actions.unwrap_or(Ok(Vec::new()));
+        let load_balancers = load_balancers.unwrap_or(Ok(Vec::new()));
 
         let mut gaps = Vec::new();
         gaps.extend(AccountPart::OtherDroplets.unless_read(&account));
@@ -96,7 +99,7 @@ impl<'a> Facts<'a> {
             account: account.unwrap_or_default(),
             base_actions: base_actions.unwrap_or_default(),
             sizes: sizes.unwrap_or_default(),
-            load_balancers: load_balancers.and_then(Result::ok).unwrap_or_default(),
+            load_balancers: load_balancers.unwrap_or_default(),
         };
         (facts, gaps)
     }

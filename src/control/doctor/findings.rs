@@ -122,28 +122,31 @@ fn is_normal_or_explained(kind: &FindingKind, facts: &Facts<'_>) -> bool {
 /// Returns true if the account shows that a finding was only due to an old list. Lists by tag are a
 /// little late.
 fn is_outdated(finding: &Finding, facts: &Facts<'_>) -> bool {
-    if facts.account.is_empty() {
+    let is_account_unknown = facts.account.is_empty();
+    if is_account_unknown {
         return false;
     }
 
     let in_account = |id| facts.account.iter().find(|droplet| droplet.id == id);
-    let needs_operation =
-        |droplet| Stage::of_operation(droplet).is_some_and(Stage::needs_operation);
+    if let FindingKind::DropletsOutsideCluster { droplets } = &finding.kind {
+        let mut existing = droplets.iter().filter_map(|id| in_account(*id));
+        return existing.all(|droplet| droplet.has_tag(&facts.spec.tag));
+    }
 
-    match (&finding.kind, finding.droplet) {
-        (FindingKind::DropletsOutsideCluster { droplets }, _) => droplets
-            .iter()
-            .all(|id| in_account(*id).is_none_or(|droplet| droplet.has_tag(&facts.spec.tag))),
-        (
-            FindingKind::BeingCreated { .. }
-            | FindingKind::PartlyCreated
-            | FindingKind::PartlyRemoved
-            | FindingKind::Drained,
-            Some(id),
-        ) => !in_account(id).is_some_and(needs_operation),
-        (FindingKind::ForeignOperationTag { .. }, Some(id)) => in_account(id).is_none(),
+    let Some(id) = finding.droplet else { return false };
+    let Some(droplet) = in_account(id) else {
+        // The droplet has been deleted since.
+        return true;
+    };
+    let is_in_operation = Stage::of_operation(droplet).is_some_and(Stage::needs_operation);
+    match finding.kind {
+        // These findings end with their operation.
+        FindingKind::BeingCreated { .. }
+        | FindingKind::PartlyCreated
+        | FindingKind::PartlyRemoved
+        | FindingKind::Drained => !is_in_operation,
+        FindingKind::ForeignOperationTag { .. } => false,
         // An operation that has just started explains the rest.
-        (_, Some(id)) => in_account(id).is_none_or(needs_operation),
-        _ => false,
+        _ => is_in_operation,
     }
 }

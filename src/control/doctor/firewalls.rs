@@ -67,6 +67,7 @@ fn selects(firewall: &Firewall, tag: &str) -> bool {
 
 fn check_protection(firewall: &Firewall, peers: &Peers<'_>) -> Option<Diagnosis> {
     let clones = peers.clones;
+    // A clone loses the load balancer's tag when it leaves, so only other tags always protect it.
     let mut lasting_tags =
         clones.first_tags().filter(|tag| clones.balancer_tag.as_ref() != Some(tag));
     if lasting_tags.any(|tag| selects(firewall, tag)) {
@@ -103,7 +104,8 @@ fn check_closed_rule(
     firewall: &Firewall,
     peers: &Peers<'_>,
 ) -> Option<Diagnosis> {
-    let base = peers.describe_base(peers.find_base(&rule.peers)?);
+    let base_peer = peers.find_base(&rule.peers)?;
+    let base = peers.describe_base(base_peer);
     let is_inbound = rule.direction == RuleDirection::Inbound;
     let has_balancer_tag = peers.find_balancer_tag(&rule.peers).is_some();
     if has_balancer_tag && !is_inbound {

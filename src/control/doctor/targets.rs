@@ -90,7 +90,8 @@ fn check_value(section: &str, metric: Metric, value: f64, facts: &Facts<'_>) -> 
     let is_full = matches!(metric, Metric::Cpu | Metric::Memory) && value >= 100.0;
     // The load of a saturated CPU is estimated to be above 100%, so a target can be exceeded.
     let is_cpu_target = section == "target" && metric == Metric::Cpu;
-    if is_full && section != "scale_down" && !is_cpu_target {
+    let adds_droplets = section != "scale_down";
+    if adds_droplets && is_full && !is_cpu_target {
         return Some(Fault::NeverExceeded);
     }
     None

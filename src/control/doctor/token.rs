@@ -23,8 +23,8 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
         found.push(MissingScopes(needed).explain());
     }
 
-    let cannot_release = missing.contains(&"image:create") && !missing.contains(&"droplet:update");
-    if cannot_release {
+    let can_change_droplets = !missing.contains(&"droplet:update");
+    if can_change_droplets && missing.contains(&"image:create") {
         let consequence =
             "`dropscale deploy` cannot take a snapshot, and only releases existing ones.";
         found.push(Diagnosis {

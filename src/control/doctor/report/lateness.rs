@@ -18,6 +18,9 @@ use crate::io::cloud::{ActionId, DynCloud, Result};
 use crate::model::cluster::{DropletId, LoadBalancer, REHEARSAL_TAG};
 
 const ASSUMED_LAG: Duration = Duration::from_secs(60);
+/// How long reads go on if an outdated answer has followed an up-to-date one: a quarter more than
+/// the assumed lag.
+const WAIT_AFTER_RELAPSE: Duration = Duration::from_secs(ASSUMED_LAG.as_secs() * 5 / 4);
 const MAX_WAIT: Duration = Duration::from_secs(120);
 const MIN_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_INTERVAL: Duration = Duration::from_secs(4);
@@ -261,7 +264,7 @@ async fn poll(written_at: Instant, is_visible: impl AsyncFn() -> Result<bool>) -
             Ok(false) => {
                 // If only some answers are outdated, a series of good ones proves little.
                 if up_to_date_in_a_row > 0 {
-                    min_wait = ASSUMED_LAG + ASSUMED_LAG / 4;
+                    min_wait = WAIT_AFTER_RELAPSE;
                 }
                 lateness.add_outdated(sent);
                 up_to_date_in_a_row = 0;
@@ -270,7 +273,9 @@ async fn poll(written_at: Instant, is_visible: impl AsyncFn() -> Result<bool>) -
             Err(_) => return lateness,
         }
 
-        sleep((sent / 5).clamp(MIN_INTERVAL, MAX_INTERVAL)).await;
+        // Reads get rarer with time, which keeps the result precise to about a fifth.
+        let interval = (sent / 5).clamp(MIN_INTERVAL, MAX_INTERVAL);
+        sleep(interval).await;
     }
 }
 

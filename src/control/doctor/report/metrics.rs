@@ -88,6 +88,8 @@ async fn find_droplet<'a>(
             return (Some(droplet), cpu);
         }
     }
+
+    // All droplets that were tried are silent, so the first one stands for them.
     (Some(first), Some(Vec::new()))
 }
 
@@ -105,7 +107,8 @@ async fn check_droplet(
     let cpu = cpu.filter(|cpu| !cpu.is_empty());
 
     let mut read = async |name, kind| {
-        let request = survey.client.droplet_series(droplet?.id, kind, window);
+        let droplet = droplet?;
+        let request = survey.client.droplet_series(droplet.id, kind, window);
         survey.call(name, request).await.filter(|series| !series.is_empty())
     };
     let load = read("load", DropletSeries::Load1).await;
@@ -158,11 +161,13 @@ fn check_memory(
 ) -> [Assumption; 2] {
     const MIN_AVAILABLE_BYTES: f64 = 1e5;
     let nominal_bytes = droplet.map_or(0.0, |droplet| droplet.size.memory_mb() * 1e6);
+    // The range is wide, because it only has to tell bytes from other units.
+    let min_total_bytes = nominal_bytes / 2.0;
     let max_bytes = nominal_bytes * 1.1;
 
     [
         of_series("memory_total", "The total memory is one series in bytes", total, |all| {
-            is_one_series_within(all, nominal_bytes / 2.0, max_bytes)
+            is_one_series_within(all, min_total_bytes, max_bytes)
         }),
         of_series(
             "memory_available",
@@ -190,20 +195,22 @@ fn is_one_series_within(all: &[LabelledSeries], min: f64, max: f64) -> bool {
     all.len() == 1 && values(all).all(|value| (min..=max).contains(&value))
 }
 
-/// Returns true if all modes together grow by a second per second and vCPU. Steps with a reboot do
-/// not.
+/// Returns true if the CPU counters are in seconds: all modes together then grow by one per second
+/// and vCPU. One such step is enough, because a reboot resets the counters.
 fn counts_seconds(cpu: &[LabelledSeries], vcpus: f64) -> bool {
     let is_idle =
         |series: &&LabelledSeries| series.labels.get("mode").is_some_and(|mode| mode == "idle");
     let Some(idle) = cpu.iter().find(is_idle) else { return false };
     if idle.samples.len() < 2 {
+        // Without a step, nothing contradicts the assumption.
         return true;
     }
 
     idle.samples.windows(2).any(|pair| {
         let growth = total_at(cpu, pair[1].at) - total_at(cpu, pair[0].at);
         let seconds = elapsed(pair[0].at, pair[1].at).as_secs_f64();
-        (0.8..1.2).contains(&(growth / seconds / vcpus))
+        let rate_per_vcpu = growth / seconds / vcpus;
+        (0.8..1.2).contains(&rate_per_vcpu)
     })
 }
 
@@ -219,7 +226,9 @@ async fn check_balancer(
     window: Window,
 ) -> Vec<Assumption> {
     let mut read = async |name, series| {
-        survey.call(name, survey.client.load_balancer_series(&balancer?.id, series, window)).await
+        let balancer = balancer?;
+        let request = survey.client.load_balancer_series(&balancer.id, series, window);
+        survey.call(name, request).await
     };
     let requests = read("requests_per_second", LoadBalancerSeries::RequestsPerSecond)
         .await

@@ -134,7 +134,7 @@ impl<'a> Survey<'a> {
             Some(total) => total <= count,
             None => count < per_page,
         };
-        Some(FirstPage { items: items?, is_complete })
+        items.map(|items| FirstPage { items, is_complete })
     }
 
     pub fn missing_scopes(&self) -> BTreeSet<Word> {
@@ -151,10 +151,10 @@ impl<'a> Survey<'a> {
 
     /// Checks the requests so far.
     pub fn check(&self) -> Vec<Assumption> {
-        let requests = self
-            .exchanges
-            .iter()
-            .filter_map(|exchange| Some((exchange.name, exchange.has_succeeded()?)));
+        let requests = self.exchanges.iter().filter_map(|exchange| {
+            let has_succeeded = exchange.has_succeeded()?;
+            Some((exchange.name, has_succeeded))
+        });
         let keys = self.lists.iter().map(|list| (list.name, list.has_items));
         let totals = self.lists.iter().map(|list| (list.name, list.has_matching_total));
 
