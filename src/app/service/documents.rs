@@ -25,8 +25,13 @@ pub async fn print(
     console: Console,
 ) {
     let mut printed_refresh = None;
-    while states.wait_for(|state| refreshed_at(&state.clusters[0]) != printed_refresh).await.is_ok()
-    {
+    loop {
+        let is_new = |state: &Arc<AppState>| refreshed_at(&state.clusters[0]) != printed_refresh;
+        let has_stopped = states.wait_for(is_new).await.is_err();
+        if has_stopped {
+            return;
+        }
+
         let connection = states.borrow().clusters[0].connection.clone();
         let result = match connection {
             ConnectionState::Failing { error, .. } => Err(error),

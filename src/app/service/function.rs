@@ -184,15 +184,16 @@ async fn scale(running: &Running, kind: Kind) -> Value {
         return refused(STOPPED);
     }
 
-    let known = before.clusters[0].events.last();
-    let has_ended = |state: &Arc<AppState>| ending(&state.clusters[0], kind, known).is_some();
+    let last_old_event = before.clusters[0].events.last();
+    let has_ended =
+        |state: &Arc<AppState>| ending(&state.clusters[0], kind, last_old_event).is_some();
     let after = match states.wait_for(has_ended).await {
         Ok(state) => Arc::clone(&state),
         Err(_) => return refused(STOPPED),
     };
 
     let cluster = &after.clusters[0];
-    let Some(event) = ending(cluster, kind, known) else { return refused("") };
+    let Some(event) = ending(cluster, kind, last_old_event) else { return refused("") };
     match (&event.kind, &cluster.operation) {
         (EventKind::OperationEnded { .. }, Some(ended)) => operation(ended),
         _ => refused(&event.text()),

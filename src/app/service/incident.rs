@@ -27,8 +27,10 @@ pub async fn headline(
     let mut recording = RecordedPeriod::without_charts();
     recording.identify(observation.members.iter().map(|member| member.droplet.id.0));
     let find = move || {
-        recording.read(&folder, key, [since.as_second() - STORY_BEFORE_S, i64::MAX]).ok()?;
-        let playback = Playback::new(&recording, &history, "");
+        let story_start = since.as_second() - STORY_BEFORE_S;
+        recording.read(&folder, key, [story_start, i64::MAX]).ok()?;
+        let no_run = "";
+        let playback = Playback::new(&recording, &history, no_run);
         let incidents = find_incidents(&recording, &playback, &policy, now);
         closing_headline(&incidents, since)
     };

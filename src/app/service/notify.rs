@@ -139,6 +139,7 @@ async fn deliver(
     let mut waiting = Vec::new();
     let mut delay = MIN_DELAY;
     loop {
+        // What is still waiting has failed before. New notifications are appended to it.
         let retries = waiting.len();
         let receive = queue.recv_many(&mut waiting, MAX_WAITING);
         if retries == 0 {
@@ -158,8 +159,8 @@ async fn deliver(
     }
 }
 
-/// Sends each notification once, and returns those to retry. `due` starts with this many `retries`,
-/// which are not warned of again.
+/// Sends each notification once, and returns those to retry. The first `retries` entries of
+/// `due` are left from the last round, and get no warning.
 async fn try_each(
     due: Vec<Queued>,
     retries: usize,
@@ -178,7 +179,8 @@ async fn try_each(
             tracing::error!(cluster, "Dropped a notification: {receiver} failed ({error})");
             continue;
         }
-        if index >= retries {
+        let is_first_attempt = index >= retries;
+        if is_first_attempt {
             tracing::warn!(cluster, "Cannot notify {receiver} ({error}). Retrying for a day");
         }
 

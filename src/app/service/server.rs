@@ -78,9 +78,13 @@ struct Server {
 pub async fn listen(args: &AutoArgs, console: Console) -> Result<Option<Listener>, Failure> {
     let Some(address) = args.listen else { return Ok(None) };
     let secret = match &args.secret_file {
-        Some(path) => Some(read_secret(path, console).map_err(|error| {
-            Failure::new(Exit::Usage, format!("--secret-file {}: {error}", path.display()))
-        })?),
+        Some(path) => {
+            let unusable = |error| {
+                Failure::new(Exit::Usage, format!("--secret-file {}: {error}", path.display()))
+            };
+            let secret = read_secret(path, console).map_err(unusable)?;
+            Some(secret)
+        }
         None => None,
     };
 
@@ -151,7 +155,9 @@ impl Server {
                 let oldest_untrusted = connections
                     .iter()
                     .position(|connection| !connection.is_trusted.load(Ordering::Relaxed));
-                connections.remove(oldest_untrusted.unwrap_or(0)).task.abort();
+                let oldest = 0;
+                let dropped = connections.remove(oldest_untrusted.unwrap_or(oldest));
+                dropped.task.abort();
             }
         }
     }

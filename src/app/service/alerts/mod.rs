@@ -301,8 +301,9 @@ fn may_continue(key: AlertKey, cluster: &ClusterState) -> bool {
     match key.event {
         // A droplet that leaves is no longer checked.
         AlertEvent::DiskFull | AlertEvent::DropletFailing => {
-            let member = key.subject.and_then(|id| observation?.member(DropletId(id)));
-            member.is_some_and(Member::is_draining)
+            let Some(observation) = observation else { return false };
+            let Some(id) = key.subject else { return false };
+            observation.member(DropletId(id)).is_some_and(Member::is_draining)
         }
         // Only a reading within the limit shows that the errors are over.
         AlertEvent::ServerErrors => {
