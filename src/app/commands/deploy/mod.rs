@@ -142,6 +142,12 @@ pub async fn run(args: &DeployArgs, session: &Session, console: Console) -> Resu
     result
 }
 
+enum AfterRelease {
+    Exit(Exit),
+    /// An interrupted release had to be finished first, and the renewal is still to come.
+    Renew,
+}
+
 struct DeployCommand<'a> {
     args: &'a DeployArgs,
     session: &'a Session,
@@ -154,44 +160,47 @@ impl DeployCommand<'_> {
     /// Makes the requested release. A renewal first finishes a release that was interrupted.
     async fn release_all(&mut self, controller: &mut ClusterController) -> Result<Exit, Failure> {
         loop {
-            if let Some(exit) = Box::pin(self.release(controller)).await? {
-                return Ok(exit);
+            match Box::pin(self.release(controller)).await? {
+                AfterRelease::Exit(exit) => return Ok(exit),
+                AfterRelease::Renew => {}
             }
         }
     }
 
-    /// Makes one release. Returns `None` if that was an interrupted one, and the renewal is still
-    /// to come.
+    /// Plans, confirms and runs one release.
     async fn release(
         &mut self,
         controller: &mut ClusterController,
-    ) -> Result<Option<Exit>, Failure> {
+    ) -> Result<AfterRelease, Failure> {
         let Self { session, console, .. } = *self;
         let observation = controller.read_for_release().await?;
         let requested = self.read_request(&observation).await?;
         let mut deployment = self.offer_retirement(requested, &observation);
-        let base = &observation.require_base(session.spec()).map_err(Refusal::from)?.droplet;
+        let base = observation.require_base(session.spec()).map_err(Refusal::from)?;
 
         let mut plan = match self.plan(&deployment, &observation) {
             Ok(plan) => plan,
             Err(Refusal::NotReleased(reason @ NotReleased::InUse { .. })) => {
                 old_snapshots::advise(&observation, session, console).await;
-                return self.report_nothing(&reason, &deployment, &observation).map(Some);
+                return self
+                    .report_nothing(&reason, &deployment, &observation)
+                    .map(AfterRelease::Exit);
             }
             Err(refusal) => return Err(refusal.into()),
         };
         let renews_later = self.plan_renewal(&mut plan, &deployment, &observation);
         let deleted = self.plan_snapshot_deletion(&mut plan, &deployment, &observation).await;
         if !self.confirm(plan, &deployment, &deleted)? {
-            return Ok(Some(Exit::Done));
+            return Ok(AfterRelease::Exit(Exit::Done));
         }
 
+        // A renewal reuses the listener of the release before it, so that no signal is lost.
         let mut signals = match self.signals.take() {
             Some(signals) => signals,
             None => Signals::listen()?,
         };
         if deployment.lacks_snapshot() {
-            let snapshot = self.take_snapshot(base, &deployment, &mut signals).await?;
+            let snapshot = self.take_snapshot(&base.droplet, &deployment, &mut signals).await?;
             deployment.release.other.image = snapshot.id;
         }
         let end = self.roll_out(controller, &deployment, &deleted, &mut signals).await;
@@ -206,11 +215,11 @@ impl DeployCommand<'_> {
                 && let Some(after) = &end.observation
             {
                 print_note(&capitalize(&describe_end(after, session.spec())), session, console);
-                return Ok(None);
+                return Ok(AfterRelease::Renew);
             }
             console.warn("no clone was renewed. Run the command again");
         }
-        self.conclude(end, &deployment).map(Some)
+        self.conclude(end, &deployment).map(AfterRelease::Exit)
     }
 
     /// Adds to the plan what `--renew` does about a running release. Returns true if that release

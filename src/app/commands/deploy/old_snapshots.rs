@@ -42,7 +42,7 @@ fn document(snapshot: &UnneededSnapshot) -> Value {
 /// so only the account knows.
 pub async fn report_deletion(
     planned: &[UnneededSnapshot],
-    has_ended: bool,
+    has_succeeded: bool,
     session: &Session,
     console: Console,
 ) {
@@ -64,7 +64,7 @@ pub async fn report_deletion(
         let names = UnneededSnapshot::names(deleted);
         print_note(&format!("Deleted older snapshots: {names}"), session, console);
     }
-    if has_ended && !remaining.is_empty() {
+    if has_succeeded && !remaining.is_empty() {
         let names = UnneededSnapshot::names(remaining);
         let why = find_obstacle(session).await;
         let text = format!(

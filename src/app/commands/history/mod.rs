@@ -247,8 +247,11 @@ impl HistoryPrinter {
         }
 
         // A pipe has no width, but its output is still read in a terminal.
-        let style = Style { width: style.width.or(Some(USUAL_WIDTH)), ..style };
+        let width = style.width.unwrap_or(USUAL_WIDTH);
+        let style = Style { width: Some(width), ..style };
         let mut text = self.table.render_new(style);
+
+        // Incidents and final logs follow the table, for the period that the limit leaves.
         if let Some(oldest_shown) = last(entries, limit).first() {
             let shown =
                 entries.iter().filter(|entry| limit.is_none() || entry.at() >= oldest_shown.at());
@@ -338,7 +341,8 @@ fn merge(
     entries.extend(records.into_iter().map(Box::new).map(HistoryEntry::Step));
     entries.extend(cloud.releases.into_iter().map(Box::new).map(HistoryEntry::Release));
 
-    for event in recording.events_without("") {
+    let no_run = "";
+    for event in recording.events_without(no_run) {
         if event.level >= Level::Warning {
             let name = event.droplet.and_then(|id| names.get(&DropletId(id)));
             entries.push(HistoryEntry::Problem(event, name.cloned().unwrap_or_default()));

@@ -31,11 +31,9 @@ impl Identity {
     ) -> Self {
         let is_offline = cloud.droplets.is_none() && cloud.account.is_none();
         let known_accounts = count_known_accounts(records, folder, config);
-        let droplets = if is_offline && known_accounts <= 1 {
-            None
-        } else {
-            Some(droplets_of_account(cloud, records))
-        };
+        // Offline, everything on a machine with a single account is taken to be from that account.
+        let accepts_all = is_offline && known_accounts <= 1;
+        let droplets = if accepts_all { None } else { Some(droplets_of_account(cloud, records)) };
 
         let mut seen = BTreeSet::new();
         let mut droplet_records = Vec::new();
@@ -47,6 +45,11 @@ impl Identity {
         Self { account: cloud.account.clone(), droplets, is_offline, droplet_records }
     }
 
+    /// Returns true if several accounts have this cluster, and the cloud cannot say which is meant.
+    fn is_ambiguous(&self) -> bool {
+        self.is_offline && self.droplets.is_some()
+    }
+
     /// Reads this user's recording from a second on, and that of the service if it may be read.
     pub fn read_recording(
         &mut self,
@@ -56,19 +59,16 @@ impl Identity {
         console: Console,
     ) -> RecordedPeriod {
         let mut recording = RecordedPeriod::without_charts();
-        match &self.droplets {
-            Some(_) if self.is_offline => {
-                console.warn(
-                    "leaving out the recording and the output of hooks, because several accounts \
-                     have this cluster",
-                );
-                return recording;
-            }
-            Some(droplets) => {
-                recording.identify(droplets.iter().copied());
-                recording.identify_by_history(&self.droplet_records, self.account.as_deref());
-            }
-            None => {}
+        if self.is_ambiguous() {
+            console.warn(
+                "leaving out the recording and the output of hooks, because several accounts have \
+                 this cluster",
+            );
+            return recording;
+        }
+        if let Some(droplets) = &self.droplets {
+            recording.identify(droplets.iter().copied());
+            recording.identify_by_history(&self.droplet_records, self.account.as_deref());
         }
 
         // Each folder can identify files of the other one, so both get a second pass. No line is

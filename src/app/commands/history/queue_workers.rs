@@ -14,8 +14,16 @@ use crate::control::scaling::{Kind, OperationKind, Phase};
 pub struct LaterDeletions {
     /// The droplets that a scale-down has marked.
     marked: BTreeSet<u64>,
-    /// For each scale-down, whether it has only continued others so far.
-    running: BTreeMap<String, bool>,
+    /// What each running scale-down has done so far, by its ID.
+    running: BTreeMap<String, ScaleDown>,
+}
+
+#[derive(PartialEq, Eq)]
+enum ScaleDown {
+    /// It has marked a droplet, or deleted one that was not marked.
+    StartsRemoval,
+    /// It has only deleted droplets that earlier scale-downs marked.
+    LaterDeletion,
 }
 
 impl LaterDeletions {
@@ -28,10 +36,11 @@ impl LaterDeletions {
             if record.operation_kind() != Kind::Down {
                 continue;
             }
+
             self.track(id, record);
             if record.event == RecordKind::Ended {
-                let has_only_continued = self.running.remove(id).unwrap_or(false);
-                if has_only_continued {
+                let ended = self.running.remove(id);
+                if ended == Some(ScaleDown::LaterDeletion) {
                     later_deletions.insert(id.clone());
                 }
             }
@@ -49,11 +58,13 @@ impl LaterDeletions {
         let Some(droplet) = record.droplet else { return };
         if is_phase(record, Phase::Mark) {
             self.marked.insert(droplet);
-            self.running.insert(operation.to_owned(), false);
+            self.running.insert(operation.to_owned(), ScaleDown::StartsRemoval);
         } else if is_phase(record, Phase::Delete) {
-            let has_only_continued = self.running.entry(operation.to_owned()).or_insert(true);
-            if !self.marked.contains(&droplet) {
-                *has_only_continued = false;
+            if self.marked.contains(&droplet) {
+                // A scale-down that has also started a removal still counts as one.
+                self.running.entry(operation.to_owned()).or_insert(ScaleDown::LaterDeletion);
+            } else {
+                self.running.insert(operation.to_owned(), ScaleDown::StartsRemoval);
             }
         }
     }
