@@ -150,13 +150,15 @@ async fn read_group(
     loop {
         let mut observation = subject.read(with_health).await?;
         recognize_clusters(&mut observation);
-        let situation = Situation { observation: &observation, spec, policy: subject.policy() };
-        let answer = next(&Goal::Idle, situation, &attempts);
-        let Next::Wait(delay) = &answer else { return Ok(observation) };
         if !waits {
             return Ok(observation);
         }
 
+        let situation = Situation { observation: &observation, spec, policy: subject.policy() };
+        let answer = next(&Goal::Idle, situation, &attempts);
+        let Next::Wait(delay) = &answer else { return Ok(observation) };
+
+        // The wait is only explained again when its cause changes.
         let kind = discriminant(delay);
         if reported_kind != Some(kind) {
             reported_kind = Some(kind);

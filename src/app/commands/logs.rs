@@ -76,6 +76,7 @@ pub async fn run(
     }
 
     let mut observation = DropletChoice::read_cluster(&args.on, subject).await?;
+    // If not all droplets can be read, their symptoms decide which ones are.
     if observation.count() > MAX_DROPLETS && args.on.is_empty() {
         observation = subject.observe_symptoms().await?;
     }
@@ -118,7 +119,7 @@ async fn print_logs(
     subject: Subject<'_>,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let max_refreshes = if matches!(query.end, LogEnd::Never) { usize::MAX } else { 0 };
+    let follows = matches!(query.end, LogEnd::Never);
     let outliers = Outliers::of(&observation, subject.policy().stale_after);
     let mut collector = Collector::new(Arc::new(subject.config().ssh.clone()), query);
     let mut printer = LogPrinter {
@@ -129,6 +130,8 @@ async fn print_logs(
         is_empty: true,
     };
 
+    // Without `--follow`, the first observation is the only one.
+    let max_refreshes = if follows { usize::MAX } else { 0 };
     let later = refreshes(subject, &observation, console).take(max_refreshes);
     let mut observations = pin!(stream::iter([observation]).chain(later).fuse());
     loop {
@@ -186,7 +189,8 @@ impl LogPrinter {
     }
 
     fn print(&mut self, batch: &LogBatch) -> Result<(), Failure> {
-        if self.left_out == 0 && batch.left_out > 0 {
+        let has_warned = self.left_out > 0;
+        if batch.left_out > 0 && !has_warned {
             let all = MAX_DROPLETS + batch.left_out;
             self.console.warn(&format!(
                 "reading {MAX_DROPLETS} of {all} droplets, the least healthy first. Choose others \

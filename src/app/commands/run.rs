@@ -113,7 +113,8 @@ pub async fn run(
     if is_dry_run {
         return show_dry_run(&remote.line, &droplets, console);
     }
-    if session.is_none() && !droplets.is_empty() {
+    let is_only_watched = session.is_none();
+    if is_only_watched && !droplets.is_empty() {
         let question = format!("Run `{}` on {}?", escape(&remote.line), names(&droplets));
         confirm(args.yes, &question, console)?;
     }
@@ -203,11 +204,9 @@ fn report(
     console: Console,
 ) -> Result<Exit, Failure> {
     let success = failure.is_none() && results.iter().all(|run| run.result.exit == Ok(0));
-    let skipped: Vec<&Droplet> = droplets
-        .iter()
-        .copied()
-        .filter(|droplet| results.iter().all(|run| run.droplet.id != droplet.id))
-        .collect();
+    let has_run_on = |id| results.iter().any(|run| run.droplet.id == id);
+    let skipped: Vec<&Droplet> =
+        droplets.iter().copied().filter(|droplet| !has_run_on(droplet.id)).collect();
 
     let mut document =
         json!({ "success": success, "droplets": results.iter().map(to_json).collect::<Vec<_>>() });
@@ -333,7 +332,9 @@ fn describe(results: &[DropletResult<'_>], style: Style) -> String {
 
     let mut text = String::new();
     for (index, ResultGroup { result, droplets }) in groups.iter().enumerate() {
-        let omits_names = index == 0 && droplets.len() > MAX_NAMES && !style.wide;
+        // The first group needs no names: it has every droplet that the others do not list.
+        let is_first = index == 0;
+        let omits_names = is_first && droplets.len() > MAX_NAMES && !style.wide;
         let label = if omits_names { plural(droplets.len(), "droplet") } else { names(droplets) };
         let label = style.paint(Ink::Strong, &label);
         let _ = writeln!(text, "{label}:{}", describe_result(result, style));

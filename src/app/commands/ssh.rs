@@ -25,14 +25,7 @@ pub async fn run(
     is_dry_run: bool,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let with_health = false;
-    let droplet = if args.name.is_some()
-        && let Some(member) = subject.read(with_health).await?.members.pop()
-    {
-        member.droplet
-    } else {
-        choose_least_healthy(subject, console).await?
-    };
+    let droplet = choose_droplet(args, subject, console).await?;
 
     let failure =
         |error: SshError| Failure::new(Exit::Failed, format!("{}: {error}", escape(&droplet.name)));
@@ -54,14 +47,29 @@ pub async fn run(
     Err(failure(SshError::Start(error.to_string())))
 }
 
+async fn choose_droplet(
+    args: &SshArgs,
+    subject: Subject<'_>,
+    console: Console,
+) -> Result<Droplet, Failure> {
+    if args.name.is_some() {
+        // The named droplet is the subject's only member.
+        let with_health = false;
+        let mut observation = subject.read(with_health).await?;
+        if let Some(member) = observation.members.pop() {
+            return Ok(member.droplet);
+        }
+    }
+    choose_least_healthy(subject, console).await
+}
+
 async fn choose_least_healthy(subject: Subject<'_>, console: Console) -> Result<Droplet, Failure> {
     let observation = subject.observe_symptoms().await?;
     let outliers = Outliers::of(&observation, subject.policy().stale_after);
     let mut members = outliers.sickest_first(&observation.members).into_iter();
-    let member = members.find(|member| check_running(&member.droplet).is_ok());
-    let member = member.ok_or_else(|| {
-        Failure::new(Exit::Failed, "no droplet is running. See `dropscale status`")
-    })?;
+    let Some(member) = members.find(|member| check_running(&member.droplet).is_ok()) else {
+        return Err(Failure::new(Exit::Failed, "no droplet is running. See `dropscale status`"));
+    };
 
     let name = escape(&member.droplet.name);
     console.note(&match outliers.symptom(member) {

@@ -29,14 +29,20 @@ pub fn read_input() -> Result<Vec<u8>, Failure> {
 pub fn check_unused_input(console: Console) -> Result<(), Failure> {
     const ADVICE: &str = "the command gets no input. Pass it with --stdin, or add </dev/null";
     let Ok(status) = fstat(stdin()) else { return Ok(()) };
+
     match FileType::from_raw_mode(status.st_mode) {
-        FileType::RegularFile if status.st_size > 0 && tell(stdin()) == Ok(0) => {
-            return Err(Failure::new(Exit::Usage, format!("nothing was run, because {ADVICE}")));
+        FileType::RegularFile => {
+            let is_unread = status.st_size > 0 && tell(stdin()) == Ok(0);
+            if is_unread {
+                let text = format!("nothing was run, because {ADVICE}");
+                return Err(Failure::new(Exit::Usage, text));
+            }
         }
-        FileType::Fifo | FileType::Socket
-            if ioctl_fionread(stdin()).is_ok_and(|bytes| bytes > 0) =>
-        {
-            console.warn(ADVICE);
+        FileType::Fifo | FileType::Socket => {
+            let has_waiting_bytes = ioctl_fionread(stdin()).is_ok_and(|bytes| bytes > 0);
+            if has_waiting_bytes {
+                console.warn(ADVICE);
+            }
         }
         _ => {}
     }

@@ -26,7 +26,8 @@ pub async fn find<'a>(
     }
 
     let existing = subject.client().all_droplets().await.unwrap_or_default();
-    items.retain(|item| existing.iter().all(|droplet| Some(droplet.id) != item.droplet));
+    let exists = |id| existing.iter().any(|droplet| droplet.id == id);
+    items.retain(|item| !item.droplet.is_some_and(exists));
     items.into_iter().map(InvoiceItem::name).collect()
 }
 

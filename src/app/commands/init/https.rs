@@ -86,12 +86,12 @@ impl Init<'_> {
         let domains = distinct(&self.args.domain);
         let planned = match &proposal.load_balancer {
             Wanted::Missing(planned) => planned,
-            Wanted::Found(balancer)
-                if self.args.asks_for_https() || proposal.has_new_load_balancer() =>
-            {
-                return Ok(self.existing_https(balancer, domains).await);
+            Wanted::Found(balancer) => {
+                if self.args.asks_for_https() || proposal.has_new_load_balancer() {
+                    return Ok(self.existing_https(balancer, domains).await);
+                }
+                return Ok(Https::default());
             }
-            Wanted::Found(_) => return Ok(Https::default()),
         };
         if planned.port == 443 {
             self.warn(
@@ -135,7 +135,8 @@ impl Init<'_> {
                 Err(error @ CertificateError::DnsElsewhere(_)) => {
                     self.console.note(&format!("{error}."));
                 }
-                https => return Ok(https?),
+                Err(error) => return Err(error.into()),
+                Ok(https) => return Ok(https),
             }
         }
     }

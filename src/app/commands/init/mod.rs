@@ -172,9 +172,8 @@ pub async fn run(
     init.power_on_droplets_left_off().await?;
 
     let (inventory, global_balancers) = Inventory::read_with_global(&init.cloud).await?;
-    let Some(mut proposal) =
-        init.choices.propose(&inventory, &configured(&init.existing), console)?
-    else {
+    let proposed = init.choices.propose(&inventory, &configured(&init.existing), console)?;
+    let Some(mut proposal) = proposed else {
         return init.show_configured();
     };
     global_balancer::check(&global_balancers, &proposal, &inventory, args, console)?;
@@ -447,13 +446,15 @@ async fn build(
         return Ok(work.await?);
     }
 
-    let Ok(built) = Signals::listen()?.guard(work, &stop, console).await else {
+    let mut signals = Signals::listen()?;
+    let Ok(result) = signals.guard(work, &stop, console).await else {
+        // The work was abandoned before it could end.
         let Droplet { name, id, .. } = &proposal.base;
         let power_on = format!("`doctl compute droplet-action power-on {id}`");
         let text = format!("{name} may be off. Run `dropscale init` again, or {power_on}");
         return Err(Failure::new(Exit::Failed, text));
     };
-    Ok(built?)
+    result.map_err(Failure::from)
 }
 
 /// Finds the token as all commands do, or else in the `.env` file. Returns true for the latter.

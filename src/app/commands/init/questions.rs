@@ -38,7 +38,8 @@ impl Choices {
         }
         let from_env = match &env_file {
             Some(variables) => {
-                config::load_ignoring_hooks(&Flags::default(), variables)?.clusters.pop()
+                let mut config = config::load_ignoring_hooks(&Flags::default(), variables)?;
+                config.clusters.pop()
             }
             None => None,
         };
@@ -78,13 +79,15 @@ impl Choices {
                 let base = Some(ask_droplet(candidates, console)?);
                 proposal = propose(inventory, &Wishes { base, ..self.wishes.clone() }, configured);
             } else if !configured.names.is_empty() {
+                // A script that runs `init` again has not asked for another cluster.
                 return Ok(None);
             }
         }
 
         match proposal {
             Err(ProposalError::AlreadyConfigured(_)) => Ok(None),
-            proposal => Ok(Some(proposal?)),
+            Err(error) => Err(error.into()),
+            Ok(proposal) => Ok(Some(proposal)),
         }
     }
 

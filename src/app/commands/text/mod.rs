@@ -248,11 +248,13 @@ pub fn info(
 
 /// Lists the cloud resources that the configuration refers to.
 fn resources(observation: &Observation, spec: &ClusterSpec, style: Style) -> String {
+    const NOT_FOUND: &str = "not found";
+
     let base = observation.base_member().map(|member| &member.droplet);
     let snapshot = observation.snapshot.as_ref();
     let balancer = match &observation.load_balancer {
         Some(balancer) => Some(format!("{} ({})", balancer.name, balancer.id)),
-        None if spec.has_load_balancer() => None,
+        None if spec.has_load_balancer() => Some(NOT_FOUND.to_owned()),
         None => Some("none".to_owned()),
     };
     let fields = [
@@ -265,7 +267,7 @@ fn resources(observation: &Observation, spec: &ClusterSpec, style: Style) -> Str
 
     let mut text = String::new();
     for (title, value) in fields {
-        text += &field(title, value.as_deref().unwrap_or("not found"), style);
+        text += &field(title, value.as_deref().unwrap_or(NOT_FOUND), style);
     }
     text
 }

@@ -32,6 +32,9 @@ const MIN_WIDTH: usize = 8;
 /// Optional columns stay as long as they leave this much room for a text that is wrapped.
 const MIN_WRAPPED_WIDTH: usize = 40;
 
+/// The width of a column that is not shown.
+const LEFT_OUT: usize = 0;
+
 /// The space after a column.
 const SPACING: usize = 2;
 
@@ -141,38 +144,39 @@ impl TextTable {
         lines
     }
 
-    /// Makes the columns fit. The width of those that are left out becomes 0.
+    /// Makes the columns fit. First it leaves out optional ones, then it narrows the flexible one.
     fn fit(&self, widths: &mut [usize], limit: usize) {
         let saved_by_wrapping = match self.wrapped_column() {
             Some(column) => widths[column].saturating_sub(MIN_WRAPPED_WIDTH),
             None => 0,
         };
         for title in self.optional {
-            if excess(widths, limit) > saved_by_wrapping
-                && let Some(column) = self.column(title)
-            {
-                widths[column] = 0;
+            let is_too_wide = excess(widths, limit) > saved_by_wrapping;
+            if is_too_wide && let Some(column) = self.column(title) {
+                widths[column] = LEFT_OUT;
             }
         }
 
         if let Some(column) = self.column(self.flexible)
             && widths[column] > MIN_WIDTH
         {
-            widths[column] = widths[column].saturating_sub(excess(widths, limit)).max(MIN_WIDTH);
+            let available = widths[column].saturating_sub(excess(widths, limit));
+            widths[column] = available.max(MIN_WIDTH);
         }
     }
 }
 
 /// Returns by how much the table is wider than `limit`. The last column needs no spacing.
 fn excess(widths: &[usize], limit: usize) -> usize {
-    let used: usize = widths.iter().filter(|width| **width > 0).map(|width| width + SPACING).sum();
+    let used: usize =
+        widths.iter().filter(|width| **width != LEFT_OUT).map(|width| width + SPACING).sum();
     used.saturating_sub(limit + SPACING)
 }
 
 fn render_line(cells: &[Cell], widths: &[usize], style: Style) -> String {
     let mut line = String::new();
     for (cell, &width) in cells.iter().zip(widths) {
-        if width == 0 {
+        if width == LEFT_OUT {
             continue;
         }
 
