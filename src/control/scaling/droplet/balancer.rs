@@ -115,7 +115,7 @@ pub async fn withdraw(removal: &mut Removal<'_>) -> Result<FormerPlace, Operatio
     }
 
     if let Some(balancer) = &place.balancer {
-        removal.has_detached = !place.had_left;
+        removal.must_reattach_on_cancel = !place.had_left;
         detach(work, balancer, clone.id).await?;
     }
     Ok(place)
@@ -129,7 +129,8 @@ pub async fn drain(removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(),
 
     let mut time_left = drain_time(work, balancer);
     if place.had_left {
-        // An earlier operation may have detached the clone, at most `attach` after marking it.
+        // An earlier operation detached the clone at most `timing.attach` after marking it. The
+        // time since then counts as draining.
         let marked_for = elapsed(clone.since, work.run.cloud.clock().now());
         let drained_for = marked_for.saturating_sub(work.run.spec.timing.attach);
         time_left = time_left.saturating_sub(drained_for);
@@ -139,7 +140,7 @@ pub async fn drain(removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(),
     let mut detached_again = 0;
     while let Some(current) = find_reattached(work, balancer, clone).await? {
         removal.read_if_spare().await?;
-        removal.has_detached = true;
+        removal.must_reattach_on_cancel = true;
         detach(work, &current, clone.id).await?;
 
         detached_again += 1;
@@ -162,18 +163,18 @@ pub async fn return_to_service(
     removal: &Removal<'_>,
     observation: Observation,
 ) -> Result<(), OperationError> {
-    let Removal { work, clone, options, has_detached, .. } = *removal;
+    let Removal { work, clone, options, must_reattach_on_cancel, .. } = *removal;
     let Some(balancer) = observation.load_balancer else {
         return Err(OperationError::failed(FailureClass::Attach, "the load balancer is missing"));
     };
     work.check_lock().await?;
 
     let is_listed = balancer.has(clone.id);
-    if !is_listed && !has_detached {
+    if !is_listed && !must_reattach_on_cancel {
         return Err(OperationError::failed(FailureClass::Attach, "it had left before"));
     }
 
-    let may_have_left = has_detached || options.is_resumed;
+    let may_have_left = must_reattach_on_cancel || options.is_resumed;
     match balancer.membership {
         Membership::ByTag(tag) => work.run.cloud.tag_droplet(&tag, clone.id).await?,
         Membership::ById if !is_listed => work.run.cloud.attach(&balancer.id, &[clone.id]).await?,
@@ -212,8 +213,8 @@ pub async fn attach(
     }
 }
 
-/// Like [`attach`], whatever responses say: they can be older than its detaching by an interrupted
-/// operation.
+/// Like [`attach`], but always sends the request. The droplet may still look attached after an
+/// interrupted operation has detached it.
 pub async fn attach_again(
     work: &DropletWork<'_>,
     balancer: &LoadBalancer,
@@ -250,8 +251,8 @@ async fn wait_until_listed(
     Err(OperationError::failed(FailureClass::Attach, text))
 }
 
-/// Waits until the clone is healthy. Fails only if it is known to be unhealthy at the deadline.
-/// Returns a remark if its health is unknown.
+/// Waits until the clone is healthy. Fails if it is unhealthy at the deadline. Unknown health only
+/// causes a remark, unless `results` asks for proof.
 pub async fn wait_for_health(
     work: &DropletWork<'_>,
     balancer: &LoadBalancer,
@@ -260,42 +261,50 @@ pub async fn wait_for_health(
     results: HealthResults,
 ) -> Result<Option<String>, OperationError> {
     let timing = &work.run.spec.timing;
-    let returned_at = match results {
-        HealthResults::Any => None,
-        HealthResults::FromNow | HealthResults::Proof => Some(work.run.cloud.clock().now()),
-    };
+    let started_at = work.run.cloud.clock().now();
     let deadline = Instant::now() + timing.health_known();
-    let mut health =
-        poll_health(work, balancer, droplet, observation, returned_at, deadline).await?;
+    let results_after = match results {
+        HealthResults::Any => None,
+        HealthResults::FromNow | HealthResults::Proof => Some(started_at),
+    };
+    let mut reading =
+        poll_health(work, balancer, droplet, observation, results_after, deadline).await?;
 
-    let needs_proof = matches!(results, HealthResults::Proof);
-    let is_unknown = matches!(health, Ok(Health::Unknown) | Err(_));
-    if needs_proof
-        && is_unknown
-        && let Some(since) = returned_at
-    {
-        let proven = Box::pin(wait_for_proof(work, balancer, droplet, since, deadline)).await?;
-        health = Ok(proven);
+    if matches!(results, HealthResults::Proof) && reading.is_unknown() {
+        let health =
+            Box::pin(wait_for_proof(work, balancer, droplet, started_at, deadline)).await?;
+        reading = HealthReading::Read(health);
     }
 
-    match health {
-        Ok(Health::Healthy) => Ok(None),
-        Ok(Health::Unhealthy) => {
+    match reading {
+        HealthReading::Read(Health::Healthy) => Ok(None),
+        HealthReading::Read(Health::Unhealthy) => {
             let wait = format_duration(timing.health_known());
             let text =
                 format!("{} was not healthy {wait} after joining {}", droplet.name, balancer.name);
             Err(OperationError::failed(FailureClass::Health, text))
         }
-        Ok(Health::Unknown) => {
+        HealthReading::Read(Health::Unknown) => {
             Ok(Some("the load balancer has not reported its health yet".to_owned()))
         }
         // The token may not be allowed to read metrics. The droplet is still attached.
-        Err(error) => Ok(Some(format!("its health could not be read: {error}"))),
+        HealthReading::Unreadable(error) => {
+            Ok(Some(format!("its health could not be read: {error}")))
+        }
     }
 }
 
 /// The health of a droplet, or the lasting error that hides it.
-type HealthReading = Result<Health, CloudError>;
+enum HealthReading {
+    Read(Health),
+    Unreadable(CloudError),
+}
+
+impl HealthReading {
+    fn is_unknown(&self) -> bool {
+        matches!(self, Self::Read(Health::Unknown) | Self::Unreadable(_))
+    }
+}
 
 /// Reads the health checks until the droplet is healthy, or until waiting is of no use.
 async fn poll_health(
@@ -303,19 +312,23 @@ async fn poll_health(
     balancer: &LoadBalancer,
     droplet: &Droplet,
     observation: &Observation,
-    returned_at: Option<Timestamp>,
+    results_after: Option<Timestamp>,
     deadline: Instant,
 ) -> Result<HealthReading, OperationError> {
-    let mut droplets: Vec<&Droplet> = observation.serving().map(|member| &member.droplet).collect();
-    droplets.retain(|other| other.id != droplet.id);
-    // If even the serving droplets have no results, none will come. A release needs a result, and
-    // waits all the same.
-    let may_give_up = !droplets.is_empty() && observation.releasing.is_none();
-    droplets.push(droplet);
+    let others: Vec<&Droplet> = observation
+        .serving()
+        .map(|member| &member.droplet)
+        .filter(|other| other.id != droplet.id)
+        .collect();
+    // If even the other serving droplets have no results, none will come. A release never gives up
+    // early, because it needs a result.
+    let may_give_up = !others.is_empty() && observation.releasing.is_none();
+    let droplets = [others, vec![droplet]].concat();
 
     let interval = health_interval(&work.run.spec.timing);
     let mut timeout = work.run.spec.timing.health_known();
-    if returned_at.is_some() {
+    if results_after.is_some() {
+        // A later operation would not know which results count, so this one outlasts an outage.
         timeout += OUTAGE_PATIENCE;
     }
 
@@ -324,10 +337,10 @@ async fn poll_health(
         let checks = batch::read_health(work, balancer, &droplets, interval).await?;
         Ok(HealthResponse { checks, is_after_deadline })
     };
-    let mut wait = HealthWait { id: droplet.id, returned_at, may_give_up, empty_responses: 0 };
+    let mut wait = HealthWait { id: droplet.id, results_after, may_give_up, empty_responses: 0 };
     let reading =
         work.poll_every(interval, timeout, request, |response| wait.accept(response)).await?;
-    Ok(reading.unwrap_or(Ok(Health::Unknown)))
+    Ok(reading.unwrap_or(HealthReading::Read(Health::Unknown)))
 }
 
 /// The time between two reads of the health checks.
@@ -345,7 +358,7 @@ struct HealthResponse {
 struct HealthWait {
     id: DropletId,
     /// If set, only later results count.
-    returned_at: Option<Timestamp>,
+    results_after: Option<Timestamp>,
     may_give_up: bool,
     /// How many responses in a row had no result for any droplet.
     empty_responses: u32,
@@ -357,10 +370,10 @@ impl HealthWait {
         response: Result<HealthResponse, CloudError>,
     ) -> Result<Option<HealthReading>, CloudError> {
         match response {
-            Ok(response) => Ok(self.final_health(&response).map(Ok)),
+            Ok(response) => Ok(self.final_health(&response).map(HealthReading::Read)),
             Err(error) if error.is_transient() => Err(error),
             // A lasting error ends the wait, but does not fail the operation.
-            Err(error) => Ok(Some(Err(error))),
+            Err(error) => Ok(Some(HealthReading::Unreadable(error))),
         }
     }
 
@@ -374,7 +387,7 @@ impl HealthWait {
         let gives_up = self.may_give_up && self.empty_responses >= MAX_RESPONSES_WITHOUT_HEALTH;
 
         let health = match response.checks.get(&self.id) {
-            Some(checked) if self.returned_at.is_none_or(|since| checked.at > since) => {
+            Some(checked) if self.results_after.is_none_or(|since| checked.at > since) => {
                 checked.health
             }
             _ => Health::Unknown,

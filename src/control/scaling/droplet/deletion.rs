@@ -10,8 +10,8 @@ use crate::control::scaling::run::DropletWork;
 use crate::io::cloud::{CloudError, DropletAction, DynCloud};
 use crate::model::cluster::{Droplet, DropletStatus, FailureClass, LoadBalancer, format_duration};
 
-/// Runs the last steps of a removal, whose reads must not be older than this call. A late one could
-/// lack a person's protection. So the clone gets a new tag, which they have to show.
+/// Runs the last steps of a removal. An outdated response could hide that a person has just
+/// protected the clone. So the clone gets a new tag first, and only responses with that tag count.
 pub async fn with_fresh_reads(
     work: &DropletWork<'_>,
     clone: &TaggedClone,
@@ -39,7 +39,8 @@ pub async fn shut_down(removal: &Removal<'_>) -> Result<(), OperationError> {
     work.check_lock().await?;
     work.enter(Phase::Shutdown);
 
-    // If the actions cannot be read, a second request is the greater risk.
+    // If the droplet's actions cannot be read, assume that the shutdown was requested: a second
+    // request is the greater risk.
     let is_requested = was_shut_down(removal).await.unwrap_or(true);
     if !is_requested {
         match work.run.cloud.shut_down(clone.id).await {

@@ -28,9 +28,10 @@ pub enum NotReady {
     CloudInit(Duration),
 }
 
-/// Waits until a login works and cloud-init has finished. Each gets at least `limit`. Other errors
-/// are left to the hook, which names them better: an image may lack cloud-init, it fails for mere
-/// warnings, and an older dispatcher does not allow the wait.
+/// Waits until a login works and cloud-init has finished. Each gets at least `limit`.
+///
+/// Only timeouts and faults of the connection count. Other errors can be harmless: an image may
+/// lack cloud-init, cloud-init fails for mere warnings, and an older dispatcher forbids the wait.
 pub async fn wait_until_ready(
     work: &DropletWork<'_>,
     droplet: &Droplet,
@@ -54,7 +55,8 @@ pub async fn wait_until_ready(
         let fault = match contact.attempt(async { call.await.result }).await {
             Err(HookError::TimedOut) => return Err(NotReady::CloudInit(cloud_init_limit)),
             Err(error) if error.is_of_connection() => error,
-            _ => return Ok(()),
+            // If another error matters, the hook that runs next reports it better.
+            Ok(()) | Err(_) => return Ok(()),
         };
 
         // A lost connection means that the login has worked, so earlier faults no longer count.

@@ -106,12 +106,18 @@ pub struct Removal<'a> {
     pub options: RemovalOptions,
     form: Form,
     /// True if cancelling it has to attach the clone again.
-    pub has_detached: bool,
+    pub must_reattach_on_cancel: bool,
 }
 
 impl<'a> Removal<'a> {
     pub fn new(work: &'a DropletWork<'a>, clone: &'a TaggedClone, options: RemovalOptions) -> Self {
-        Self { work, clone, options, form: Form::of(&work.run.spec), has_detached: false }
+        Self {
+            work,
+            clone,
+            options,
+            form: Form::of(&work.run.spec),
+            must_reattach_on_cancel: false,
+        }
     }
 
     /// Removes the clone. If it cannot leave, it stays. The next one has its turn as soon as this
@@ -183,23 +189,16 @@ impl<'a> Removal<'a> {
     async fn shut_down_and_delete(&mut self, place: &FormerPlace) -> Result<(), OperationError> {
         let Self { work, clone, options, form, .. } = *self;
 
-        // The other droplets may have failed while it drained.
         if place.served {
-            self.check_others(&*work.read_cluster().await?)?;
-            // What was found for another clone a moment ago applies to this one, too.
-            if let Some(refusal) = work.run.needs_clones.get() {
-                return Err(refusal.clone().into());
-            }
+            self.require_still_spare().await?;
         }
 
         // The droplet may have been changed manually while it drained.
         let Some(droplet) = clone.check_removable(work).await? else { return Ok(()) };
-        if place.had_left
-            && options.is_resumed
-            && let Err(stop) = self.check_last_resort(&droplet).await
-        {
-            // The cancellation has to attach the clone, although an earlier operation detached it.
-            self.has_detached = true;
+        let was_detached_earlier = place.had_left && options.is_resumed;
+        if was_detached_earlier && let Err(stop) = self.check_last_resort(&droplet).await {
+            // If no other droplet serves, this clone has to return to the load balancer.
+            self.must_reattach_on_cancel = true;
             return Err(stop);
         }
         form.require_idle(work, clone, &droplet).await?;
@@ -214,6 +213,18 @@ impl<'a> Removal<'a> {
         Ok(())
     }
 
+    /// Refuses if the clone is needed by now: other droplets may have failed while it drained.
+    async fn require_still_spare(&self) -> Result<(), OperationError> {
+        let observation = self.work.read_cluster().await?;
+        self.check_others(&observation)?;
+
+        // If another clone of this operation has turned out to be needed, so is this one.
+        match self.work.run.needs_clones.get() {
+            Some(refusal) => Err(refusal.clone().into()),
+            None => Ok(()),
+        }
+    }
+
     /// Ends the removal early and returns the reason with what remains. A clone that was changed
     /// manually is left as it is; any other gets work again. If that fails it keeps its draining
     /// tag.
@@ -223,8 +234,12 @@ impl<'a> Removal<'a> {
             return lock_lost.and(HOW_TO_FINISH);
         }
 
-        if self.is_still_ours(&stop).await && self.return_to_service().await.is_err() {
-            return stop.and(&format!("{} is only partly removed. {HOW_TO_FINISH}", clone.name));
+        if self.is_still_ours(&stop).await {
+            let returned = self.return_to_service().await;
+            if returned.is_err() {
+                return stop
+                    .and(&format!("{} is only partly removed. {HOW_TO_FINISH}", clone.name));
+            }
         }
         work.run.attempt(work.run.cloud.delete_tag(&clone.tag)).await;
         work.set_leftover(None);

@@ -28,27 +28,30 @@ pub async fn wait_for_proof(
 
     let timing = &work.run.spec.timing;
     work.note("the load balancer's results are late");
-    let cause = loop {
-        let is_over = Instant::now() >= deadline;
+    loop {
+        let is_last = Instant::now() >= deadline;
         match read_health_since(work, balancer, droplet, since).await {
             Ok(Health::Healthy) => return Ok(Health::Healthy),
-            Ok(Health::Unhealthy) if is_over => return Ok(Health::Unhealthy),
-            Ok(Health::Unknown) if is_over => {
+            Ok(Health::Unhealthy) if is_last => return Ok(Health::Unhealthy),
+            Ok(Health::Unknown) if is_last => {
                 let time = format_duration(timing.health_known());
-                break format!("{} has not reported its health within {time}", balancer.name);
+                let cause = format!("{} has not reported its health within {time}", balancer.name);
+                return Err(unproven(droplet, &cause));
             }
-            Err(error) if is_over || !error.is_transient() => {
-                break format!("its health could not be read ({error})");
+            Err(error) if is_last || !error.is_transient() => {
+                return Err(unproven(droplet, &format!("its health could not be read ({error})")));
             }
             Ok(_) | Err(_) => work.wait(health_interval(timing)).await?,
         }
-    };
+    }
+}
 
+fn unproven(droplet: &Droplet, cause: &str) -> OperationError {
     let text = format!(
         "{} may not work: {cause}. With `clone.check`, dropscale can test it directly",
         droplet.name
     );
-    Err(OperationError::failed(FailureClass::Health, text))
+    OperationError::failed(FailureClass::Health, text)
 }
 
 /// Returns the newest result after this time, even if it is too old for a scaling decision.
