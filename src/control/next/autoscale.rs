@@ -74,19 +74,20 @@ fn needs_person(refusal: &Refusal) -> bool {
 /// Says what the release, or an earlier operation, is waiting for.
 fn under_way(situation: Situation<'_>) -> Next {
     let Situation { observation, spec, .. } = situation;
-    let mut answer = release::next(None, situation);
-    if answer == Next::Done {
-        let droplets: Vec<DropletId> =
-            observation.members.iter().map(|member| member.droplet.id).collect();
-        answer = finish::next(&droplets, situation);
-    }
+    let droplets: Vec<DropletId> =
+        observation.members.iter().map(|member| member.droplet.id).collect();
+    let answer = match release::next(None, situation) {
+        Next::Done => finish::next(&droplets, situation),
+        release_answer => release_answer,
+    };
 
     let has_operation =
         matches!(answer, Next::Do(_) | Next::Blocked(BlockReason::Refused(Some(_), _)));
     if !has_operation {
         return answer;
     }
-    // The caller has found that no operation is due, so this one has to wait.
+    // The answer names an operation, but the caller has found that none is due. A pause or a
+    // backoff may be what holds it back.
     match Refusal::of_pause_or_backoff(observation, spec).next() {
         Some(refusal) => Next::Wait(Delay::Autoscaling(refusal)),
         None => Next::Done,

@@ -257,18 +257,16 @@ impl<'a> PlanContext<'a> {
     pub fn describe_total(&self, count_after: usize, change: CostChange) -> String {
         let droplets = plural(count_after, "droplet");
         let before = Cost::sum(self.staying().map(|member| member.droplet.size.price));
-        let (sign, cost) = match change {
-            CostChange::Added(cost) => (1.0, cost),
-            CostChange::Removed(cost) => (-1.0, cost),
-        };
-
+        let (CostChange::Added(cost) | CostChange::Removed(cost)) = &change;
         if before.unknown + cost.unknown > 0 {
             return format!("The cluster will have {droplets}.");
         }
-        format!(
-            "The cluster will have {droplets} for ${:.2}/mo.",
-            before.monthly + sign * cost.monthly
-        )
+
+        let monthly = match change {
+            CostChange::Added(added) => before.monthly + added.monthly,
+            CostChange::Removed(removed) => before.monthly - removed.monthly,
+        };
+        format!("The cluster will have {droplets} for ${monthly:.2}/mo.")
     }
 }
 

@@ -75,7 +75,9 @@ async fn archive_records(
     observation: &Observation,
     base: DropletId,
 ) {
-    let newest_expired = observation.release_records.iter().rev().nth(KEPT_RECORDS - 1);
+    // The current record takes one of the places in the history.
+    let kept_earlier = KEPT_RECORDS - 1;
+    let newest_expired = observation.release_records.iter().rev().nth(kept_earlier);
     for tag in tags {
         let Some(record) = ReleaseRecord::parse(&run.spec.clone_prefix, &tag.name) else {
             continue;
@@ -131,8 +133,9 @@ pub async fn end_release(
     observation: &Observation,
 ) -> Result<(), OperationError> {
     let spec = &work.run.spec;
-    let mut tags = delete_abandoned(work, observation).await?;
-    unpair(work, observation, |_, _| true).await?;
+    let tags = delete_abandoned(work, observation).await?;
+    let every_pair = |_successor, _predecessor| true;
+    unpair(work, observation, every_pair).await?;
 
     let prefix = &spec.clone_prefix;
     for AccountTag { name, .. } in &tags {
@@ -141,14 +144,25 @@ pub async fn end_release(
         }
     }
 
-    // The attached tag of the running release goes last. After an interruption, it shows that there
-    // is still something to delete.
-    let is_running = |tag: &AccountTag| parse_releasing(&spec.clone_prefix, &tag.name).is_some();
-    tags.retain(|tag| {
-        is_running(tag) || Backoff::parse(&spec.release_prefix(), &tag.name).is_some()
-    });
-    tags.stable_sort_by_key(|tag| (is_running(tag), tag.is_attached));
-    for tag in &tags {
+    let backoffs = tags
+        .iter()
+        .filter(|tag| Backoff::parse(&spec.release_prefix(), &tag.name).is_some())
+        .collect();
+    let releasing =
+        tags.iter().filter(|tag| parse_releasing(prefix, &tag.name).is_some()).collect();
+
+    // Attached tags go last, and that of the running release last of all. After an interruption, it
+    // shows that there is still something to delete.
+    delete_attached_last(work, backoffs).await?;
+    delete_attached_last(work, releasing).await
+}
+
+async fn delete_attached_last(
+    work: &DropletWork<'_>,
+    mut tags: Vec<&AccountTag>,
+) -> Result<(), OperationError> {
+    tags.stable_sort_by_key(|tag| tag.is_attached);
+    for tag in tags {
         work.change(|| work.run.cloud.delete_tag(&tag.name)).await?;
     }
     Ok(())
@@ -195,8 +209,10 @@ async fn delete_abandoned(
     work: &DropletWork<'_>,
     observation: &Observation,
 ) -> Result<Vec<AccountTag>, OperationError> {
+    let all_tags = work.read(|| work.run.cloud.tags()).await?;
+
     let mut remaining = Vec::new();
-    for summary in work.read(|| work.run.cloud.tags()).await?.unwrap_or_default() {
+    for summary in all_tags.unwrap_or_default() {
         let name = summary.name;
         let is_attached = observation.lost.restorable.contains(&name)
             || observation.members.iter().any(|member| member.droplet.tags.contains(&name));

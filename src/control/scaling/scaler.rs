@@ -135,7 +135,8 @@ impl ClusterScaler {
     /// lock, and reports the outcome. It waits for no late response, since the program may have to
     /// stop.
     async fn finish(&self, run: &Run, results: Vec<DropletResult>) -> OperationState {
-        if lock(&run.leftovers).is_empty() {
+        let has_changed_nothing = lock(&run.leftovers).is_empty();
+        if has_changed_nothing {
             if let Some(marker) = run.marker.get() {
                 run.attempt(run.cloud.delete_tag(&marker.tag(&run.spec.clone_prefix))).await;
             }
@@ -193,7 +194,7 @@ async fn update_backoff(run: &Run, results: &[DropletResult]) {
         BackoffScope::Release => run.spec.release_prefix(),
     };
     let has_succeeded = results.iter().any(|result| result.as_ref().is_ok_and(Done::is_complete));
-    // In a release, a droplet that has started can still fail, so the backoff stays.
+    // Only scaling ends its backoff here: in a release, a droplet that has started can still fail.
     if has_succeeded && scope == BackoffScope::Scaling {
         clear_backoffs(run, &prefix).await;
     } else if let Some(class) = results.iter().find_map(|result| failure_class(result, scope)) {

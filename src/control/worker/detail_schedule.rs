@@ -118,7 +118,8 @@ impl DetailSchedule {
         usage: Usage,
     ) -> Option<Arc<DropletDetail>> {
         let droplet = detail.droplet;
-        if self.running.as_ref()?.droplet != droplet {
+        let is_awaited = self.running.as_ref().is_some_and(|fetch| fetch.droplet == droplet);
+        if !is_awaited {
             return None;
         }
         let fetch = self.running.take()?;

@@ -141,7 +141,8 @@ fn choose<'a>(target: Option<DropletId>, context: &PlanContext<'a>) -> Result<&'
 
     // Autoscaling only names a clone in order to replace it, so that clone must still be unhealthy.
     let is_failing = clone.is_in_rotation() && clone.health == Health::Unhealthy;
-    if target.is_some() && !options.force && !is_failing {
+    let is_named_by_autoscaling = target.is_some() && !options.force;
+    if is_named_by_autoscaling && !is_failing {
         return Err(Refusal::NotRemovable {
             name: clone.droplet.name.clone(),
             why: NotRemovable::NotFailing,

@@ -76,6 +76,7 @@ fn warnings(limits: TemporaryLimits, context: &PlanContext<'_>) -> Vec<String> {
         warnings.push(format!("the spending limit of ${limit}/mo still applies"));
     }
 
+    // An open limit is stored as 0, so this is the highest limit that is set.
     let in_cluster = limits.max.max(limits.min);
     let in_account = in_cluster + observation.other_droplets.unwrap_or_default();
     if let Some(limit) = observation.droplet_limit

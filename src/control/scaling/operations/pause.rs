@@ -23,14 +23,14 @@ fn replaced_pause_tags(
 pub fn plan(pause: Option<Pause>, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, .. } = *context;
     // The end of a pause needs no base droplet, because the tags outlive a deleted one.
-    let mut base = observation.base_member();
     let mut requests = Vec::new();
-
-    if let Some(pause) = pause {
-        let member = observation.require_base(spec)?;
-        requests.extend(ApiRequest::add_tag(&pause.tag(&spec.clone_prefix), member.droplet.id));
-        base = Some(member);
-    }
+    let base = if let Some(pause) = pause {
+        let base = observation.require_base(spec)?;
+        requests.extend(ApiRequest::add_tag(&pause.tag(&spec.clone_prefix), base.droplet.id));
+        Some(base)
+    } else {
+        observation.base_member()
+    };
     for tag in replaced_pause_tags(pause, observation, &spec.clone_prefix) {
         requests.push(ApiRequest::delete_tag(&tag));
     }

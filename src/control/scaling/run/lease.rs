@@ -158,9 +158,10 @@ impl Lease {
     /// effect.
     pub async fn check(&self) -> Result<(), OperationError> {
         let is_recent_by_our_clock = self.written().at.is_some_and(|at| at.elapsed() < USABLE_FOR);
-        if is_recent_by_our_clock && self.age() >= USABLE_FOR {
-            // This machine was suspended, or its clock was changed. The response has the server's
-            // time.
+        let clocks_disagree = is_recent_by_our_clock && self.age() >= USABLE_FOR;
+        if clocks_disagree {
+            // This machine was suspended, or its clock was changed. Any response brings the
+            // server's time, and so corrects the age of the lock.
             drop(self.cloud.droplet(self.base).await);
         }
 

@@ -85,6 +85,7 @@ impl AccountTask {
         focus: Option<usize>,
     ) -> Self {
         let initial = Arc::clone(&publisher.borrow());
+        // The groups of the account are numbered after the configured clusters.
         let offset = initial.clusters.len();
         let range = initial.cluster(offset).history.range;
         let now = Instant::now();
@@ -254,6 +255,7 @@ impl AccountTask {
 
     /// Groups the new resources. A group that is gone keeps its place, without droplets.
     fn regroup(&mut self) {
+        // Each listed group is taken out of this map, so that those that are gone remain.
         let mut unlisted = self.places_by_group();
 
         self.state.listed.clear();

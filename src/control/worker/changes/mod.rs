@@ -148,7 +148,8 @@ impl Changes {
         let missing = self.only_in(previous, &current);
         self.droplets = Some(current);
 
-        // A whole removal can fit between two refreshes.
+        // A whole removal can fit between two refreshes, so a missing clone may never have been
+        // seen draining. A scale-down or a release then explains why it is gone.
         let is_growing = !added.is_empty() || observation.members.iter().any(Member::is_pending);
         let has_scaled_down = has_scaled && !is_growing;
         let (removed, lost): (Vec<_>, Vec<_>) = missing.into_iter().partition(|member| {
@@ -198,7 +199,8 @@ impl Changes {
         self.ended_release != previous
     }
 
-    /// Replaces failed requests by those that fail again and again.
+    /// Returns the findings, but reports a failed request only once it has kept failing for
+    /// [`CALM`]. It is forgotten after the same time without a failure.
     fn without_single_failures(&mut self, findings: &[Finding], now: Timestamp) -> Vec<Finding> {
         let (failed, mut lasting): (Vec<_>, Vec<_>) =
             findings.iter().cloned().partition(is_failed_request);
@@ -310,7 +312,8 @@ impl Changes {
         }
 
         let Evaluation { observation, policy, .. } = evaluation;
-        match self.mistake? {
+        let reported = self.mistake?;
+        match reported {
             // The end of the mass failure has an event of its own.
             MistakeKind::HealthCheck if observation.mass_failure().is_none() => {
                 self.mistake = None;
@@ -342,7 +345,8 @@ impl Changes {
         })
     }
 
-    /// Returns a recommendation that nothing acts on, if anything but its numbers is new.
+    /// Reports a recommendation that nothing acts on. It is not repeated if only its numbers
+    /// change.
     fn compare_decision(
         &mut self,
         decision: &Arc<Decision>,

@@ -12,7 +12,7 @@ use crate::model::policy::Surge;
 pub(super) struct FastPath {
     pub watch: LoadWatch,
     pub latest: Option<LiveLoad>,
-    had_surge: bool,
+    has_refreshed_for_surge: bool,
 }
 
 impl ClusterTask<'_> {
@@ -26,7 +26,7 @@ impl ClusterTask<'_> {
             let fast_path = self.fast_path.get_or_insert_with(|| {
                 let clock = Arc::new(self.shared.cloud.clock().clone());
                 let watch = LoadWatch::new(Arc::clone(source), clock);
-                FastPath { watch, latest: None, had_surge: false }
+                FastPath { watch, latest: None, has_refreshed_for_surge: false }
             });
             fast_path.watch.set_cluster(observation);
         } else {
@@ -43,14 +43,14 @@ impl ClusterTask<'_> {
         let timing = &self.state.spec.timing;
         let since_refresh = self.last_refresh.elapsed();
         let may_refresh = self.retry_at.is_none() && since_refresh >= timing.step_poll;
-        let is_new_surge = has_surge && !fast_path.had_surge;
+        let is_new_surge = has_surge && !fast_path.has_refreshed_for_surge;
         let has_calmed_down = !has_surge && since_refresh >= timing.poll / 2;
 
         if is_new_surge && may_refresh {
-            fast_path.had_surge = true;
+            fast_path.has_refreshed_for_surge = true;
             self.refresh_soon();
         } else if has_calmed_down {
-            fast_path.had_surge = false;
+            fast_path.has_refreshed_for_surge = false;
         }
     }
 }

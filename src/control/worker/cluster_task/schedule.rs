@@ -48,15 +48,15 @@ impl ClusterTask<'_> {
             .observation
             .as_ref()
             .is_some_and(|observation| observation.releasing.is_some());
-        let slowdown = if is_releasing {
-            u32::MAX
+        let timing = &self.state.spec.timing;
+
+        let interval = if is_releasing {
+            timing.poll
         } else {
             let clones = self.state.running().map_or(1, |operation| operation.clones.len());
-            u32::try_from(clones).unwrap_or(u32::MAX)
+            let slowdown = u32::try_from(clones).unwrap_or(u32::MAX);
+            timing.step_poll.saturating_mul(slowdown).min(timing.poll)
         };
-
-        let timing = &self.state.spec.timing;
-        let interval = timing.step_poll.saturating_mul(slowdown).min(timing.poll);
         interval.max(MIN_OPERATION_REFRESH_INTERVAL)
     }
 

@@ -152,18 +152,19 @@ impl<'a> Driver<'a> {
                     return Ok(());
                 }
 
-                let due = operation_to_run(goal, &answer, just_ran.as_ref());
-                if let Some(due) = &due {
-                    let has_goal_ended = self.run(goal, due, &observation).await?;
-                    if has_goal_ended {
-                        return Ok(());
-                    }
-                } else {
+                let Some(due) = operation_to_run(goal, &answer, just_ran.as_ref()) else {
                     let waiting_since = Instant::now();
                     self.wait(answer.clone(), situation).await?;
                     self.attempts.record_wait(&answer, waiting_since.elapsed());
+                    just_ran = None;
+                    continue;
+                };
+
+                let has_goal_ended = self.run(goal, &due, &observation).await?;
+                if has_goal_ended {
+                    return Ok(());
                 }
-                just_ran = due;
+                just_ran = Some(due);
             }
         })
     }
@@ -222,7 +223,8 @@ impl<'a> Driver<'a> {
         let is_locked = observation.lock().is_some();
         self.observation = Some(Arc::new(observation));
 
-        // A refusal is no obstacle if another machine was only faster to take the lock.
+        // If the last operation was refused, a lock means that another machine was only faster.
+        // Without a lock, the refusal counts as a lack of progress.
         if let Some(why) = self.refusal.take()
             && !is_locked
         {
@@ -283,13 +285,16 @@ impl<'a> Driver<'a> {
         }
         let outcome = outcome.ok_or(DriverError::Interrupted)?;
 
-        let is_last_step =
-            if outcome.is_done() { due.step == Some(StepAction::Finish) } else { ends_goal };
+        let is_last_step = match outcome {
+            Outcome::Done(_) => due.step == Some(StepAction::Finish),
+            Outcome::Refused(_) | Outcome::Failed(_) => ends_goal,
+        };
         self.report_step(goal, &outcome, is_last_step);
 
         match outcome {
             Outcome::Done(_) => self.stalled_since = None,
             Outcome::Refused(_) | Outcome::Failed(_) if ends_goal => {}
+            // The next read shows whether another machine was only faster to take the lock.
             Outcome::Refused(text) => self.refusal = Some(text),
             Outcome::Failed(text) => self.check_patience(text)?,
         }
