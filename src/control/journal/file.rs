@@ -41,7 +41,8 @@ pub fn append(path: &Path, line: &str) -> io::Result<()> {
         }
         other => other?,
     };
-    if file.metadata()?.len() + line.len() as u64 >= MAX_BYTES {
+    let size = file.metadata()?.len();
+    if size + line.len() as u64 >= MAX_BYTES {
         rotate(path)?;
         file = open(path)?;
     }
@@ -117,8 +118,8 @@ fn rename_if_exists(from: &Path, to: &Path) -> io::Result<()> {
     }
 }
 
-/// Opens a file that only its owner can read, and creates it if necessary. Through a symbolic link,
-/// records and the new mode would reach any file.
+/// Opens a file that only its owner can read, and creates it if necessary. Refuses a symbolic link,
+/// which could redirect the records and the change of mode to any file.
 fn open(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options
@@ -132,7 +133,8 @@ fn open(path: &Path) -> io::Result<File> {
         _ => error,
     })?;
 
-    if is_open_to_others(&file.metadata()?) {
+    let metadata = file.metadata()?;
+    if is_open_to_others(&metadata) {
         file.set_permissions(fs::Permissions::from_mode(0o600))?;
     }
     Ok(file)

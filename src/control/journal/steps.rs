@@ -19,13 +19,26 @@ pub(super) struct Steps {
 /// The phases of a clone that have been recorded.
 #[derive(Debug, Default)]
 struct Recorded {
-    started: usize,
-    ended: usize,
+    started_phases: usize,
+    ended_phases: usize,
     /// The last note of the current phase.
     note: Option<String>,
 }
 
 impl Steps {
+    /// Adds an entry for each clone that has none yet.
+    fn track_clones(&mut self, count: usize) {
+        while self.clones.len() < count {
+            let recorded = if self.clones.is_empty() {
+                Recorded::default()
+            } else {
+                // All clones share the first phase, which is only recorded for the first clone.
+                Recorded { started_phases: 1, ended_phases: 1, note: None }
+            };
+            self.clones.push(recorded);
+        }
+    }
+
     /// Returns records of what is new. The first one contains the requests since the last call.
     pub fn new_records(
         &mut self,
@@ -34,15 +47,11 @@ impl Steps {
         now: Timestamp,
         recent: &RecentRequests,
     ) -> Vec<Record> {
+        self.track_clones(state.clones.len());
+
         let mut records = Vec::new();
-        for (index, clone) in state.clones.iter().enumerate() {
-            if self.clones.is_empty() {
-                self.clones.push(Recorded::default());
-            } else if index == self.clones.len() {
-                // All clones share the first phase, which is only recorded for the first clone.
-                self.clones.push(Recorded { started: 1, ended: 1, note: None });
-            }
-            self.clones[index].add_records(cluster, state, clone, now, &mut records);
+        for (recorded, clone) in self.clones.iter_mut().zip(&state.clones) {
+            recorded.add_records(cluster, state, clone, now, &mut records);
         }
 
         if !self.is_finished
@@ -72,15 +81,16 @@ impl Recorded {
         now: Timestamp,
         records: &mut Vec<Record>,
     ) {
-        for (index, phase) in clone.phases.iter().enumerate().skip(self.ended) {
+        for (index, phase) in clone.phases.iter().enumerate().skip(self.ended_phases) {
             let record = |at, event| Record {
                 phase: json_name(&phase.phase),
                 ..Record::from_operation(cluster, state, std::slice::from_ref(clone), at, event)
             };
 
-            if index >= self.started {
+            let is_new_phase = index >= self.started_phases;
+            if is_new_phase {
                 records.push(record(phase.started_at, RecordKind::PhaseBegun));
-                self.started = index + 1;
+                self.started_phases = index + 1;
                 self.note = None;
             }
             if phase.note != self.note {
@@ -90,7 +100,7 @@ impl Recorded {
             if let Some(end) = phase.ended_at {
                 let seconds = Some(elapsed(phase.started_at, end).as_secs_f64());
                 records.push(Record { seconds, ..record(end, RecordKind::PhaseEnded) });
-                self.ended = index + 1;
+                self.ended_phases = index + 1;
             }
         }
     }

@@ -66,8 +66,10 @@ fn members(
     balancer: Option<&LoadBalancer>,
     spec: &ClusterSpec,
 ) -> Vec<Member> {
-    droplets
-        .stable_sort_by_key(|droplet| (base != Some(droplet.id), droplet.created_at, droplet.id));
+    droplets.stable_sort_by_key(|droplet| {
+        let comes_after_base = base != Some(droplet.id);
+        (comes_after_base, droplet.created_at, droplet.id)
+    });
 
     droplets
         .into_iter()
@@ -124,8 +126,8 @@ fn read_base_tags(observation: &mut Observation, droplets: &[Droplet], spec: &Cl
         }
     }
 
-    // Within one second, stopping comes last. If that is wrong, the machine is still there to write
-    // a new tag.
+    // If a machine has written both "on" and "off" within one second, "off" counts as the later.
+    // Should it be on after all, it writes a new tag anyway.
     observation.presences.stable_sort_by_key(|presence| (presence.at, !presence.is_on));
     observation.markers.stable_sort();
     observation.locks.stable_sort();

@@ -12,10 +12,14 @@ use crate::model::cluster::{DropletSeries, LabelledSeries, Metric, Sample, Serie
 pub fn droplet(metric: Metric, fetched: &Fetched, size: &Size) -> Vec<Sample> {
     match metric {
         Metric::Load => {
-            scaled(fetched.droplet(DropletSeries::Load1), 1.0 / f64::from(size.vcpus.max(1)))
+            let per_cpu = 1.0 / f64::from(size.vcpus.max(1));
+            scaled(fetched.droplet(DropletSeries::Load1), per_cpu)
         }
         Metric::Cpu => cpu_percent(fetched.droplet(DropletSeries::Cpu)),
-        Metric::FreeMemory => scaled(fetched.droplet(DropletSeries::MemoryAvailable), 1e-6),
+        Metric::FreeMemory => {
+            let megabytes_per_byte = 1e-6;
+            scaled(fetched.droplet(DropletSeries::MemoryAvailable), megabytes_per_byte)
+        }
         Metric::Memory => memory_percent(fetched.droplet(DropletSeries::MemoryAvailable), size),
         Metric::OutboundBandwidth => sum(
             fetched.droplet(DropletSeries::PublicOutbound),
@@ -145,8 +149,8 @@ fn sum(public: &[LabelledSeries], private: &[LabelledSeries]) -> Vec<Sample> {
     public
         .iter()
         .filter_map(|sample| {
-            let value = sample.value + private_series.at(sample.at)?;
-            Some(Sample { at: sample.at, value })
+            let private_value = private_series.at(sample.at)?;
+            Some(Sample { at: sample.at, value: sample.value + private_value })
         })
         .collect()
 }

@@ -68,9 +68,9 @@ impl Past<'_> {
     ) -> Option<LoadSample> {
         let start = at.checked_sub(step).ok()?;
         // Without health checks, the number of droplets before the last scaling is unknown.
-        if !self.healthy_counts.contains_key(&at)
-            && self.observation.last_scaled_at().is_some_and(|scaled_at| at < scaled_at)
-        {
+        let precedes_scaling =
+            self.observation.last_scaled_at().is_some_and(|scaled_at| at < scaled_at);
+        if precedes_scaling && !self.healthy_counts.contains_key(&at) {
             return None;
         }
 
@@ -152,9 +152,9 @@ impl Past<'_> {
 
     /// Estimates how many droplets shared the work of a step.
     ///
-    /// Health checks only tell the numbers at both ends. Their middle would turn droplets that
-    /// joined late into work that does not exist, so the number that explains the sample comes
-    /// first.
+    /// Health checks only give the counts at the start and the end of the step. Their midpoint
+    /// overstates the work if droplets joined late. So it is only the fallback, for when the
+    /// measured load implies no plausible count.
     fn mean_count(
         &self,
         start: Timestamp,
@@ -195,7 +195,8 @@ impl Past<'_> {
         {
             return Some(work / mean.value);
         }
-        let previous_work = total_work(earlier.last()?, metric)?;
+        let previous = earlier.last()?;
+        let previous_work = total_work(previous, metric)?;
         Some(previous_work / mean.value)
     }
 

@@ -59,6 +59,8 @@ impl CustomMetricReader {
             samples.push(Sample { at: now, value: current.value });
         }
 
+        // One bad reading is tolerated. Two in a row are a gap, and earlier samples no longer
+        // count.
         let was_unreliable = self.last.as_ref().is_some_and(|last| !is_reliable(&last.result));
         if was_unreliable && !is_reliable(&result) {
             self.gap_until = Some(now);
@@ -165,22 +167,21 @@ impl ClusterObserver {
         Sample { at, value }: Sample,
         serving_now: f64,
     ) -> LoadSample {
-        let count = |at| self.samples.serving_count_at(at).unwrap_or(serving_now);
-        let serving = if metric.is_total() {
-            count(at)
+        let count_at = |time| self.samples.serving_count_at(time).unwrap_or(serving_now);
+        let (serving, per_droplet) = if metric.is_total() {
+            (count_at(at), value / count_at(at))
         } else {
             // A mean needs time to show that droplets were added.
             let earlier = schedule::before(at, self.spec.timing.metrics_step);
-            f64::midpoint(count(earlier), count(at))
+            (f64::midpoint(count_at(earlier), count_at(at)), value)
         };
 
-        let value = if metric.is_total() { value / serving } else { value };
         LoadSample {
             at,
             serving,
             reporting: 1,
             missing: 0,
-            values: [(metric, Estimate::exact(value))].into(),
+            values: [(metric, Estimate::exact(per_droplet))].into(),
         }
     }
 }

@@ -96,7 +96,8 @@ async fn read_healthy_counts(
     for &window in windows {
         let job =
             Job::Health { id: balancer.clone(), window, serving: Vec::new(), span: Span::Past };
-        checks.add(fetch(cloud, &job).await?.balancer(), &droplets);
+        let fetched = fetch(cloud, &job).await?;
+        checks.add(fetched.balancer(), &droplets);
     }
     Ok(checks.count_healthy())
 }
@@ -105,9 +106,9 @@ async fn read_healthy_counts(
 /// unless that takes too many requests.
 fn windows(now: Timestamp, range: Duration, step: Duration) -> Vec<Window> {
     let step_s = i64::try_from(step.as_secs()).unwrap_or(i64::MAX).max(1);
-    let fine_s = step_s * i64::from(FINE_STEPS);
+    let longest_window_s = step_s * i64::from(FINE_STEPS);
     let range_s = i64::try_from(range.as_secs()).unwrap_or(i64::MAX);
-    let count = div_ceil(range_s, fine_s).clamp(1, MAX_WINDOWS.into());
+    let count = div_ceil(range_s, longest_window_s).clamp(1, MAX_WINDOWS.into());
 
     // The API may count its steps from the start of the window, so all times are whole steps.
     let length_s = div_ceil(range_s / count, step_s) * step_s;
@@ -210,6 +211,7 @@ fn estimate_capacity(
 
     let total_requests: f64 = samples.iter().map(|sample| sample.requests).sum();
     let total_cpu: f64 = samples.iter().map(|sample| sample.cpu).sum();
+    // The capacity is the rate of requests at which the CPU usage would reach 100%.
     (total_requests > 0.0 && total_cpu > 0.0).then(|| Capacity {
         requests: total_requests / total_cpu * 100.0,
         measured_at: total_cpu / samples.len() as f64,

@@ -22,6 +22,12 @@ const LEGACY_SEARCH_INTERVAL: Duration = Duration::from_secs(3600);
 /// The plan of a release considers the responses of this many steps.
 const PLAN_RESPONSE_STEPS: u32 = 5;
 
+struct CanaryReading {
+    observation: Observation,
+    /// A temporary error that has kept the canary from being read.
+    canary_error: Option<CloudError>,
+}
+
 impl ClusterObserver {
     /// Reads droplets, tags and load balancer, without metrics.
     pub fn read(&mut self) -> BoxFuture<'_, Result<Observation, CloudError>> {
@@ -54,7 +60,7 @@ impl ClusterObserver {
             self.next_legacy_search.is_none_or(|next| cloud.clock().now() >= next);
         let are_tags_due = self.tags.is_due(cloud.clock().now());
 
-        let (droplets, legacy_clones, resolved, _) = future::join4(
+        let (droplets, legacy_search, resolved, _) = future::join4(
             Box::pin(read_droplets(cloud, spec, self.is_large)),
             OptionFuture::from(is_legacy_search_due.then(|| cloud.droplets(&leaving_tag))),
             Box::pin(self.names.resolve(cloud, spec)),
@@ -63,7 +69,8 @@ impl ClusterObserver {
         .await;
 
         let mut droplets = droplets?;
-        if let Some(legacy_clones) = legacy_clones.transpose()? {
+        if let Some(response) = legacy_search {
+            let legacy_clones = response?;
             if legacy_clones.is_empty() {
                 self.next_legacy_search =
                     cloud.clock().now().checked_add(LEGACY_SEARCH_INTERVAL).ok();
@@ -95,7 +102,8 @@ impl ClusterObserver {
         Box::pin(async move {
             self.names = self.names.fork();
             // A rollback must work while the canary cannot be read.
-            let (mut observation, _) = self.read_with_canary().await?;
+            let CanaryReading { mut observation, canary_error: _ } =
+                self.read_with_canary().await?;
             let cloud = &*self.cloud;
             let (sizes, images, droplets) =
                 future::join3(cloud.sizes(), cloud.private_images(), cloud.all_droplets()).await;
@@ -108,12 +116,13 @@ impl ClusterObserver {
                 trial::read_responses(cloud, &observation, window, step).await.ok();
 
             observation.clone_sizes = resolve::or_none(sizes)?;
-            observation.snapshots =
-                resolve::merge(&observation.snapshots, resolve::or_none(images)?);
+            let images = resolve::or_none(images)?;
+            observation.snapshots = resolve::merge(&observation.snapshots, images);
             let members: BTreeSet<DropletId> =
                 observation.members.iter().map(|member| member.droplet.id).collect();
+            let droplets = droplets?;
             observation.other_droplets =
-                Some(droplets?.iter().filter(|droplet| !members.contains(&droplet.id)).count());
+                Some(droplets.iter().filter(|droplet| !members.contains(&droplet.id)).count());
             Ok(observation)
         })
     }
@@ -122,17 +131,17 @@ impl ClusterObserver {
     /// them, the last known ones count, and a running release is blocked.
     pub fn read_with_health(&mut self) -> BoxFuture<'_, Result<Observation, CloudError>> {
         Box::pin(async move {
-            let (observation, canary_result) = self.read_with_canary().await?;
-            canary_result?;
-            Ok(observation)
+            let CanaryReading { observation, canary_error } = self.read_with_canary().await?;
+            match canary_error {
+                Some(error) => Err(error),
+                None => Ok(observation),
+            }
         })
     }
 
     /// Like [`Self::read_with_health`], but returns a temporary error of the canary beside the
     /// observation.
-    async fn read_with_canary(
-        &mut self,
-    ) -> Result<(Observation, Result<(), CloudError>), CloudError> {
+    async fn read_with_canary(&mut self) -> Result<CanaryReading, CloudError> {
         let mut observation = self.read().await?;
         Box::pin(self.run_own_checks(&mut observation)).await;
 
@@ -145,7 +154,7 @@ impl ClusterObserver {
                 Err(error) if error.is_transient() => return Err(error),
                 Err(error) if observation.releasing.is_some() => {
                     observation.problems.push(Unread::health(error).problem());
-                    return Ok((observation, Ok(())));
+                    return Ok(CanaryReading { observation, canary_error: None });
                 }
                 // The last known results still count.
                 Err(_) => {}
@@ -153,8 +162,8 @@ impl ClusterObserver {
             self.fill_in_health(&mut observation);
         }
 
-        let canary_result = self.fill_in_canary(&mut observation).await;
-        Ok((observation, canary_result))
+        let canary_error = self.fill_in_canary(&mut observation).await.err();
+        Ok(CanaryReading { observation, canary_error })
     }
 
     /// Returns a temporary error, and adds a lasting one to the observation as a problem.

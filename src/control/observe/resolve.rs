@@ -135,7 +135,8 @@ impl NameCache {
         self.load_balancer = balancer.value.as_ref().map(|balancer| balancer.id.clone());
         let mut problems: Vec<Problem> = balancer.problem.into_iter().collect();
         if let Some(images) = images {
-            problems.extend(self.store_images(images, now)?);
+            let problem = self.store_images(images, now)?;
+            problems.extend(problem);
         }
         if let Some(account) = account {
             store_optional(&mut self.account, account.map(Some), now);
@@ -239,7 +240,8 @@ impl NameCache {
         }
         if has_new_image || is_too_old_for_release {
             let images = read_images(cloud, &spec.snapshot, &released).await;
-            observation.problems.extend(self.store_images(images, now)?);
+            let problem = self.store_images(images, now)?;
+            observation.problems.extend(problem);
         }
         if has_changed
             && self.sizes.is_none()

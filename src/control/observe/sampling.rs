@@ -31,10 +31,13 @@ impl Sampling {
     )]
     pub fn new(droplets: usize, per_step: f64) -> Self {
         let count = droplets as f64;
-        let steps = if per_step >= count.min(GOOD_SAMPLE) {
+        let affords_good_sample = per_step >= count.min(GOOD_SAMPLE);
+        let steps = if affords_good_sample {
             1.0
         } else {
-            (count.min(MIN_SAMPLE) / per_step).ceil().max(2.0)
+            // Save up the requests of at least two steps, until they pay for the smallest sample.
+            let smallest_sample = count.min(MIN_SAMPLE);
+            (smallest_sample / per_step).ceil().max(2.0)
         };
 
         let affordable = per_step * steps;

@@ -166,7 +166,7 @@ impl FetchSchedule {
     }
 
     fn missing_forecast_windows(&self, due: &Due<'_>) -> Vec<(Span, Window)> {
-        // The newest samples are read anyway.
+        // Every refresh reads the samples after this time, so a window need not be known beyond it.
         let latest = due.before(decision_range(due.timing));
 
         let mut missing = Vec::new();
@@ -207,8 +207,8 @@ impl FetchSchedule {
             self.droplet_jobs(&essential, &droplets, |span, at| due.window(span, at, steps)),
         );
 
-        // A new sample that can't be read in this minute would count as missing data. The last one
-        // serves once more.
+        // If the newly chosen droplets cannot be read in this minute, they would count as missing
+        // data. Then the previous choice is used once more, and nothing is read.
         let reads_all = observation.members.iter().all(|member| member.is_sampled);
         if !reads_all
             && usage.is_minute_full_for_metrics(recent_requests(&jobs))
@@ -346,16 +346,23 @@ impl FetchSchedule {
         let sent_by_us: f64 = self.sent.iter().map(|sent| sent.requests).sum();
         let available = f64::from(usage.hour_left) + sent_by_us;
 
-        // A program that has just started will use more in a whole hour than it has so far.
+        let left_by_others =
+            f64::from(usage.hour_limit) - self.hourly_requests_of_others(now, available);
+
+        let per_hour = available.min(left_by_others).max(1.0) * SHARE_OF_HOUR;
+        per_hour * timing.metrics_step.div_duration_f64(HOUR)
+    }
+
+    /// Estimates what others send in a whole hour, from how far the available requests have fallen
+    /// since the first call. Another program may have started only recently.
+    fn hourly_requests_of_others(&mut self, now: Timestamp, available: f64) -> f64 {
         let first =
             self.first_available.get_or_insert(RequestCount { at: now, requests: available });
         let sent_by_others = (first.requests - available).max(0.0);
-        let observed_time = elapsed(first.at, now).max(HOUR / 2);
-        let expected_of_others = sent_by_others * HOUR.div_duration_f64(observed_time);
 
-        let left_by_others = f64::from(usage.hour_limit) - expected_of_others;
-        let per_hour = available.min(left_by_others).max(1.0) * SHARE_OF_HOUR;
-        per_hour * timing.metrics_step.div_duration_f64(HOUR)
+        // A short time says little about the hour, so the count is at most doubled.
+        let observed_time = elapsed(first.at, now).max(HOUR / 2);
+        sent_by_others * HOUR.div_duration_f64(observed_time)
     }
 
     fn droplet_jobs(

@@ -151,10 +151,12 @@ impl CanaryReader {
         let (trial, times_error) = if rollout.is_judged() {
             self.compare(cloud, rollout).await?
         } else {
-            (read_rollback(cloud, rollout).await?, None)
+            let trial = read_rollback(cloud, rollout).await?;
+            (trial, None)
         };
 
-        // The response times are only left out after a temporary error has had time to pass.
+        // A temporary error of the response times fails the reading at first. If the error lasts,
+        // the trial goes on without them.
         if let Some(error) = times_error {
             let since = earlier_failure.map_or(now, |failure| failure.since);
             let unread = Unread::times(error);
@@ -168,7 +170,7 @@ impl CanaryReader {
         Ok(trial)
     }
 
-    /// Returns the trial, and the error if it has no response times because of one.
+    /// Returns the trial. If the response times could not be read, also returns that error.
     async fn compare(
         &mut self,
         cloud: &dyn DynCloud,
@@ -225,7 +227,8 @@ impl CanaryReader {
             read_timed_responses(cloud, rollout.observation, window, step).await?
         };
 
-        // The last samples arrive late. Without requests, they never do.
+        // The last sample before the release arrives late, or never if there were no requests. So
+        // the wait is longer while it is missing, but still ends.
         let has_last_sample =
             baseline.steps.last().is_some_and(|sample| elapsed(sample.at, started_at) < step);
         let wait = if has_last_sample { step } else { step * LATEST_SAMPLE_STEPS };

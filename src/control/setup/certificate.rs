@@ -175,7 +175,8 @@ async fn order(
     let is_forbidden = error.status == Some(403);
     if is_rejected && !is_forbidden {
         // The order of another run may have taken the name.
-        return find_order(client, request).await?.ok_or(CertificateError::Rejected(error));
+        let other_order = find_order(client, request).await?;
+        return other_order.ok_or(CertificateError::Rejected(error));
     }
     Err(error.into())
 }

@@ -240,10 +240,10 @@ fn choose_base<'a>(
     let candidates = group_by_balancer(inventory, eligible_droplets(inventory, wishes, configured));
     // A droplet beside a configured cluster must be chosen explicitly, or else a repeated command
     // would set up a second one.
-    let is_chosen =
+    let may_choose_alone =
         configured.names.is_empty() || wishes.tag.is_some() || wishes.load_balancer.is_some();
     match candidates.as_slice() {
-        [only] if is_chosen => Ok(only.base),
+        [only] if may_choose_alone => Ok(only.base),
         [] => Err(explain_no_candidate(inventory, configured)),
         groups => {
             Err(ProposalError::SeveralDroplets(groups.iter().map(Group::candidate).collect()))

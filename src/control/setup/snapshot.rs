@@ -31,8 +31,8 @@ pub(crate) struct SnapshotTaker<'a, R: ?Sized> {
 }
 
 impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
-    /// Takes a snapshot. Unless one that exists or is being taken may be reused, it shows the
-    /// droplet as it is now.
+    /// Takes a snapshot of the droplet as it is now. With `may_reuse`, a snapshot that is being
+    /// taken, or an existing one with this name, is returned instead.
     pub async fn take(
         &self,
         droplet: &Droplet,
@@ -249,12 +249,12 @@ impl ClusterBuilder<'_> {
         self.cloud.shut_down(id).await?;
 
         let mut delays = Delays::default();
-        let mut is_cut = false;
+        let mut is_power_cut = false;
         while self.cloud.droplet(id).await?.status != DropletStatus::Off {
             delays.wait().await;
-            if !is_cut && elapsed(started_at, self.cloud.clock().now()) > SHUTDOWN_TIMEOUT {
+            if !is_power_cut && elapsed(started_at, self.cloud.clock().now()) > SHUTDOWN_TIMEOUT {
                 match self.cloud.power_off(id).await {
-                    Ok(_) => is_cut = true,
+                    Ok(_) => is_power_cut = true,
                     Err(error) if error.is_transient() => {}
                     Err(error) => return Err(error.into()),
                 }
@@ -270,8 +270,11 @@ impl ClusterBuilder<'_> {
         let mut delays = Delays::default();
         loop {
             match self.try_power_on(droplet.id).await {
-                Ok(true) => return Ok(self.cloud.delete_tag(&power_on_tag(droplet.id)).await?),
-                Ok(false) => {}
+                Ok(Power::On) => {
+                    self.cloud.delete_tag(&power_on_tag(droplet.id)).await?;
+                    return Ok(());
+                }
+                Ok(Power::NotYetOn) => {}
                 Err(error) if error.is_transient() => {
                     tracing::info!(%error, "cannot power the droplet on yet");
                 }
@@ -287,19 +290,22 @@ impl ClusterBuilder<'_> {
         }
     }
 
-    /// Returns true if the droplet is on and stays on.
-    async fn try_power_on(&self, id: DropletId) -> Result<bool, CloudError> {
+    /// Reads the state of the droplet, and requests its start if it is off.
+    async fn try_power_on(&self, id: DropletId) -> Result<Power, CloudError> {
         match self.cloud.droplet(id).await?.status {
             DropletStatus::Off => {
                 self.cloud.power_on(id).await?;
-                Ok(false)
+                Ok(Power::NotYetOn)
             }
             DropletStatus::Active => {
                 let actions = self.cloud.actions(id).await?;
                 let now = self.cloud.clock().now();
-                Ok(!actions.first().is_some_and(|action| is_going_off(action, now)))
+                match actions.first() {
+                    Some(newest) if is_going_off(newest, now) => Ok(Power::NotYetOn),
+                    _ => Ok(Power::On),
+                }
             }
-            _ => Ok(false),
+            _ => Ok(Power::NotYetOn),
         }
     }
 }
@@ -309,4 +315,10 @@ impl ClusterBuilder<'_> {
 fn is_going_off(action: &DropletAction, now: Timestamp) -> bool {
     ["shutdown", "power_off"].contains(&action.kind.as_str())
         && elapsed(action.started_at, now) < SHUTDOWN_TIMEOUT
+}
+
+enum Power {
+    /// The droplet is on, and no shutdown is under way.
+    On,
+    NotYetOn,
 }

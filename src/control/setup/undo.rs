@@ -105,12 +105,14 @@ impl TagRemoval {
             future::join3(cloud.tags(), cloud.load_balancers(), cloud.firewalls()).await;
         let firewalls = match firewalls {
             Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => None,
-            firewalls => Some(firewalls?),
+            Err(error) => return Err(error.into()),
+            Ok(firewalls) => Some(firewalls),
         };
         let mut tags = tags?;
         let is_prefix_shared =
             has_twin || tags.iter().any(|tag| is_of_twin(tag, &observation, spec));
-        let users = TagUsers { databases, balancers: balancers?, firewalls, is_prefix_shared };
+        let balancers = balancers?;
+        let users = TagUsers { databases, balancers, firewalls, is_prefix_shared };
 
         tags.retain(|tag| spec.is_named_by_prefix(&tag.name) || spec.is_named_by_tag(&tag.name));
         sort_for_removal(&mut tags, spec);
@@ -286,8 +288,8 @@ impl TagUsers<'_> {
             return Some(KeptBecause::Database(database.name.clone()));
         }
 
-        // Only these tags can be used by an unknown firewall. The others contain a time or a
-        // number.
+        // If the firewalls could not be read, one may use a tag that is named after the cluster's
+        // tag. Other tags contain a time or a number, so no firewall would use them.
         if spec.is_named_by_tag(name) {
             return self.firewalls.is_none().then_some(KeptBecause::FirewallsUnknown);
         }
