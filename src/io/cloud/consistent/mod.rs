@@ -236,8 +236,11 @@ impl ConsistentCloud {
             let now = self.now();
             let pause_if_outdated =
                 self.writes().check(&attempt, content(response.as_ref().ok()), now);
+            // The only error that gets here is a 404. It is believed once it has come several
+            // times, or if the deletion is known.
+            let is_not_found = response.is_err();
             let is_unconfirmed_404 =
-                response.is_err() && times_not_found < CONFIRMATIONS && !self.was_deleted(&query);
+                is_not_found && times_not_found < CONFIRMATIONS && !self.was_deleted(&query);
             let pause = match pause_if_outdated {
                 Some(pause) => pause,
                 None if is_unconfirmed_404 => self.writes().shortest_pause(),

@@ -83,7 +83,49 @@ struct Write {
     queries: BTreeMap<Query, Visibility>,
 }
 
+/// What a response says about one write.
+enum Evidence {
+    Shown,
+    /// The response lacks the write, so it may be outdated.
+    Missing {
+        written_at: Stamp,
+    },
+    Irrelevant,
+}
+
 impl Write {
+    fn compare(
+        &self,
+        attempt: &Attempt<'_>,
+        content: Content<'_>,
+        longest_lag: Duration,
+    ) -> Evidence {
+        let sequence = self.at.unwrap_or(self.requested_at).sequence;
+        let is_newer_than_read = sequence > attempt.called_at.sequence;
+        if is_newer_than_read {
+            return Evidence::Irrelevant;
+        }
+
+        // No read waits for an expired write. It only matters while it has yet to show up.
+        let is_expired = self.at.is_some_and(|at| attempt.sent_at.since(at) >= longest_lag);
+        if is_expired && !self.is_missing() {
+            return Evidence::Irrelevant;
+        }
+
+        let Some(is_shown) = self.fact.is_shown(attempt.query, content) else {
+            return Evidence::Irrelevant;
+        };
+        if is_shown {
+            return Evidence::Shown;
+        }
+
+        match self.at {
+            Some(written_at) if !is_expired => Evidence::Missing { written_at },
+            // The write has expired, or it is still in progress.
+            _ => Evidence::Irrelevant,
+        }
+    }
+
     /// Returns true if a response may lack it because a person or another machine has undone it.
     fn may_be_undone(&self) -> bool {
         !self.fact.is_final() && self.was_shown
@@ -191,21 +233,15 @@ impl Writes {
         let mut pauses = Vec::new();
 
         for index in 0..self.recent.len() {
-            let write = &self.recent[index];
-            let written_at = write.at.unwrap_or(write.requested_at);
-            let is_newer_than_read = written_at.sequence > attempt.called_at.sequence;
-            let is_expired =
-                write.at.is_some_and(|at| attempt.sent_at.since(at) >= self.longest_lag);
-            let is_settled = is_expired && !write.is_missing();
-            if is_newer_than_read || is_settled {
-                continue;
-            }
-
-            let Some(is_shown) = write.fact.is_shown(attempt.query, content) else { continue };
-            if is_shown {
-                shown.push(index);
-            } else if !is_expired && let Some(at) = write.at {
-                pauses.extend(self.record_miss(index, at, attempt, shared_pause));
+            match self.recent[index].compare(attempt, content, self.longest_lag) {
+                Evidence::Shown => shown.push(index),
+                Evidence::Missing { written_at } => {
+                    if let Some(pause) = self.record_miss(index, written_at, attempt, shared_pause)
+                    {
+                        pauses.push(pause);
+                    }
+                }
+                Evidence::Irrelevant => {}
             }
         }
 
@@ -251,6 +287,8 @@ impl Writes {
         visibility.add_miss(attempt.sent_at, age);
         let misses = visibility.misses;
 
+        // If responses are on time and lack a write that they have shown before, someone has
+        // probably undone it. A few quick attempts confirm that.
         let is_strict =
             attempt.strict_since.is_some_and(|since| since.sequence < write.requested_at.sequence);
         let is_api_on_time = self.lag.is_none();
@@ -281,14 +319,17 @@ impl Writes {
         let written_at = *write.at.get_or_insert(now);
         let age = attempt.sent_at.instant.saturating_duration_since(written_at.instant);
 
-        // A new droplet can take minutes to appear, and late responses lack it from then on.
-        if matches!(write.fact, Fact::Droplet { exists: true, .. }) && write.is_missing() {
+        // A new droplet can take minutes to appear. Late responses can lack it even after that, so
+        // its write counts from now.
+        let is_creation = matches!(write.fact, Fact::Droplet { exists: true, .. });
+        if is_creation && write.is_missing() {
             write.at = Some(now);
         }
 
         let visibility = write.queries.entry(attempt.query.clone()).or_default();
         if visibility.misses > 0 {
-            // The write has shown up late, which tells how far responses lag behind.
+            // The write has shown up late. The lag is estimated as its age at the last miss, but at
+            // least half of its age now.
             self.lag = Some(visibility.lag.max(age / 2));
             self.is_uneven |= visibility.has_regressed;
         }

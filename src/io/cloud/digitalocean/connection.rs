@@ -165,10 +165,12 @@ impl Connection {
         let mut attempt = 1;
         loop {
             let token = self.token().clone();
-            let failure = match self.attempt(request, url, &token, attempt).await? {
+            let in_flight = self.wait_for_turn(request).await?;
+            let failure = match self.send_once(request, url, &token, attempt, in_flight).await {
                 Ok(response) => return Ok(response),
                 Err(failure) => failure,
             };
+            // A token that was replaced meanwhile is tried at once, and costs no attempt.
             if failure.error.kind == CloudErrorKind::InvalidToken
                 && self.has_new_token(&token).await
             {
@@ -190,16 +192,15 @@ impl Connection {
         }
     }
 
-    /// Sends a request once, as soon as the rate limits allow. The outer error means that it was
-    /// not sent.
-    async fn attempt(
+    /// Sends a request that the rate limits have admitted.
+    async fn send_once(
         &self,
         request: &ApiRequest,
         url: &Url,
         token: &SecretString,
         attempt: u32,
-    ) -> Result<std::result::Result<Response, FailedRequest>> {
-        let in_flight = self.wait_for_turn(request).await?;
+        in_flight: InFlight<'_>,
+    ) -> std::result::Result<Response, FailedRequest> {
         let timeout =
             if request.is_idempotent { self.options.timeout } else { self.options.create_timeout };
         let started_at = Instant::now();
@@ -228,7 +229,7 @@ impl Connection {
             error = result.as_ref().err().map(|failure| tracing::field::display(&failure.error)),
             "sent"
         );
-        Ok(result)
+        result
     }
 
     /// Keeps writes and failures for the journal, and reports accepted writes to subscribers.
@@ -325,10 +326,10 @@ impl Connection {
         let mut rate_limiter = self.rate_limiter();
 
         match failure {
-            // The other headers of this response are wrong: they say 0 although the hour's limit
-            // may not be reached.
+            // A 429 says that 0 requests are left, even if the hour's limit is not reached. So it
+            // never updates the counts.
             Some(failure) if failure.error.status == Some(429) => {
-                // A quota has the same status, but leaves other requests alone.
+                // An exceeded quota is a 429 too, but no reason to pause other requests.
                 if matches!(failure.error.kind, CloudErrorKind::RateLimited { .. }) {
                     rate_limiter.pause(now, failure.retry_after, reset);
                 }

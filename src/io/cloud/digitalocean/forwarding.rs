@@ -39,11 +39,14 @@ impl TryFrom<Settings> for Forwarding {
         let rule =
             on_port(443).or(on_port(80)).or(rules.first()).ok_or("there is no forwarding rule")?;
 
-        let mut site = None;
-        if rule.entry_protocol.starts_with("http") && rule.tls_passthrough != Some(true) {
-            site =
-                Some(Endpoint { port: rule.target_port, uses_tls: rule.target_protocol != "http" });
-        }
+        let forwards_http = rule.entry_protocol.starts_with("http");
+        let passes_tls_through = rule.tls_passthrough == Some(true);
+        let site = if forwards_http && !passes_tls_through {
+            Some(Endpoint { port: rule.target_port, uses_tls: rule.target_protocol != "http" })
+        } else {
+            None
+        };
+
         Ok(Self {
             site,
             health_check: None,

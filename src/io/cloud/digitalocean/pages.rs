@@ -97,29 +97,43 @@ async fn fetch_once(
     let mut batch = 1..=1;
 
     while *batch.end() <= MAX_PAGES {
-        let requests: Vec<ApiRequest> = batch
-            .clone()
-            .map(|page| request.clone().with("page", page).with("per_page", per_page))
-            .collect();
-        let responses =
-            future::try_join_all(requests.iter().map(|request| connection.json(request))).await?;
-
-        let last_of_batch = *batch.end();
-        for (page, (status, mut response)) in batch.clone().zip(responses) {
-            let invalid = |message: String| connection.invalid_response(request, status, &message);
-            listing.add_page(&mut response, key).map_err(invalid)?;
-
-            if page == last_of_batch {
-                match listing.next_batch(&response, page).map_err(invalid)? {
-                    Some(next) => batch = next,
-                    None => return Ok(listing),
-                }
-            }
+        let next_batch =
+            fetch_batch(connection, request, key, per_page, batch, &mut listing).await?;
+        match next_batch {
+            Some(pages) => batch = pages,
+            None => return Ok(listing),
         }
     }
 
     let message = format!("the list did not end after {MAX_PAGES} pages");
     Err(connection.invalid_response(request, 200, &message))
+}
+
+/// Adds these pages to the listing. Returns the next batch, or `None` at the end of the list.
+async fn fetch_batch(
+    connection: &Connection,
+    request: &ApiRequest,
+    key: &str,
+    per_page: u32,
+    pages: RangeInclusive<u32>,
+    listing: &mut Listing,
+) -> Result<Option<RangeInclusive<u32>>> {
+    let invalid = |status, message: &str| connection.invalid_response(request, status, message);
+    let last_page = *pages.end();
+
+    let requests: Vec<ApiRequest> =
+        pages.map(|page| request.clone().with("page", page).with("per_page", per_page)).collect();
+    let mut responses =
+        future::try_join_all(requests.iter().map(|request| connection.json(request))).await?;
+    for (status, response) in &mut responses {
+        listing.add_page(response, key).map_err(|message| invalid(*status, &message))?;
+    }
+
+    // The links of the last page tell how the list continues.
+    let Some((status, last_response)) = responses.last() else {
+        return Err(invalid(200, "it has no pages"));
+    };
+    listing.next_batch(last_response, last_page).map_err(|message| invalid(*status, &message))
 }
 
 /// Returns the items of a page that follows `earlier` items. An empty list can lack its key, but

@@ -86,6 +86,7 @@ impl RateLimiter {
             return Admission::Paused(until.saturating_sub(now));
         }
 
+        // Requests of low priority leave a reserve to the others, which is 2% of the hour's limit.
         let (hour_reserve, minute_reserve) = match priority {
             Priority::Low => (self.hour_limit / 50, Usage::minute_reserve(self.minute_limit())),
             Priority::Normal => (0, 0),

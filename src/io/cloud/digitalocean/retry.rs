@@ -43,7 +43,7 @@ impl RetryPolicy {
         random: f64,
     ) -> Option<Duration> {
         let requested = match failure.error.kind {
-            CloudErrorKind::RateLimited { retry_after } => retry_after?,
+            CloudErrorKind::RateLimited { retry_after: Some(wait) } => wait,
             CloudErrorKind::Temporary | CloudErrorKind::Unreachable => {
                 failure.retry_after.unwrap_or_default()
             }

@@ -64,15 +64,15 @@ impl Client {
             ApiRequest::tag_droplet(NO_TAG, NO_DROPLET),
             ApiRequest::delete_tag(NO_TAG),
             ApiRequest::attach(&no_balancer, &[NO_DROPLET]),
-            // A snapshot also needs `droplet:update`. Without that, `init` needs a new token
-            // anyway, which must have both.
+            // This also reports `image:create` if only `droplet:update` is missing. That does no
+            // harm, because `init` then needs a new token with both.
             ApiRequest::take_snapshot(NO_DROPLET, "scope-check"),
             ApiRequest::post(&["load_balancers"], "load_balancer:create", new_balancer),
         ];
         let mut check = self.check_scopes(requests).await;
 
-        // Two of the requests also need another scope. If that is missing, nothing is known about
-        // theirs.
+        // A request is also denied if its prerequisite is missing. Then the denial does not prove
+        // that its own scope is missing.
         for (scope, prerequisite) in
             [("droplet:create", "image:read"), ("tag:create", "droplet:update")]
         {
