@@ -84,8 +84,10 @@ pub struct Collector {
     merger: Merger,
     notices: Vec<(Arc<LogOrigin>, LogNotice)>,
     left_out: usize,
-    /// When a droplet last sent its past. `None` once the first lines were returned.
-    last_past: Option<Instant>,
+    /// When a droplet last sent its past.
+    last_past_at: Instant,
+    /// True until lines were returned, or all droplets have sent their past.
+    is_first_batch: bool,
     reported_counts: Option<BatchCounts>,
     ticks: Interval,
     is_finished: bool,
@@ -107,7 +109,8 @@ impl Collector {
             merger: Merger::default(),
             notices: Vec::new(),
             left_out: 0,
-            last_past: Some(Instant::now()),
+            last_past_at: Instant::now(),
+            is_first_batch: true,
             reported_counts: None,
             ticks,
             is_finished: false,
@@ -170,11 +173,14 @@ impl Collector {
     /// Returns the next batch, or `None` at the end of the query. A call that is cancelled loses
     /// nothing.
     pub async fn next(&mut self) -> Option<LogBatch> {
-        while !self.is_finished {
-            self.is_finished = self.query.end != LogEnd::Never
-                && self.readers.are_finished()
-                && self.reports.is_empty();
-            if self.is_finished {
+        if self.is_finished {
+            return None;
+        }
+
+        loop {
+            let has_end = self.query.end != LogEnd::Never;
+            if has_end && self.readers.are_finished() && self.reports.is_empty() {
+                self.is_finished = true;
                 return Some(self.take_batch());
             }
 
@@ -191,7 +197,6 @@ impl Collector {
                 Some(()) = self.readers.next_end() => {}
             }
         }
-        None
     }
 
     fn handle_report(&mut self, id: DropletId, report: LogReport) {
@@ -199,8 +204,8 @@ impl Collector {
         let lines = match report {
             LogReport::Line(line) => vec![line],
             LogReport::Past(lines) => {
-                if log.is_pending && self.last_past.is_some() {
-                    self.last_past = Some(Instant::now());
+                if log.is_pending {
+                    self.last_past_at = Instant::now();
                 }
                 log.is_pending = false;
                 lines
@@ -234,10 +239,10 @@ impl Collector {
 
     fn take_batch(&mut self) -> LogBatch {
         let pending = self.droplets.values().filter(|log| log.is_pending).count();
-        let is_first_batch = self.last_past.is_some();
         let lines = if pending > 0 && self.should_wait_for_past() {
             Vec::new()
-        } else if is_first_batch || self.is_finished {
+        } else if self.is_first_batch || self.is_finished {
+            // No earlier lines are expected, so none are held back for sorting.
             self.merger.take(Duration::ZERO)
         } else {
             self.merger.take(MERGE_DELAY)
@@ -245,16 +250,19 @@ impl Collector {
 
         let is_past_complete = pending == 0 && !self.droplets.is_empty();
         if is_past_complete || !lines.is_empty() {
-            self.last_past = None;
+            self.is_first_batch = false;
         }
         LogBatch { lines, notices: mem::take(&mut self.notices), pending, left_out: self.left_out }
     }
 
     /// Droplets connect a few at a time. The first batch waits for them, so that it is sorted.
     fn should_wait_for_past(&self) -> bool {
-        let Some(last_past) = self.last_past else { return false };
+        if !self.is_first_batch {
+            return false;
+        }
+
         let has_end = self.query.end != LogEnd::Never;
         let is_any_sending = self.droplets.values().any(|log| log.is_pending && log.is_connected);
-        (has_end && is_any_sending) || last_past.elapsed() < MERGE_DELAY
+        (has_end && is_any_sending) || self.last_past_at.elapsed() < MERGE_DELAY
     }
 }

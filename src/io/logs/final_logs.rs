@@ -32,13 +32,16 @@ pub async fn fetch_final_logs(
     let mut output = FinalOutput::default();
     let end = timeout(limit, output.read(ssh, droplet, source)).await;
 
-    let problem = if let Ok(Err(error)) = &end {
+    let has_timed_out = end.is_err();
+    let ssh_error = end.ok().and_then(Result::err);
+
+    let problem = if let Some(error) = ssh_error {
         Some(error.to_string())
     } else if !output.log.is_empty() {
         None
     } else if output.has_log_started {
         Some("the log is empty, or the SSH user may not read it".to_owned())
-    } else if end.is_err() {
+    } else if has_timed_out {
         Some(format!("no answer within {}", format_duration(limit)))
     } else {
         Some("the key may be restricted to another command".to_owned())

@@ -200,27 +200,33 @@ impl LineParser {
     }
 
     fn parse_text(&mut self, path: Option<&str>, text: &str) -> LogLine {
-        let path = path.unwrap_or(&self.file);
         let severity = Severity::of_text(text);
-        let zone = self.zones.get(path).copied().unwrap_or(self.zone);
+        let zone = self.zones.get(path.unwrap_or(&self.file)).copied().unwrap_or(self.zone);
         let arrival = Instant::now();
         let now =
             self.connected_at.checked_add(arrival - self.started).unwrap_or(self.connected_at);
 
-        let mut content = text;
-        if let Some((at, without_stamp)) = split_time(text, now, zone)
-            && elapsed(now, at) <= MAX_AHEAD
-        {
-            self.previous = Some(StampedLine { at, arrival });
-            content = without_stamp;
-        } else if self.previous.is_some_and(|previous| arrival - previous.arrival >= CONTINUATION) {
-            // This line comes too late to continue the previous one.
-            self.previous = None;
-        }
+        let (at, content) = match split_time(text, now, zone) {
+            Some((at, without_stamp)) if elapsed(now, at) <= MAX_AHEAD => {
+                self.previous = Some(StampedLine { at, arrival });
+                (at, without_stamp)
+            }
+            _ => (self.time_of_continued_line(arrival).unwrap_or(now), text),
+        };
 
-        let at = self.previous.map_or(now, |stamped| stamped.at);
+        let path = path.unwrap_or(&self.file);
         let file_name = path.rsplit('/').next().unwrap_or(path);
         self.line(at, file_name, severity, content)
+    }
+
+    /// A line without a time continues the last one that had a time, unless it comes too late.
+    fn time_of_continued_line(&mut self, arrival: Instant) -> Option<Timestamp> {
+        let previous = self.previous?;
+        if arrival - previous.arrival >= CONTINUATION {
+            self.previous = None;
+            return None;
+        }
+        Some(previous.at)
     }
 
     fn line(&self, at: Timestamp, source: &str, severity: Severity, text: &str) -> LogLine {

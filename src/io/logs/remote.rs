@@ -31,12 +31,18 @@ async fn read_with_retries(ssh: Ssh, droplet: Droplet, mut query: LogQuery, sink
             Err(error) => LogNotice::Unreachable(error),
         };
 
-        let is_following = query.end == LogEnd::Never;
-        let should_retry = is_following && end.is_failure();
-        if is_following || end.is_failure() {
-            sink.notify(end).await;
+        let has_failed = end.is_failure();
+
+        // A query with an end gets one attempt, and only its failure is news.
+        if query.end != LogEnd::Never {
+            if has_failed {
+                sink.notify(end).await;
+            }
+            return;
         }
-        if !should_retry {
+
+        sink.notify(end).await;
+        if !has_failed {
             return;
         }
         reconnect.wait().await;
@@ -68,6 +74,7 @@ async fn read(
 
     match end {
         StreamEnd::Closed => process.finish(PAST_TIMEOUT).await.exit,
+        // The script still runs, but no more of its lines are needed.
         StreamEnd::Open => Ok(0),
     }
 }

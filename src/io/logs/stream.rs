@@ -31,6 +31,36 @@ pub enum StreamEnd {
     Open,
 }
 
+/// When to stop waiting for more lines of the past.
+struct PastDeadline {
+    current: Instant,
+    /// The end of [`PAST_TIMEOUT`].
+    limit: Instant,
+    /// The pause that ends the past. `None` if the output ends by itself.
+    longest_pause: Option<Duration>,
+}
+
+impl PastDeadline {
+    fn new(longest_pause: Option<Duration>) -> Self {
+        let limit = Instant::now() + PAST_TIMEOUT;
+        let current = match longest_pause {
+            Some(_) => Instant::now() + FIRST_LINE_TIMEOUT,
+            None => limit,
+        };
+        Self { current, limit, longest_pause }
+    }
+
+    fn restart_pause(&mut self) {
+        if let Some(pause) = self.longest_pause {
+            self.current = self.limit.min(Instant::now() + pause);
+        }
+    }
+
+    fn is_at_limit(&self) -> bool {
+        self.current == self.limit
+    }
+}
+
 /// The output of one connection.
 pub struct LogStream<'a> {
     pub output: &'a mut LineReader,
@@ -61,34 +91,27 @@ impl LogStream<'_> {
     }
 
     async fn read_past(&mut self) -> StreamEnd {
-        let final_deadline = Instant::now() + PAST_TIMEOUT;
-        let longest_pause = self.longest_pause();
-        let mut deadline = match longest_pause {
-            Some(_) => Instant::now() + FIRST_LINE_TIMEOUT,
-            None => final_deadline,
-        };
-
+        let mut deadline = PastDeadline::new(self.longest_pause());
         let mut past = PastLines::default();
         let mut is_first_line = true;
+
         let end = loop {
-            let text = match self.next_before(deadline).await {
+            let text = match self.next_before(deadline.current).await {
                 Ok(text) => text,
                 Err(end) => break end,
             };
             for line in self.parse(&text).await {
                 // In an endless output, the past lasts for as long as old lines keep coming.
                 let is_old = line.at.as_second() < self.parser.connected_at.as_second();
-                if (is_first_line || is_old)
-                    && let Some(pause) = longest_pause
-                {
-                    deadline = final_deadline.min(Instant::now() + pause);
+                if is_first_line || is_old {
+                    deadline.restart_pause();
                 }
                 is_first_line = false;
                 past.add(line, self.query);
             }
         };
 
-        let has_timed_out = end == StreamEnd::Open && deadline == final_deadline;
+        let has_timed_out = end == StreamEnd::Open && deadline.is_at_limit();
         if has_timed_out && self.query.end != LogEnd::Never {
             self.sink.notify(LogNotice::Unreachable(SshError::NoResponse(PAST_TIMEOUT))).await;
         }

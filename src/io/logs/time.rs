@@ -32,9 +32,7 @@ fn find_named_time(line: &str, now: Timestamp, zone: Offset) -> Option<Timestamp
     let mut nesting = Nesting::default();
     let mut rest = line;
 
-    loop {
-        let key = TIME_KEYS.find(rest).next()?.get(0)?;
-        let (through_key, value) = rest.split_at_checked(key.end())?;
+    while let Some((through_key, value)) = split_after_time_key(rest) {
         let depth = nesting.depth_after(through_key);
 
         let is_key_value_pair = depth == 0 && through_key.trim_end_matches('"').ends_with('=');
@@ -46,12 +44,21 @@ fn find_named_time(line: &str, now: Timestamp, zone: Offset) -> Option<Timestamp
             return Some(at);
         }
 
+        // Only a record that is still open can have its time under a later key.
         let is_inside_record = is_record && depth > 0;
         if !is_inside_record {
             return None;
         }
         rest = value;
     }
+    None
+}
+
+/// Splits a text between a key that names a time and its value.
+fn split_after_time_key(text: &str) -> Option<(&str, &str)> {
+    let found = TIME_KEYS.find(text).next()?;
+    let key = found.get(0)?;
+    text.split_at_checked(key.end())
 }
 
 fn parse_time_value(value: &str, now: Timestamp, zone: Offset) -> Option<Timestamp> {
@@ -96,26 +103,33 @@ fn can_precede_time(text: &str) -> bool {
     BEFORE_TIME.find(text).next().is_some()
 }
 
-fn find_time(text: &str, now: Timestamp, zone: Offset) -> Option<FoundTime<'_>> {
-    let earliest = TIMES.find(text).min_by_key(|found| found.get(0).map(|stamp| stamp.start()))?;
-    let stamp = earliest.get(0)?;
-    if !can_precede_time(text.get(..stamp.start())?) {
+fn find_time(text: &str, now: Timestamp, default_offset: Offset) -> Option<FoundTime<'_>> {
+    let leftmost = TIMES.find(text).min_by_key(|found| found.get(0).map(|stamp| stamp.start()))?;
+    let stamp = leftmost.get(0)?;
+    let before_stamp = text.get(..stamp.start())?;
+    let after_stamp = text.get(stamp.end()..)?;
+    if !can_precede_time(before_stamp) {
         return None;
     }
 
     // An abbreviation can stand for several zones. The default zone wins if it is among them.
-    let (mut zones, after) = split_zone(text.get(stamp.end()..)?);
-    if zones.is_empty() || zones.contains(&zone.to_time_zone()) {
-        zones = vec![zone.to_time_zone()];
+    let default_zone = default_offset.to_time_zone();
+    let (mut zones, after) = split_zone(after_stamp);
+    if zones.is_empty() || zones.contains(&default_zone) {
+        zones = vec![default_zone];
     }
 
-    let time = read_clock(&earliest)?;
+    let time = read_clock(&leftmost)?;
+    let this_year = default_offset.to_datetime(now).year();
+    let dates = read_dates(&leftmost, this_year)?;
     let mut candidates = Vec::new();
-    for date in read_dates(&earliest, zone.to_datetime(now).year())? {
+    for date in dates {
         let local = date.to_datetime(time);
         candidates.extend(zones.iter().filter_map(|zone| zone.to_timestamp(local).ok()));
     }
-    Some(FoundTime { at: most_likely(candidates, now)?, is_at_start: stamp.start() == 0, after })
+
+    let at = most_likely(candidates, now)?;
+    Some(FoundTime { at, is_at_start: before_stamp.is_empty(), after })
 }
 
 /// Of several meanings, the nearest counts, so that a fresh line is not dropped as old.
@@ -145,7 +159,8 @@ fn read_dates(found: &Captures<'_>, this_year: i16) -> Option<Vec<Date>> {
         None => this_year - 1..=this_year,
     };
     // With AM or PM, a date is American, so its month comes first.
-    let may_be_swapped = group(found, "any_order").is_some() && group(found, "half").is_none();
+    let has_am_or_pm = group(found, "half").is_some();
+    let may_be_swapped = group(found, "any_order").is_some() && !has_am_or_pm;
 
     let mut dates = Vec::new();
     for year in years {
