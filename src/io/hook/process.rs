@@ -86,17 +86,17 @@ async fn wait_for_exit(
     let limit = call.limit;
 
     let activity = format!("the start of {}", call.words.first().map_or("", String::as_str));
-    let started =
+    let start_result =
         unless_hanging(activity, START_LIMIT, move || start(call)).await.map_err(cannot_run)?;
-    let (mut child, mut group) = started?;
+    let (mut child, mut group) = start_result?;
 
     let mut stdout = child.stdout.take();
     let mut stderr = child.stderr.take();
     let reading = Box::pin(join(read_end(&mut stdout, out), read_end(&mut stderr, errors)));
-    let status = match timeout(limit, wait_while_reading(&mut child, reading)).await {
-        Ok(status) => status.map_err(cannot_run)?,
-        Err(_) => return Err(HookError::TimedOut),
+    let Ok(wait_result) = timeout(limit, wait_while_reading(&mut child, reading)).await else {
+        return Err(HookError::TimedOut);
     };
+    let status = wait_result.map_err(cannot_run)?;
 
     // Processes that the program has started in the background may continue.
     group.keep_running();

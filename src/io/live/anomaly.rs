@@ -175,7 +175,8 @@ impl<'a> Suspect<'a, '_> {
             return anomalies;
         }
 
-        if full_percent.is_some() {
+        let warns_of_full_disks = full_percent.is_some();
+        if warns_of_full_disks {
             anomalies.extend(disks.iter().find_map(|disk| self.filling(disk)));
         }
         let mut busiest = self.sample.programs().take(RUNAWAY_CANDIDATES);
@@ -208,18 +209,22 @@ impl<'a> Suspect<'a, '_> {
     }
 
     fn filling(&self, disk: &Disk) -> Option<Anomaly> {
+        // The disk must have filled in each period, and the slowest one gives the forecast.
         let mut least_written = f64::INFINITY;
         for periods_ago in 0..FILLING_PERIODS {
             let end = self.sample.second - periods_ago * FILLING_PERIOD_S;
             let start = end - FILLING_PERIOD_S;
-            let written = self.available_bytes(disk, start)? - self.available_bytes(disk, end)?;
+            let available_before = self.available_bytes(disk, start)?;
+            let available_after = self.available_bytes(disk, end)?;
+            let written = available_before - available_after;
             if written <= 0.0 {
                 return None;
             }
             least_written = least_written.min(written);
         }
 
-        let seconds_left = disk.available_bytes / least_written * FILLING_PERIOD_S as f64;
+        let periods_left = disk.available_bytes / least_written;
+        let seconds_left = periods_left * FILLING_PERIOD_S as f64;
         if seconds_left >= FULL_SOON_S {
             return None;
         }
@@ -239,14 +244,14 @@ impl<'a> Suspect<'a, '_> {
             return None;
         }
 
-        // A base droplet may have jobs of its own. Like those of a droplet without peers, they only
-        // matter if no CPU is left.
         let usual_cores = self.usual(Measure::BusyCores(name));
-        let is_own_job = match usual_cores {
-            Some(cores) => cores <= 0.0 && self.track.member.role == Role::Base,
-            None => true,
-        };
-        if is_own_job && !self.has_stayed_at(Gauge::Cpu, SATURATED_PERCENT, SATURATED_S) {
+        let has_no_peers = usual_cores.is_none();
+        let is_idle_on_peers = usual_cores.is_some_and(|cores| cores <= 0.0);
+        let is_job_of_base = is_idle_on_peers && self.track.member.role == Role::Base;
+
+        // A job that may be intended only matters if no CPU is left.
+        let may_be_intended = has_no_peers || is_job_of_base;
+        if may_be_intended && !self.has_stayed_at(Gauge::Cpu, SATURATED_PERCENT, SATURATED_S) {
             return None;
         }
 

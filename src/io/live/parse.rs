@@ -190,14 +190,24 @@ impl ProbeParser {
         self.finish_scan(second);
 
         let earlier = mem::take(&mut self.previous);
-        self.previous = mem::take(&mut self.counters);
-        let now = &self.previous;
-        let seconds = now.since(&earlier, "uptime", ONLY_VALUE)?;
+        let now = mem::take(&mut self.counters);
+        let sample = self.sample_between(&earlier, &now, second);
+        self.previous = now;
+        sample
+    }
+
+    fn sample_between(
+        &self,
+        earlier: &Counters,
+        now: &Counters,
+        second: i64,
+    ) -> Option<LiveSample> {
+        let seconds = now.since(earlier, "uptime", ONLY_VALUE)?;
         if seconds <= 0.0 {
             return None;
         }
 
-        let growth = CounterGrowth { earlier: &earlier, now, seconds };
+        let growth = CounterGrowth { earlier, now, seconds };
         let uptime_s = now.get("uptime", 0)?;
         let sample = LiveSample::new(second, uptime_s, self.scan.clone(), Arc::clone(&self.disks))
             .with(Gauge::Cpu, growth.cpu_percent(IDLE_TICKS).map(|idle| 100.0 - idle))
@@ -318,6 +328,7 @@ fn parse_disk(line: &str) -> Option<Disk> {
     let inodes = next()?;
     let free_inodes = next()?;
 
+    // A file system without inodes gives NaN here, which becomes `None` below.
     let inodes_percent = ((1.0 - free_inodes / inodes) * 100.0).round();
     let disk = Disk {
         path: printable(words.next()?, 60),

@@ -58,7 +58,8 @@ impl LoadWatch {
     /// Follows the droplets that serve now.
     pub fn set_cluster(&mut self, observation: &Observation) {
         // The droplets of the first observation have joined at an unknown time.
-        let joined_at = if self.droplets.is_some() { Some(self.second) } else { None };
+        let is_first_observation = self.droplets.is_none();
+        let joined_at = if is_first_observation { None } else { Some(self.second) };
         let mut previous = self.droplets.take().unwrap_or_default();
 
         let mut droplets = BTreeMap::new();
@@ -123,16 +124,17 @@ impl RecentCpu {
     }
 
     fn add(&mut self, update: &LiveUpdate, now: i64) {
-        let mut from = now - 2 * PERIOD_S;
-        // A source may also deliver the time before the droplet served.
-        if let Some(joined_at) = self.joined_at {
-            from = from.max(joined_at);
-        }
+        let window_start = now - 2 * PERIOD_S;
+        // Samples from before the droplet served do not count.
+        let counts_after = match self.joined_at {
+            Some(joined_at) => window_start.max(joined_at),
+            None => window_start,
+        };
 
-        for sample in update.samples.iter().filter(|sample| sample.second > from) {
+        for sample in update.samples.iter().filter(|sample| sample.second > counts_after) {
             if sample.uptime_s < BOOTED_AFTER_S {
                 // The droplet is booting, so its measurement starts over.
-                let joined_at = self.joined_at.unwrap_or(from);
+                let joined_at = self.joined_at.unwrap_or(window_start);
                 *self = Self { joined_at: Some(joined_at), ..Self::default() };
             } else if let Some(percent) = sample.get(Gauge::Cpu) {
                 self.measured_since.get_or_insert(sample.second);
@@ -143,7 +145,7 @@ impl RecentCpu {
         if !update.samples.is_empty() {
             self.answered_at = now;
         }
-        self.samples.retain(|reading| now - reading.second < 2 * PERIOD_S);
+        self.samples.retain(|reading| reading.second > window_start);
     }
 
     /// Returns the means of both periods, once it has been measured for that long.

@@ -122,11 +122,11 @@ fn compare<'a>(hosts: &[ProgramHost<'a>], boot_time: Duration) -> Option<Differe
     for host in hosts.iter().filter(|host| host.sample.has_booted(boot_time)) {
         let Some(scan) = &host.sample.scan else { continue };
         match host.usage {
-            // The entry for the time of unlisted processes is no program.
+            // An entry without processes is not a program, but the sum of all unlisted ones.
             Some(usage) if usage.processes == 0 => return None,
             Some(usage) => {
-                let uptime_at_scan_s =
-                    host.sample.uptime_s - (host.sample.second - scan.end_s) as f64;
+                let since_scan_s = (host.sample.second - scan.end_s) as f64;
+                let uptime_at_scan_s = host.sample.uptime_s - since_scan_s;
                 let age_s = uptime_at_scan_s - f64::from(usage.started_s);
                 running.push(ProgramRun { droplet: host.name(), role: host.member.role, age_s });
             }
@@ -156,13 +156,15 @@ fn find_minority<'a>(
     if established > missing.len() {
         return Some(Difference::NotOn(missing));
     }
+    // Most droplets run it, but only since recently, so the others may still start it.
     if running.len() > missing.len() {
         return None;
     }
 
     // Short jobs are no difference, and neither are jobs that only the base droplet has.
     running.retain(|run| run.age_s >= MIN_EXTRA_AGE_S);
-    if running.iter().all(|run| run.role == Role::Base) {
+    let runs_beyond_base = running.iter().any(|run| run.role != Role::Base);
+    if !runs_beyond_base {
         return None;
     }
     Some(Difference::OnlyOn(running.iter().map(|run| run.droplet).collect()))

@@ -146,12 +146,16 @@ impl Sampler {
 
     /// Returns the next second. A call that is cancelled loses nothing.
     pub async fn next(&mut self) -> LiveBatch {
-        // After a cancelled call, the deadline is still set and its second continues.
-        if self.deadline.is_none() {
+        let deadline = if let Some(deadline_of_cancelled_call) = self.deadline {
+            deadline_of_cancelled_call
+        } else {
             self.ticks.tick().await;
             self.start_next_second();
-        }
-        let deadline = *self.deadline.get_or_insert(Instant::now() + RESPONSE_TIME);
+            Instant::now() + RESPONSE_TIME
+        };
+
+        // If this call is cancelled while it sleeps, the next one continues the same second.
+        self.deadline = Some(deadline);
         sleep_until(deadline).await;
         self.deadline = None;
 

@@ -140,19 +140,24 @@ impl Failures {
         end.max(oldest + REFUSALS_COUNT_FOR)
     }
 
+    fn record_success(&mut self) {
+        self.last = None;
+        self.hook_streak = None;
+    }
+
     fn record(&mut self, error: Option<&StartError>, purpose: Purpose) {
         let now = Instant::now();
         self.refusals.retain(|at| now < *at + REFUSALS_COUNT_FOR);
 
-        let error = match (error, purpose) {
-            // Hooks send requests that an older dispatcher rejects. The login itself has worked.
-            (None, _) | (Some(StartError::NotAllowed(_)), Purpose::Hook) => {
-                self.last = None;
-                self.hook_streak = None;
-                return;
-            }
-            (Some(error), _) => error,
+        let Some(error) = error else {
+            self.record_success();
+            return;
         };
+        // Hooks send requests that an older dispatcher rejects. The login itself has worked.
+        if purpose == Purpose::Hook && matches!(error, StartError::NotAllowed(_)) {
+            self.record_success();
+            return;
+        }
 
         self.last = Some(FailedLogin { error: error.clone(), at: now });
         if matches!(error, StartError::Failed(SshError::Refused(_))) {
