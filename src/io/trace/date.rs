@@ -92,7 +92,8 @@ impl<'a> DateParts<'a> {
                 continue;
             }
 
-            if parts.numbers.len() == 1 {
+            let follows_first_number = parts.numbers.len() == 1;
+            if follows_first_number {
                 parts.separator = run.chars().next();
             }
             for word in run.split(|c: char| !c.is_alphabetic()).filter(|word| !word.is_empty()) {
@@ -121,11 +122,12 @@ impl<'a> DateParts<'a> {
     }
 
     fn to_datetime(&self, order: DateOrder) -> Option<DateTime> {
+        // If the month is a name, only the day and the year are numbers.
         let date_length = if self.month.is_some() { 2 } else { 3 };
-        let (date, time) = self.numbers.split_at_checked(date_length)?;
+        let (date_numbers, time_numbers) = self.numbers.split_at_checked(date_length)?;
 
         let is_day_first = order == DayFirst || self.separator == Some('.');
-        let (year, month, day) = match (date, self.month) {
+        let (year, month, day) = match (date_numbers, self.month) {
             ([year, day], Some(named_month)) if year.len() == 4 => (year, named_month, day),
             ([day, year], Some(named_month)) => (year, named_month, day),
             ([year, month, day], None) if year.len() == 4 => (year, month.parse().ok()?, day),
@@ -134,8 +136,11 @@ impl<'a> DateParts<'a> {
             _ => return None,
         };
 
-        let date = Date::new(parse_year(year)?, month, day.parse().ok()?).ok()?;
-        Some(date.to_datetime(parse_time(time, self.half_day)?))
+        let full_year = parse_year(year)?;
+        let day_of_month = day.parse().ok()?;
+        let date = Date::new(full_year, month, day_of_month).ok()?;
+        let time = parse_time(time_numbers, self.half_day)?;
+        Some(date.to_datetime(time))
     }
 
     fn add_word(&mut self, word: &str) -> Option<()> {

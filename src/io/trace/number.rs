@@ -53,7 +53,8 @@ pub fn parse(text: &str, mark: DecimalMark) -> Option<f64> {
         return Some(number);
     }
 
-    let (digits, suffix) = text.split_at(text.find(char::is_alphabetic)?);
+    let suffix_start = text.find(char::is_alphabetic)?;
+    let (digits, suffix) = text.split_at(suffix_start);
     let (factor, unit) = split_factor(suffix);
     let counts_requests =
         unit.is_empty() || matches!(Meaning::of(unit), Meaning::Rate(_) | Meaning::Count);

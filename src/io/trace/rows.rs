@@ -37,20 +37,25 @@ pub fn read(
     let mut head = read_head(&mut reader)?;
     let comment_cells: StringRecord =
         comment.split(char::from(separators.cell)).map(str::trim).collect();
-    if TraceTable::find(&head)?.is_described_by(&comment_cells) {
+    let table_without_comment = TraceTable::find(&head)?;
+    if table_without_comment.is_described_by(&comment_cells) {
+        // The comment becomes the first row of titles.
         head.insert(0, TraceRow { line: 0, cells: comment_cells });
     }
 
     let table = TraceTable::find(&head)?;
     let mut format = RowFormat::detect(&table, separators.cell, options)?;
+    // The rows that revealed the format come first, then the rest of the file.
     let mut points = Vec::new();
     for row in table.rows {
-        points.extend(format.read(row)?);
+        let point = format.read(row)?;
+        points.extend(point);
     }
     drop(head);
 
     while let Some(row) = next_row(&mut reader)? {
-        points.extend(format.read(&row)?);
+        let point = format.read(&row)?;
+        points.extend(point);
         if points.len() > MAX_ROWS {
             return Err(TraceError::new("there are more than 5 million rows"));
         }
@@ -134,7 +139,14 @@ struct RowFormat {
     unit: TraceUnit,
     /// The first row with a number but no time. It is a mistake, unless it is a sum below the
     /// table.
-    without_time: Option<TraceError>,
+    deferred_error: Option<TraceError>,
+}
+
+/// What a row has in its columns of requests.
+enum RowRequests<'a> {
+    Number(f64),
+    Missing,
+    InvalidCell(&'a str),
 }
 
 impl RowFormat {
@@ -161,7 +173,7 @@ impl RowFormat {
             }
             None => find_unit(columns.meaning, &numbers)?,
         };
-        Ok(Self { columns, clock, mark, unit, without_time: None })
+        Ok(Self { columns, clock, mark, unit, deferred_error: None })
     }
 
     /// Reads a row. Returns `None` if it has no value.
@@ -169,23 +181,23 @@ impl RowFormat {
         let time = time_cell(row, &self.columns);
         let at_ms = self.clock.read(&time);
         let value = match self.requests(row) {
-            Ok(Some(value)) => value,
-            Err(cell) if at_ms.is_some() => {
+            RowRequests::Number(value) => value,
+            RowRequests::InvalidCell(cell) if at_ms.is_some() => {
                 let problem = format!("{} is not a number of requests", quote(cell));
                 return Err(TraceError::at(row.line, problem));
             }
             // The row is a gap or a note.
-            Ok(None) | Err(_) => return Ok(None),
+            RowRequests::Missing | RowRequests::InvalidCell(_) => return Ok(None),
         };
 
         // A number without a time may be the sum below the table, so it is only an error once
         // another row follows.
         let Some(at_ms) = at_ms else {
             let problem = format!("{} is not a time like those in the other rows", quote(&time));
-            self.without_time.get_or_insert(TraceError::at(row.line, problem));
+            self.deferred_error.get_or_insert(TraceError::at(row.line, problem));
             return Ok(None);
         };
-        if let Some(error) = self.without_time.take() {
+        if let Some(error) = self.deferred_error.take() {
             return Err(error);
         }
 
@@ -193,22 +205,23 @@ impl RowFormat {
         Ok(Some(Point { at_ms, value, series: self.series_hash(row), line }))
     }
 
-    /// Returns the requests of a row, or the cell that is not a number.
-    fn requests<'a>(&self, row: &'a TraceRow) -> Result<Option<f64>, &'a str> {
+    fn requests<'a>(&self, row: &'a TraceRow) -> RowRequests<'a> {
         let mut sum: Option<f64> = None;
         for column in self.filled_value_columns(row) {
             let cell = row.cell(column);
             match number::parse(cell, self.mark) {
                 Some(number) if number >= 0.0 => sum = Some(sum.unwrap_or(0.0) + number),
-                _ => return Err(cell),
+                _ => return RowRequests::InvalidCell(cell),
             }
         }
-        let Some(sum) = sum else { return Ok(None) };
+        let Some(sum) = sum else { return RowRequests::Missing };
 
         // Next to a number of droplets, the requests are those of a single droplet.
-        let Some(column) = self.columns.droplets else { return Ok(Some(sum)) };
-        let droplets = number::parse(row.cell(column), self.mark);
-        Ok(droplets.map(|droplets| sum * droplets))
+        let Some(column) = self.columns.droplets else { return RowRequests::Number(sum) };
+        match number::parse(row.cell(column), self.mark) {
+            Some(droplets) => RowRequests::Number(sum * droplets),
+            None => RowRequests::Missing,
+        }
     }
 
     /// Identifies the series of a row by its labels and by the first column that has a value.

@@ -134,7 +134,7 @@ impl<'a> TraceTable<'a> {
         if rows.is_empty() {
             return Err(TraceError::new("the file is empty"));
         }
-        let Some(mut first) = rows.iter().position(|row| is_data(&row.cells)) else {
+        let Some(first_data) = rows.iter().position(|row| is_data(&row.cells)) else {
             return Err(TraceError::new(
                 "there are no rows with a date and a number of requests. Write dates like \
                  2026-01-31 12:00",
@@ -142,10 +142,8 @@ impl<'a> TraceTable<'a> {
         };
 
         // A row with a time but no number is a gap or a mistake, not a title.
-        while first > 0 && has_time(&rows[first - 1]) {
-            first -= 1;
-        }
-        let (titles, rows) = rows.split_at(first);
+        let gaps = rows[..first_data].iter().rev().take_while(|row| has_time(row)).count();
+        let (titles, rows) = rows.split_at(first_data - gaps);
         Ok(Self { titles, rows })
     }
 
@@ -194,7 +192,7 @@ impl<'a> TraceTable<'a> {
         let others: Vec<usize> =
             (0..self.rows[0].cells.len()).filter(|column| !time.contains(column)).collect();
 
-        // The export of a chart has the requests of each droplet.
+        // An exported chart has requests per droplet, and the number of droplets under "serving".
         let droplets = others.iter().copied().find(|column| self.title(*column) == "serving");
         let values = self.value_columns(&others)?;
         let labels: Vec<usize> = others

@@ -107,13 +107,19 @@ impl ClockFormat {
                 (at, Some(offset)) => offset.to_timestamp(at).ok()?.as_millisecond(),
                 (at, None) => self.local(at)?,
             },
-            TimeFormat::Unix => unix_ms(parse_any(cell)?)?,
+            TimeFormat::Unix => parse_any(cell).and_then(unix_ms)?,
             TimeFormat::Serial => {
                 let days = parse_any(cell).filter(|days| SERIAL_DAYS.contains(days))?;
-                let at = Timestamp::from_second(round((days - SERIAL_1970) * 86_400.0)).ok()?;
+                // Spreadsheets count days, in local time.
+                let seconds_since_1970 = round((days - SERIAL_1970) * 86_400.0);
+                let at = Timestamp::from_second(seconds_since_1970).ok()?;
                 self.local(Offset::UTC.to_datetime(at))?
             }
-            TimeFormat::Steps(step_ms) => round(parse_any(cell)? * step_ms),
+            TimeFormat::Steps(step_ms) => {
+                let steps = parse_any(cell)?;
+                round(steps * step_ms)
+            }
+            // Without times, each row is a minute after the previous one.
             TimeFormat::Minutes => self.previous_ms.unwrap_or_default() + round(MINUTE_MS),
         };
 
