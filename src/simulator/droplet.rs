@@ -146,6 +146,7 @@ impl Droplet {
             return Vec::new();
         }
 
+        // The ID gives the last two bytes. They avoid .0 and .1, the network and its gateway.
         let host = format!("{}.{}", (self.id / 250) % 250, self.id % 250 + 2);
         let private = |ip| (ip, false);
         let public = |ip| (ip, true);

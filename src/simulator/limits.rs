@@ -41,13 +41,16 @@ impl Limits {
             self.requests_ms.pop_front();
         }
 
+        let has_hour_limit = self.hour > 0;
         let in_hour = self.requests_ms.len();
-        if self.hour > 0 && in_hour >= self.hour as usize {
+        if has_hour_limit && in_hour >= self.hour as usize {
             return (self.headers(now_ms, 0), Err(ApiError::rate_limited(None)));
         }
 
+        let has_minute_limit = self.minute > 0;
         let in_minute = self.count_since(now_ms - MINUTE_MS);
-        if self.minute > 0 && in_minute >= self.minute as usize {
+        if has_minute_limit && in_minute >= self.minute as usize {
+            // The requests of the last minute are at the end of the queue.
             let oldest_in_minute_ms = self.requests_ms[in_hour - in_minute];
             let free_at_ms = oldest_in_minute_ms + MINUTE_MS;
             let wait_s = u64::try_from((free_at_ms - now_ms) / 1000 + 1).unwrap_or(1);
@@ -55,7 +58,7 @@ impl Limits {
         }
 
         self.total += 1;
-        if self.hour > 0 || self.minute > 0 {
+        if has_hour_limit || has_minute_limit {
             self.requests_ms.push_back(now_ms);
         }
         (self.headers(now_ms, left(self.hour, self.requests_ms.len())), Ok(()))

@@ -64,7 +64,8 @@ struct Probe {
 impl Probe {
     fn read(&mut self, world: &World, since: i64, now: i64) -> Option<Vec<LiveSample>> {
         let droplet = world.droplet(self.id).ok()?;
-        let booted = droplet.ready_at_ms? / 1000;
+        let ready_at_ms = droplet.ready_at_ms?;
+        let booted = ready_at_ms / 1000;
         let disks = Arc::new(vec![root_disk(droplet)]);
         let past_load = if since < now {
             world.droplet_series(self.id, DropletSeries::Load1, since, now).pop()

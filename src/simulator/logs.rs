@@ -132,7 +132,8 @@ pub(super) fn rng_for_second(id: u64, second: i64) -> Rng {
 
 fn conditions(world: &World, id: u64, seconds: Range<i64>) -> Option<Vec<(i64, Condition)>> {
     let droplet = world.droplet(id).ok()?;
-    let ready_at = droplet.ready_at_ms? / 1000;
+    let ready_at_ms = droplet.ready_at_ms?;
+    let ready_at = ready_at_ms / 1000;
 
     // The first seconds need a sample from before them.
     let step_s = i64::try_from(world.scenario().metrics.step.as_secs()).ok()?;

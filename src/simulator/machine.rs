@@ -94,6 +94,7 @@ impl Machine {
         let mut machine = Self {
             vcpus: f64::from(vcpus),
             load_smoothing_s,
+            // Machines need up to 6% more or less CPU for the same work.
             variation: 0.94 + 0.12 * fastrand::Rng::with_seed(seed).f64(),
             queue: 0.0,
             busy_vcpus: 0.0,
@@ -133,7 +134,8 @@ impl Machine {
         self.update_cpu(seconds);
         self.update_memory(seconds);
 
-        let failures_per_second = dropped / CPU_SECONDS / self.variation / seconds;
+        let dropped_requests = dropped / CPU_SECONDS / self.variation;
+        let failures_per_second = dropped_requests / seconds;
         let responses = requests_per_second - failures_per_second.min(requests_per_second);
         self.response = Response { per_second: responses, p95_s: self.p95_s(working_vcpus) };
         self.update_bandwidth(responses);

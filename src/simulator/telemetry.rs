@@ -216,17 +216,17 @@ impl Telemetry {
     /// Selects the samples of a range at the step of the response.
     fn select<'a, T>(&self, track: &'a Track<T>, range: Range) -> Vec<&'a (i64, T)> {
         let step = self.step(range.start, range.end);
-        // A droplet that is off gets no new samples that would push out the old ones.
-        let start = range.start.max(range.arrived_until.saturating_sub(self.retention.thinned_s));
+        // A droplet that is off still has expired samples, because no new ones push them out.
+        let retained_since = range.arrived_until.saturating_sub(self.retention.thinned_s);
+        let start = range.start.max(retained_since);
         let end = range.end.min(range.arrived_until);
 
-        // Thinned out samples are rarely at a multiple of the step, so the first one after it is
-        // used.
+        // Old samples are thinned out and rarely fall on a step. Keep the first one in each step.
         let mut selected: Vec<_> = between(&track.old, start, end).collect();
         selected.dedup_by_key(|(at, _)| at.div_euclid(step));
 
-        // DigitalOcean returns every sample of the last hours. With shorter steps, at least the
-        // newest one is never missing: otherwise a long range would contradict a short one.
+        // Of the recent samples, keep those that fall on a step. Keep the newest one too, so that a
+        // long range ends with the same value as a short one, as at DigitalOcean.
         let newest = track.newest_time_until(range.arrived_until);
         let recent = between(&track.recent, start, end);
         selected.extend(recent.filter(|(at, _)| at.rem_euclid(step) == 0 || Some(*at) == newest));

@@ -35,8 +35,10 @@ impl World {
         self.now_ms = to_ms;
 
         let is_sample_due = to_ms == self.next_sample_ms;
+        // The more droplets there are, the less often they are updated.
         let interval_ms = i64::try_from(self.droplets.len() / DROPLETS_PER_MS).unwrap_or(i64::MAX);
-        if to_ms - self.updated_ms < interval_ms && !is_sample_due {
+        let is_update_due = is_sample_due || to_ms - self.updated_ms >= interval_ms;
+        if !is_update_due {
             return;
         }
 
@@ -44,8 +46,9 @@ impl World {
         self.update_droplets();
         self.finish_images();
         self.update_members();
-        if to_ms - self.load_ms >= MIN_LOAD_STEP_MS || is_sample_due {
-            self.distribute_requests((to_ms - self.load_ms) as f64 / 1000.0);
+        let since_load_update_ms = to_ms - self.load_ms;
+        if since_load_update_ms >= MIN_LOAD_STEP_MS || is_sample_due {
+            self.distribute_requests(since_load_update_ms as f64 / 1000.0);
             self.load_ms = to_ms;
         }
 

@@ -172,6 +172,7 @@ impl World {
             at = time;
         }
 
+        // The CPU counters of the past have to end where those of the simulation begin.
         self.advance_machine(&mut machine, is_in_cluster(droplet), at, self.simulation_start_s());
         join_cpu_counters(&mut samples, &machine, &self.machine_at_simulation_start(droplet));
         samples
@@ -187,7 +188,8 @@ impl World {
             .balancers
             .iter()
             .rfind(|balancer| balancer.created_at_ms <= self.simulation_start_ms);
-        if cluster_balancer.is_none_or(|balancer| balancer.id != id) {
+        let is_cluster_balancer = cluster_balancer.is_some_and(|balancer| balancer.id == id);
+        if !is_cluster_balancer {
             return Vec::new();
         }
         let times = self.past_sample_times(start_s, end_s);
