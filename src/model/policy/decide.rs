@@ -162,6 +162,7 @@ fn recommend(
         }
     }
     if let Some(reason) = clone_to_replace(observation, spec, policy) {
+        // The failing clone does not serve, so its removal leaves the count as it is.
         return Recommendation { action: ScalingAction::Down, desired: current, reason };
     }
     by_load
@@ -372,11 +373,13 @@ fn samples_expected_by(
         let is_sending =
             member.last_sample.is_some_and(|at| elapsed(at, now) <= timing.metrics_silent);
         let expected_by = match after_scaling {
-            Some(end) if is_sending => end,
+            Some(end) if is_sending => Some(end),
             // A new droplet gets some time for its first sample.
-            _ => future_end(observation.booted_at(member), timing.metrics_silent)?,
+            _ => future_end(observation.booted_at(member), timing.metrics_silent),
         };
-        latest = latest.max(expected_by);
+        // One overdue droplet ends the wait for all.
+        let deadline = expected_by?;
+        latest = latest.max(deadline);
     }
     Some(latest)
 }
@@ -394,13 +397,15 @@ fn explain_custom_metrics(
         return None;
     }
 
-    let known_at =
-        |metric: &Metric| target::enough_history_at(&observation.history, *metric, policy);
-    let times: Option<Vec<Timestamp>> = metrics.iter().map(known_at).collect();
     let has_failed =
         observation.problems.iter().any(|problem| matches!(problem, Problem::OwnMetric { .. }));
-    if !has_failed && let Some(times) = times {
-        return Some(Reason::WaitingForSamples { until: times.into_iter().max()?, metrics });
+    let ready_times: Vec<Timestamp> = metrics
+        .iter()
+        .filter_map(|metric| target::enough_history_at(&observation.history, *metric, policy))
+        .collect();
+    let will_all_be_ready = !has_failed && ready_times.len() == metrics.len();
+    if will_all_be_ready && let Some(&until) = ready_times.iter().max() {
+        return Some(Reason::WaitingForSamples { metrics, until });
     }
     Some(Reason::Unknown { metrics, droplets: Vec::new() })
 }

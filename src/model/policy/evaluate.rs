@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 
+use super::stepwise::NO_SAY;
 use super::target::TargetRecommendation;
 use super::{Policy, Projected, Rule, Thresholds, Vote};
 use crate::model::cluster::{
@@ -107,8 +108,7 @@ pub(super) fn compare_with_target(
 ) -> Rule {
     let need = tracked.needs.iter().find(|need| need.metric == metric);
     let needs_more = need.is_some_and(|need| need.droplets > current);
-    // A metric that needs 0 droplets does not matter for their number.
-    let needs_fewer = need.is_some_and(|need| need.recent > 0 && need.recent < current);
+    let needs_fewer = need.is_some_and(|need| need.recent != NO_SAY && need.recent < current);
     let vote = if needs_more {
         Vote::Up
     } else if tracked.unknown.contains(&metric) {
@@ -181,14 +181,15 @@ fn mean_with(
     observation: &Observation,
 ) -> Option<f64> {
     let serving = observation.serving().count() as f64;
-    let growth = serving / droplets as f64;
+    let load_factor = serving / droplets as f64;
     match metric.projection() {
-        Projection::Shared => Some(value * growth),
+        Projection::Shared => Some(value * load_factor),
         Projection::Remaining => {
-            let total =
-                observation.serving().map(|member| member.droplet.size.memory_mb()).sum::<f64>()
-                    / serving;
-            Some(total - (total - value) * growth)
+            let cluster_mb: f64 =
+                observation.serving().map(|member| member.droplet.size.memory_mb()).sum();
+            let droplet_mb = cluster_mb / serving;
+            let used_mb = droplet_mb - value;
+            Some(droplet_mb - used_mb * load_factor)
         }
         Projection::None => None,
     }

@@ -165,11 +165,13 @@ impl Decision {
                     // A droplet that has been off for long does not explain a higher load.
                     lost.retain(|droplet| droplet.loss == Loss::Failed);
                 }
-                (self.blame(&lost, need.droplets)?, need.measured(self))
+                let blamed = self.blame(&lost, need.droplets)?;
+                (blamed, need.measured(self))
             }
             Reason::BelowMinimum { min } => {
                 let lost = lost_droplets(observation);
-                (self.blame(&lost, min)?, format!("and the minimum is {min}"))
+                let blamed = self.blame(&lost, min)?;
+                (blamed, format!("and the minimum is {min}"))
             }
             _ => return None,
         };

@@ -3,6 +3,7 @@
 
 use super::explain::{NAME_WIDTH, first_fitting};
 use super::forecast::planned_limit;
+use super::stepwise::NO_SAY;
 use super::target::{PEAK_ALLOWANCE, hidden_load, is_saturated, round_up};
 use super::trend::Trend;
 use super::{Decision, Forecast, Need, Rule, ScalingAction, stepwise};
@@ -229,7 +230,7 @@ impl Need {
             ])
         };
 
-        if self.droplets == 0 {
+        if self.droplets == NO_SAY {
             return plain(", but most droplets sent no data");
         }
         let keeps_more = self.recent > self.droplets;

@@ -164,6 +164,7 @@ pub fn forecast(
     let reaction_steps = past.steps(REACTION_TIME);
     let steps_until_serving =
         past.steps(UNTIL_SERVING).max(past.whole_steps(creation_time) + reaction_steps);
+    // The forecast is for the last steps before a droplet that is added now can serve.
     let window = steps_until_serving - reaction_steps..=steps_until_serving;
 
     let expected = past.expect(last, work.per_request, &window, COVERED);
@@ -264,13 +265,14 @@ impl WorkSample {
             if !self.is_saturated() {
                 value = by_requests.clamp(measured - noise, measured + noise);
             }
-            unexplained =
-                (self.mean.value * to_work - by_requests * REQUEST_ALLOWANCE - noise).max(0.0);
+            // Work beyond what requests and noise explain comes from something else, such as a job.
+            let visible = self.mean.value * to_work;
+            unexplained = (visible - by_requests * REQUEST_ALLOWANCE - noise).max(0.0);
         }
 
         let margin = self.mean.margin * to_work;
-        // The hidden work is a guess for the same unknown rise as the reserve, so only the larger
-        // one counts.
+        // The hidden work and the reserve both allow for an unknown rise. To avoid counting it
+        // twice, the reserve shrinks by the hidden share.
         let reserve = (limit / target / (1.0 + hidden)).max(1.0);
         WorkLevel {
             step: self.step,
@@ -408,27 +410,20 @@ impl PastRequests {
     fn new(requests: &Series, policy: &Policy) -> Option<Self> {
         let step_s = policy.metrics_step.as_secs().cast_signed().max(1);
         let step = |at: Timestamp| at.as_second().div_euclid(step_s);
-        let first = step(requests.samples().first()?.at);
-        let last_at = requests.last()?.at;
+        let oldest = requests.samples().first()?;
+        let newest = requests.last()?;
+        let first = step(oldest.at);
 
-        let mut rates = vec![f64::NAN; count(step(last_at) - first + 1)];
+        // There is one rate for each step. It stays NaN where a sample is missing.
+        let mut rates = vec![f64::NAN; count(step(newest.at) - first + 1)];
         for sample in requests.samples() {
             if let Some(rate) = rates.get_mut(count(step(sample.at) - first)) {
                 *rate = sample.value;
             }
         }
 
-        let mut total = RunningTotal::default();
-        let mut totals = Vec::with_capacity(rates.len() + 1);
-        totals.push(total);
-        for rate in &rates {
-            if !rate.is_nan() {
-                total.sum += rate;
-                total.count += 1.0;
-            }
-            totals.push(total);
-        }
-        Some(Self { step_s, first, rates, totals, moments: moments(last_at, step_s, policy) })
+        let totals = running_totals(&rates);
+        Some(Self { step_s, first, rates, totals, moments: moments(newest.at, step_s, policy) })
     }
 
     /// Returns how many steps it takes to cover a duration.
@@ -494,6 +489,7 @@ impl PastRequests {
             if difference >= 0.0 {
                 jumps_as_high += 1;
             }
+            // Dividing by the spread makes rises from different levels of work comparable.
             let rise = (highest - rate) * per_request / spread(rate * per_request);
             cases.push(Case { distance: difference.abs(), rise, weight: moment.weight });
         }
@@ -529,6 +525,21 @@ impl PastRequests {
     }
 }
 
+/// Returns the total of the known rates before each step, and after the last one.
+fn running_totals(rates: &[f64]) -> Vec<RunningTotal> {
+    let mut total = RunningTotal::default();
+    let mut totals = Vec::with_capacity(rates.len() + 1);
+    totals.push(total);
+    for rate in rates {
+        if !rate.is_nan() {
+            total.sum += rate;
+            total.count += 1.0;
+        }
+        totals.push(total);
+    }
+    totals
+}
+
 /// Returns the steps back to each earlier moment, with its weight. The time of day follows the
 /// clocks of the time zone.
 fn moments(now: Timestamp, step_s: i64, policy: &Policy) -> Vec<Moment> {
@@ -550,8 +561,8 @@ fn moments(now: Timestamp, step_s: i64, policy: &Policy) -> Vec<Moment> {
     moments
 }
 
-/// Returns the rise that was not exceeded in this share of the half of all cases that are most like
-/// now.
+/// Takes the half of the cases that are most like now, and returns a rise that the share `covered`
+/// of them did not exceed.
 fn rise(cases: &mut [Case], covered: f64) -> f64 {
     cases.sort_by(|left, right| left.distance.total_cmp(&right.distance));
     let half = (cases.len() / 2 + 1).min(cases.len());
@@ -563,7 +574,8 @@ fn rise(cases: &mut [Case], covered: f64) -> f64 {
     let mut uncovered_weight = (1.0 - covered) * total_weight;
     for (index, case) in similar.iter().enumerate() {
         uncovered_weight -= case.weight;
-        if uncovered_weight < 0.0 && index + 1 >= MIN_OCCURRENCES {
+        let cases_as_high = index + 1;
+        if uncovered_weight < 0.0 && cases_as_high >= MIN_OCCURRENCES {
             return case.rise;
         }
     }

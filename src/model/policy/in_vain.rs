@@ -192,7 +192,9 @@ impl<'a> BusyBase<'a> {
                 let reading = fresh_reading(member, metric, observation.at, policy)?;
                 Some(processor_share(metric, reading.value))
             };
-            // The margins keep a value near its limit from being reported again and again.
+            // Both limits are stricter than those that find the problem: a clone must not be idle
+            // even at half its load. Otherwise, a value near a limit would be reported again and
+            // again.
             let is_base_calm = share(base).is_some_and(|share| share < LOW_SHARE);
             let has_clone_work = clones
                 .iter()

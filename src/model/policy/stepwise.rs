@@ -2,6 +2,7 @@
 //! slow database causes. They add one droplet at a time, and another one only if the last one
 //! helped.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use super::{Need, Policy};
@@ -15,6 +16,10 @@ const CALM: f64 = 0.5;
 
 /// The periods before and after a change that are compared.
 const COMPARED: Duration = Duration::from_secs(6 * 60);
+
+/// The need of a metric that has no say in the number of droplets. The highest need counts, so this
+/// one neither adds a droplet nor keeps one.
+pub(super) const NO_SAY: usize = 0;
 
 /// Returns the value below which a metric must stay until a droplet is removed because of it.
 pub(super) fn calm_below(metric: Metric, target: f64) -> Option<f64> {
@@ -38,36 +43,21 @@ pub(super) fn need(
     let known: Vec<&LoadSample> =
         history.iter().filter(|sample| sample.values.contains_key(&metric)).collect();
     let last = *known.last()?;
-    let estimates_during = |period: Duration| {
-        let recent = known.iter().filter(move |sample| elapsed(sample.at, last.at) <= period);
-        recent.filter_map(|sample| sample.values.get(&metric))
-    };
+    let last_mean = last.values.get(&metric)?;
 
-    // One busy sample may be chance, and so may data from a minority of the droplets.
-    let busy_period = policy.stabilization_up.max(policy.metrics_step);
-    let is_busy = last.share_known(metric) >= 0.5
-        && estimates_during(busy_period).all(|mean| mean.value - mean.margin > target);
-    let is_calm = estimates_during(policy.stabilization_down)
-        .all(|mean| mean.value + mean.margin < target * CALM);
-
-    let addition = last_addition(&known, metric, target, policy.paced(COMPARED));
-    let should_add = is_busy && matches!(addition, Addition::None | Addition::Helped);
-    let is_beyond_help = is_busy && matches!(addition, Addition::Useless);
-    let droplets = if should_add {
-        current + 1
-    } else if is_beyond_help || metric == Metric::Memory {
-        // Zero means that the metric does not matter for the number of droplets.
-        0
-    } else if is_calm {
-        current.saturating_sub(1).max(1)
-    } else {
-        current
+    let droplets = match choose_step(&known, last, metric, target, policy) {
+        Step::Add => current + 1,
+        // Memory only ever adds droplets.
+        Step::Keep | Step::Remove if metric == Metric::Memory => NO_SAY,
+        Step::Keep => current,
+        Step::Remove => current.saturating_sub(1).max(1),
+        Step::GiveUp => NO_SAY,
     };
 
     Some(Need {
         metric,
         target,
-        value: last.values.get(&metric)?.value,
+        value: last_mean.value,
         forecast: None,
         peak: None,
         serving: last.serving,
@@ -77,6 +67,44 @@ pub(super) fn need(
         recent_at: last.at,
         is_complete: last.share_known(metric) >= 1.0,
     })
+}
+
+/// What the samples of a metric ask for.
+enum Step {
+    Add,
+    Keep,
+    Remove,
+    /// The metric is above its target, but more droplets do not help.
+    GiveUp,
+}
+
+fn choose_step(
+    samples: &[&LoadSample],
+    last: &LoadSample,
+    metric: Metric,
+    target: f64,
+    policy: &Policy,
+) -> Step {
+    let estimates_during = |period: Duration| {
+        let recent = samples.iter().filter(move |sample| elapsed(sample.at, last.at) <= period);
+        recent.filter_map(|sample| sample.values.get(&metric))
+    };
+
+    // One busy sample may be chance, and so may data from a minority of the droplets.
+    let busy_period = policy.stabilization_up.max(policy.metrics_step);
+    let is_busy = last.share_known(metric) >= 0.5
+        && estimates_during(busy_period).all(|mean| mean.value - mean.margin > target);
+    if is_busy {
+        return match last_addition(samples, metric, target, policy.paced(COMPARED)) {
+            Addition::None | Addition::Helped => Step::Add,
+            Addition::Pending => Step::Keep,
+            Addition::Useless => Step::GiveUp,
+        };
+    }
+
+    let is_calm = estimates_during(policy.stabilization_down)
+        .all(|mean| mean.value + mean.margin < target * CALM);
+    if is_calm { Step::Remove } else { Step::Keep }
 }
 
 /// The effect of the last added droplets.
@@ -95,27 +123,31 @@ fn last_addition(
     target: f64,
     compared: Duration,
 ) -> Addition {
-    // An addition can span several samples, from `start` to `end`.
-    let has_grown = |&index: &usize| samples[index].serving > samples[index - 1].serving + 0.01;
-    let Some(end) = (1..samples.len()).rfind(has_grown) else { return Addition::None };
-    let start = (1..=end).rev().take_while(has_grown).last().unwrap_or(end);
+    let Some(growth) = last_growth(samples) else { return Addition::None };
+    let earlier = &samples[..growth.start];
+    let later = &samples[growth.end..];
+    let Some(last_before) = earlier.last() else { return Addition::None };
+    let Some(first_after) = later.first() else { return Addition::Pending };
 
-    let last_before = samples[start - 1];
-    let Some(first_after) = samples.get(end + 1) else { return Addition::Pending };
-
-    // An addition says nothing about a problem that started later.
-    let mut means_since =
-        samples[start - 1..].iter().filter_map(|sample| sample.values.get(&metric));
-    if means_since.any(|mean| mean.value <= target) {
+    // If the target was met in between, the addition was not made for the present problem.
+    let meets_target =
+        |sample: &&LoadSample| sample.values.get(&metric).is_some_and(|mean| mean.value <= target);
+    if meets_target(last_before) || samples[growth.start..].iter().any(meets_target) {
         return Addition::None;
     }
 
-    let before =
-        samples[..start].iter().filter(|sample| elapsed(sample.at, last_before.at) < compared);
-    let after =
-        samples[end + 1..].iter().filter(|sample| elapsed(first_after.at, sample.at) < compared);
+    let before = earlier.iter().filter(|sample| elapsed(sample.at, last_before.at) < compared);
+    let after = later.iter().filter(|sample| elapsed(first_after.at, sample.at) < compared);
     let has_helped = mean(after.copied(), metric) <= mean(before.copied(), metric) * (1.0 - HELPED);
     if has_helped { Addition::Helped } else { Addition::Useless }
+}
+
+/// Returns the last run of samples that each have more serving droplets than the one before.
+fn last_growth(samples: &[&LoadSample]) -> Option<Range<usize>> {
+    let has_grown = |&index: &usize| samples[index].serving > samples[index - 1].serving + 0.01;
+    let last = (1..samples.len()).rfind(has_grown)?;
+    let first = (1..=last).rev().take_while(has_grown).last()?;
+    Some(first..last + 1)
 }
 
 fn mean<'a>(samples: impl Iterator<Item = &'a LoadSample>, metric: Metric) -> f64 {

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use super::stepwise::NO_SAY;
 use super::{ForecastMode, Need, Policy, forecast, stepwise};
 use crate::model::cluster::{LoadSample, Metric, Observation, OwnKind, elapsed};
 use crate::util::sort::Sort;
@@ -70,14 +71,14 @@ pub fn recommend(
         }
     }
 
-    let needed_now = needs.iter().map(|need| need.droplets).max().unwrap_or(0);
+    let needed_now = needs.iter().map(|need| need.droplets).max().unwrap_or(NO_SAY);
     if needed_now > current {
         needs.stable_sort_by_key(|need| Reverse(need.droplets));
         return TargetRecommendation { desired: needed_now, needs, unknown };
     }
 
-    let needed_recently = needs.iter().map(|need| need.recent).max().unwrap_or(0);
-    let can_shrink = unknown.is_empty() && needed_recently > 0;
+    let needed_recently = needs.iter().map(|need| need.recent).max().unwrap_or(NO_SAY);
+    let can_shrink = unknown.is_empty() && needed_recently != NO_SAY;
     let desired = if can_shrink { needed_recently.min(current) } else { current };
     needs.stable_sort_by_key(|need| Reverse((need.recent, need.droplets)));
     TargetRecommendation { desired, needs, unknown }
@@ -104,7 +105,8 @@ fn fresh_need(
         stepwise::need(history, metric, target, current, policy)?
     } else if policy.forecast == ForecastMode::Full && metric.own_kind().is_none() {
         let forecast = forecast(observation, metric, target, current, policy);
-        shared_need(history, metric, target, policy)?.with_forecast(forecast, current)
+        let measured = shared_need(history, metric, target, policy)?;
+        measured.with_forecast(forecast, current)
     } else {
         shared_need(history, metric, target, policy)?
     };
@@ -218,6 +220,14 @@ impl PastLoad {
         Self { loads, changes, target, change_window: policy.paced(CHANGE_WINDOW) }
     }
 
+    /// Returns the expected peak of the newest load, if it needs more droplets than that load.
+    fn deciding_peak(&self) -> Option<f64> {
+        let newest = self.loads.len().checked_sub(1)?;
+        let total = self.loads[newest].total;
+        let peak = total + PEAK_CHANGES * self.usual_change(newest);
+        (peak > total * PEAK_ALLOWANCE).then_some(peak)
+    }
+
     /// The number of droplets needed after each step that ended since `start`, and the end of the
     /// step.
     fn counts(
@@ -226,13 +236,13 @@ impl PastLoad {
         bound: fn(&Load) -> f64,
     ) -> impl Iterator<Item = (usize, Timestamp)> {
         let first = self.loads.partition_point(|load| load.at < start);
-        (first..self.loads.len()).map(move |i| {
-            let load = bound(&self.loads[i]);
-            let at = self.loads[i].at;
-            // Old peaks alone add nothing, however high they were.
-            let peaks = (PEAK_CHANGES * self.usual_change(i)).min(load);
-            let with_peaks = load.max((load + peaks) / PEAK_ALLOWANCE);
-            (round_up(with_peaks / self.target), at)
+        self.loads.iter().enumerate().skip(first).map(move |(index, step)| {
+            let load = bound(step);
+            // A peak at most doubles the load, so that old peaks do not grow an idle cluster.
+            let peak = load + (PEAK_CHANGES * self.usual_change(index)).min(load);
+            // The load has to stay within the target, and its peak within the allowance.
+            let with_peaks = load.max(peak / PEAK_ALLOWANCE);
+            (round_up(with_peaks / self.target), step.at)
         })
     }
 
@@ -269,19 +279,17 @@ fn shared_need(
         past.counts(since(policy.stabilization_down), |load| load.high).max()?;
 
     let share_known = sample.share_known(metric);
-    let total = past.loads.last()?.total;
-    let expected_peak = total + PEAK_CHANGES * past.usual_change(past.loads.len() - 1);
-    let do_peaks_decide = expected_peak > total * PEAK_ALLOWANCE;
+    let mean = sample.values.get(&metric)?;
     Some(Need {
         metric,
         target,
-        value: sample.values.get(&metric)?.value,
+        value: mean.value,
         forecast: None,
-        peak: do_peaks_decide.then_some(expected_peak / sample.serving),
+        peak: past.deciding_peak().map(|peak| peak / sample.serving),
         serving: sample.serving,
         at: sample.at,
         // Data from a minority of the droplets is no reason to add any.
-        droplets: if share_known < 0.5 { 0 } else { droplets },
+        droplets: if share_known < 0.5 { NO_SAY } else { droplets },
         recent: recent.max(droplets),
         recent_at,
         is_complete: share_known >= 1.0,

@@ -57,7 +57,8 @@ fn causing_request_rate(
     let request_factor = factor(&rates, direction)?;
     let load_factor = if need.is_shared() { factor(loads, direction)? } else { 1.0 };
 
-    // A runaway program must not be blamed on a little more traffic.
+    // Requests must explain at least the square root of the change, so that a little more traffic
+    // is not blamed for a runaway program.
     let is_cause = request_factor * request_factor >= load_factor;
     is_cause.then_some(newest_rate)
 }
