@@ -63,7 +63,9 @@ impl EarlierSamples {
         Self { calm: earlier, latest, now: last(&trial.since, CHECKS).to_vec(), old_share }
     }
 
-    /// Medians ignore a past incident. One that lasts until the new version serves sets the level.
+    /// Returns the level and variation of a value before the release. Medians keep a past incident
+    /// out of it. An incident that still goes on raises the level, so that the release is not
+    /// blamed.
     fn usual(
         &self,
         value: fn(&Responses) -> Option<f64>,
@@ -214,6 +216,7 @@ impl<'a> Baseline<'a> {
         let UsualValue { level: before, variation } = self.errors.unwrap_or_default();
         let since = sum.error_share();
         let rise = since - before;
+        // This is the error share of the new droplets, if they cause the whole rise.
         let of_new_droplets = before + rise / self.share;
 
         let usual_rise =
@@ -232,8 +235,9 @@ impl<'a> Baseline<'a> {
         {
             let is_too_high =
                 sum.server_errors >= 2.0 && since.min(of_new_droplets) > percent / 100.0;
-            let is_no_repair = of_new_droplets > before / 2.0;
-            if is_too_high && is_no_repair {
+            // A version that halves the errors is a repair, and may stay above the limit.
+            let keeps_most_errors = of_new_droplets > before / 2.0;
+            if is_too_high && keeps_most_errors {
                 return Some(ReleaseFailure::Errors { before, since });
             }
         }

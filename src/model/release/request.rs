@@ -45,6 +45,15 @@ pub(crate) enum ReleaseStart {
 /// The ID of a snapshot that does not exist yet.
 const NOT_TAKEN: u64 = 0;
 
+/// What a request does to the release that is running.
+#[derive(PartialEq)]
+enum Takeover {
+    /// The release goes on, with the options of the request.
+    Join,
+    /// A new release takes its place.
+    Replace,
+}
+
 /// Returns the snapshot of the base droplet as it will be, except for its ID.
 fn expected_snapshot(
     name: String,
@@ -115,7 +124,8 @@ impl Deployment {
         }
 
         let image = expected_snapshot(name, observation, spec)?;
-        Ok(Self { is_fresh: true, ..Self::of(&image, size, observation, spec)? })
+        let deployment = Self::of(&image, size, observation, spec)?;
+        Ok(Self { is_fresh: true, ..deployment })
     }
 
     /// Returns the command that asks for the same once its new snapshot exists.
@@ -148,6 +158,7 @@ impl Deployment {
         let is_running = observation.releasing.is_some_and(|started| started <= current.number);
         let kind = observation.release_record()?.kind;
 
+        // In these cases, `in_use` already names the version to roll back to.
         let is_rejecting_enough = match current.state {
             ReleaseState::Trial => true,
             ReleaseState::Accepted => is_running && observation.renewal().is_some(),
@@ -160,11 +171,9 @@ impl Deployment {
             return None;
         }
 
-        let release = Release {
-            in_use: observation.previous_version()?,
-            other: current.in_use.clone(),
-            ..current.rejected()
-        };
+        let previous = observation.previous_version()?;
+        let release =
+            Release { in_use: previous, other: current.in_use.clone(), ..current.rejected() };
         Some(Self::new(release, observation))
     }
 
@@ -228,7 +237,8 @@ impl Deployment {
         let Ok(ReleaseStart::Write(after)) = retiring.check(observation, spec, policy) else {
             return None;
         };
-        let makes_difference = Rollout::running(&after, spec, policy)?.must_retire_base();
+        let rollout = Rollout::running(&after, spec, policy)?;
+        let makes_difference = rollout.must_retire_base();
         makes_difference.then_some(retiring)
     }
 
@@ -312,10 +322,11 @@ impl Deployment {
         observation.require_known_tags()?;
 
         let running = Rollout::running(observation, spec, policy);
-        if let Some(running) = &running
-            && self.joins(running)?
-        {
-            return self.amend(running);
+        if let Some(running) = &running {
+            let takeover = self.takeover(running)?;
+            if takeover == Takeover::Join {
+                return self.amend(running);
+            }
         }
         if self.is_resumed {
             return Ok(ReleaseStart::Running);
@@ -329,26 +340,26 @@ impl Deployment {
         self.check_new(retires_base, observation, spec, policy)
     }
 
-    /// Returns true if it joins the running release, and false if it takes its place. Fails if it
-    /// may do neither.
-    fn joins(&self, running: &Rollout<'_>) -> Result<bool, NotReleased> {
+    /// Decides what the request does to a running release. Fails if that has to end first.
+    fn takeover(&self, running: &Rollout<'_>) -> Result<Takeover, NotReleased> {
         let stops_renewal = self.is_rollback() && running.is_renewal() && running.is_judged();
         if stops_renewal {
-            return Ok(false);
+            return Ok(Takeover::Replace);
         }
         if running.target() == self.version() {
-            return Ok(true);
+            return Ok(Takeover::Join);
         }
 
         let is_progressing =
             !matches!(running.step(), NextStep::Blocked(_) | NextStep::Do(StepAction::Finish));
         if self.is_part_of(running) && (self.is_resumed || is_progressing) {
-            return Ok(true);
+            return Ok(Takeover::Join);
         }
+        // Only a rollback may interrupt a release that makes progress.
         if is_progressing && !self.is_rollback() {
             return Err(NotReleased::Running);
         }
-        Ok(false)
+        Ok(Takeover::Replace)
     }
 
     /// Checks a new release against the cluster as it would be right after the start.
@@ -387,7 +398,8 @@ impl Deployment {
         if is_unchanged && running.observation.release_backoffs.is_empty() {
             return Ok(ReleaseStart::Running);
         }
-        Rollout { record: record.clone(), ..*running }.check_base_can_leave()?;
+        let amended = Rollout { record: record.clone(), ..*running };
+        amended.check_base_can_leave()?;
         Ok(ReleaseStart::Write(Box::new(after_start(running.observation, release, record))))
     }
 
@@ -554,7 +566,8 @@ impl Rollout<'_> {
         {
             return Err(NotReleased::Unchecked(why).into());
         }
-        self.check_size(self.require_image()?)?;
+        let image = self.require_image()?;
+        self.check_size(image)?;
         self.check_cost()?;
         if self.needs_lasting_clone() {
             self.room(LASTING)?;
@@ -607,7 +620,8 @@ impl Rollout<'_> {
         for old in &outdated {
             // A rollback can remove a clone first.
             peak = peak.max(if self.is_rolling_back() { total } else { total + price });
-            total += price - old.droplet.size.price?.monthly;
+            let old_price = old.droplet.size.price?;
+            total += price - old_price.monthly;
         }
 
         let has_room = self.observation.count() < self.policy.max;

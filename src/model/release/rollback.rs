@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::rollout::TEMPORARY;
 use super::{NextStep, Rollout, StepAction};
-use crate::model::cluster::{DropletId, MassFailure, ReleaseKind, Role};
+use crate::model::cluster::{DropletId, MassFailure, Member, ReleaseKind, Role};
 use crate::model::policy::Refusal;
 
 /// The CPU usage in percent up to which droplets may take over the requests of others.
@@ -28,9 +28,10 @@ impl Rollout<'_> {
         }
 
         let bad_image = Some(self.release.other.image);
-        let others = observation.members.iter().filter(|member| {
-            member.role != Role::Clone || observation.image_of(member) != bad_image
-        });
+        let is_bad_clone = |member: &Member| {
+            member.role == Role::Clone && observation.image_of(member) == bad_image
+        };
+        let others = observation.members.iter().filter(|member| !is_bad_clone(member));
         MassFailure::find(others, observation.load_balancer.as_ref()).is_none()
     }
 
@@ -50,7 +51,8 @@ impl Rollout<'_> {
         if let Some(balancer) = &mut without.load_balancer {
             balancer.members.retain(|member| *member != id);
         }
-        let has_room = Rollout::running(&without, self.spec, self.policy)?.room(TEMPORARY).is_ok();
+        let after_removal = Rollout::running(&without, self.spec, self.policy)?;
+        let has_room = after_removal.room(TEMPORARY).is_ok();
         has_room.then_some(id)
     }
 
@@ -74,8 +76,10 @@ impl Rollout<'_> {
             let is_full = self.room(TEMPORARY).is_err();
             let outdated = self.outdated().into_iter().map(|clone| clone.droplet.id);
             for id in outdated.filter(|id| replaced.contains(id)) {
+                // Each clone is tried together with those that leave already.
                 leaving.insert(id);
-                if !is_full && !self.can_do_without(&leaving) {
+                let may_leave = is_full || self.can_do_without(&leaving);
+                if !may_leave {
                     leaving.remove(&id);
                 }
             }

@@ -200,6 +200,7 @@ impl Rollout<'_> {
             Ok(NextStep::Do(
                 StepAction::Add { .. } | StepAction::Remove(_) | StepAction::Discard(_),
             )) => {
+                // These steps only stop for a problem with the drains.
                 let refusal = Refusal::of_drains(self.observation, self.spec)?;
                 // A rollback goes on despite a stuck drain, since the command may work on other
                 // clones.
@@ -397,6 +398,7 @@ impl Rollout<'_> {
                 Some(base) if replaces_base && self.must_retire_base() => {
                     return self.retire_base(base, successor);
                 }
+                // The predecessor is gone or has to stay, so only the successor could leave.
                 _ if is_above_maximum => departures.push(Departure::of_successor(successor)),
                 _ => return Ok(keep(successor)),
             }
@@ -427,9 +429,13 @@ impl Rollout<'_> {
             }
 
             // Two successors can name the same droplet.
-            if !removed.insert(leaving.droplet.id) {
+            if removed.contains(&leaving.droplet.id) {
                 continue;
             }
+
+            // Each droplet is tried together with those before it, and stays if the minimum needs
+            // it.
+            removed.insert(leaving.droplet.id);
             if leaving.serves() && !self.observation.can_spare_all(&removed, self.policy.min) {
                 removed.remove(&leaving.droplet.id);
                 blocked_successor = Some(successor);

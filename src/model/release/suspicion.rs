@@ -17,21 +17,23 @@ pub(super) struct Suspicion {
 }
 
 impl Suspicion {
-    /// Returns the one that is left after all samples. `enough` requests of the new droplets can
-    /// end it.
+    /// Goes through the samples, and returns the suspicion that remains at the end. It takes
+    /// `enough` requests to the new droplets to clear one.
     pub fn find(samples: &[Responses], baseline: &Baseline<'_>, enough: f64) -> Option<Self> {
         let mut suspicion: Option<Self> = None;
         for (index, sample) in samples.iter().enumerate() {
             let so_far = &samples[..=index];
             let recent = last(so_far, CHECKS);
             if let Some(failure) = baseline.compare(recent) {
+                // A repeated failure renews the evidence, but keeps the time of the first one.
                 let since = suspicion.map_or(sample.at, |earlier| earlier.since);
                 let start = so_far.len() - recent.len();
                 suspicion = Some(Self { since, failure, start, requests: count(recent) });
-            } else if let Some(earlier) = &suspicion
-                && earlier.is_cleared_by(&so_far[earlier.start + 1..], baseline, enough)
-            {
-                suspicion = None;
+            } else if let Some(earlier) = &suspicion {
+                let after_first_suspect = &so_far[earlier.start + 1..];
+                if earlier.is_cleared_by(after_first_suspect, baseline, enough) {
+                    suspicion = None;
+                }
             }
         }
         suspicion

@@ -126,16 +126,22 @@ impl Rollout<'_> {
     pub(super) fn require_metrics(&self) -> Result<(), Problem> {
         let Observation { trial, problems, members, .. } = self.observation;
         if !self.spec.has_load_balancer() {
-            if let Some(problem) =
-                problems.iter().find(|problem| matches!(problem, Problem::CheckCannotRun { .. }))
-            {
-                return Err(problem.clone());
-            }
-        } else if trial.is_none() {
-            if let Some(problem) = trial_problem(self.observation) {
-                return Err(problem.clone());
-            }
-        } else if members.iter().all(|member| member.health == Health::Unknown) {
+            let broken_check =
+                problems.iter().find(|problem| matches!(problem, Problem::CheckCannotRun { .. }));
+            return match broken_check {
+                Some(problem) => Err(problem.clone()),
+                None => Ok(()),
+            };
+        }
+
+        if trial.is_none() {
+            return match trial_problem(self.observation) {
+                Some(problem) => Err(problem.clone()),
+                None => Ok(()),
+            };
+        }
+
+        if members.iter().all(|member| member.health == Health::Unknown) {
             return Err(Problem::MetricsUnread {
                 sources: vec!["the load balancer".to_owned()],
                 error: "it reports the health of no droplet".to_owned(),
@@ -222,8 +228,7 @@ impl Rollout<'_> {
         }
     }
 
-    /// Returns the verdict about new droplets against which the responses say nothing, or `None` as
-    /// long as there is none.
+    /// Judges new droplets whose responses have raised no suspicion. `None` if it is too early.
     pub(super) fn judge(&self, successors: &[&Member]) -> Option<Verdict> {
         let observation = self.observation;
         let mut is_health_pending = false;
@@ -285,10 +290,13 @@ impl Rollout<'_> {
         if let Some(why) = unchecked {
             return Some(Verdict::NotChecked(why));
         }
+
+        // Without any response, there is no verdict yet.
+        let responses = sum?;
         Some(Verdict::Works {
             requests,
             before: baseline.errors_before(),
-            since: sum?.error_share(),
+            since: responses.error_share(),
         })
     }
 
