@@ -156,6 +156,7 @@ impl RecordedRelease {
         let record = observation.release_record()?;
         let release = observation.release.as_ref()?;
         let result = match (record.kind, release.state) {
+            // A failure counts as a rejection. Without one, a person has rolled the release back.
             _ if record.has_failed() => ReleaseResult::Rejected,
             (ReleaseKind::Repair, _) => return None,
             (ReleaseKind::Cancel | ReleaseKind::Undo, _) | (_, ReleaseState::Rejected) => {
@@ -169,7 +170,8 @@ impl RecordedRelease {
         let decided_at = if result == ReleaseResult::OnTrial {
             None
         } else if let Some(ended_at) = record.ended_at() {
-            // The length of a release is only known in minutes.
+            // The length of a release is only known in minutes, so it may have ended a minute
+            // later.
             Some(now.min(ended_at.as_second() + 60))
         } else {
             Some(now)

@@ -99,10 +99,10 @@ impl RecordedPeriod {
             has_news |= self.read_file(file, &mut samples);
         }
 
-        for ((droplet, metric), samples) in samples {
+        for ((droplet, metric), series) in samples {
             match droplet {
-                Some(id) => self.metrics.entry((id, metric)).or_default().merge(samples),
-                None => self.traffic.entry(metric).or_default().merge(samples),
+                Some(id) => self.metrics.entry((id, metric)).or_default().merge(series),
+                None => self.traffic.entry(metric).or_default().merge(series),
             };
         }
         Ok(has_news)
@@ -269,8 +269,9 @@ pub(super) fn read_lines(path: &Path, mut offset: u64, mut receive: impl FnMut(&
         line.clear();
         let read = file.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut line);
         let length = read.unwrap_or(0) as u64;
-        // The rest of an unfinished line may still be written.
-        if !line.ends_with(b"\n") && length < MAX_LINE_BYTES {
+        // An overlong line is passed on in pieces. An unfinished one waits for the next call.
+        let is_complete = line.ends_with(b"\n") || length >= MAX_LINE_BYTES;
+        if !is_complete {
             return offset;
         }
 

@@ -151,6 +151,7 @@ fn describe_database_server(facts: &Facts, process: &Process) -> Option<String> 
 
     let may_be_cache = matches!(process.name.as_str(), "redis-server" | "valkey-server");
     match process.saved_keys {
+        // A server that saves nothing is only a cache.
         Some(0) => None,
         Some(keys) => {
             let keys = plural(keys.try_into().unwrap_or(usize::MAX), "key");
@@ -207,6 +208,7 @@ fn may_have_written(facts: &Facts, process: &Process, folder: &Folder) -> bool {
     if process.user != folder.owner || !is_application(facts, process) {
         return false;
     }
+    // Linux gives people the user IDs from 1000 to 60000, and root has 0.
     let is_service_account = (1..1000).contains(&process.user) || process.user > 60_000;
     if is_service_account || has_part(&folder.path, "data _data storage media files") {
         return true;

@@ -69,7 +69,8 @@ pub(super) fn is_application(facts: &Facts, process: &Process) -> bool {
     {
         return true;
     }
-    // The workers of a server share its socket, for which the script names only one process.
+    // The processes of a server share its socket, but the script names only one of them. So both
+    // the process and its parent are checked.
     let is_server = facts
         .lineage(process)
         .take(2)
@@ -117,7 +118,8 @@ fn judge_process(facts: &Facts, process: &Process, report: &mut Report) {
         judge_started_by_hand(facts, &process.name, report);
         return;
     };
-    if process.cgroup.contains("/user@") {
+    let is_user_service = process.cgroup.contains("/user@");
+    if is_user_service {
         if !facts.lingering_users.contains(&process.user) {
             report.add(&NO_LINGERING, format!("{service} only starts when its user logs in"));
         }

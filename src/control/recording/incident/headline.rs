@@ -74,12 +74,15 @@ impl Story<'_> {
 
         let clauses = self.clauses(&early_departures);
         let mut sentences = in_order(&clauses);
-        if unrecorded_s > 0 && unrecorded_s >= end - start {
+        let has_gap = unrecorded_s > 0;
+        let is_all_unrecorded = has_gap && unrecorded_s >= end - start;
+        if is_all_unrecorded {
             sentences.push("dropscale was not recording at that time".to_owned());
-        } else if unrecorded_s > 0 {
+        } else if has_gap {
             sentences.extend(self.changes(&late_departures));
             sentences.push(format!("Nothing was recorded for {} of it", length(unrecorded_s)));
         } else {
+            // Only a complete recording can show that something did not happen.
             if clauses.is_empty() && self.title.harm.is_some() {
                 sentences.extend(self.ruled_out());
             }
@@ -299,14 +302,16 @@ impl Story<'_> {
         };
 
         let mut sentences = Vec::new();
-        if !is_in_title && peak > coverage.error_limit {
+        let is_above_limit = peak > coverage.error_limit;
+        if is_above_limit && !is_in_title {
             sentences.push(format!("Errors reached {}", percent(peak)));
         }
         let unmeasured_s = coverage.unmeasured_s(Metric::Errors, self.title.period);
         if unmeasured_s > 0 {
             sentences.push(format!("Errors were not measured for {} of it", length(unmeasured_s)));
         }
-        if is_in_title || !sentences.is_empty() {
+        let may_have_had_errors = is_in_title || is_above_limit || unmeasured_s > 0;
+        if may_have_had_errors {
             return sentences;
         }
 

@@ -255,10 +255,10 @@ fn group_problems<'a>(episodes: &'a [Episode], evidence: &Evidence) -> Vec<Group
         let is_errors = problem.peak(Metric::Errors).is_some();
         let end = if is_errors { problem.end } else { problem.end.min(problem.start + long_s) };
 
-        let mut is_recurring = false;
+        let last_end = problem.droplet.and_then(|id| last_end_by_droplet.get(&id));
+        let is_recurring = last_end.is_some_and(|last_end| problem.start <= last_end + long_s);
         if let Some(id) = problem.droplet {
-            let last_end = last_end_by_droplet.insert(id, end);
-            is_recurring = last_end.is_some_and(|last_end| problem.start <= last_end + long_s);
+            last_end_by_droplet.insert(id, end);
         }
 
         if let Some(group) = groups.last_mut()

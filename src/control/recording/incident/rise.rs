@@ -38,7 +38,8 @@ pub fn find(evidence: &Evidence, period: [i64; 2]) -> Option<Rise> {
     // The rise starts after the last sample that is still at the lowest level.
     let last_low = samples.iter().rposition(|sample| sample.value <= lowest_level * STEADY)?;
     let last_low_at = samples[last_low].at.as_second();
-    let start = samples.get(last_low + 1)?.at.as_second();
+    let first_higher = samples.get(last_low + 1)?;
+    let start = first_higher.at.as_second();
     let is_seen = coverage.unmeasured_s(Metric::Requests, [last_low_at, start]) == 0;
     Some(Rise { start: is_seen.then_some(start), from_per_s: lowest_level, to_per_s: peak.value })
 }

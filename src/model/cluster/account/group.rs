@@ -103,8 +103,9 @@ impl Resources {
         let mut groups: Vec<Group> =
             listed.into_iter().map(|(id, droplets)| self.build(id, &droplets)).collect();
         // The nodes behind a load balancer of Kubernetes already have a group.
-        groups
-            .retain(|group| !group.listed.is_empty() || group.manager != Some(Manager::Kubernetes));
+        let is_redundant =
+            |group: &Group| group.listed.is_empty() && group.manager == Some(Manager::Kubernetes);
+        groups.retain(|group| !is_redundant(group));
         groups.stable_sort_by_key(|group| (group.id.rank(), group.name.to_lowercase()));
         groups
     }
@@ -166,7 +167,8 @@ impl Resources {
 
         // The rarest shared tag says most about a droplet: `worker` rather than `production`. A tag
         // that no other droplet has comes last.
-        let counts = droplet.tags.iter().filter_map(|tag| Some((tag, *tag_counts.get(tag)?)));
+        let counts =
+            droplet.tags.iter().filter_map(|tag| tag_counts.get(tag).map(|&count| (tag, count)));
         match counts.min_by_key(|&(tag, count)| (count == 1, count, tag)) {
             Some((tag, _)) => GroupId::Tag(tag.clone()),
             None => GroupId::Others,

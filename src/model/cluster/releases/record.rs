@@ -134,22 +134,26 @@ impl ReleaseRecord {
         let previous = Version::parse(&mut parts);
         let base_image = parts.next()?.parse().ok();
         let options = parts.next()?;
+        let minutes = parts.next()?.parse().ok();
+        let verdict = Verdict::parse(parts.next()?);
+        let host = parts.next()?.to_owned();
+        let kind = ReleaseKind::ALL.into_iter().find(|kind| kind.word() == word)?;
 
         Some(Self {
             origin,
             id,
             number,
             at,
-            kind: ReleaseKind::ALL.into_iter().find(|kind| kind.word() == word)?,
+            kind,
             version,
             previous,
             base_image,
             retires_base: options.contains('r'),
             returns_base: options.contains('a'),
             is_strict: options.contains('s'),
-            minutes: parts.next()?.parse().ok(),
-            verdict: Verdict::parse(parts.next()?),
-            host: parts.next()?.to_owned(),
+            minutes,
+            verdict,
+            host,
         })
     }
 

@@ -78,13 +78,13 @@ impl Observation {
     /// Returns the last record that gave up a snapshot, unless a later one asked for it again.
     fn rejecting_record(&self, image: u64) -> Option<&ReleaseRecord> {
         let mut rejecting = None;
-        let mut was_on_trial = false;
+        let mut follows_its_canary = false;
         for (record, before) in self.records_with_version_before() {
             let is_requested = record.version.image == image;
             let was_in_use = before.is_some_and(|version| version.image == image);
             let is_given_up = match record.kind {
                 ReleaseKind::Release => is_requested && record.has_failed() && !was_in_use,
-                ReleaseKind::Cancel => was_on_trial && !is_requested,
+                ReleaseKind::Cancel => follows_its_canary && !is_requested,
                 ReleaseKind::Undo => was_in_use && !is_requested,
                 ReleaseKind::Repair => false,
             };
@@ -94,7 +94,7 @@ impl Observation {
             } else if is_requested {
                 rejecting = None;
             }
-            was_on_trial =
+            follows_its_canary =
                 is_requested && record.kind == ReleaseKind::Release && !record.has_failed();
         }
         rejecting
@@ -147,18 +147,21 @@ impl Observation {
         records.into_iter()
     }
 
-    /// Only a later record names the version that was in use before the first one.
+    /// Returns the version that was in use before the first record. It follows from later records.
     fn version_before_records(&self) -> Option<Version> {
         let mut records =
             self.release_records.iter().skip_while(|record| !names_version_in_use(record));
         let Some(first) = records.next() else {
-            return Some(self.release.as_ref()?.in_use.clone());
+            // No record has changed the version.
+            return self.release.as_ref().map(|release| release.in_use.clone());
         };
 
         match first.kind {
             ReleaseKind::Cancel | ReleaseKind::Repair => Some(first.version.clone()),
             ReleaseKind::Undo => None,
             ReleaseKind::Release => {
+                // The next change names what this release replaced: a rollback returns to that
+                // version, and a release stores it.
                 let next_change = records
                     .find(|next| matches!(next.kind, ReleaseKind::Release | ReleaseKind::Undo));
                 let previous = match next_change {

@@ -63,7 +63,11 @@ impl Lock {
             // An earlier version wrote the host as plain text.
             Some(host) => Some(host.to_owned()),
             None if suffix.is_empty() => None,
-            None => Some(parse_hexadecimal(suffix)?),
+            None => {
+                // Now the host follows the nonce directly, in hexadecimal digits.
+                let host = parse_hexadecimal(suffix)?;
+                Some(host)
+            }
         };
         Some(Self {
             at: parse_unix_seconds(at)?,

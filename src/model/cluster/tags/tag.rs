@@ -89,16 +89,19 @@ impl<'a> Tag<'a> {
         let rest = kind.strip_start(text)?;
         let (prefix, fields) = match kind.scope {
             TagScope::Droplet | TagScope::ClusterTag | TagScope::Clones => {
-                return Some(Self { kind, prefix: None, value: (kind.read)(rest)? });
+                let value = (kind.read)(rest)?;
+                return Some(Self { kind, prefix: None, value });
             }
             TagScope::Prefix => rest.split_once(':')?,
             TagScope::ReleasePrefix => {
-                let (prefix, fields) = rest.split_once(':')?;
-                (prefix.strip_suffix(OF_RELEASE)?, fields)
+                let (release_prefix, fields) = rest.split_once(':')?;
+                let prefix = release_prefix.strip_suffix(OF_RELEASE)?;
+                (prefix, fields)
             }
             TagScope::MarkerPrefix => rest.rsplit_once('-')?,
         };
-        Some(Self { kind, prefix: Some(prefix), value: (kind.read)(fields)? })
+        let value = (kind.read)(fields)?;
+        Some(Self { kind, prefix: Some(prefix), value })
     }
 
     /// Returns true if it starts like the tags of any version, including later ones.
