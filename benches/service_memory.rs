@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use dropscale::cluster::Nonce;
 use dropscale::config::parse_str;
-use dropscale::hook::{CloneHooks, HookCall, HookError, Hooks, Processes};
+use dropscale::hook::{ClusterSettings, HookCall, HookError, Hooks, Processes};
 use dropscale::recording::{Recorder, RecordingLimits, record_live, record_state};
 use dropscale::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock};
 use dropscale::worker::{self, ClusterSetup, Setup};
@@ -43,8 +43,8 @@ impl Hooks for Recording {
         Processes.run(call)
     }
 
-    fn of_cluster(&self, _name: &str) -> CloneHooks {
-        CloneHooks { records: true, ..CloneHooks::default() }
+    fn cluster_settings(&self, _name: &str) -> ClusterSettings {
+        ClusterSettings { records: true, ..ClusterSettings::default() }
     }
 }
 

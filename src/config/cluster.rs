@@ -14,7 +14,7 @@ use super::input::{Input, Setting};
 use super::logs::log_source;
 use super::policy::{check_policy, read_policy};
 use super::release::{read_kept_snapshots, read_release};
-use crate::io::hook::CloneHooks;
+use crate::io::hook::{CloneHooks, ClusterSettings};
 use crate::model::cluster::{
     CloneSpec, ClusterSpec, LogSource, MAX_TAG_LENGTH, Metric, Timing, check_prefix, clone_number,
     format_duration, is_reserved_tag, ownership_tag,
@@ -60,7 +60,7 @@ pub fn read_cluster(
     name: &str,
     input: &mut Input<'_>,
     resolve: &dyn Fn(&str) -> PathBuf,
-) -> (ClusterConfig, CloneHooks) {
+) -> (ClusterConfig, ClusterSettings) {
     let mut spec = read_identity(name, input);
     let auto = input.read(
         &CLUSTER,
@@ -81,12 +81,10 @@ pub fn read_cluster(
     );
 
     let mut policy = read_policy(input, resolve);
-    let (clone, mut hooks) = read_clone(input, resolve);
+    let (clone, hooks) = read_clone(input, resolve);
     spec.clone = clone;
     policy.release = read_release(input);
-    hooks.records = records;
-    hooks.snapshots =
-        SnapshotRetention { keep: read_kept_snapshots(input), configured: Vec::new() };
+    let snapshots = SnapshotRetention { keep: read_kept_snapshots(input), configured: Vec::new() };
     spec.timing = read_timing(input);
 
     adapt_defaults(input, &mut spec.timing, &mut policy);
@@ -104,7 +102,7 @@ pub fn read_cluster(
 
     let settings = input.settings.clone();
     let cluster = ClusterConfig { spec: Arc::new(spec), policy: Arc::new(policy), auto, settings };
-    (cluster, hooks)
+    (cluster, ClusterSettings { hooks, records, snapshots })
 }
 
 /// Reads the settings that identify the cluster's resources. The other fields get their defaults.

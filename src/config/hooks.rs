@@ -59,7 +59,7 @@ pub fn read_hooks(
     let (drain, remote_drain) = split(locate(drain, resolve));
 
     let programs = ClonePrograms { check, drain, drain_timeout };
-    let hooks = CloneHooks { prepare, remote_check, remote_drain, ..CloneHooks::default() };
+    let hooks = CloneHooks { prepare, remote_check, remote_drain };
     (programs, hooks)
 }
 

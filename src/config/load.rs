@@ -23,7 +23,7 @@ use super::structure;
 use crate::config::column::Column;
 use crate::config::keymap::Keymap;
 use crate::io::cloud::digitalocean::ApiUrl;
-use crate::io::hook::CloneHooks;
+use crate::io::hook::ClusterSettings;
 use crate::io::ssh::Ssh;
 use crate::util::suggest::did_you_mean;
 
@@ -84,7 +84,7 @@ impl Config {
 pub(crate) struct ProgramConfig {
     pub config: Config,
     /// By the name of the cluster.
-    pub hooks: BTreeMap<String, CloneHooks>,
+    pub cluster_settings: BTreeMap<String, ClusterSettings>,
     pub retention: Retention,
     pub subscriptions: Vec<Subscription>,
 }
@@ -233,7 +233,7 @@ fn read(
     let resolve = |path: &str| environment.resolve(path, folder);
     locate_receivers(&mut subscriptions, &resolve);
     config.notify = subscriptions.iter().map(Subscription::to_notify).collect();
-    let hooks = read_clusters(tables, &mut config, &mut input, &resolve);
+    let cluster_settings = read_clusters(tables, &mut config, &mut input, &resolve);
 
     check_overlap(&config.clusters, &mut input);
     report_syntax_errors(&file, &syntax_errors, &mut input.problems);
@@ -244,7 +244,7 @@ fn read(
     config.file = path.map(Path::to_owned);
     config.warnings = input.warnings;
     config.settings = input.settings;
-    Ok(ProgramConfig { config, hooks, retention, subscriptions })
+    Ok(ProgramConfig { config, cluster_settings, retention, subscriptions })
 }
 
 fn locate_receivers(subscriptions: &mut [Subscription], resolve: &dyn Fn(&str) -> PathBuf) {
@@ -255,32 +255,32 @@ fn locate_receivers(subscriptions: &mut [Subscription], resolve: &dyn Fn(&str) -
     }
 }
 
-/// Adds the clusters to `config`, and returns their hooks by the cluster's name.
+/// Adds the clusters to `config`, and returns their `ClusterSettings` by the cluster's name.
 fn read_clusters<'a>(
     tables: Vec<ClusterTable<'a>>,
     config: &mut Config,
     input: &mut Input<'a>,
     resolve: &dyn Fn(&str) -> PathBuf,
-) -> BTreeMap<String, CloneHooks> {
-    let mut hooks_by_cluster = BTreeMap::new();
+) -> BTreeMap<String, ClusterSettings> {
+    let mut settings_by_cluster = BTreeMap::new();
     for (index, ClusterTable { name, origin, table }) in tables.into_iter().enumerate() {
         // Environment variables only apply to the selected cluster.
         let environment = if index == config.selected() { input.environment } else { None };
         let mut cluster_input = Input::new(&input.file, table, origin, environment);
-        let (cluster, hooks) = read_cluster(&name, &mut cluster_input, resolve);
+        let (cluster, settings) = read_cluster(&name, &mut cluster_input, resolve);
 
         config.clusters.push(cluster);
-        hooks_by_cluster.insert(name, hooks);
+        settings_by_cluster.insert(name, settings);
         input.problems.append(&mut cluster_input.problems);
         input.warnings.append(&mut cluster_input.warnings);
     }
 
     // No cluster may delete a snapshot that another one is configured to use.
-    for hooks in hooks_by_cluster.values_mut() {
-        hooks.snapshots.configured =
+    for settings in settings_by_cluster.values_mut() {
+        settings.snapshots.configured =
             config.clusters.iter().map(|cluster| cluster.spec.snapshot.clone()).collect();
     }
-    hooks_by_cluster
+    settings_by_cluster
 }
 
 /// Returns the clusters of the file. Without any, the environment variables can configure one.

@@ -2,7 +2,7 @@
 //! must never load as none.
 
 use super::{Config, ConfigError, ConfigErrors, Environment, Flags, ProgramConfig};
-use crate::io::hook::CloneHooks;
+use crate::io::hook::{CloneHooks, ClusterSettings};
 
 /// Loads the configuration. Flags override environment variables, and these override the file.
 pub fn load(flags: &Flags, environment: &Environment) -> Result<Config, ConfigErrors> {
@@ -22,9 +22,9 @@ pub fn parse_str(text: &str, file_name: &str) -> Result<Config, ConfigErrors> {
 }
 
 fn without_hooks(
-    ProgramConfig { config, hooks, .. }: ProgramConfig,
+    ProgramConfig { config, cluster_settings, .. }: ProgramConfig,
 ) -> Result<Config, ConfigErrors> {
-    let Some((name, _)) = hooks.iter().find(|(_, hooks)| has_hook(hooks)) else {
+    let Some((name, _)) = cluster_settings.iter().find(|(_, settings)| has_hook(settings)) else {
         return Ok(config);
     };
     let text = format!(
@@ -34,12 +34,8 @@ fn without_hooks(
     Err(ConfigError::general(text).into())
 }
 
-fn has_hook(hooks: &CloneHooks) -> bool {
-    // Ignoring these two settings does no harm: nothing is recorded, and no snapshot is deleted.
-    let harmless = CloneHooks {
-        records: hooks.records,
-        snapshots: hooks.snapshots.clone(),
-        ..CloneHooks::default()
-    };
-    *hooks != harmless
+fn has_hook(settings: &ClusterSettings) -> bool {
+    // Ignoring the other two does no harm: nothing is recorded, and no snapshot is deleted.
+    let ClusterSettings { hooks, records: _, snapshots: _ } = settings;
+    *hooks != CloneHooks::default()
 }

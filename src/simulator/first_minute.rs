@@ -15,7 +15,8 @@ use tokio::time::{sleep, timeout};
 
 use super::SharedWorld;
 use crate::io::hook::{
-    CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, WAIT_FOR_CLOUD_INIT,
+    CloneCall, ClusterSettings, HookCall, HookCommand, HookEnd, HookError, Hooks,
+    WAIT_FOR_CLOUD_INIT,
 };
 use crate::io::ssh::{LoginPauses, Purpose, SshError};
 use crate::model::cluster::{Droplet, DropletId, Nonce};
@@ -123,7 +124,7 @@ impl SshServers {
     pub fn client(
         &self,
         number: u32,
-        settings: CloneHooks,
+        settings: ClusterSettings,
         programs: Arc<dyn Hooks>,
     ) -> Arc<dyn Hooks> {
         Arc::new(Client {
@@ -203,7 +204,7 @@ impl SshServers {
 struct Client {
     servers: SshServers,
     number: u32,
-    settings: CloneHooks,
+    settings: ClusterSettings,
     programs: Arc<dyn Hooks>,
     pauses: Arc<LoginPauses>,
 }
@@ -254,7 +255,7 @@ impl Client {
         minute: FirstMinute,
         age: Duration,
     ) -> Result<(), HookError> {
-        let preparation = self.settings.prepare.as_ref();
+        let preparation = self.settings.hooks.prepare.as_ref();
         let is_preparation = preparation.is_some_and(|hook| hook.command == call.command);
         let (time, code) = if line == WAIT_FOR_CLOUD_INIT {
             (minute.cloud_init.saturating_sub(age), CLOUD_INIT_WARNING)
@@ -278,7 +279,7 @@ impl Hooks for Client {
         self.programs.run(call)
     }
 
-    fn of_cluster(&self, _: &str) -> CloneHooks {
+    fn cluster_settings(&self, _: &str) -> ClusterSettings {
         self.settings.clone()
     }
 

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use dropscale::cluster::{Droplet, Health, Nonce};
 use dropscale::hook::{
-    CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, Processes,
+    CloneCall, CloneHooks, ClusterSettings, HookCall, HookCommand, HookEnd, HookError, Hooks,
+    Processes,
 };
 use dropscale::scaling::{Change, OperationState};
 use dropscale::simulator::{FirstMinute, SshServers, World};
@@ -43,7 +44,8 @@ fn with_servers(bench: &mut Bench, hooks: CloneHooks, minute: FirstMinute) -> Ss
         .workers
         .clone()
         .map_or(Arc::new(Processes) as Arc<dyn Hooks>, |workers| Arc::new(workers));
-    bench.hooks = Some(servers.client(0, hooks, programs));
+    let settings = ClusterSettings { hooks, ..ClusterSettings::default() };
+    bench.hooks = Some(servers.client(0, settings, programs));
     if bench.workers.is_some() {
         let mut queue = bench.queue();
         (queue.servers, queue.job_time) = (Some(servers.clone()), MINUTE);
@@ -267,8 +269,8 @@ impl Hooks for WithQuirk {
         self.hooks.run(call)
     }
 
-    fn of_cluster(&self, name: &str) -> CloneHooks {
-        self.hooks.of_cluster(name)
+    fn cluster_settings(&self, name: &str) -> ClusterSettings {
+        self.hooks.cluster_settings(name)
     }
 
     fn is_running(

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use dropscale::cluster::{DropletId, FailureClass};
 use dropscale::hook::{
-    CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, Preparation,
+    CloneCall, CloneHooks, ClusterSettings, HookCall, HookCommand, HookEnd, HookError, Hooks,
+    Preparation,
 };
 use dropscale::scaling::{Change, OperationState, PlanOptions};
 use dropscale::simulator::{SharedWorld, World};
@@ -52,12 +53,13 @@ impl Hooks for Preparing {
         self.workers.as_ref().unwrap().run(call)
     }
 
-    fn of_cluster(&self, _: &str) -> CloneHooks {
+    fn cluster_settings(&self, _: &str) -> ClusterSettings {
         let command = HookCommand::Remote("fetch secret".to_owned());
-        CloneHooks {
+        let hooks = CloneHooks {
             prepare: Some(Preparation { command, timeout: MINUTE * 10 }),
             ..CloneHooks::default()
-        }
+        };
+        ClusterSettings { hooks, ..ClusterSettings::default() }
     }
 
     fn run_for(&self, call: CloneCall) -> BoxFuture<'static, HookEnd> {

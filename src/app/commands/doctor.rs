@@ -215,7 +215,7 @@ async fn log_in_and_report(
     console: Console,
 ) -> Result<Exit, Failure> {
     console.progress("Logging in for the survey, which takes up to 20s …");
-    let hooks = session.hooks.of_cluster(&session.spec().name);
+    let hooks = session.hooks.cluster_settings(&session.spec().name).hooks;
     let LoginChecks { diagnoses, surveys } = check_by_login(
         &session.config.ssh,
         &session.client,
@@ -327,7 +327,7 @@ async fn read_program_facts(
 /// Returns the name of the drain program if it should run on this machine, but cannot.
 fn missing_drain(session: &Session) -> Option<String> {
     let spec = &session.config.cluster().spec;
-    let is_local = session.hooks.of_cluster(&spec.name).remote_drain.is_none();
+    let is_local = session.hooks.cluster_settings(&spec.name).hooks.remote_drain.is_none();
     let program = spec.clone.drain.first()?;
     if is_local && !is_executable(program) { Some(program_name(&spec.clone.drain)) } else { None }
 }

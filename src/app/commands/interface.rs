@@ -201,7 +201,7 @@ async fn follow_configuration(
 
         let Some(loaded) = watch.load(&flags, &environment).await else { continue };
         if let Ok(loaded) = &loaded {
-            hooks.configure(&loaded.config.ssh, &loaded.hooks);
+            hooks.configure(&loaded.config.ssh, &loaded.cluster_settings);
         }
         let reloaded = loaded.map(|loaded| loaded.config);
         for command in apply_configuration(&mut config, reloaded, &options) {

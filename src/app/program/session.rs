@@ -81,7 +81,7 @@ impl Session {
         environment: &Environment,
         console: Console,
     ) -> Result<Self, Failure> {
-        let ProgramConfig { config, hooks: cluster_hooks, retention, subscriptions } =
+        let ProgramConfig { config, cluster_settings, retention, subscriptions } =
             ProgramConfig::load(flags, environment)?;
         let token = config::token(flags, environment)?;
         let (client, token_origin) = connect(&config, token, flags, environment, console)?;
@@ -105,7 +105,7 @@ impl Session {
         }
 
         let hooks = Arc::new(ConfiguredHooks::default());
-        hooks.configure(&config.ssh, &cluster_hooks);
+        hooks.configure(&config.ssh, &cluster_settings);
         let final_logs = Arc::new(FinalLogsHooks::new(Arc::clone(&hooks), recorder.clone()));
 
         let command_flags = ClusterFlags::new(global, &config);
@@ -212,7 +212,7 @@ impl Session {
     }
 
     pub fn snapshot_retention(&self) -> SnapshotRetention {
-        self.hooks.of_cluster(&self.spec().name).snapshots
+        self.hooks.cluster_settings(&self.spec().name).snapshots
     }
 
     /// The selected cluster's scaling policy.

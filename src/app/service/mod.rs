@@ -267,7 +267,7 @@ impl ConfigFile<'_> {
             self.notify_of_validity(clusters, notifier);
         }
 
-        let ProgramConfig { config, hooks, subscriptions, .. } = match loaded {
+        let ProgramConfig { config, cluster_settings, subscriptions, .. } = match loaded {
             Ok(loaded) => loaded,
             Err(errors) => {
                 tracing::error!(
@@ -280,7 +280,7 @@ impl ConfigFile<'_> {
         for warning in &config.warnings {
             tracing::warn!("{warning}");
         }
-        self.session.hooks.configure(&config.ssh, &hooks);
+        self.session.hooks.configure(&config.ssh, &cluster_settings);
         notifier.configure(&subscriptions);
         Some(config)
     }

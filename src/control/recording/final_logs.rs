@@ -11,7 +11,9 @@ use tokio::time::timeout;
 use super::Recorder;
 use super::entry::{FinalLogs, RecordedDroplet, RecordedEntry};
 use crate::io::cloud::SystemClock;
-use crate::io::hook::{CloneCall, CloneHooks, FailedClone, HookCall, HookEnd, HookError, Hooks};
+use crate::io::hook::{
+    CloneCall, ClusterSettings, FailedClone, HookCall, HookEnd, HookError, Hooks,
+};
 use crate::io::live::{LiveSample, Sampler, StoredSample};
 use crate::io::logs::fetch_final_logs;
 use crate::io::ssh::{ConfiguredHooks, Ssh};
@@ -53,10 +55,13 @@ impl Hooks for FinalLogsHooks {
         self.hooks.run(call)
     }
 
-    fn of_cluster(&self, name: &str) -> CloneHooks {
-        let hooks = self.hooks.of_cluster(name);
+    fn cluster_settings(&self, name: &str) -> ClusterSettings {
+        let settings = self.hooks.cluster_settings(name);
         let is_collecting = lock(&self.collected).is_some();
-        CloneHooks { records: is_collecting || (hooks.records && self.recorder.is_some()), ..hooks }
+        ClusterSettings {
+            records: is_collecting || (settings.records && self.recorder.is_some()),
+            ..settings
+        }
     }
 
     fn is_running(

@@ -54,7 +54,7 @@ pub fn record_live(
             let state = Arc::clone(&states.borrow());
             let Some(cluster) = state.clusters.first() else { continue };
             let Some(observation) = &cluster.observation else { continue };
-            if !hooks.of_cluster(&cluster.spec.name).records {
+            if !hooks.cluster_settings(&cluster.spec.name).records {
                 reading = None;
                 anomalies.send_replace(Vec::new());
                 continue;

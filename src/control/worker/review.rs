@@ -101,7 +101,8 @@ impl Reviewer {
         self.refreshed_at = Some(observation.at);
 
         self.review.certificates = self.certificates.check(client, observation).await;
-        let retention = settings.map(|settings| settings.of_cluster(&cluster.spec.name).snapshots);
+        let retention =
+            settings.map(|settings| settings.cluster_settings(&cluster.spec.name).snapshots);
         match retention {
             Some(retention) if retention.keep.is_some() => {
                 self.read_snapshots(retention, client, observation).await;

@@ -6,7 +6,6 @@ use jiff::Timestamp;
 
 use super::{HookCall, Hooks};
 use crate::model::cluster::{ClusterSpec, Droplet, DropletId, Nonce};
-use crate::model::release::SnapshotRetention;
 
 /// How long one run of `clone.check` may take.
 const CHECK_LIMIT: Duration = Duration::from_secs(30);
@@ -62,16 +61,13 @@ impl HookCommand {
     }
 }
 
-/// The settings of a cluster that `ClusterSpec` cannot hold. Of a check or drain command on the
-/// droplet, it only has the name.
+/// The hooks that `CloneSpec` cannot hold. Of a check or drain command on the droplet, it only has
+/// the name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CloneHooks {
     pub prepare: Option<Preparation>,
     pub remote_check: Option<String>,
     pub remote_drain: Option<String>,
-    /// `record`: whether dropscale logs in to keep programs and final logs.
-    pub records: bool,
-    pub snapshots: SnapshotRetention,
 }
 
 /// What makes a new clone ready for its check.

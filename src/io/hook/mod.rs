@@ -5,6 +5,7 @@
 mod clone;
 mod contact;
 mod process;
+mod settings;
 
 use std::fmt;
 use std::time::Duration;
@@ -17,6 +18,7 @@ pub use self::clone::{CloneCall, CloneHooks, FailedClone, HookCommand, Preparati
 pub(crate) use self::contact::Contact;
 pub use self::process::Processes;
 pub(crate) use self::process::{is_executable, program_name, run_here};
+pub use self::settings::ClusterSettings;
 use crate::model::cluster::{ClusterSpec, Droplet, Nonce};
 use crate::util::text::clean;
 
@@ -94,15 +96,15 @@ impl From<Result<String, HookError>> for HookEnd {
     }
 }
 
-/// Runs programs. Simulations in virtual time have their own.
+/// Runs programs, and provides each cluster's settings. Simulations in virtual time have their own.
 pub trait Hooks: fmt::Debug + Send + Sync {
     /// Returns the standard output of a program that succeeds. Dropping the future kills the
     /// program.
     fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>>;
 
     /// Returns what a cluster's configuration has beyond its `ClusterSpec`.
-    fn of_cluster(&self, _name: &str) -> CloneHooks {
-        CloneHooks::default()
+    fn cluster_settings(&self, _name: &str) -> ClusterSettings {
+        ClusterSettings::default()
     }
 
     /// Keeps the final logs of a clone that is about to be removed.

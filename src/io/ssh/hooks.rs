@@ -10,7 +10,7 @@ use futures::future::{BoxFuture, pending};
 use super::proof::{FOUND, RemoteRequest};
 use super::{Captured, Purpose, Ssh, SshError, StartError};
 use crate::io::hook::{
-    CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, Processes,
+    CloneCall, ClusterSettings, HookCall, HookCommand, HookEnd, HookError, Hooks, Processes,
     describe_failure, run_here,
 };
 use crate::model::cluster::{Droplet, Nonce};
@@ -25,13 +25,13 @@ pub(crate) struct ConfiguredHooks(Mutex<HookSettings>);
 #[derive(Debug, Default)]
 struct HookSettings {
     ssh: Ssh,
-    clusters: BTreeMap<String, CloneHooks>,
+    clusters: BTreeMap<String, ClusterSettings>,
 }
 
 impl ConfiguredHooks {
     /// Applies a configuration to the programs that start from now on. A cluster that it lacks may
     /// still be scaled for a while.
-    pub fn configure(&self, ssh: &Ssh, clusters: &BTreeMap<String, CloneHooks>) {
+    pub fn configure(&self, ssh: &Ssh, clusters: &BTreeMap<String, ClusterSettings>) {
         let mut settings = self.settings();
         settings.ssh.clone_from(ssh);
         settings.clusters.extend(clusters.clone());
@@ -51,7 +51,7 @@ impl Hooks for ConfiguredHooks {
         Processes.run(call)
     }
 
-    fn of_cluster(&self, name: &str) -> CloneHooks {
+    fn cluster_settings(&self, name: &str) -> ClusterSettings {
         self.settings().clusters.get(name).cloned().unwrap_or_default()
     }
 

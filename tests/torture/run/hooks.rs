@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::hook::{CloneHooks, HookCommand, Hooks, Preparation};
+use dropscale::hook::{CloneHooks, ClusterSettings, HookCommand, Hooks, Preparation};
 use dropscale::simulator::{FirstMinute, SharedWorld, SshServers};
 use fastrand::Rng;
 
@@ -22,7 +22,7 @@ pub fn remote_hooks(timeout: Duration, has_jobs: bool) -> CloneHooks {
         Some(Preparation { command: HookCommand::Remote("fetch secret".to_owned()), timeout });
     let [remote_check, remote_drain] =
         ["check", "drain"].map(|line| has_jobs.then(|| line.to_owned()));
-    CloneHooks { prepare, remote_check, remote_drain, ..CloneHooks::default() }
+    CloneHooks { prepare, remote_check, remote_drain }
 }
 
 impl Plan {
@@ -58,9 +58,10 @@ impl RandomRun {
         if !self.plan.has_remote_hooks() {
             return Arc::new(WithRetention(programs, self.plan.retention(caller)));
         }
-        let settings = CloneHooks {
+        let settings = ClusterSettings {
+            hooks: remote_hooks(PREPARE_TIMEOUT, self.plan.has_jobs()),
+            records: false,
             snapshots: self.plan.retention(caller),
-            ..remote_hooks(PREPARE_TIMEOUT, self.plan.has_jobs())
         };
         self.servers.client(caller, settings, programs)
     }

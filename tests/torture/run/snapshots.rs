@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use dropscale::cloud::NewDroplet;
 use dropscale::cluster::{Release, ReleaseState, Version};
-use dropscale::hook::{CloneHooks, HookCall, HookError, Hooks};
+use dropscale::hook::{ClusterSettings, HookCall, HookError, Hooks};
 use dropscale::release::SnapshotRetention;
 use dropscale::simulator::{Flaw, World};
 use fastrand::Rng;
@@ -31,8 +31,8 @@ impl Hooks for WithRetention {
         self.0.run(call)
     }
 
-    fn of_cluster(&self, _name: &str) -> CloneHooks {
-        CloneHooks { snapshots: self.1.clone(), ..CloneHooks::default() }
+    fn cluster_settings(&self, _name: &str) -> ClusterSettings {
+        ClusterSettings { snapshots: self.1.clone(), ..ClusterSettings::default() }
     }
 }
 

@@ -17,7 +17,7 @@ use crate::app::program::signals::Signals;
 use crate::control::recording::{FinalLogs, Recorder, RecordingLimits, record_live, record_state};
 use crate::control::worker::{self, ClusterSetup, Setup};
 use crate::io::cloud::{Clock, SystemClock};
-use crate::io::hook::{CloneHooks, FailedClone, HookCall, HookError, Hooks, Processes};
+use crate::io::hook::{ClusterSettings, FailedClone, HookCall, HookError, Hooks, Processes};
 use crate::io::logs::FetchedFinalLogs;
 use crate::model::cluster::ClusterSpec;
 use crate::model::policy::Policy;
@@ -181,8 +181,8 @@ impl Hooks for DemoHooks {
         Processes.run(call)
     }
 
-    fn of_cluster(&self, _name: &str) -> CloneHooks {
-        CloneHooks { records: true, ..CloneHooks::default() }
+    fn cluster_settings(&self, _name: &str) -> ClusterSettings {
+        ClusterSettings { records: true, ..ClusterSettings::default() }
     }
 
     fn keep_final_logs(&self, spec: &ClusterSpec, clone: FailedClone) -> BoxFuture<'static, ()> {

@@ -28,7 +28,7 @@ pub fn has_failed(member: &Member, observation: &Observation, spec: &ClusterSpec
 
 pub async fn keep(work: &DropletWork<'_>, droplet: &Droplet) {
     let run = work.run;
-    if !run.hooks.of_cluster(&run.spec.name).records {
+    if !run.hooks.cluster_settings(&run.spec.name).records {
         return;
     }
 

@@ -14,7 +14,7 @@ use dropscale::cluster::{ClusterSpec, Nonce};
 use dropscale::config::parse_str;
 use dropscale::control::scaling::{Change, Operation};
 use dropscale::control::worker::{AppState, ClusterSetup, Command, Handle, Setup, start};
-use dropscale::hook::{CloneHooks, HookCall, HookError, Hooks, Processes};
+use dropscale::hook::{ClusterSettings, HookCall, HookError, Hooks, Processes};
 use dropscale::recording::{
     Incident, Playback, RecordedPeriod, Recorder, find_incidents, read_live, record_live,
     record_state,
@@ -60,8 +60,8 @@ impl Hooks for Recording {
         Processes.run(call)
     }
 
-    fn of_cluster(&self, _name: &str) -> CloneHooks {
-        CloneHooks { records: true, ..CloneHooks::default() }
+    fn cluster_settings(&self, _name: &str) -> ClusterSettings {
+        ClusterSettings { records: true, ..ClusterSettings::default() }
     }
 }
 
