@@ -220,7 +220,7 @@ fn column(name: &str) -> Result<Column, String> {
 pub fn read_keymap(input: &mut Input<'_>) -> Keymap {
     let default = Keymap::default();
     let mut overrides = Vec::new();
-    for binding in default.bindings() {
+    for binding in default.listed_bindings() {
         let names: Vec<String> = binding.keys.iter().map(ToString::to_string).collect();
         let field = keys(binding.name).default(names).lenient();
         if let Some(keys) = input.read_given(&KEYS, field, &format!("{}.", binding.description)) {

@@ -1,6 +1,6 @@
 //! The tabs of a cluster, and the two above all clusters.
 
-use crate::config::keymap::KeyAction;
+use crate::config::keymap::{KeyAction, PageName};
 
 /// A page in the header. One replaces the other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -36,13 +36,13 @@ impl Tab {
 
     pub fn action(self) -> KeyAction {
         match self {
-            Self::Overview => KeyAction::Page("overview"),
-            Self::Live => KeyAction::Page("live"),
+            Self::Overview => KeyAction::Page(PageName::Overview),
+            Self::Live => KeyAction::Page(PageName::Live),
             Self::Logs => KeyAction::Logs,
-            Self::Events => KeyAction::Page("events"),
-            Self::Release => KeyAction::Page("release"),
-            Self::Why => KeyAction::Page("why"),
-            Self::Clusters => KeyAction::Page("clusters"),
+            Self::Events => KeyAction::Page(PageName::Events),
+            Self::Release => KeyAction::Page(PageName::Release),
+            Self::Why => KeyAction::Page(PageName::Why),
+            Self::Clusters => KeyAction::Page(PageName::Clusters),
             Self::Account => KeyAction::Account,
         }
     }

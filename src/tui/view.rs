@@ -223,7 +223,7 @@ impl<'a> Context<'a> {
 
     /// Returns the first key of an action, as the screen shows it.
     pub fn key(&self, context: KeyContext, action: KeyAction) -> String {
-        self.options.keymap.key(context, action).unwrap_or_default()
+        self.options.keymap.first_key(context, action).unwrap_or_default()
     }
 }
 

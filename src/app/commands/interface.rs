@@ -19,6 +19,7 @@ use crate::app::program::options::{ColorChoice, Global};
 use crate::app::program::session::{Session, random_nonces, shut_down};
 use crate::app::program::subject::Unconfigured;
 use crate::app::program::unfinished::unfinished;
+use crate::config::keymap::PageName;
 use crate::config::{self, Config, ConfigError, ConfigErrors, Environment, Flags, current_value};
 use crate::control::recording::{Recorder, record_state};
 use crate::control::worker::{
@@ -69,7 +70,7 @@ pub fn show_live(
     console: Console,
 ) -> Result<Exit, Failure> {
     let runtime = runtime()?;
-    let page = Some("live");
+    let page = Some(PageName::Live);
     match runtime.block_on(Box::pin(Opened::find(wanted, global, environment, console)))? {
         Opened::Cluster(session) => {
             drop(runtime);
@@ -91,7 +92,7 @@ fn watch_account(
     runtime: Runtime,
     account: &Unconfigured,
     group: Option<Group>,
-    first_page: Option<&'static str>,
+    first_page: Option<PageName>,
     global: &Global,
     environment: &Environment,
     console: Console,
@@ -112,14 +113,18 @@ fn watch_account(
     account.client.stop_waiting_for_limits();
     let sources = start(&runtime, Arc::clone(&account.client), Arc::new(Processes), setup);
     repeat_warnings(&sources.handle, &account.config, global, environment);
-    let (_sender, options) =
-        watch::channel(Options { cluster, first_page, command_flags, ..options });
+    let (_sender, options) = watch::channel(Options {
+        cluster,
+        first_page: first_page.map(PageName::word),
+        command_flags,
+        ..options
+    });
     show(runtime, sources, options, None)
 }
 
 fn show_clusters(
     session: &Session,
-    first_page: Option<&'static str>,
+    first_page: Option<PageName>,
     global: &Global,
     environment: &Environment,
     console: Console,
@@ -147,7 +152,7 @@ fn show_clusters(
     let (options_sender, options_receiver) = watch::channel(Options {
         cluster: config.selected(),
         shows_clusters,
-        first_page,
+        first_page: first_page.map(PageName::word),
         command_flags,
         ..options
     });

@@ -7,7 +7,7 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches};
 
 use super::{CliCommand, DeployArgs, DropletCount, LimitsArgs, LogsArgs, command_line};
-use crate::config::keymap::KeyAction;
+use crate::config::keymap::{KeyAction, KeyOperation};
 use crate::config::{TimeUse, When};
 use crate::control::scaling::{Change, Selection};
 use crate::model::cluster::{DropletId, Image, Observation, Pause, TemporaryLimits, elapsed};
@@ -186,12 +186,12 @@ fn page_action(command: &CliCommand) -> Option<KeyAction> {
         C::History(_) => Tab::Events.action(),
         C::Cost(_) => Tab::Why.action(),
         C::Ssh(args) if args.name.is_none() => KeyAction::Ssh,
-        C::Up(_) => KeyAction::Operate("up"),
-        C::Down(args) if args.name.is_none() => KeyAction::Operate("down"),
+        C::Up(_) => KeyAction::Operate(KeyOperation::Up),
+        C::Down(args) if args.name.is_none() => KeyAction::Operate(KeyOperation::Down),
         C::Limits(args) if args.until.is_none() && !args.end => KeyAction::Limits,
         C::Deploy(args) if *args == DeployArgs::default() => KeyAction::NewRelease,
         C::Deploy(args) if *args == DeployArgs { undo: true, ..DeployArgs::default() } => {
-            KeyAction::TakeBack
+            KeyAction::RollBack
         }
         _ => return None,
     })

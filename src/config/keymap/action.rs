@@ -1,15 +1,17 @@
 //! The actions that keys trigger.
 
+use super::table::BINDINGS;
+
 /// An action that a key triggers. The table of key bindings describes each one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum KeyAction {
-    /// Runs an operation of the kind with this key, on the selected droplet if it is about one.
-    Operate(&'static str),
+pub(crate) enum KeyAction {
+    /// Runs an operation, on the selected droplet if it is about one.
+    Operate(KeyOperation),
     ToggleAuto,
     /// Changes the limits for a while.
     Limits,
     /// Rolls back the last release.
-    TakeBack,
+    RollBack,
     NewRelease,
     /// Opens the selected row, chooses an entry, or presses a button.
     Open,
@@ -18,8 +20,8 @@ pub enum KeyAction {
     Filter,
     Sort,
     Columns,
-    /// Opens or closes the tab or the enlarged panel with this name.
-    Page(&'static str),
+    /// Opens or closes a tab or an enlarged panel.
+    Page(PageName),
     NextTab,
     PreviousTab,
     ShorterRange,
@@ -73,7 +75,7 @@ pub enum KeyAction {
 impl KeyAction {
     /// Returns true for actions that change the cloud, and therefore open a confirmation first.
     pub fn needs_confirmation(self) -> bool {
-        matches!(self, Self::Operate(_) | Self::ToggleAuto | Self::Limits | Self::TakeBack)
+        matches!(self, Self::Operate(_) | Self::ToggleAuto | Self::Limits | Self::RollBack)
     }
 
     /// Returns true for actions that mean nothing in a group that is only watched.
@@ -81,7 +83,9 @@ impl KeyAction {
         self.needs_confirmation()
             || matches!(
                 self,
-                Self::NewRelease | Self::Release { .. } | Self::Page("release" | "why")
+                Self::NewRelease
+                    | Self::Release { .. }
+                    | Self::Page(PageName::Release | PageName::Why)
             )
     }
 
@@ -89,5 +93,53 @@ impl KeyAction {
     pub fn is_navigation(self) -> bool {
         use KeyAction::{Down, First, Last, Left, PageDown, PageUp, Right, Up};
         matches!(self, Up | Down | Left | Right | PageUp | PageDown | First | Last)
+    }
+}
+
+/// An operation that a key can ask for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum KeyOperation {
+    Up,
+    Down,
+    Detach,
+    Attach,
+    PowerOn,
+    Reboot,
+    PowerCycle,
+}
+
+/// A tab, or a panel of the overview that can be enlarged.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PageName {
+    Overview,
+    Live,
+    Events,
+    Release,
+    Why,
+    Clusters,
+    Chart,
+    Droplets,
+}
+
+impl PageName {
+    /// Returns the word for this page in the released `Options::first_page`.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Overview => "overview",
+            Self::Live => "live",
+            Self::Events => "events",
+            Self::Release => "release",
+            Self::Why => "why",
+            Self::Clusters => "clusters",
+            Self::Chart => "chart",
+            Self::Droplets => "droplets",
+        }
+    }
+
+    pub fn from_word(word: &str) -> Option<Self> {
+        BINDINGS.iter().find_map(|binding| match binding.action {
+            KeyAction::Page(page) if page.word() == word => Some(page),
+            _ => None,
+        })
     }
 }

@@ -5,16 +5,19 @@
 mod action;
 mod key;
 mod overrides;
+mod released;
 mod table;
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
-pub use action::KeyAction;
+pub(crate) use action::{KeyAction, KeyOperation, PageName};
 use crossterm::event::KeyEvent;
 pub use key::Key;
 pub use overrides::KeyOverride;
 
+/// Where a key is pressed. The library does not export this name, so no other program can match
+/// its variants, and it can get new ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyContext {
     Page,
@@ -42,7 +45,7 @@ pub const MOUSE_TITLE: &str = "Mouse (with --mouse)";
 
 /// An action and its keys.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Binding {
+pub(crate) struct Binding {
     /// The name of the action in the configuration and the command palette.
     pub name: &'static str,
     pub action: KeyAction,
@@ -56,6 +59,8 @@ pub struct Binding {
     pub description: &'static str,
     /// Whether the keys are from the configuration.
     pub is_custom: bool,
+    /// The key that triggers this action, whatever is configured.
+    fixed_key: Option<Key>,
 }
 
 impl Binding {
@@ -68,17 +73,24 @@ impl Binding {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Keymap {
     bindings: Vec<Binding>,
+    released: Vec<released::Binding>,
 }
 
 impl Default for Keymap {
     fn default() -> Self {
-        Self { bindings: table::BINDINGS.to_vec() }
+        Self::new(table::BINDINGS.to_vec())
     }
 }
 
 impl Keymap {
+    fn new(bindings: Vec<Binding>) -> Self {
+        let listed = &bindings[..table::BINDINGS.len()];
+        let released = listed.iter().filter_map(released::Binding::describing).collect();
+        Self { bindings, released }
+    }
+
     /// Returns one binding for each action, in the order of the help.
-    pub fn bindings(&self) -> &[Binding] {
+    pub(crate) fn listed_bindings(&self) -> &[Binding] {
         // `overrides` may add bindings after these.
         &self.bindings[..table::BINDINGS.len()]
     }
@@ -88,7 +100,12 @@ impl Keymap {
     }
 
     /// Returns the action of a key in this context.
-    pub fn action(&self, context: KeyContext, demo: bool, event: &KeyEvent) -> Option<KeyAction> {
+    pub(crate) fn action_of(
+        &self,
+        context: KeyContext,
+        demo: bool,
+        event: &KeyEvent,
+    ) -> Option<KeyAction> {
         let pressed = Key::from(event);
         let binding = self.find(context, demo, pressed)?;
         if let KeyAction::Cluster(_) = binding.action {
@@ -117,17 +134,21 @@ impl Keymap {
     }
 
     /// Returns the first key of an action in this context, as the screen shows it.
-    pub fn key(&self, context: KeyContext, action: KeyAction) -> Option<String> {
+    pub(crate) fn first_key(&self, context: KeyContext, action: KeyAction) -> Option<String> {
         self.active_keys(context, |binding| binding.action == action).next().map(Key::to_string)
     }
 
     /// Formats the keys of a binding: `k / up`.
-    pub fn keys(&self, binding: &Binding) -> String {
-        if *binding.keys == *table::DIGITS {
+    pub(crate) fn format_keys(&self, binding: &Binding) -> String {
+        self.format_active_keys(binding.name, &binding.keys, binding.contexts)
+    }
+
+    fn format_active_keys(&self, name: &str, keys: &[Key], contexts: &[KeyContext]) -> String {
+        if keys == table::DIGITS {
             return "1-9".to_owned();
         }
-        let context = binding.contexts.first().copied().unwrap_or(KeyContext::Page);
-        let keys = self.active_keys(context, |other| other.name == binding.name);
+        let context = contexts.first().copied().unwrap_or(KeyContext::Page);
+        let keys = self.active_keys(context, |other| other.name == name);
         keys.map(Key::to_string).collect::<Vec<_>>().join(" / ")
     }
 
@@ -159,7 +180,7 @@ impl Keymap {
                 group = binding.group;
                 let _ = write!(text, "\n### {group}\n\n| key | action | name |\n|---|---|---|\n");
             }
-            let keys: Vec<String> = match self.keys(binding).as_str() {
+            let keys: Vec<String> = match self.format_keys(binding).as_str() {
                 "" => vec![format!("`:{}`", binding.name)],
                 keys => keys.split(" / ").map(|key| format!("`{key}`")).collect(),
             };
@@ -189,7 +210,7 @@ mod tests {
 
     fn press(context: KeyContext, key: Key) -> Option<KeyAction> {
         let modifiers = if key.control { KeyModifiers::CONTROL } else { KeyModifiers::NONE };
-        Keymap::default().action(context, false, &KeyEvent::new(key.code, modifiers))
+        Keymap::default().action_of(context, false, &KeyEvent::new(key.code, modifiers))
     }
 
     #[test]
@@ -221,7 +242,7 @@ mod tests {
 
     #[test]
     fn the_action_of_a_key_depends_on_the_context() {
-        assert_eq!(press(KeyContext::Page, ch('u')), Some(KeyAction::Operate("up")));
+        assert_eq!(press(KeyContext::Page, ch('u')), Some(KeyAction::Operate(KeyOperation::Up)));
         assert_eq!(press(KeyContext::Dialog, ch('u')), None);
         assert_eq!(press(KeyContext::Text, ch('u')), None, "it types text there");
         assert_eq!(press(KeyContext::Page, ch('y')), Some(KeyAction::Copy));
@@ -229,7 +250,7 @@ mod tests {
         assert_eq!(press(KeyContext::Page, ch('3')), Some(KeyAction::Cluster(2)));
         let shifted = KeyEvent::new(KeyCode::Char('G'), KeyModifiers::SHIFT);
         assert_eq!(
-            Keymap::default().action(KeyContext::Page, false, &shifted),
+            Keymap::default().action_of(KeyContext::Page, false, &shifted),
             Some(KeyAction::Last)
         );
         for context in table::EVERYWHERE {
@@ -242,9 +263,9 @@ mod tests {
     fn keys_of_the_demo_do_nothing_on_a_real_cloud() {
         let event = KeyEvent::new(KeyCode::Char('!'), KeyModifiers::NONE);
         assert_eq!(
-            Keymap::default().action(KeyContext::Page, true, &event),
+            Keymap::default().action_of(KeyContext::Page, true, &event),
             Some(KeyAction::ToggleOutage)
         );
-        assert_eq!(Keymap::default().action(KeyContext::Page, false, &event), None);
+        assert_eq!(Keymap::default().action_of(KeyContext::Page, false, &event), None);
     }
 }

@@ -4,14 +4,15 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use crossterm::event::KeyCode;
-
-use super::key::{ctrl, key};
-use super::{Binding, Key, KeyAction, KeyContext, Keymap};
+use super::{Binding, Key, KeyAction, KeyContext, KeyOperation, Keymap};
 
 /// The actions that have always opened a confirmation. The default keys of later ones give way to
 /// the user's key that confirms, so that old configurations keep working.
-const FIRST_CONFIRMED: [&str; 3] = ["scale_up", "scale_down", "auto"];
+const FIRST_CONFIRMED: [KeyAction; 3] = [
+    KeyAction::Operate(KeyOperation::Up),
+    KeyAction::Operate(KeyOperation::Down),
+    KeyAction::ToggleAuto,
+];
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct KeyOverride {
@@ -65,15 +66,6 @@ impl fmt::Display for KeyConflict {
 }
 
 impl Binding {
-    /// Returns the key that always triggers this action.
-    fn fixed_key(&self) -> Option<Key> {
-        match self.name {
-            "quit_now" => Some(ctrl('c')),
-            "back" => Some(key(KeyCode::Esc)),
-            _ => None,
-        }
-    }
-
     fn shares_context(&self, other: &Self) -> bool {
         self.contexts.iter().any(|context| other.contexts.contains(context))
     }
@@ -87,7 +79,7 @@ impl Keymap {
         restore_fixed_keys(&mut bindings);
         free_confirmation_keys(&mut bindings);
         let conflicts = remove_conflicts(&mut bindings);
-        (Self { bindings }, conflicts)
+        (Self::new(bindings), conflicts)
     }
 }
 
@@ -107,7 +99,7 @@ fn apply_overrides(bindings: &mut Vec<Binding>, overrides: &[KeyOverride]) {
 
 fn restore_fixed_keys(bindings: &mut [Binding]) {
     for binding in bindings {
-        if let Some(key) = binding.fixed_key()
+        if let Some(key) = binding.fixed_key
             && !binding.keys.contains(&key)
         {
             binding.keys.to_mut().push(key);
@@ -126,7 +118,7 @@ fn free_confirmation_keys(bindings: &mut [Binding]) {
 
     for binding in bindings {
         let is_newer_action =
-            binding.action.needs_confirmation() && !FIRST_CONFIRMED.contains(&binding.name);
+            binding.action.needs_confirmation() && !FIRST_CONFIRMED.contains(&binding.action);
         if is_newer_action && !binding.is_custom {
             binding.keys.to_mut().retain(|key| !confirmation_keys.contains(key));
         }
@@ -159,7 +151,7 @@ fn conflict(bindings: &[Binding], index: usize, key: Key) -> Option<ConflictReas
     {
         return Some(ConflictReason::OpensConfirmationOf(other.name));
     }
-    if !binding.is_custom || binding.fixed_key() == Some(key) {
+    if !binding.is_custom || binding.fixed_key == Some(key) {
         return None;
     }
     if key.is_text() && binding.contexts == [KeyContext::Text] {
@@ -167,7 +159,7 @@ fn conflict(bindings: &[Binding], index: usize, key: Key) -> Option<ConflictReas
     }
 
     let mut rivals = others_with_key.filter(|other| other.shares_context(binding));
-    if let Some(other) = rivals.clone().find(|other| other.fixed_key() == Some(key)) {
+    if let Some(other) = rivals.clone().find(|other| other.fixed_key == Some(key)) {
         return Some(ConflictReason::AlwaysBoundTo(other.name));
     }
     rivals.find(|other| other.is_custom).map(|other| ConflictReason::BoundTo(other.name))
@@ -179,6 +171,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::config::keymap::PageName;
 
     fn new_keys(name: &str, keys: &[&str]) -> KeyOverride {
         let keymap = Keymap::default();
@@ -207,7 +200,7 @@ mod tests {
         let mut modifiers = KeyModifiers::NONE;
         modifiers.set(KeyModifiers::CONTROL, key.control);
         modifiers.set(KeyModifiers::ALT, key.alt);
-        keymap.action(context, demo, &KeyEvent::new(key.code, modifiers))
+        keymap.action_of(context, demo, &KeyEvent::new(key.code, modifiers))
     }
 
     #[test]
@@ -239,9 +232,12 @@ mod tests {
             keymap_with(&[new_keys("scale_up", &["ctrl-u", "f2"]), new_keys("refresh", &["u"])]);
         assert_eq!(
             press(&keymap, KeyContext::Page, false, "ctrl-u"),
-            Some(KeyAction::Operate("up"))
+            Some(KeyAction::Operate(KeyOperation::Up))
         );
-        assert_eq!(press(&keymap, KeyContext::Page, false, "f2"), Some(KeyAction::Operate("up")));
+        assert_eq!(
+            press(&keymap, KeyContext::Page, false, "f2"),
+            Some(KeyAction::Operate(KeyOperation::Up))
+        );
         assert_eq!(press(&keymap, KeyContext::Page, false, "u"), Some(KeyAction::Refresh));
         assert_eq!(press(&keymap, KeyContext::Page, false, "r"), None);
         let keymap = keymap_with(&[new_keys("cluster", &["f1", "f2"])]);
@@ -262,7 +258,7 @@ mod tests {
             "only there it has no other action"
         );
         let keys = |name: &str| {
-            keymap.keys(keymap.bindings.iter().find(|binding| binding.name == name).unwrap())
+            keymap.format_keys(keymap.bindings.iter().find(|binding| binding.name == name).unwrap())
         };
         assert_eq!([keys("refresh"), keys("chart"), keys("move_up")], ["c / k / !", "", "up"]);
     }
@@ -298,7 +294,10 @@ mod tests {
     fn a_key_can_have_different_actions_in_different_contexts() {
         let keymap = keymap(&[new_keys("yes", &["o"])]);
         assert_eq!(press(&keymap, KeyContext::Dialog, false, "o"), Some(KeyAction::Accept));
-        assert_eq!(press(&keymap, KeyContext::Page, false, "o"), Some(KeyAction::Page("clusters")));
+        assert_eq!(
+            press(&keymap, KeyContext::Page, false, "o"),
+            Some(KeyAction::Page(PageName::Clusters))
+        );
     }
 
     #[test]

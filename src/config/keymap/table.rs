@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use crossterm::event::KeyCode;
 
 use super::key::{ch, ctrl, key};
-use super::{Binding, Key, KeyAction, KeyContext};
+use super::{Binding, Key, KeyAction, KeyContext, KeyOperation, PageName};
 
 pub(super) const DIGITS: &[Key] =
     &[ch('1'), ch('2'), ch('3'), ch('4'), ch('5'), ch('6'), ch('7'), ch('8'), ch('9')];
@@ -52,6 +52,14 @@ const fn bind(
         group: heading,
         description,
         is_custom: false,
+        fixed_key: None,
+    }
+}
+
+impl Binding {
+    const fn with_fixed_key(mut self, key: Key) -> Self {
+        self.fixed_key = Some(key);
+        self
     }
 }
 
@@ -63,54 +71,78 @@ const LEFT: Key = key(KeyCode::Left);
 const RIGHT: Key = key(KeyCode::Right);
 
 pub(super) const BINDINGS: &[Binding] = &[
-    bind("overview", KeyAction::Page("overview"), &[ch('i')], TABS, "Show the overview"),
+    bind("overview", KeyAction::Page(PageName::Overview), &[ch('i')], TABS, "Show the overview"),
     bind(
         "live",
-        KeyAction::Page("live"),
+        KeyAction::Page(PageName::Live),
         &[ch('p')],
         TABS,
         "Show live metrics and programs, over SSH",
     ),
     bind("logs", KeyAction::Logs, &[ch('T')], TABS, "Show logs: all, of a droplet, or of an event"),
-    bind("events", KeyAction::Page("events"), &[ch('e')], TABS, "Show what happened, with charts"),
+    bind(
+        "events",
+        KeyAction::Page(PageName::Events),
+        &[ch('e')],
+        TABS,
+        "Show what happened, with charts",
+    ),
     bind(
         "release",
-        KeyAction::Page("release"),
+        KeyAction::Page(PageName::Release),
         &[ch('R')],
         TABS,
         "Show the release of a new version",
     ),
-    bind("why", KeyAction::Page("why"), &[ch('w')], TABS, "Explain the decision, list problems"),
+    bind(
+        "why",
+        KeyAction::Page(PageName::Why),
+        &[ch('w')],
+        TABS,
+        "Explain the decision, list problems",
+    ),
     bind("previous_tab", KeyAction::PreviousTab, &[ch('<')], TABS, "Previous tab"),
     bind("next_tab", KeyAction::NextTab, &[ch('>')], TABS, "Next tab"),
-    bind("scale_up", KeyAction::Operate("up"), &[ch('u')], SCALING, "Add a droplet"),
+    bind("scale_up", KeyAction::Operate(KeyOperation::Up), &[ch('u')], SCALING, "Add a droplet"),
     bind(
         "scale_down",
-        KeyAction::Operate("down"),
+        KeyAction::Operate(KeyOperation::Down),
         &[ch('d')],
         SCALING,
         "Remove the selected clone, or else the next one",
     ),
-    bind("remove", KeyAction::Operate("down"), &[], SCALING, "Remove a droplet"),
+    bind("remove", KeyAction::Operate(KeyOperation::Down), &[], SCALING, "Remove a droplet"),
     bind(
         "detach",
-        KeyAction::Operate("detach"),
+        KeyAction::Operate(KeyOperation::Detach),
         &[ch('D')],
         SCALING,
         "Take the droplet out of the load balancer",
     ),
     bind(
         "attach",
-        KeyAction::Operate("attach"),
+        KeyAction::Operate(KeyOperation::Attach),
         &[ch('A')],
         SCALING,
         "Put the droplet behind the load balancer",
     ),
-    bind("power_on", KeyAction::Operate("power_on"), &[ch('P')], SCALING, "Power the droplet on"),
-    bind("reboot", KeyAction::Operate("reboot"), &[ch('b')], SCALING, "Reboot the droplet"),
+    bind(
+        "power_on",
+        KeyAction::Operate(KeyOperation::PowerOn),
+        &[ch('P')],
+        SCALING,
+        "Power the droplet on",
+    ),
+    bind(
+        "reboot",
+        KeyAction::Operate(KeyOperation::Reboot),
+        &[ch('b')],
+        SCALING,
+        "Reboot the droplet",
+    ),
     bind(
         "power_cycle",
-        KeyAction::Operate("power_cycle"),
+        KeyAction::Operate(KeyOperation::PowerCycle),
         &[],
         SCALING,
         "Reboot the droplet by cutting its power",
@@ -124,7 +156,7 @@ pub(super) const BINDINGS: &[Binding] = &[
         "Change the limits on every machine for a while",
     ),
     bind("new_release", KeyAction::NewRelease, &[ch('N')], SCALING, "Release a snapshot"),
-    bind("take_back", KeyAction::TakeBack, &[ch('t')], SCALING, "Roll back the release"),
+    bind("take_back", KeyAction::RollBack, &[ch('t')], SCALING, "Roll back the release"),
     bind(
         "open",
         KeyAction::Open,
@@ -138,13 +170,20 @@ pub(super) const BINDINGS: &[Binding] = &[
         &[key(KeyCode::Esc)],
         ("View", EVERYWHERE),
         "Go back, or clear the filter",
-    ),
+    )
+    .with_fixed_key(key(KeyCode::Esc)),
     bind("filter", KeyAction::Filter, &[ch('/')], VIEW, "Filter the list"),
     bind("sort", KeyAction::Sort, &[ch('s')], VIEW, "Sort the droplets"),
     bind("columns", KeyAction::Columns, &[], VIEW, "Choose the columns"),
     bind("stop_live", KeyAction::StopLive, &[], VIEW, "Stop reading live metrics"),
-    bind("chart", KeyAction::Page("chart"), &[ch('c')], VIEW, "Enlarge a chart"),
-    bind("droplets", KeyAction::Page("droplets"), &[ch('f')], VIEW, "Enlarge the list of droplets"),
+    bind("chart", KeyAction::Page(PageName::Chart), &[ch('c')], VIEW, "Enlarge a chart"),
+    bind(
+        "droplets",
+        KeyAction::Page(PageName::Droplets),
+        &[ch('f')],
+        VIEW,
+        "Enlarge the list of droplets",
+    ),
     bind("shorter", KeyAction::ShorterRange, &[ch('[')], VIEW, "Show a shorter period"),
     bind("longer", KeyAction::LongerRange, &[ch(']')], VIEW, "Show a longer period"),
     bind("pause", KeyAction::Pause, &[ch(' ')], VIEW, "Pause the display"),
@@ -173,7 +212,13 @@ pub(super) const BINDINGS: &[Binding] = &[
     bind("page_down", KeyAction::PageDown, &[key(KeyCode::PageDown)], MOVE, "Page down"),
     bind("first", KeyAction::First, &[key(KeyCode::Home), ch('g')], MOVE, "Go to the top"),
     bind("last", KeyAction::Last, &[key(KeyCode::End), ch('G')], MOVE, "Go to the bottom"),
-    bind("clusters", KeyAction::Page("clusters"), &[ch('o')], CLUSTERS, "Show all clusters"),
+    bind(
+        "clusters",
+        KeyAction::Page(PageName::Clusters),
+        &[ch('o')],
+        CLUSTERS,
+        "Show all clusters",
+    ),
     bind("account", KeyAction::Account, &[ch('0')], CLUSTERS, "Show all droplets of the account"),
     bind("next_cluster", KeyAction::NextCluster, &[TAB], CLUSTERS, "Next cluster or tab"),
     bind(
@@ -220,7 +265,8 @@ pub(super) const BINDINGS: &[Binding] = &[
     bind("help", KeyAction::Help, &[ch('?')], PROGRAM, "Show this help"),
     bind("refresh", KeyAction::Refresh, &[ch('r')], PROGRAM, "Refresh the data"),
     bind("quit", KeyAction::Quit, &[ch('q')], PROGRAM, "Quit"),
-    bind("quit_now", KeyAction::QuitNow, &[ctrl('c')], ALWAYS, "Quit without asking"),
+    bind("quit_now", KeyAction::QuitNow, &[ctrl('c')], ALWAYS, "Quit without asking")
+        .with_fixed_key(ctrl('c')),
     bind("suspend", KeyAction::Suspend, &[ctrl('z')], ALWAYS, "Suspend; `fg` resumes"),
     bind("redraw", KeyAction::Redraw, &[ctrl('l')], ALWAYS, "Redraw the screen"),
     bind("yes", KeyAction::Accept, &[ch('y')], CONFIRMATION, "Confirm"),

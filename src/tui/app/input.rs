@@ -41,7 +41,7 @@ impl App {
         self.pointer.release();
         let (view, _) = self.front();
         let context = view.key_context();
-        let action = self.shared.options.keymap.action(context, self.shared.state.demo, key);
+        let action = self.shared.options.keymap.action_of(context, self.shared.state.demo, key);
 
         if let Some(action) = action {
             if self.is_too_small {

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use super::App;
-use crate::config::keymap::KeyAction;
-use crate::control::scaling::Kind;
+use crate::config::keymap::{KeyAction, KeyOperation, PageName};
 use crate::control::worker::Command;
 use crate::model::cluster::{DropletId, Role};
 
@@ -39,17 +38,17 @@ impl App {
         let view = self.pages[self.pages.len() - 1].view.as_ref();
         let selected = view.droplet();
         match action {
-            KeyAction::Operate(key) if Kind::from_key(key) == Kind::Down => {
+            KeyAction::Operate(KeyOperation::Down) => {
                 // Only clones can be removed. If another droplet is selected, dropscale chooses.
-                confirm(key, selected.filter(|id| is_clone(&context, *id)))
+                confirm(KeyOperation::Down, selected.filter(|id| is_clone(&context, *id)))
             }
-            KeyAction::Operate(key) => confirm(key, selected),
+            KeyAction::Operate(operation) => confirm(operation, selected),
             KeyAction::ToggleAuto if context.cluster.auto => {
                 vec![Command::Auto { cluster, on: false }.into()]
             }
             KeyAction::ToggleAuto => vec![Effect::overlay(Confirm::new(Question::Auto))],
             KeyAction::Limits => vec![Effect::overlay(LimitsDialog::new(&context))],
-            KeyAction::TakeBack => roll_back(&context),
+            KeyAction::RollBack => roll_back(&context),
             KeyAction::NewRelease => vec![
                 Command::Refresh { cluster }.into(),
                 Effect::overlay(SnapshotList::new(&context)),
@@ -93,7 +92,9 @@ impl App {
             }
             KeyAction::Account => self.toggle_account(),
 
-            KeyAction::Page("clusters") | KeyAction::NextCluster | KeyAction::PreviousCluster
+            KeyAction::Page(PageName::Clusters)
+            | KeyAction::NextCluster
+            | KeyAction::PreviousCluster
                 if cluster_count == 0 =>
             {
                 vec![Effect::info("No cluster is configured")]
@@ -106,7 +107,7 @@ impl App {
             }
 
             // These keys belong to another page, which opens first and then gets the key.
-            KeyAction::Page("chart" | "droplets") => {
+            KeyAction::Page(PageName::Chart | PageName::Droplets) => {
                 vec![Effect::OpenTab(self.pages[0].tab), Effect::Press(action)]
             }
             KeyAction::OnlyErrors | KeyAction::LogDroplet => {

@@ -30,7 +30,7 @@ use super::mouse::Pointer;
 use super::replay_feed::RecordedPast;
 use super::tab::Tab;
 use super::view::{Context, Settings, Targets, Task, View};
-use crate::config::keymap::KeyAction;
+use crate::config::keymap::{KeyAction, PageName};
 use crate::control::worker::{AppState, ClusterState, Command, Reviews};
 use crate::model::cluster::DropletId;
 
@@ -146,8 +146,9 @@ impl App {
         parse_command: CommandParser,
     ) -> Self {
         let first_page = match options.first_page {
-            None if options.shows_clusters => Some("clusters"),
-            page => page,
+            Some(word) => PageName::from_word(word),
+            None if options.shows_clusters => Some(PageName::Clusters),
+            None => None,
         };
         let mut app = Self {
             shared: AppShared::new(Arc::clone(&state), options, parse_command),
@@ -172,8 +173,8 @@ impl App {
         app.open_first_page(None);
         app.update_time();
         app.reset_live();
-        if let Some(name) = first_page {
-            app.press(KeyAction::Page(name));
+        if let Some(page) = first_page {
+            app.press(KeyAction::Page(page));
         }
         if app.shared.settings.cluster > 0 {
             app.tasks.push(Task::Send(Command::Focus { cluster: app.shared.settings.cluster }));
@@ -198,7 +199,7 @@ impl App {
     }
 
     /// Returns what the current page sees.
-    pub fn context(&self) -> Context<'_> {
+    pub(crate) fn context(&self) -> Context<'_> {
         self.shared.context(self.page().map_or("", |page| &page.filter))
     }
 

@@ -10,7 +10,7 @@ use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Padding;
 
-use crate::config::keymap::{KeyAction, KeyContext};
+use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{
     Change, Kind, Operation, OperationKind, Plan, PlannedDroplets, Selection, change_to_count,
 };
@@ -100,9 +100,25 @@ struct ConfirmedEffect {
     droplets: Option<PlannedDroplets>,
 }
 
-/// Asks whether to run an operation of the kind with this key, on this droplet if it is about one.
-pub fn confirm(key: &str, droplet: Option<DropletId>) -> Vec<Effect> {
-    vec![match Change::of_key(Kind::from_key(key), droplet) {
+impl KeyOperation {
+    /// Returns what the key asks for while this droplet is selected.
+    pub(in crate::tui) fn change(self, droplet: Option<DropletId>) -> Option<Change> {
+        let kind = match self {
+            Self::Up => Kind::Up,
+            Self::Down => Kind::Down,
+            Self::Detach => Kind::Detach,
+            Self::Attach => Kind::Attach,
+            Self::PowerOn => Kind::PowerOn,
+            Self::Reboot => Kind::Reboot,
+            Self::PowerCycle => Kind::PowerCycle,
+        };
+        Change::of_key(kind, droplet)
+    }
+}
+
+/// Asks whether to run an operation, on this droplet if it is about one.
+pub fn confirm(operation: KeyOperation, droplet: Option<DropletId>) -> Vec<Effect> {
+    vec![match operation.change(droplet) {
         Some(change) => Effect::overlay(Confirm::new(Question::Operate(change))),
         None => Effect::Toast(Level::Info, "Select a droplet first".to_owned()),
     }]

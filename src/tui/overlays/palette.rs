@@ -21,9 +21,9 @@ pub fn is_available(binding: &Binding, context: &Context) -> bool {
 pub fn palette(context: &Context) -> List {
     let keymap = &context.options.keymap;
     let mut entries = Vec::new();
-    for binding in keymap.bindings().iter().filter(|binding| is_command(binding, context)) {
+    for binding in keymap.listed_bindings().iter().filter(|binding| is_command(binding, context)) {
         let action = binding.action;
-        let detail = format!("{}  {}", binding.name, keymap.keys(binding));
+        let detail = format!("{}  {}", binding.name, keymap.format_keys(binding));
         entries
             .push(ListEntry::new(binding.description, detail, move || vec![Effect::Press(action)]));
     }
@@ -49,7 +49,7 @@ pub fn palette(context: &Context) -> List {
 fn is_command(binding: &Binding, context: &Context) -> bool {
     is_available(binding, context)
         && !binding.action.is_navigation()
-        && !["cluster", "palette"].contains(&binding.name)
+        && !matches!(binding.action, KeyAction::Cluster(_) | KeyAction::Palette)
 }
 
 /// Returns the entry for a command of the shell, unless an action has the same name and effect.
@@ -76,13 +76,13 @@ fn typed_entry(line: &str, context: &Context) -> Result<ListEntry, Option<String
 
 fn key_entry(action: KeyAction, line: &str, context: &Context) -> Option<ListEntry> {
     let keymap = &context.options.keymap;
-    let binding = keymap.bindings().iter().find(|binding| binding.action == action)?;
+    let binding = keymap.listed_bindings().iter().find(|binding| binding.action == action)?;
     let is_listed_already = binding.name == line.trim();
     if is_listed_already {
         return None;
     }
 
-    Some(ListEntry::new(binding.description, keymap.keys(binding), move || {
+    Some(ListEntry::new(binding.description, keymap.format_keys(binding), move || {
         if Tab::of(action).is_some() {
             // The key of a tab would close that tab if it were open.
             vec![Effect::Home, Effect::Press(action)]

@@ -7,7 +7,7 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{Row, Table};
 use serde_json::json;
 
-use crate::config::keymap::KeyAction;
+use crate::config::keymap::{KeyAction, PageName};
 use crate::control::worker::ClusterState;
 use crate::model::cluster::{Metric, Observation};
 use crate::tui::export::Records;
@@ -75,7 +75,7 @@ impl View for ClustersPage {
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
         match action {
             KeyAction::Open => Some(self.open_selected()),
-            KeyAction::Page("clusters") => None,
+            KeyAction::Page(PageName::Clusters) => None,
             // These keys are about the selected cluster, and not about the one below this list.
             _ if action.needs_configuration()
                 || matches!(action, KeyAction::Page(_) | KeyAction::Logs) =>

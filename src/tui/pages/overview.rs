@@ -10,7 +10,7 @@ use ratatui::widgets::Paragraph;
 use super::chart::{LargeChart, first_metric};
 use super::droplets::DropletList;
 use super::events::draw_last_events;
-use crate::config::keymap::KeyAction;
+use crate::config::keymap::{KeyAction, KeyOperation, PageName};
 use crate::model::cluster::DropletId;
 use crate::tui::export::Records;
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
@@ -118,7 +118,7 @@ fn panel_grid(area: Rect, context: &Context, count: usize) -> Option<PanelGrid> 
 fn is_useful(action: KeyAction, context: &Context) -> bool {
     let is_watched = context.cluster.group.is_some();
     match action {
-        KeyAction::Page("clusters") => context.state.clusters.len() > 1,
+        KeyAction::Page(PageName::Clusters) => context.state.clusters.len() > 1,
         KeyAction::Account => !is_watched && context.state.account.is_some(),
         _ if context.options.keymap.is_of_demo(action) => context.state.demo && !is_watched,
         _ => !is_watched || !action.needs_configuration(),
@@ -158,8 +158,8 @@ impl View for Overview {
 
         let auto = if context.cluster.auto { "stop auto" } else { "start auto" };
         let hints = [
-            (KeyAction::Operate("up"), "scale up"),
-            (KeyAction::Operate("down"), "scale down"),
+            (KeyAction::Operate(KeyOperation::Up), "scale up"),
+            (KeyAction::Operate(KeyOperation::Down), "scale down"),
             (KeyAction::ToggleAuto, auto),
             (KeyAction::MoreLoad, ""),
             (KeyAction::LessLoad, "traffic"),
@@ -167,10 +167,10 @@ impl View for Overview {
             (KeyAction::Release { works: true }, ""),
             (KeyAction::Release { works: false }, "good, bad release"),
             (KeyAction::Open, "details"),
-            (KeyAction::Page("clusters"), "clusters"),
+            (KeyAction::Page(PageName::Clusters), "clusters"),
             (KeyAction::Account, "account"),
-            (KeyAction::Page("droplets"), "droplets"),
-            (KeyAction::Page("chart"), "chart"),
+            (KeyAction::Page(PageName::Droplets), "droplets"),
+            (KeyAction::Page(PageName::Chart), "chart"),
             (KeyAction::ShorterRange, ""),
             (KeyAction::LongerRange, "time range"),
         ];
@@ -179,10 +179,10 @@ impl View for Overview {
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
         self.enlarged = match (action, &self.enlarged) {
-            (KeyAction::Page("droplets"), Some(Enlarged::Droplets))
-            | (KeyAction::Page("chart"), Some(Enlarged::Chart(_))) => None,
-            (KeyAction::Page("droplets"), _) => Some(Enlarged::Droplets),
-            (KeyAction::Page("chart"), _) => {
+            (KeyAction::Page(PageName::Droplets), Some(Enlarged::Droplets))
+            | (KeyAction::Page(PageName::Chart), Some(Enlarged::Chart(_))) => None,
+            (KeyAction::Page(PageName::Droplets), _) => Some(Enlarged::Droplets),
+            (KeyAction::Page(PageName::Chart), _) => {
                 Some(Enlarged::Chart(LargeChart::new(first_metric(context))))
             }
             _ => return self.focused().handle_key(action, context),

@@ -18,6 +18,7 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::options::Global;
 use crate::app::program::session::random_nonces;
 use crate::app::program::signals::Signals;
+use crate::config::keymap::PageName;
 use crate::config::{self, Environment};
 use crate::control::worker::{AccountSetup, ClusterSetup, DemoCommand, Setup};
 use crate::io::cloud::SystemClock;
@@ -85,7 +86,7 @@ pub fn run(
 
     let mut options = Options {
         range,
-        first_page: (args.scenario == NIGHT_SCENARIO).then_some("events"),
+        first_page: (args.scenario == NIGHT_SCENARIO).then_some(PageName::Events.word()),
         demo_versions,
         demo_samples: Some(Arc::new(world.clone())),
         demo_logs: Some(Arc::new(world)),

@@ -76,8 +76,8 @@ impl Help {
         let keymap = &context.options.keymap;
         let mut lines = Vec::new();
         let mut group = "";
-        for binding in keymap.bindings().iter().filter(is_shown) {
-            let keys = keymap.keys(binding);
+        for binding in keymap.listed_bindings().iter().filter(is_shown) {
+            let keys = keymap.format_keys(binding);
             if keys.is_empty() {
                 continue;
             }

@@ -4,61 +4,76 @@ use ratatui::style::Stylize;
 use ratatui::text::Line;
 
 use super::row;
-use crate::config::keymap::{KeyAction, KeyContext};
+use crate::config::keymap::{KeyAction, KeyContext, KeyOperation, PageName};
 use crate::tui::overlays::palette::is_available;
 use crate::tui::view::{Context, Hint};
 use crate::util::text::capitalize;
 
-/// A title, and its rows: the names of one or two bindings, and a few words for them.
-type Section = (&'static str, &'static [(&'static [&'static str], &'static str)]);
+/// A title, and its rows: one or two actions, and a few words for them.
+type Section = (&'static str, &'static [(&'static [KeyAction], &'static str)]);
 
 const SECTIONS: [Section; 6] = [
     (
         "Scale",
         &[
-            (&["scale_up"], "Add a droplet"),
-            (&["scale_down"], "Remove one"),
-            (&["auto"], "Autoscaling on, off"),
-            (&["limits"], "Limits for a while"),
+            (&[KeyAction::Operate(KeyOperation::Up)], "Add a droplet"),
+            (&[KeyAction::Operate(KeyOperation::Down)], "Remove one"),
+            (&[KeyAction::ToggleAuto], "Autoscaling on, off"),
+            (&[KeyAction::Limits], "Limits for a while"),
         ],
     ),
-    ("Release", &[(&["new_release"], "Release a snapshot"), (&["take_back"], "Roll back")]),
+    (
+        "Release",
+        &[(&[KeyAction::NewRelease], "Release a snapshot"), (&[KeyAction::RollBack], "Roll back")],
+    ),
     (
         "The selected droplet",
         &[
-            (&["ssh"], "Shell"),
-            (&["reboot"], "Reboot"),
-            (&["detach", "attach"], "Take out, put back"),
-            (&["power_on"], "Power on"),
+            (&[KeyAction::Ssh], "Shell"),
+            (&[KeyAction::Operate(KeyOperation::Reboot)], "Reboot"),
+            (
+                &[
+                    KeyAction::Operate(KeyOperation::Detach),
+                    KeyAction::Operate(KeyOperation::Attach),
+                ],
+                "Take out, put back",
+            ),
+            (&[KeyAction::Operate(KeyOperation::PowerOn)], "Power on"),
         ],
     ),
     (
         "Go to",
         &[
-            (&["previous_tab", "next_tab"], "Previous, next tab"),
-            (&["live", "logs"], "Live, Logs"),
-            (&["events", "release"], "Events, Release"),
-            (&["why"], "Why"),
-            (&["clusters", "account"], "Clusters, the account"),
-            (&["back"], "Back"),
+            (&[KeyAction::PreviousTab, KeyAction::NextTab], "Previous, next tab"),
+            (&[KeyAction::Page(PageName::Live), KeyAction::Logs], "Live, Logs"),
+            (
+                &[KeyAction::Page(PageName::Events), KeyAction::Page(PageName::Release)],
+                "Events, Release",
+            ),
+            (&[KeyAction::Page(PageName::Why)], "Why"),
+            (&[KeyAction::Page(PageName::Clusters), KeyAction::Account], "Clusters, the account"),
+            (&[KeyAction::Back], "Back"),
         ],
     ),
     (
         "Demo",
         &[
-            (&["more_load", "less_load"], "More, less traffic"),
-            (&["good_release", "bad_release"], "Good, bad release"),
-            (&["crash", "break_app"], "Crash, break a droplet"),
-            (&["runaway", "outage"], "Runaway, API outage"),
+            (&[KeyAction::MoreLoad, KeyAction::LessLoad], "More, less traffic"),
+            (
+                &[KeyAction::Release { works: true }, KeyAction::Release { works: false }],
+                "Good, bad release",
+            ),
+            (&[KeyAction::CrashDroplet, KeyAction::BreakDroplet], "Crash, break a droplet"),
+            (&[KeyAction::Runaway, KeyAction::ToggleOutage], "Runaway, API outage"),
         ],
     ),
     (
         "dropscale",
         &[
-            (&["palette"], "Command"),
-            (&["pause"], "Pause the display"),
-            (&["refresh"], "Refresh"),
-            (&["quit"], "Quit"),
+            (&[KeyAction::Palette], "Command"),
+            (&[KeyAction::Pause], "Pause the display"),
+            (&[KeyAction::Refresh], "Refresh"),
+            (&[KeyAction::Quit], "Quit"),
         ],
     ),
 ];
@@ -71,8 +86,8 @@ pub fn sections(context: &Context, hints: &[Hint]) -> Vec<Vec<Line<'static>>> {
     let mut sections = Vec::new();
     add_section(&mut sections, "This page", page_rows(context, hints));
     for (title, rows) in SECTIONS {
-        let rows = rows.iter().filter_map(|(names, label)| {
-            key_row(context, &available_actions(context, names), label)
+        let rows = rows.iter().filter_map(|(actions, label)| {
+            key_row(context, &available_actions(context, actions), label)
         });
         add_section(&mut sections, title, rows.collect());
     }
@@ -95,7 +110,7 @@ fn page_rows(context: &Context, hints: &[Hint]) -> Vec<Line<'static>> {
     let listed: Vec<KeyAction> = SECTIONS
         .iter()
         .flat_map(|(_, rows)| *rows)
-        .flat_map(|(names, _)| available_actions(context, names))
+        .flat_map(|(actions, _)| available_actions(context, actions))
         .collect();
 
     let mut rows = Vec::new();
@@ -110,14 +125,16 @@ fn page_rows(context: &Context, hints: &[Hint]) -> Vec<Line<'static>> {
     rows
 }
 
-fn available_actions(context: &Context, names: &[&str]) -> Vec<KeyAction> {
-    let bindings = context.options.keymap.bindings();
-    names
+fn available_actions(context: &Context, actions: &[KeyAction]) -> Vec<KeyAction> {
+    let bindings = context.options.keymap.listed_bindings();
+    actions
         .iter()
-        .filter_map(|name| {
-            bindings.iter().find(|binding| binding.name == *name && is_available(binding, context))
+        .copied()
+        .filter(|action| {
+            bindings
+                .iter()
+                .any(|binding| binding.action == *action && is_available(binding, context))
         })
-        .map(|binding| binding.action)
         .collect()
 }
 
@@ -154,20 +171,4 @@ fn fill_columns(sections: &[Vec<Line<'static>>], height: usize) -> Vec<Vec<Line<
         }
     }
     columns
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::config::keymap::Keymap;
-
-    #[test]
-    fn each_name_is_that_of_a_binding() {
-        for name in SECTIONS.iter().flat_map(|(_, rows)| *rows).flat_map(|(names, _)| *names) {
-            assert!(
-                Keymap::default().bindings().iter().any(|binding| binding.name == *name),
-                "{name}"
-            );
-        }
-    }
 }

@@ -11,7 +11,7 @@ use ratatui::text::Line;
 use ratatui::widgets::Paragraph;
 
 use super::droplet::best_copyable_text;
-use crate::config::keymap::KeyAction;
+use crate::config::keymap::{KeyAction, PageName};
 use crate::model::cluster::{DropletId, Group, GroupId, Member};
 use crate::tui::export::Records;
 use crate::tui::overlays::{Filter, choose_sorting};
@@ -169,7 +169,7 @@ impl View for AccountPage {
     fn hints(&self, _context: &Context) -> Vec<Hint> {
         vec![
             (KeyAction::Open, "open"),
-            (KeyAction::Page("live"), "live"),
+            (KeyAction::Page(PageName::Live), "live"),
             (KeyAction::Logs, "logs"),
             (KeyAction::Ssh, "ssh"),
             (KeyAction::Filter, "filter"),
@@ -194,7 +194,7 @@ impl View for AccountPage {
         Some(match (action, selected) {
             (KeyAction::Filter, _) => vec![Effect::overlay(Filter::new(context))],
             (KeyAction::Sort, _) => vec![Effect::overlay(choose_sorting(context))],
-            (KeyAction::Page("clusters"), _) => return None,
+            (KeyAction::Page(PageName::Clusters), _) => return None,
             (KeyAction::Left | KeyAction::Right, Some(row)) => {
                 self.fold(row, action == KeyAction::Left, context);
                 Vec::new()

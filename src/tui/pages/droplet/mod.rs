@@ -10,8 +10,8 @@ use ratatui::widgets::Paragraph;
 use serde_json::json;
 
 use super::logs::LogTail;
-use crate::config::keymap::{KeyAction, KeyContext};
-use crate::control::scaling::{Change, OperationKind};
+use crate::config::keymap::{KeyAction, KeyContext, KeyOperation, PageName};
+use crate::control::scaling::Change;
 use crate::io::live::{Gauge, LiveSample};
 use crate::io::logs::LogBatch;
 use crate::model::cluster::{DropletId, Member, Metric};
@@ -28,6 +28,15 @@ use crate::tui::widgets::{
 };
 use crate::util::sort::Sort;
 use crate::util::text::clean;
+
+/// The operations that the footer offers while they are possible.
+const HINTED_OPERATIONS: [KeyOperation; 5] = [
+    KeyOperation::Down,
+    KeyOperation::Detach,
+    KeyOperation::Attach,
+    KeyOperation::PowerOn,
+    KeyOperation::Reboot,
+];
 
 /// From this width on, the charts are beside the properties.
 const WIDE: u16 = 76;
@@ -106,10 +115,9 @@ impl DropletPage {
         lines.iter().flat_map(|line| wrap(line, width)).collect()
     }
 
-    fn is_possible(&self, kind: &OperationKind, context: &Context) -> bool {
-        let Some(change) = Change::of_key(kind.id(), Some(self.id)) else { return false };
+    fn is_possible(&self, change: &Change, context: &Context) -> bool {
         change.droplet() == Some(self.id)
-            && matches!(context.cluster.plan_change(&change), Some(Ok(_)))
+            && matches!(context.cluster.plan_change(change), Some(Ok(_)))
     }
 
     /// Returns true if a key switches between the API's samples and the live ones, which count as
@@ -144,7 +152,7 @@ impl DropletPage {
         if context.live.is_none() {
             let hint = format!(
                 " {}: programs and logs, over SSH ",
-                context.key(KeyContext::Page, KeyAction::Page("live"))
+                context.key(KeyContext::Page, KeyAction::Page(PageName::Live))
             );
             block = block.title_bottom(Line::styled(hint, theme.label).right_aligned());
         }
@@ -168,9 +176,11 @@ impl View for DropletPage {
     fn hints(&self, context: &Context) -> Vec<Hint> {
         let mut hints = vec![(KeyAction::Ssh, "ssh"), (KeyAction::Logs, "logs")];
         hints.extend(time_hints(context));
-        for kind in OperationKind::ALL.into_iter().chain([OperationKind::REBOOT]) {
-            if self.is_possible(kind, context) {
-                hints.push((KeyAction::Operate(kind.key), kind.button));
+        for operation in HINTED_OPERATIONS {
+            if let Some(change) = operation.change(Some(self.id))
+                && self.is_possible(&change, context)
+            {
+                hints.push((KeyAction::Operate(operation), change.kind().button));
             }
         }
         hints.extend([
@@ -191,7 +201,7 @@ impl View for DropletPage {
         }
 
         self.scroll = match action {
-            KeyAction::Operate(key) => return Some(confirm(key, Some(self.id))),
+            KeyAction::Operate(operation) => return Some(confirm(operation, Some(self.id))),
             KeyAction::Up => self.scroll.saturating_sub(1),
             KeyAction::Down => self.scroll.saturating_add(1),
             KeyAction::First => 0,

@@ -20,7 +20,7 @@ use serde_json::json;
 use self::headline::headline;
 use self::recorded::{all_events, last_events};
 use self::rows::{EventRow, Place, fold, join_operations};
-use crate::config::keymap::KeyAction;
+use crate::config::keymap::{KeyAction, PageName};
 use crate::control::recording::{Incident, Playback};
 use crate::control::worker::Event;
 use crate::model::cluster::{DropletId, plural};
@@ -351,7 +351,7 @@ impl View for EventsPage {
             (KeyAction::Copy, "copy"),
         ];
         if self.play(context).is_some() {
-            hints.insert(0, (KeyAction::Page("live"), "replay"));
+            hints.insert(0, (KeyAction::Page(PageName::Live), "replay"));
         }
         hints
     }
@@ -366,7 +366,7 @@ impl View for EventsPage {
         match action {
             KeyAction::Open => Some(self.open_selected(context)),
             // Without a recorded moment, the key opens the present.
-            KeyAction::Page("live") => self.play(context).map(|effect| vec![effect]),
+            KeyAction::Page(PageName::Live) => self.play(context).map(|effect| vec![effect]),
             KeyAction::Filter => Some(vec![Effect::overlay(Filter::new(context))]),
             KeyAction::Left | KeyAction::Right => {
                 let cursor =

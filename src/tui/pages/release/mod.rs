@@ -388,7 +388,7 @@ impl View for ReleasePage {
         let mut hints = vec![(KeyAction::NewRelease, "new release")];
         let rollback = context.cluster.observation.as_deref().and_then(Deployment::undo);
         if rollback.is_some() || context.cluster.awaited_snapshot().is_some() {
-            hints.push((KeyAction::TakeBack, "roll back"));
+            hints.push((KeyAction::RollBack, "roll back"));
         }
         hints
     }
