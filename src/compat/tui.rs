@@ -8,10 +8,12 @@ use tokio::sync::{mpsc, watch};
 
 use super::worker::{Command, convert};
 use crate::app::commands::palette;
+use crate::config::keymap::KeyContext;
+use crate::config::keymap::released::KeyAction;
 use crate::control::worker::AppState;
 use crate::model::cluster::Droplet;
 use crate::tui::task::Task as New;
-use crate::tui::{App, LiveRequest, LogRequest, Options, TuiError, TuiExit, show};
+use crate::tui::{App, Context, LiveRequest, LogRequest, Options, Tab, TuiError, TuiExit, show};
 
 /// Something that the event loop does.
 #[derive(Debug, Clone, PartialEq)]
@@ -68,6 +70,23 @@ impl App {
     /// Returns what the event loop has to do.
     pub fn take_tasks(&mut self) -> Vec<Task> {
         self.drain_tasks().into_iter().map(Task::describing).collect()
+    }
+}
+
+impl Context<'_> {
+    /// Returns the first key of an action, or an empty text if it has none.
+    pub fn key(&self, context: KeyContext, action: KeyAction) -> String {
+        self.options.keymap.key(context, action).unwrap_or_default()
+    }
+}
+
+impl Tab {
+    pub fn action(self) -> KeyAction {
+        KeyAction::describing(self.key_action()).unwrap_or(KeyAction::Page(self.title()))
+    }
+
+    pub fn of(action: KeyAction) -> Option<Self> {
+        Self::OF_CLUSTER.into_iter().chain(Self::ABOVE_CLUSTERS).find(|tab| tab.action() == action)
     }
 }
 

@@ -126,13 +126,13 @@ fn find_shortcut(command: &str, context: &Context) -> Option<Shortcut> {
     }
 
     if let Ok(Request::Press(action)) = parsed {
-        let keys = context.key(KeyContext::Page, action);
+        let keys = context.first_key(KeyContext::Page, action);
         if !keys.is_empty() {
             return Some(Shortcut { verb: "press", keys });
         }
     }
 
-    let palette_key = context.key(KeyContext::Page, KeyAction::Palette);
+    let palette_key = context.first_key(KeyContext::Page, KeyAction::Palette);
     if palette_key.is_empty() {
         return None;
     }

@@ -79,7 +79,7 @@ impl App {
 
         match action {
             KeyAction::BreakDroplet => {
-                let key = self.context().key(KeyContext::Page, KeyAction::Logs);
+                let key = self.context().first_key(KeyContext::Page, KeyAction::Logs);
                 let text = format!("{name} is failing. Press {key} for the logs");
                 send_with_toast(DemoCommand::BreakDroplet(id), text)
             }

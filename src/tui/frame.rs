@@ -73,7 +73,7 @@ struct FooterHint {
 fn format_hints(hints: &[Hint], keys: KeyContext, context: &Context) -> Vec<FooterHint> {
     let mut formatted = Vec::new();
     for &(action, label) in hints {
-        let key = context.key(keys, action);
+        let key = context.first_key(keys, action);
         if !key.is_empty() {
             let line = Line::from(key_hint(context.theme(), &key, label).to_vec());
             formatted.push(FooterHint { action, line });
@@ -98,7 +98,7 @@ fn draw_hints(frame: &mut Frame, area: Rect, context: &Context, hints: Vec<Foote
         let width = width.min(room);
         let place = Rect { x, width, ..area };
         frame.render_widget(line, place);
-        context.target(place, Target::Key(action));
+        context.target(place, Target::Press(action));
         x += width;
     }
 }

@@ -151,12 +151,12 @@ fn selected_tab(
         return Line::from(vec![gap.into(), title]);
     }
 
-    let key = |action| Span::styled(context.key(KeyContext::Page, action), theme.label);
+    let key = |action| Span::styled(context.first_key(KeyContext::Page, action), theme.label);
     Line::from(vec![gap.into(), key(KeyAction::PreviousTab), title, key(KeyAction::NextTab)])
 }
 
 fn other_tab(context: &Context, tab: Tab, form: TabForm, gap: &str) -> Line<'static> {
-    let key = context.key(KeyContext::Page, tab.action());
+    let key = context.first_key(KeyContext::Page, tab.key_action());
     // The key that goes back leads to the overview, too.
     let hides_key =
         form == TabForm::WithoutKeys || (form == TabForm::Tight && tab == Tab::Overview);

@@ -60,8 +60,8 @@ impl App {
         let previous = self.pointer.clicked_at.replace(Instant::now());
         let is_double = previous.is_some_and(|previous| previous.elapsed() < DOUBLE_CLICK);
         match target {
-            Target::Key(KeyAction::Accept) if is_double => {}
-            Target::Key(action) => self.press(action),
+            Target::Press(KeyAction::Accept) if is_double => {}
+            Target::Press(action) => self.press(action),
             Target::Tab(tab) => self.browse_to(tab),
             target => self.click(target),
         }

@@ -34,7 +34,7 @@ impl Tab {
         }
     }
 
-    pub fn action(self) -> KeyAction {
+    pub(crate) fn key_action(self) -> KeyAction {
         match self {
             Self::Overview => KeyAction::Page(PageName::Overview),
             Self::Live => KeyAction::Page(PageName::Live),
@@ -47,7 +47,10 @@ impl Tab {
         }
     }
 
-    pub fn of(action: KeyAction) -> Option<Self> {
-        Self::OF_CLUSTER.into_iter().chain(Self::ABOVE_CLUSTERS).find(|tab| tab.action() == action)
+    pub(crate) fn opened_by(action: KeyAction) -> Option<Self> {
+        Self::OF_CLUSTER
+            .into_iter()
+            .chain(Self::ABOVE_CLUSTERS)
+            .find(|tab| tab.key_action() == action)
     }
 }

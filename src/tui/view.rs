@@ -17,7 +17,7 @@ use super::tab::Tab;
 pub use super::task::Task;
 use super::{Options, Theme};
 use crate::config::column::{self, Column};
-use crate::config::keymap::{KeyAction, KeyContext};
+use crate::config::keymap::{KeyAction, KeyContext, released};
 use crate::control::recording::FinalLogs;
 use crate::control::worker::{AppState, ClusterState, Command, cluster_flag};
 use crate::control::worker::{Review, Reviews};
@@ -222,7 +222,7 @@ impl<'a> Context<'a> {
     }
 
     /// Returns the first key of an action, as the screen shows it.
-    pub fn key(&self, context: KeyContext, action: KeyAction) -> String {
+    pub(crate) fn first_key(&self, context: KeyContext, action: KeyAction) -> String {
         self.options.keymap.first_key(context, action).unwrap_or_default()
     }
 }
@@ -361,7 +361,10 @@ impl From<Command> for Effect {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target {
     /// A key hint or a button.
-    Key(KeyAction),
+    #[expect(private_interfaces, reason = "other programs cannot name this variant")]
+    Press(KeyAction),
+    /// What the library released instead of `Press`. The program does not use it.
+    Key(released::KeyAction),
     Tab(Tab),
     /// A row, by the id of what it shows.
     Row(u64),

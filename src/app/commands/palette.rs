@@ -178,13 +178,13 @@ fn only_in_shell(what: &str) -> CommandError {
 fn page_action(command: &CliCommand) -> Option<KeyAction> {
     use CliCommand as C;
     Some(match command {
-        C::Status(_) => Tab::Overview.action(),
-        C::Top(_) => Tab::Live.action(),
+        C::Status(_) => Tab::Overview.key_action(),
+        C::Top(_) => Tab::Live.key_action(),
         C::Logs(args) if args.name.is_none() && args.on.is_empty() && args.grep.is_none() => {
-            Tab::Logs.action()
+            Tab::Logs.key_action()
         }
-        C::History(_) => Tab::Events.action(),
-        C::Cost(_) => Tab::Why.action(),
+        C::History(_) => Tab::Events.key_action(),
+        C::Cost(_) => Tab::Why.key_action(),
         C::Ssh(args) if args.name.is_none() => KeyAction::Ssh,
         C::Up(_) => KeyAction::Operate(KeyOperation::Up),
         C::Down(args) if args.name.is_none() => KeyAction::Operate(KeyOperation::Down),

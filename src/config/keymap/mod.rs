@@ -5,7 +5,7 @@
 mod action;
 mod key;
 mod overrides;
-mod released;
+pub(crate) mod released;
 mod table;
 
 use std::borrow::Cow;

@@ -82,7 +82,7 @@ impl KeyAction {
         clippy::match_wildcard_for_single_variants,
         reason = "a new action needs no change here"
     )]
-    fn describing(action: New) -> Option<Self> {
+    pub(crate) fn describing(action: New) -> Option<Self> {
         let released = match action {
             New::Operate(KeyOperation::Up) => Self::Operate("up"),
             New::Operate(KeyOperation::Down) => Self::Operate("down"),

@@ -73,7 +73,7 @@ impl App {
             // Only what is in front can be clicked. A click beside a list closes it.
             context.targets.borrow_mut().clear();
             if overlay.key_context() != KeyContext::Dialog {
-                context.target(area, Target::Key(KeyAction::Back));
+                context.target(area, Target::Press(KeyAction::Back));
             }
             overlay.draw(frame, body, &context);
             keys = overlay.key_context();

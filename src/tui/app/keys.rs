@@ -115,7 +115,7 @@ impl App {
             }
 
             KeyAction::Page(_) | KeyAction::Logs => {
-                if let Some(tab) = Tab::of(action) {
+                if let Some(tab) = Tab::opened_by(action) {
                     self.toggle_tab(tab);
                 }
                 Vec::new()

@@ -199,7 +199,7 @@ impl App {
     }
 
     /// Returns what the current page sees.
-    pub(crate) fn context(&self) -> Context<'_> {
+    pub fn context(&self) -> Context<'_> {
         self.shared.context(self.page().map_or("", |page| &page.filter))
     }
 

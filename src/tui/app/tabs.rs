@@ -36,7 +36,7 @@ impl App {
         let exists = |tab: &Tab| match tab {
             Tab::Clusters => !context.state.clusters.is_empty(),
             Tab::Account => context.state.account.is_some(),
-            _ => context.cluster.group.is_none() || !tab.action().needs_configuration(),
+            _ => context.cluster.group.is_none() || !tab.key_action().needs_configuration(),
         };
         let level = if Tab::OF_CLUSTER.contains(&tab) {
             &Tab::OF_CLUSTER[..]

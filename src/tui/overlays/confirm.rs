@@ -296,7 +296,7 @@ impl Confirm {
         let theme = context.theme();
         let buttons_from_right = match self.button() {
             Some(label) => {
-                let key = context.key(KeyContext::Dialog, KeyAction::Accept);
+                let key = context.first_key(KeyContext::Dialog, KeyAction::Accept);
                 let accept = format!("{} ({key})", capitalize(label));
                 vec![(KeyAction::Accept, accept), (KeyAction::Back, "Cancel".to_owned())]
             }
@@ -318,7 +318,7 @@ impl Confirm {
             let span =
                 if is_selected { Span::styled(text, theme.selected).bold() } else { text.bold() };
             frame.render_widget(span, place);
-            context.target(place, Target::Key(action));
+            context.target(place, Target::Press(action));
             right = place.x.saturating_sub(1);
         }
     }

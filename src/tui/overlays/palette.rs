@@ -83,7 +83,7 @@ fn key_entry(action: KeyAction, line: &str, context: &Context) -> Option<ListEnt
     }
 
     Some(ListEntry::new(binding.description, keymap.format_keys(binding), move || {
-        if Tab::of(action).is_some() {
+        if Tab::opened_by(action).is_some() {
             // The key of a tab would close that tab if it were open.
             vec![Effect::Home, Effect::Press(action)]
         } else {

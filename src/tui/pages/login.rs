@@ -59,7 +59,7 @@ impl View for LoginPage {
     }
 
     fn handle_key(&mut self, action: KeyAction, _context: &Context) -> Option<Vec<Effect>> {
-        (action == KeyAction::Open || action == self.tab.action())
+        (action == KeyAction::Open || action == self.tab.key_action())
             .then(|| vec![Effect::OpenTab(self.tab)])
     }
 
@@ -70,7 +70,7 @@ impl View for LoginPage {
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let question = self.question(context);
         let shown = self.describe_tab(context);
-        let key = context.key(KeyContext::Page, KeyAction::Open);
+        let key = context.first_key(KeyContext::Page, KeyAction::Open);
         let button = Span::styled(format!(" Log in ({key}) "), context.theme().selected);
         let lines =
             [question.bold().into(), Line::default(), shown.into(), Line::default(), button.into()];
@@ -80,6 +80,6 @@ impl View for LoginPage {
         let height = u16::try_from(lines.len()).unwrap_or(u16::MAX);
         let area = area.centered(Constraint::Length(TEXT_WIDTH), Constraint::Length(height));
         frame.render_widget(Paragraph::new(lines).centered(), area);
-        context.target(area.rows().next_back().unwrap_or_default(), Target::Key(KeyAction::Open));
+        context.target(area.rows().next_back().unwrap_or_default(), Target::Press(KeyAction::Open));
     }
 }

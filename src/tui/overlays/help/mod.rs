@@ -104,9 +104,9 @@ fn column_count(area: Rect, column_width: u16) -> u16 {
 
 fn summary_panel(context: &Context) -> Block<'static> {
     let theme = context.theme();
-    let palette_key = context.key(KeyContext::Page, KeyAction::Palette);
+    let palette_key = context.first_key(KeyContext::Page, KeyAction::Palette);
     let palette = format!("{palette_key} finds every action by its name");
-    let down_key = context.key(KeyContext::List, KeyAction::Down);
+    let down_key = context.first_key(KeyContext::List, KeyAction::Down);
     let more = format!(" {down_key}: all keys and symbols ");
 
     boxed_panel(theme, "Help".bold())

@@ -141,7 +141,7 @@ fn available_actions(context: &Context, actions: &[KeyAction]) -> Vec<KeyAction>
 /// Returns `None` if none of the actions has a key.
 fn key_row(context: &Context, actions: &[KeyAction], label: &str) -> Option<Line<'static>> {
     let keys: Vec<String> =
-        actions.iter().map(|action| context.key(KeyContext::Page, *action)).collect();
+        actions.iter().map(|action| context.first_key(KeyContext::Page, *action)).collect();
     if keys.iter().all(String::is_empty) {
         return None;
     }

@@ -152,7 +152,7 @@ impl DropletPage {
         if context.live.is_none() {
             let hint = format!(
                 " {}: programs and logs, over SSH ",
-                context.key(KeyContext::Page, KeyAction::Page(PageName::Live))
+                context.first_key(KeyContext::Page, KeyAction::Page(PageName::Live))
             );
             block = block.title_bottom(Line::styled(hint, theme.label).right_aligned());
         }

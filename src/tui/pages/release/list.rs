@@ -36,7 +36,7 @@ impl Comparison<'_> {
         if Deployment::is_rollback_advisable(seen)
             && Deployment::undo(seen)?.version().image == image
         {
-            let key = self.context.key(KeyContext::Page, KeyAction::RollBack);
+            let key = self.context.first_key(KeyContext::Page, KeyAction::RollBack);
             return Some(format!("{key} rolls back to it"));
         }
 

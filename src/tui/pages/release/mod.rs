@@ -429,7 +429,7 @@ fn snapshot_lines(context: &Context) -> Vec<Line<'static>> {
 
 /// Draws what a release would be compared with, and what could be released.
 fn draw_before_first(frame: &mut Frame, area: Rect, context: &Context) {
-    let key = context.key(KeyContext::Page, KeyAction::NewRelease);
+    let key = context.first_key(KeyContext::Page, KeyAction::NewRelease);
     let how = format!(
         "Press {key} to try a snapshot on one new droplet. If it works, it replaces all clones."
     );
