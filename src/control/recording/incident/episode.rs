@@ -43,6 +43,8 @@ pub enum EpisodeKind {
         metric: Metric,
         peak: Sample,
         is_serious: bool,
+        /// The time between its start and its end for which samples are missing.
+        unmeasured_s: i64,
     },
     Symptom(Symptom),
     Release(RecordedRelease),
@@ -60,6 +62,10 @@ impl Episode {
             EpisodeKind::Harm { metric, peak, .. } if metric == wanted => Some(peak),
             _ => None,
         }
+    }
+
+    pub fn unmeasured_s(&self) -> i64 {
+        if let EpisodeKind::Harm { unmeasured_s, .. } = self.kind { unmeasured_s } else { 0 }
     }
 
     /// Returns true if it is known from health checks, whose results arrive late.

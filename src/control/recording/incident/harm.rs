@@ -132,13 +132,23 @@ fn episodes(
             Ending::Unknown
         };
 
+        let unmeasured_s = (indexes.start + 1..indexes.end)
+            .filter(|index| !follows_directly(*index))
+            .map(|index| samples[index].at.as_second() - samples[index - 1].at.as_second() - step_s)
+            .sum();
+
         episodes.push(Episode {
             start,
             is_start_seen: follows_directly(indexes.start),
             end,
             ending,
             droplet: None,
-            kind: EpisodeKind::Harm { metric, peak, is_serious: is_serious(run, [start, end]) },
+            kind: EpisodeKind::Harm {
+                metric,
+                peak,
+                is_serious: is_serious(run, [start, end]),
+                unmeasured_s,
+            },
         });
     }
     episodes

@@ -52,13 +52,14 @@ pub fn length(seconds: i64) -> String {
 }
 
 pub fn total_s(episodes: &[&Episode]) -> i64 {
-    episodes.iter().map(|episode| episode.end - episode.start).sum()
+    episodes.iter().map(|episode| episode.end - episode.start - episode.unmeasured_s()).sum()
 }
 
 /// Says how long some episodes lasted together, as far as that is known.
 pub fn for_how_long(episodes: &[&Episode]) -> String {
-    let is_exact =
-        episodes.iter().all(|episode| episode.is_start_seen && episode.ending != Ending::Unknown);
+    let is_exact = episodes.iter().all(|episode| {
+        episode.is_start_seen && episode.ending != Ending::Unknown && episode.unmeasured_s() == 0
+    });
     let bound = if is_exact { "" } else { "at least " };
     let so_far = if episodes.iter().any(|episode| episode.ending == Ending::Ongoing) {
         " so far"
@@ -140,7 +141,11 @@ pub fn what_happened(evidence: &Evidence, episodes: &[&Episode]) -> Option<Phras
     let text = match &episodes.first()?.kind {
         EpisodeKind::Harm { .. } => return None,
         EpisodeKind::Symptom(symptom) => return describe_symptom(evidence, symptom, episodes),
-        EpisodeKind::FailedOperation(kind) => format!("a {} failed", kind.name.to_lowercase()),
+        EpisodeKind::FailedOperation(kind) => {
+            let name = kind.name.to_lowercase();
+            let article = if name.starts_with(['a', 'e', 'i', 'o', 'u']) { "an" } else { "a" };
+            format!("{article} {name} failed")
+        }
         EpisodeKind::Release(release) if release.result == ReleaseResult::RolledBack => {
             format!("someone rolled back to {}", release.in_use)
         }

@@ -54,7 +54,7 @@ fn start_of_harm(episode: &Episode) -> Option<IncidentStep> {
         EpisodeKind::Harm { metric: Metric::Errors, peak, .. } => {
             format!("Errors {started}, and peaked at {}", percent(peak.value))
         }
-        EpisodeKind::Harm { metric, peak, is_serious: true } => {
+        EpisodeKind::Harm { metric, peak, is_serious: true, .. } => {
             format!("Slow responses {started}, and peaked at {}", metric.format(peak.value))
         }
         _ => return None,
