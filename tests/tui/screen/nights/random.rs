@@ -224,7 +224,7 @@ impl Run {
                 Trouble::Unhealthy => world.set_unhealthy(event.droplet, starts),
                 Trouble::Crash if starts => _ = world.power_off(event.droplet),
                 Trouble::Crash => _ = world.power_on(event.droplet),
-                Trouble::Deletion if starts => self.truth.delete_by_hand(event.droplet, world),
+                Trouble::Deletion if starts => self.truth.delete_by_hand(at, event.droplet, world),
                 _ => {}
             }
         });
@@ -361,7 +361,9 @@ async fn the_checker_finds_false_sentences_and_missing_incidents() {
 
 #[test]
 fn headlines_are_true_on_random_nights() {
-    check_nights(sample(40, 0..120));
+    // Twice, no response comes for a part of a slowdown. Then a clone lives for less than a tick.
+    let rare = [1615, 1841, 1872];
+    check_nights(sample(41, (0..120).chain(rare)));
 }
 
 #[test]

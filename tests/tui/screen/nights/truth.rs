@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dropscale::simulator::World;
+use dropscale::simulator::{Droplet, World};
 
 /// The truth is noted this often.
 pub const TICK_S: i64 = 20;
@@ -67,11 +67,7 @@ impl Truth {
         }
         for droplet in world.droplets() {
             let id = droplet.id;
-            self.names.entry(id).or_insert_with(|| droplet.name.clone());
-            if let Some(image) = world.images().iter().find(|it| it.id == droplet.image) {
-                self.versions.entry(id).or_insert_with(|| image.name.clone());
-            }
-
+            self.note_identity(droplet, world);
             self.note(at, Fact::Exists(id));
             if droplet.status() == "off" {
                 self.note(at, Fact::Off(id));
@@ -84,7 +80,20 @@ impl Truth {
         }
     }
 
-    pub fn delete_by_hand(&mut self, id: u64, world: &mut World) {
+    fn note_identity(&mut self, droplet: &Droplet, world: &World) {
+        self.names.entry(droplet.id).or_insert_with(|| droplet.name.clone());
+        if let Some(image) = world.images().iter().find(|it| it.id == droplet.image) {
+            self.versions.entry(droplet.id).or_insert_with(|| image.name.clone());
+        }
+    }
+
+    pub fn delete_by_hand(&mut self, at: i64, id: u64, world: &mut World) {
+        // The droplet may have been created since the last tick.
+        if let Ok(droplet) = world.droplet(id) {
+            self.note_identity(droplet, world);
+            self.facts.entry(Fact::Exists(id)).or_insert_with(|| vec![[at, at]]);
+        }
+
         // If its removal has started, dropscale may take the credit.
         if world
             .droplet(id)
