@@ -1,10 +1,10 @@
 //! The loop of the service on a cluster of workers.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use dropscale::cluster::{DropletId, Health, Nonce};
+use dropscale::cluster::{DropletId, Health, Nonce, Problem};
 use dropscale::hook::{HookCall, HookError, Hooks};
 use dropscale::scaling::{Change, Operation, Selection};
 use dropscale::simulator::{SimulatedCloud, World};
@@ -47,6 +47,10 @@ fn cloud(bench: &Bench, time: Duration) -> Arc<SimulatedCloud> {
 }
 
 fn serve(bench: &Bench, check_time: Duration) -> Handle {
+    serve_on(cloud(bench, check_time), bench)
+}
+
+fn serve_on(cloud: Arc<SimulatedCloud>, bench: &Bench) -> Handle {
     let cluster = ClusterSetup {
         spec: Arc::clone(&bench.spec),
         policy: Arc::clone(&bench.policy),
@@ -54,7 +58,7 @@ fn serve(bench: &Bench, check_time: Duration) -> Handle {
     };
     let count = AtomicU64::new(1000);
     let nonces = Arc::new(move || Nonce::new(count.fetch_add(1, Ordering::Relaxed)));
-    start(cloud(bench, check_time), Setup::new(vec![cluster], nonces))
+    start(cloud, Setup::new(vec![cluster], nonces))
 }
 
 async fn until(service: &mut Handle, is_reached: impl Fn(&ClusterState) -> bool) -> ClusterState {
@@ -149,4 +153,44 @@ async fn the_log_names_the_workers_that_fill_the_maximum() {
         has_logged("web002 takes up room until it has finished its jobs"),
     )
     .await;
+}
+
+/// Hooks that take several refreshes to find out that the check cannot run.
+#[derive(Debug, Default)]
+struct LateRefusal {
+    is_repaired: AtomicBool,
+}
+
+impl Hooks for LateRefusal {
+    fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
+        let works = call.words[0] != "check" || self.is_repaired.load(Ordering::Relaxed);
+        Box::pin(async move {
+            if works {
+                return Ok("20".to_owned());
+            }
+            sleep(Duration::from_secs(127)).await;
+            Err(HookError::CannotRun("no such file".to_owned()))
+        })
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_check_that_cannot_run_is_reported_until_it_runs() {
+    let bench = workers(2, &format!("{BACKLOG}\nmin = 3"));
+    let hooks = Arc::new(LateRefusal::default());
+    let cloud = SimulatedCloud::new(bench.world.clone(), Arc::new(bench.clock));
+    let mut service = serve_on(Arc::new(cloud.with_hooks(hooks.clone())), &bench);
+    let is_reported = |cluster: &ClusterState| {
+        let mut problems = cluster.observation.iter().flat_map(|seen| &seen.problems);
+        problems.any(|problem| matches!(problem, Problem::CheckCannotRun { .. }))
+    };
+
+    until(&mut service, is_reported).await;
+    for _ in 0..20 {
+        sleep(MINUTE / 4).await;
+        assert!(is_reported(&service.state.borrow().clusters[0]));
+    }
+
+    hooks.is_repaired.store(true, Ordering::Relaxed);
+    until(&mut service, |cluster| !is_reported(cluster)).await;
 }

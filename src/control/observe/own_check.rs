@@ -123,6 +123,8 @@ pub(super) struct OwnChecks {
     on_fault: OnFault,
     running: BTreeSet<DropletId>,
     contacts: BTreeMap<DropletId, Contact>,
+    /// Why the last check of a droplet said nothing about its health.
+    without_verdict: BTreeMap<DropletId, String>,
     places: Arc<Semaphore>,
 }
 
@@ -134,6 +136,7 @@ impl Default for OwnChecks {
             on_fault: OnFault::Report,
             running: BTreeSet::new(),
             contacts: BTreeMap::new(),
+            without_verdict: BTreeMap::new(),
             places: Arc::new(Semaphore::new(PARALLEL_CHECKS)),
         }
     }
@@ -237,14 +240,17 @@ impl ClusterObserver {
             .collect();
         self.start_due_checks(&checked, observation.at);
         let results = self.own_checks.wait_for_results().await;
-        let problem = self.record_checks(results);
+        self.record_checks(results);
 
         let ids: BTreeSet<DropletId> = checked.iter().map(|member| member.droplet.id).collect();
         self.own_checks.contacts.retain(|id, _| ids.contains(id));
+        self.own_checks.without_verdict.retain(|id, _| ids.contains(id));
         self.health
             .retain(|id, last| ids.contains(id) && elapsed(last.at, observation.at) <= MAX_AGE);
 
-        observation.problems.extend(problem);
+        if let Some(error) = self.own_checks.without_verdict.values().next() {
+            observation.problems.push(Problem::CheckCannotRun { error: error.clone() });
+        }
         self.fill_in_health(observation);
     }
 
@@ -269,16 +275,15 @@ impl ClusterObserver {
         must_confirm_failure || elapsed(last.at, now) >= self.spec.timing.poll / 2
     }
 
-    /// Stores results as the health of their droplets. Returns the problem if a check could not be
-    /// started.
-    fn record_checks(&mut self, results: Vec<CheckResult>) -> Option<Problem> {
-        let mut problem = None;
+    /// Stores results as the health of their droplets, or as the reason why it is unknown.
+    fn record_checks(&mut self, results: Vec<CheckResult>) {
         for result in results {
             let last = self.health.remove(&result.droplet);
             if let Some(error) = result.reason_for_no_verdict() {
-                problem.get_or_insert(Problem::CheckCannotRun { error });
+                self.own_checks.without_verdict.insert(result.droplet, error);
                 continue;
             }
+            self.own_checks.without_verdict.remove(&result.droplet);
 
             let was_unhealthy = last.is_some_and(|last| last.health == Health::Unhealthy);
             if !was_unhealthy && let Some(error) = &result.error {
@@ -286,6 +291,5 @@ impl ClusterObserver {
             }
             self.health.insert(result.droplet, result.health_after(last));
         }
-        problem
     }
 }
