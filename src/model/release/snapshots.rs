@@ -236,7 +236,7 @@ impl SnapshotUses {
             let has_prefix = tag.prefix == Some(&spec.clone_prefix);
             match tag.value {
                 TagValue::Release(release) => {
-                    let is_ours = has_prefix && base.is_none_or(|base| base.droplet.has_tag(text));
+                    let is_ours = has_prefix && base.is_some_and(|base| base.droplet.has_tag(text));
                     if !is_ours {
                         images.extend([release.in_use.image, release.other.image]);
                     }

@@ -174,6 +174,37 @@ fn cost_and_doctor_name_what_unneeded_snapshots_cost() {
 }
 
 #[test]
+fn without_the_base_droplet_the_release_of_another_cluster_still_needs_its_snapshots() {
+    let site = Site::new(1, "");
+    let [shared, previous, current] = ["x", "y", "z"].map(|name| add_taken(&site, name));
+    let base = site.api.id("base");
+    let clone = site.api.id("web001");
+    let size = "s-1vcpu-2gb";
+    let record = |id: u32, image: u64| {
+        let number = 2 * id;
+        format!(
+            "dropscale-deploy:web:1780000000:{id}:{number}:1780000000:release:{image}:{size}\
+             :::::3::ci"
+        )
+    };
+    site.api.world.with(|world| {
+        let release =
+            format!("dropscale-release:web:6:accepted:{current}:{size}:{previous}:{size}");
+        for tag in [record(1, shared), record(2, previous), record(3, current), release] {
+            world.create_tag(&tag).unwrap();
+            world.tag_droplet(&tag, clone).unwrap();
+        }
+        world.delete_by_hand(base);
+    });
+    let unneeded = || site.start("cost").end().document["unneeded_snapshots"]["count"].clone();
+    assert_eq!(unneeded(), 1);
+
+    let other = format!("dropscale-release:web:2:accepted:7:{size}:{shared}:{size}");
+    site.api.world.with(|world| world.create_tag(&other).unwrap());
+    assert_eq!(unneeded(), 0);
+}
+
+#[test]
 fn the_interface_deletes_what_it_has_named_before_it_asked() {
     let site = Site::new(1, KEEP_ONE);
     for name in ["old", "newer"] {
