@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::Mutex;
 
+use super::cluster_flags::ClusterFlags;
 use super::console::{Console, safe};
 use super::exit::{Exit, Failure};
 use super::lookup::AccountListing;
@@ -34,6 +35,8 @@ pub struct Unconfigured {
     pub client: Arc<Client>,
     /// Whether the configuration has clusters after all.
     pub hides_clusters: bool,
+    /// What a suggested command needs to reach this account.
+    pub command_flags: ClusterFlags,
 }
 
 impl Unconfigured {
@@ -48,7 +51,8 @@ impl Unconfigured {
         };
         let token = config::token(&global.flags, environment).map_err(explain_token_error)?;
         let (client, _) = connect(&config, token, &global.flags, environment, console)?;
-        Ok(Some(Self { config, client, hides_clusters: false }))
+        let command_flags = ClusterFlags::with_cluster(global, None);
+        Ok(Some(Self { config, client, hides_clusters: false, command_flags }))
     }
 
     /// Opens the account without its clusters, whether or not any are configured.
@@ -67,13 +71,19 @@ impl Unconfigured {
 
         let token = config::token(flags, environment)?;
         let (client, _) = connect(&config, token, flags, environment, console)?;
-        Ok(Self { config, client, hides_clusters })
+        let command_flags = ClusterFlags::with_cluster(global, None);
+        Ok(Self { config, client, hides_clusters, command_flags })
     }
 
     /// Returns the account of a session, without its clusters.
     pub fn beside(session: &Session) -> Self {
         let config = Config { clusters: Vec::new(), chosen: None, ..session.config.clone() };
-        Self { config, client: Arc::clone(&session.client), hides_clusters: true }
+        Self {
+            config,
+            client: Arc::clone(&session.client),
+            hides_clusters: true,
+            command_flags: session.command_flags.clone(),
+        }
     }
 
     /// Lists the account, and warns of what cannot be read.
@@ -263,7 +273,8 @@ impl WatchedGroup {
 
     /// Returns the command that makes a cluster of it.
     pub async fn init_command(&self) -> Option<String> {
-        self.known.lock().await.resources.init_command(&self.group, None)
+        let command = self.known.lock().await.resources.init_command(&self.group, None)?;
+        Some(format!("{command}{}", self.account.command_flags))
     }
 }
 

@@ -41,6 +41,18 @@ fn all_shows_what_is_shown_without_a_configuration() {
 }
 
 #[test]
+fn the_advice_to_set_up_a_cluster_keeps_the_account() {
+    let site = account(ManualClock::starting_at(1_780_000_000));
+    let flag = format!("--api-url {}", site.api.url);
+    site.run(&format!("status {flag} -o text"), 0).says(&format!("`dropscale init {flag}`"));
+
+    let status = format!("status --cluster shop-lb {flag}");
+    let init = format!("dropscale init --droplet shop000 {flag}");
+    site.run(&format!("{status} -o text"), 0).says(&format!("`{init}`"));
+    assert_eq!(site.run(&status, 0).document["init"], init);
+}
+
+#[test]
 fn an_earlier_month_comes_from_its_invoice() {
     // 2026-05-28, and then 2026-06-02.
     let clock = ManualClock::starting_at(1_780_000_000);

@@ -99,6 +99,7 @@ async fn describe_account(
     } else {
         " No cluster is configured: `dropscale init` sets one up."
     };
+    let advice = safe(&watched.account.command_flags.complete(advice), style);
     let _ = writeln!(text, "The account has {count}, {cost}.{advice}");
 
     let unread = all.members.iter().filter(|member| !member.is_sampled && !member.is_off()).count();
