@@ -248,6 +248,23 @@ async fn of_two_new_droplets_with_one_name_the_advice_names_the_detached_one() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn of_two_droplets_with_one_name_the_advice_checks_and_removes_the_unhealthy_one() {
+    let bench = cluster(2, "");
+    let id = bench.by_hand("web001", |world, id| {
+        world.set_unhealthy(id, true);
+        world.rename(id, "web002");
+        id
+    });
+    sleep(MINUTE * 10).await;
+
+    let findings = bench.controller().evaluate().await.unwrap().findings;
+    let mut commands = findings.iter().filter_map(|finding| finding.command.as_ref());
+    let check = format!("dropscale run --on {id} -- 'curl");
+    assert!(commands.any(|command| command.starts_with(&check)), "{findings:?}");
+    bench.reports(&format!("or remove it with `dropscale down {id}`")).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn two_short_outages_do_not_end_a_long_wait_for_another_machine() {
     use dropscale::simulator::{ApiError, ApiFault, World};
 

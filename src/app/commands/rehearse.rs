@@ -258,8 +258,10 @@ fn add_remains(failure: Failure, created: &Created) -> Failure {
     let created = created.borrow();
     let Some(CreatedClone { id, name }) = &*created else { return failure };
     let text = failure.message.unwrap_or_default();
-    let command = advice::command(["down", &advice::name_or_id(name, id)]);
-    Failure::new(failure.exit, format!("{text}. To remove the clone after that, run `{command}`"))
+    // Another droplet can have the name by the time that someone runs this.
+    let command = advice::command(["down", &id.to_string()]);
+    let text = format!("{text}. To remove the clone {name} after that, run `{command}`");
+    Failure::new(failure.exit, text)
 }
 
 fn phases(operation: &OperationState) -> impl Iterator<Item = &PhaseState> {

@@ -207,10 +207,7 @@ fn check_health(observation: &Observation) -> Option<Finding> {
     let failure = observation.mass_failure()?;
     let failing =
         observation.members.iter().find(|member| member.is_in_rotation() && !member.serves())?;
-    let command = observation
-        .load_balancer
-        .as_ref()
-        .map(|balancer| balancer.health_check_command(&failing.droplet));
+    let command = observation.health_check_command(&failing.droplet);
     Some(Finding { command, ..Finding::for_cluster(FindingKind::MassFailure(failure)) })
 }
 

@@ -76,7 +76,8 @@ fn check_settled(
         .map(|kind| {
             let is_removable = may_remove && makes_useless(&kind, observation);
             let command = command(&kind, member, observation);
-            Finding { command, ..Finding::for_droplet(kind, droplet, is_removable) }
+            let name = observation.distinct_name(droplet);
+            Finding { name, command, ..Finding::for_droplet(kind, droplet, is_removable) }
         })
         .collect()
 }
@@ -159,7 +160,7 @@ fn command(kind: &FindingKind, member: &Member, observation: &Observation) -> Op
         FindingKind::BaseNotReplaced => {
             command(&FindingKind::Outdated, member, observation)? + " --retire-base"
         }
-        FindingKind::Unhealthy => observation.load_balancer.as_ref()?.health_check_command(droplet),
+        FindingKind::Unhealthy => observation.health_check_command(droplet)?,
         FindingKind::NoMetrics { silent_for: Some(_) } => run("sudo systemctl restart do-agent"),
         FindingKind::NoMetrics { silent_for: None } => run(Droplet::INSTALL_AGENT),
         FindingKind::ForeignOperationTag { tag } => {

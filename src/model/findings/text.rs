@@ -451,6 +451,7 @@ impl FindingGroup<'_> {
         }
         let [only] = self.findings() else { return format!("{solution}, or remove them") };
 
+        // A shared name comes with the ID in brackets, so it is never taken as the argument.
         let clone = match only.droplet {
             Some(id) => advice::name_or_id(&only.name, id),
             None => only.name.clone(),

@@ -47,3 +47,17 @@ fn advice_selects_its_droplet() {
         assert_eq!(follow(&api, &status.to_string(), "power-on")["plan"]["name"], name);
     }
 }
+
+#[test]
+fn advice_removes_the_right_one_of_two_droplets_with_one_name() {
+    let api = Api::new(2, 0.25);
+    let home = tempfile::tempdir().unwrap();
+    let path = quick_config(home.path(), "2s");
+    let id = api.id("web001");
+    api.world.with(|world| world.power_off(id));
+    api.world.with(|world| world.rename(id, "web002"));
+
+    let (_, status, _) = run(&api.url, &["--config", &path, "status"]);
+    let plan = follow(&api, &status.to_string(), "down").to_string();
+    assert!(plan.contains(&format!("droplets/{id}")), "{plan}");
+}

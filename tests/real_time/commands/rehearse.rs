@@ -238,10 +238,12 @@ fn after_a_signal_it_names_the_command_that_removes_the_clone() {
     let output = child.wait_with_output().unwrap();
     let err = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(1), "{err}");
-    let remove =
-        format!("To remove the clone after that, run `dropscale down web002 --config {config}`");
+    let id = api.id("web002").to_string();
+    let remove = format!(
+        "To remove the clone web002 after that, run `dropscale down {id} --config {config}`"
+    );
     assert!(err.contains(&remove), "{err}");
-    let removal = program(home.path(), &api.url, &["down", "web002", "--yes", "--config", &config])
+    let removal = program(home.path(), &api.url, &["down", &id, "--yes", "--config", &config])
         .output()
         .unwrap();
     assert!(removal.status.success(), "{}", String::from_utf8_lossy(&removal.stdout));

@@ -129,7 +129,7 @@ impl SetupPlan {
 
     fn health_warning(&self, balancer: &LoadBalancer) -> String {
         let base = &self.proposal.base;
-        let command = balancer.health_check_command(base);
+        let command = balancer.health_check_command_among(base, self.proposal.others.iter());
         format!(
             "{} is not reported as healthy. It gets requests only if `{command}` shows a 2xx \
              status",

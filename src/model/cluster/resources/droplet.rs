@@ -214,17 +214,14 @@ impl Droplet {
         format!("ssh root@{} '{command}'", self.public_ip().unwrap_or(&self.name))
     }
 
-    /// Like [`Self::ssh_command`], with the user and the address of the configuration.
-    pub(crate) fn run_command(&self, command: &str) -> String {
-        advice::command(["run", "--on", &advice::name_or_id(&self.name, self.id), "--", command])
+    /// Returns true if another one of those droplets has the same name.
+    pub(crate) fn shares_name<'a>(&self, mut droplets: impl Iterator<Item = &'a Self>) -> bool {
+        droplets.any(|other| other.name == self.name && other.id != self.id)
     }
 
     /// Returns the argument that selects this droplet among those, whose names need not be unique.
-    pub(crate) fn argument_among<'a>(
-        &self,
-        mut droplets: impl Iterator<Item = &'a Self>,
-    ) -> String {
-        if droplets.any(|other| other.name == self.name && other.id != self.id) {
+    pub(crate) fn argument_among<'a>(&self, droplets: impl Iterator<Item = &'a Self>) -> String {
+        if self.shares_name(droplets) {
             return self.id.to_string();
         }
         advice::name_or_id(&self.name, self.id)

@@ -5,6 +5,7 @@ use std::fmt;
 use serde::Serialize;
 
 use crate::model::cluster::{Droplet, DropletId, DropletStatus};
+use crate::util::advice;
 
 /// The most droplets that a load balancer can list by id. More need a tag.
 pub const MAX_MEMBERS_BY_ID: usize = 10;
@@ -115,6 +116,15 @@ impl LoadBalancer {
     /// Returns the command that makes its health check on a droplet. The check arrives on the
     /// private address and without a `Host` header, which only HTTP/1.0 allows.
     pub fn health_check_command(&self, droplet: &Droplet) -> String {
+        self.health_check_command_among(droplet, std::iter::empty())
+    }
+
+    /// Like [`Self::health_check_command`], for a droplet whose name one of those may have too.
+    pub(crate) fn health_check_command_among<'a>(
+        &self,
+        droplet: &Droplet,
+        droplets: impl Iterator<Item = &'a Droplet>,
+    ) -> String {
         let private = droplet.addresses.iter().find(|address| !address.public);
         let address = private.map_or("PRIVATE_IP", |address| &address.ip);
         let curl = |flags: &str, url: &str| {
@@ -130,7 +140,7 @@ impl LoadBalancer {
             Some(check) => curl("-i", &check.url(address)),
             None => curl("-i", &format!("http://{address}/")),
         };
-        droplet.run_command(&command)
+        advice::command(["run", "--on", &droplet.argument_among(droplets), "--", &command])
     }
 
     /// Returns true if it has no region. Its targets can be other load balancers instead of
