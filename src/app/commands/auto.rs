@@ -18,13 +18,14 @@ pub async fn run(session: &Session, console: Console) -> Result<Exit, Failure> {
     let evaluation = controller.evaluate().await?;
     let run = AutoRun::new(evaluation, controller, session, console).await?;
     console.show(|| run.document(session), || run.text(session, console))?;
-    Ok(run.exit_code())
+    Ok(run.exit)
 }
 
 /// An evaluation and its result.
 struct AutoRun {
     evaluation: Evaluation,
     result: AutoResult,
+    exit: Exit,
 }
 
 impl AutoRun {
@@ -37,7 +38,12 @@ impl AutoRun {
     ) -> Result<Self, Failure> {
         if let Some(refusal) = Refusal::from_flags(session.config.read_only, session.dry_run) {
             let result = AutoResult::plan(&evaluation, session.spec(), refusal);
-            return Ok(Self { evaluation, result });
+            let exit = match &result {
+                AutoResult::NoChange => status::exit_code(&evaluation.observation),
+                AutoResult::Refused(refusal) => Failure::from(refusal.clone()).exit,
+                AutoResult::Planned(..) | AutoResult::Operation(_) => Exit::Done,
+            };
+            return Ok(Self { evaluation, result, exit });
         }
 
         let mut operator = Operator::new(controller, session, console)?;
@@ -46,20 +52,12 @@ impl AutoRun {
         let mut operations =
             operator.pursue(&evaluation.goal(), Some(&evaluation.observation), stopped).await?;
 
-        let result = match operations.pop() {
-            Some(operation) => AutoResult::Operation(Box::new(operation)),
-            None => AutoResult::NoChange,
+        let Some(operation) = operations.pop() else {
+            let exit = status::exit_code(&evaluation.observation);
+            return Ok(Self { evaluation, result: AutoResult::NoChange, exit });
         };
-        Ok(Self { evaluation, result })
-    }
-
-    fn exit_code(&self) -> Exit {
-        match &self.result {
-            AutoResult::NoChange => status::exit_code(&self.evaluation.observation),
-            AutoResult::Planned(..) => Exit::Done,
-            AutoResult::Operation(operation) => scale::exit_code(operation),
-            AutoResult::Refused(refusal) => Failure::from(refusal.clone()).exit,
-        }
+        let exit = operator.exit_code(&operation);
+        Ok(Self { evaluation, result: AutoResult::Operation(Box::new(operation)), exit })
     }
 
     fn document(&self, session: &Session) -> Value {

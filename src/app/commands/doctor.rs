@@ -157,7 +157,10 @@ async fn repair(
         || document(&remaining, &operations),
         || format!("\n{results}Now:\n{}", report(&remaining, session, console.style)),
     )?;
-    Ok(exit_code(&remaining))
+    match exit_code(&remaining) {
+        Exit::Failed => Ok(operator.failure_code()),
+        exit => Ok(exit),
+    }
 }
 
 async fn send_notifications(

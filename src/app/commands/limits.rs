@@ -8,7 +8,7 @@ use serde_json::json;
 use super::find::note_meaning;
 use super::operator::Operator;
 use super::pause::report;
-use super::scale::{CONFIRMED, Preview, exit_code, result};
+use super::scale::{CONFIRMED, Preview, result};
 use super::text::next_limits;
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
@@ -67,7 +67,7 @@ pub async fn run(args: &LimitsArgs, session: &Session, console: Console) -> Resu
         || json::operation(&state),
         || session.command_flags.complete(&result(&state, console.style)),
     )?;
-    Ok(exit_code(&state))
+    Ok(operator.exit_code(&state))
 }
 
 /// Returns the limits that the arguments ask for. A limit that they do not name stays as it is.

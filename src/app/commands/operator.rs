@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::scale::{exit_code, outcome, reporter};
+use super::scale::{is_done, outcome, reporter};
 use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
@@ -34,6 +34,8 @@ pub struct Operator<'a> {
     pub created: watch::Sender<Option<CreatedClone>>,
     /// The cluster as it was last known.
     observation: Option<Arc<Observation>>,
+    /// Whether the last operation has failed because of the token.
+    was_denied: bool,
     prints_phases: bool,
     session: &'a Session,
     console: Console,
@@ -51,6 +53,7 @@ impl<'a> Operator<'a> {
             signals: Signals::listen()?,
             created: watch::Sender::new(None),
             observation: None,
+            was_denied: false,
             prints_phases: true,
             session,
             console,
@@ -90,7 +93,7 @@ impl<'a> Operator<'a> {
         state: &mut OperationState,
         clones: Vec<DropletId>,
     ) -> Result<(), Failure> {
-        if exit_code(state) != Exit::Done {
+        if !is_done(state) {
             return Ok(());
         }
 
@@ -105,11 +108,11 @@ impl<'a> Operator<'a> {
 
     /// Waits until queue workers have finished their jobs and are deleted.
     async fn finish_removal(&mut self, state: &mut OperationState) -> Result<(), Failure> {
-        let has_started_well = state.outcome.as_ref().is_some_and(Outcome::is_done);
+        let has_started_well = is_done(state);
         let queue_workers = state.droplets().collect();
         let advice = "After Ctrl-C, autoscaling or `dropscale doctor --fix` continues";
         let has_continued_here = self.finish(state, queue_workers, advice, STOPPED_REMOVAL).await?;
-        if has_continued_here && exit_code(state) == Exit::Failed {
+        if has_continued_here && matches!(state.outcome, Some(Outcome::Failed(_)) | None) {
             // The outcome already describes that failure.
             return Ok(());
         }
@@ -141,7 +144,7 @@ impl<'a> Operator<'a> {
                 let text = format!(
                     "cannot finish an earlier operation, so nothing else was started: {why}"
                 );
-                Err(Failure::new(exit_code(&recovery), text))
+                Err(Failure::new(self.exit_code(&recovery), text))
             }
             _ => Err(Failure::new(Exit::Failed, stopped)),
         }
@@ -213,6 +216,7 @@ impl<'a> Operator<'a> {
             .with_observation(known.cloned());
         let ended = self.signals.guard(Box::pin(work(&mut driver)), &stop, console).await;
         self.observation = driver.observation.take();
+        self.was_denied = driver.denial.is_some();
         drop(driver);
 
         session.flush_journal(console);
@@ -220,7 +224,21 @@ impl<'a> Operator<'a> {
         for error in self.controller.drain_errors() {
             console.warn(&safe(error, console.style));
         }
-        ended?.map_err(|error| driver_failure(error, stopped))
+        ended?.map_err(|error| driver_failure(error, stopped, self.failure_code()))
+    }
+
+    /// Returns the exit code for the operation that has run last.
+    pub fn exit_code(&self, last: &OperationState) -> Exit {
+        match last.outcome {
+            Some(Outcome::Done(_)) => Exit::Done,
+            Some(Outcome::Refused(_)) => Exit::Refused,
+            Some(Outcome::Failed(_)) | None => self.failure_code(),
+        }
+    }
+
+    /// Returns the exit code of a command that fails because of its last operation.
+    pub fn failure_code(&self) -> Exit {
+        if self.was_denied { Exit::Unauthorized } else { Exit::Failed }
     }
 
     /// Returns the cluster as the last goal has left it.
@@ -265,7 +283,7 @@ fn first_created_clone(state: &OperationState) -> Option<CreatedClone> {
         .find_map(|clone| Some(CreatedClone { id: clone.droplet?, name: clone.name.clone()? }))
 }
 
-fn driver_failure(error: DriverError, stopped: &str) -> Failure {
+fn driver_failure(error: DriverError, stopped: &str, failure_code: Exit) -> Failure {
     match error {
         DriverError::Stopped | DriverError::Interrupted => Failure::new(Exit::Failed, stopped),
         DriverError::Abandoned => Failure::new(Exit::Failed, ABANDONED),
@@ -274,7 +292,7 @@ fn driver_failure(error: DriverError, stopped: &str) -> Failure {
             other => Failure::new(Exit::Failed, other.to_string()),
         },
         DriverError::GaveUp(why) => Failure::new(
-            Exit::Failed,
+            failure_code,
             format!("giving up: {why}. Later, run `dropscale doctor --fix`"),
         ),
         DriverError::Unauthorized(error) => Failure::new(

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::find::note_meaning;
 use super::operator::Operator;
-use super::scale::{CONFIRMED, exit_code, outcome};
+use super::scale::{CONFIRMED, outcome};
 use super::text;
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
@@ -95,18 +95,10 @@ async fn run(
 
     let mut operator = Operator::new(session.controller(), session, console)?.without_progress();
     let state = operator.run(Operation::requested(plan.change), &observation.into()).await?;
-    let exit = match exit_code(&state) {
-        Exit::Done => return report(message, console),
-        // The result of an operation is only a text, so the client has to tell whether the token
-        // was the cause.
-        Exit::Failed
-            if !operator.signals.was_received && session.client.was_last_write_denied() =>
-        {
-            Exit::Unauthorized
-        }
-        exit => exit,
-    };
-    Err(Failure::new(exit, outcome(&state)))
+    match operator.exit_code(&state) {
+        Exit::Done => report(message, console),
+        exit => Err(Failure::new(exit, outcome(&state))),
+    }
 }
 
 /// In a dry run, shows the requests and returns true. Otherwise the changes have to be made.

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::operator::{CreatedClone, Operator};
-use super::scale::{CONFIRMED, Preview, exit_code, outcome};
+use super::scale::{CONFIRMED, Preview, is_done, outcome};
 use super::text::{TextTable, plain};
 use crate::app::program::Stream;
 use crate::app::program::console::{Console, Style};
@@ -43,6 +43,8 @@ struct Rehearsal {
     operations: Vec<OperationState>,
     creation: Option<DropletAction>,
     is_removed: bool,
+    /// The exit code if an operation has failed.
+    failure_code: Exit,
 }
 
 struct RehearsalReport {
@@ -104,7 +106,7 @@ pub async fn run(
 /// the report.
 fn conclude(rehearsal: &Rehearsal, created: &Created, session: &Session, console: Console) -> Exit {
     let Some(failed) = rehearsal.failed_operation() else { return Exit::Done };
-    let mut failure = Failure::new(Exit::Failed, outcome(failed));
+    let mut failure = Failure::new(rehearsal.failure_code, outcome(failed));
     if !rehearsal.is_removed {
         failure = add_remains(failure, created);
     }
@@ -153,9 +155,10 @@ async fn rehearse(
 ) -> Result<Rehearsal, Failure> {
     let added = operator.scale(Operation::requested(Change::Up(1)), evaluation).await?;
     let Some(id) = added.droplet() else {
-        return Err(Failure::new(exit_code(&added), outcome(&added)));
+        return Err(Failure::new(operator.exit_code(&added), outcome(&added)));
     };
-    let was_added = exit_code(&added) == Exit::Done;
+    let was_added = is_done(&added);
+    let addition_code = operator.failure_code();
 
     if was_added && let Some(meter) = meter {
         console.progress("Measuring how stale reads can be");
@@ -182,7 +185,8 @@ async fn rehearse(
     if was_added && let Some(meter) = meter {
         unless_interrupted(operator, meter.finish()).await;
     }
-    Ok(Rehearsal { operations, creation, is_removed })
+    let failure_code = if was_added { operator.failure_code() } else { addition_code };
+    Ok(Rehearsal { operations, creation, is_removed, failure_code })
 }
 
 /// Removes the clone. One that was never seen gets some time to appear.
@@ -284,7 +288,7 @@ impl Rehearsal {
     }
 
     fn has_added_clone(&self) -> bool {
-        self.operations.first().is_some_and(|addition| exit_code(addition) == Exit::Done)
+        self.operations.first().is_some_and(is_done)
     }
 }
 
@@ -297,7 +301,7 @@ impl RehearsalReport {
     ) -> Self {
         let failed = rehearsal.failed_operation();
         let failed_in = match failed {
-            Some(operation) if exit_code(operation) != Exit::Done => last_phase(operation),
+            Some(operation) if !is_done(operation) => last_phase(operation),
             _ => None,
         };
         let snapshot = evaluation.observation.snapshot.as_ref();

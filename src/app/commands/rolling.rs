@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use futures::FutureExt;
 
 use super::operator::Operator;
-use super::scale::{CONFIRMED, exit_code, outcome};
+use super::scale::{CONFIRMED, is_done, outcome};
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
@@ -115,8 +115,9 @@ impl<'a> RollingCommand<'a> {
                 wait_for_turn(&mut operator, batch).await?;
             }
             if let Some(problem) = run_batch(&mut operator, batch).await? {
+                let failure = Failure::new(operator.failure_code(), problem);
                 operator.recover_once().await?;
-                return Err(Failure::new(Exit::Failed, problem));
+                return Err(failure);
             }
         }
         Ok(())
@@ -148,7 +149,7 @@ async fn run_batch(
         return Ok(Some(INTERRUPTED.to_owned()));
     }
     if let Some(last) = operations.last()
-        && exit_code(last) != Exit::Done
+        && !is_done(last)
         && !last.was_refused_at_start()
     {
         return Ok(Some(outcome(last).to_owned()));

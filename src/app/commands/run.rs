@@ -199,11 +199,17 @@ fn note_new_clones(
 fn report(
     droplets: &[&Droplet],
     results: &[DropletResult<'_>],
-    failure: Option<String>,
+    failure: Option<Failure>,
     session: Option<&Session>,
     console: Console,
 ) -> Result<Exit, Failure> {
     let success = failure.is_none() && results.iter().all(|run| run.result.exit == Ok(0));
+    let exit = match &failure {
+        Some(Failure { exit: Exit::Unauthorized, .. }) => Exit::Unauthorized,
+        _ if success => Exit::Done,
+        _ => Exit::Failed,
+    };
+
     let has_run_on = |id| results.iter().any(|run| run.droplet.id == id);
     let skipped: Vec<&Droplet> =
         droplets.iter().copied().filter(|droplet| !has_run_on(droplet.id)).collect();
@@ -215,7 +221,7 @@ fn report(
         document["not_run"] = skipped.iter().map(|droplet| json!(escape(&droplet.name))).collect();
         let _ = writeln!(text, "{}: not run", names(&skipped));
     }
-    if let Some(why) = failure
+    if let Some(why) = failure.and_then(|failure| failure.message)
         && let Some(session) = session
     {
         let why = session.command_flags.complete(&escape(&why));
@@ -224,7 +230,7 @@ fn report(
     }
 
     console.show(|| document, || text)?;
-    Ok(if success { Exit::Done } else { Exit::Failed })
+    Ok(exit)
 }
 
 /// Returns the results of a rolling command, and why it has stopped early.
@@ -234,7 +240,7 @@ async fn roll<'a>(
     limit: Duration,
     ssh: &Ssh,
     console: Console,
-) -> Result<(Vec<DropletResult<'a>>, Option<String>), Failure> {
+) -> Result<(Vec<DropletResult<'a>>, Option<Failure>), Failure> {
     check_logins(droplets, limit, ssh, console).await?;
     let end = Box::pin(rolling.run()).await;
 
@@ -247,7 +253,7 @@ async fn roll<'a>(
     match end {
         Ok(()) => Ok((results, None)),
         Err(failure) if results.is_empty() => Err(failure),
-        Err(failure) => Ok((results, failure.message)),
+        Err(failure) => Ok((results, Some(failure))),
     }
 }
 

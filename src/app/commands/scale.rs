@@ -297,8 +297,8 @@ pub async fn execute(
     let shortfall = plan.limit.as_ref().map(|limit| limit.explain(&evaluation.observation));
     let operation =
         Operation { shortfall: shortfall.clone(), ..Operation::requested(plan.change.clone()) };
-    let mut state =
-        Operator::new(controller, session, console)?.scale(operation, evaluation).await?;
+    let mut operator = Operator::new(controller, session, console)?;
+    let mut state = operator.scale(operation, evaluation).await?;
 
     state.outcome = state.outcome.map(|outcome| outcome.short_of(shortfall.as_deref()));
     if let Some(Outcome::Done(text) | Outcome::Refused(text) | Outcome::Failed(text)) =
@@ -307,7 +307,7 @@ pub async fn execute(
         *text = session.command_flags.complete(text);
     }
     console.show(|| json::operation(&state), || result(&state, console.style))?;
-    Ok(exit_code(&state))
+    Ok(operator.exit_code(&state))
 }
 
 impl Preview {
@@ -400,13 +400,8 @@ fn is_bookkeeping(state: &OperationState, clone: &CloneProgress) -> bool {
     state.kind.id() == Kind::Deploy || (is_step && (is_locking || clone.name.is_none()))
 }
 
-/// The exit code for the result of an operation.
-pub fn exit_code(state: &OperationState) -> Exit {
-    match state.outcome {
-        Some(Outcome::Done(_)) => Exit::Done,
-        Some(Outcome::Refused(_)) => Exit::Refused,
-        Some(Outcome::Failed(_)) | None => Exit::Failed,
-    }
+pub fn is_done(state: &OperationState) -> bool {
+    state.outcome.as_ref().is_some_and(Outcome::is_done)
 }
 
 /// The text of the result of an operation.

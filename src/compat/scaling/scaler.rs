@@ -43,7 +43,7 @@ impl<C: Cloud> Scaler<C> {
         operation: program::Operation,
         report: Reporter,
     ) -> OperationState {
-        self.0.run(observer.0, operation, report).await
+        self.0.run(observer.0, operation, report).await.state
     }
 
     /// Interrupts the running operation. It releases its lock and leaves its tags, so that any

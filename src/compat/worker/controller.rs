@@ -101,7 +101,7 @@ impl<C: Cloud> Controller<C> {
         report: Reporter,
         stop: impl Future<Output = ()>,
     ) -> OperationState {
-        cancelled_by(stop, |stop| self.0.runner().run(operation.into(), report, stop)).await
+        cancelled_by(stop, |stop| self.0.runner().run(operation.into(), report, stop)).await.state
     }
 
     /// Does what autoscaling does after an evaluation: tells other machines about it, deletes

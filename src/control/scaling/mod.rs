@@ -38,7 +38,7 @@ pub use operations::{
 };
 pub use plan::{Plan, PlanOptions, PlannedDroplet, PlannedDroplets};
 pub use progress::{CloneProgress, OperationState, Outcome, Phase, PhaseState};
-pub(crate) use result::OperationError;
+pub(crate) use result::{OperationEnd, OperationError};
 pub(crate) use run::OutputRecorder;
 pub use run::Reporter;
 pub(crate) use run::lease::Lease;

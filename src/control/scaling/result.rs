@@ -1,6 +1,6 @@
 //! The results of an operation: one for each droplet, and their summary.
 
-use super::Outcome;
+use super::{OperationState, Outcome};
 use crate::io::cloud::CloudError;
 use crate::model::cluster::FailureClass;
 use crate::model::policy::Refusal;
@@ -24,12 +24,14 @@ pub(crate) enum OperationError {
         class: FailureClass,
         /// What failed and what remains, as a clause without a full stop at the end.
         text: String,
+        /// The error of the request that has failed, if that was the cause.
+        cause: Option<Box<CloudError>>,
     },
 }
 
 impl OperationError {
     pub fn failed(class: FailureClass, text: impl Into<String>) -> Self {
-        Self::Failed { class, text: text.into() }
+        Self::Failed { class, text: text.into(), cause: None }
     }
 
     pub(super) fn has_class(&self, wanted: FailureClass) -> bool {
@@ -42,11 +44,25 @@ impl OperationError {
 
     /// Adds what remains, as another sentence.
     pub fn and(self, rest: &str) -> Self {
+        let text = format!("{}. {rest}", self.text());
         match self {
-            Self::Refused(refusal) => {
-                Self::failed(FailureClass::Changed, format!("{refusal}. {rest}"))
-            }
-            Self::Failed { class, text } => Self::failed(class, format!("{text}. {rest}")),
+            Self::Refused(_) => Self::failed(FailureClass::Changed, text),
+            Self::Failed { class, cause, .. } => Self::Failed { class, text, cause },
+        }
+    }
+
+    /// Takes over the cause of a related failure, unless it has one of its own.
+    pub(super) fn with_cause_of(mut self, other: &Self) -> Self {
+        if let Self::Failed { cause: cause @ None, .. } = &mut self {
+            *cause = other.cause().cloned().map(Box::new);
+        }
+        self
+    }
+
+    fn cause(&self) -> Option<&CloudError> {
+        match self {
+            Self::Refused(_) => None,
+            Self::Failed { cause, .. } => cause.as_deref(),
         }
     }
 
@@ -66,7 +82,11 @@ impl From<Refusal> for OperationError {
 
 impl From<CloudError> for OperationError {
     fn from(error: CloudError) -> Self {
-        Self::Failed { class: error.failure_class(), text: error.explain() }
+        Self::Failed {
+            class: error.failure_class(),
+            text: error.explain(),
+            cause: Some(Box::new(error)),
+        }
     }
 }
 
@@ -155,6 +175,19 @@ impl Done {
 
 /// The result of the work on one droplet.
 pub(super) type DropletResult = Result<Done, OperationError>;
+
+/// An operation that has ended, with the cause that its released state has no field for.
+pub(crate) struct OperationEnd {
+    pub state: OperationState,
+    /// Set if it has failed because the token is invalid or may not make a request.
+    pub denial: Option<CloudError>,
+}
+
+/// Returns the first error that the token has caused.
+pub(super) fn find_denial(results: &[DropletResult]) -> Option<CloudError> {
+    let errors = results.iter().filter_map(|result| result.as_ref().err());
+    errors.filter_map(OperationError::cause).find(|cause| cause.is_unauthorized()).cloned()
+}
 
 /// The result for a droplet or for an operation on several droplets: it is done only if everything
 /// is.

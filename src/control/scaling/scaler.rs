@@ -7,7 +7,8 @@ use futures::future::BoxFuture;
 use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
 
 use super::result::{
-    Done, DropletResult, HOW_TO_FINISH, HOW_TO_PUT_BACK, OperationError, summarize,
+    Done, DropletResult, HOW_TO_FINISH, HOW_TO_PUT_BACK, OperationEnd, OperationError, find_denial,
+    summarize,
 };
 use super::run::{BackoffScope, OutputRecorder, Reader, Reporter, Run, lock};
 use super::{CloneProgress, Operation, OperationState};
@@ -49,7 +50,7 @@ impl ClusterScaler {
         observer: ClusterObserver,
         operation: Operation,
         report: Reporter,
-    ) -> BoxFuture<'_, OperationState> {
+    ) -> BoxFuture<'_, OperationEnd> {
         Box::pin(async move {
             let run = self.start(observer, operation, report);
             let results = self.supervise(&run).await;
@@ -134,7 +135,7 @@ impl ClusterScaler {
     /// Ends an operation: deletes marker and scaling record if it changed nothing, releases the
     /// lock, and reports the outcome. It waits for no late response, since the program may have to
     /// stop.
-    async fn finish(&self, run: &Run, results: Vec<DropletResult>) -> OperationState {
+    async fn finish(&self, run: &Run, results: Vec<DropletResult>) -> OperationEnd {
         let has_changed_nothing = lock(&run.leftovers).is_empty();
         if has_changed_nothing {
             if let Some(marker) = run.marker.get() {
@@ -151,7 +152,7 @@ impl ClusterScaler {
         if is_visible && let Some(lease) = run.lease.get() {
             lease.release().await;
         }
-        run.end(summarize(&results))
+        OperationEnd { state: run.end(summarize(&results)), denial: find_denial(&results) }
     }
 }
 

@@ -7,7 +7,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::control::journal::Journal;
 use crate::control::observe::ClusterObserver;
-use crate::control::scaling::{ClusterScaler, Nonces, Operation, OperationState, Reporter};
+use crate::control::scaling::{ClusterScaler, Nonces, Operation, OperationEnd, Reporter};
 use crate::io::cloud::{DynCloud, RecentRequests};
 use crate::model::cluster::ClusterSpec;
 use crate::model::policy::Policy;
@@ -38,12 +38,12 @@ impl OperationRunner {
 
     /// Runs an operation until it ends. When `stop` is cancelled, it releases its lock and ends,
     /// and any controller can finish it.
-    pub fn run(
+    pub(crate) fn run(
         self,
         operation: Operation,
         report: Reporter,
         stop: CancellationToken,
-    ) -> BoxFuture<'static, OperationState> {
+    ) -> BoxFuture<'static, OperationEnd> {
         Box::pin(async move {
             let recent = RecentRequests::default();
             let cloud = self.cloud.with_log(&recent);
@@ -55,7 +55,7 @@ impl OperationRunner {
             let mut running = scaler.run(observer, operation, report);
             tokio::select! {
                 biased;
-                state = &mut running => state,
+                end = &mut running => end,
                 () = stop.cancelled() => {
                     scaler.stop();
                     running.await

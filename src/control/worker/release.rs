@@ -121,7 +121,10 @@ impl Driver<'_> {
         if let Some(Outcome::Failed(text)) = outcome {
             // The caller reports what the failure has left behind.
             self.read_droplets().await?;
-            return Err(ReleaseError::Blocked(text));
+            return Err(match self.denial.take() {
+                Some(error) => ReleaseError::Unauthorized(error),
+                None => ReleaseError::Blocked(text),
+            });
         }
         Ok(())
     }

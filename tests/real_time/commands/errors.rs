@@ -3,7 +3,7 @@
 use dropscale::simulator::{ApiError, ApiFault};
 use serde_json::{Value, json};
 
-use super::{program, run};
+use super::{program, quick, run};
 use crate::simulated_api::{Api, scenario};
 
 #[test]
@@ -35,16 +35,49 @@ fn a_missing_scope_is_exit_code_4_and_named() {
 }
 
 #[test]
-fn a_pause_with_a_token_that_only_reads_is_exit_code_4() {
-    let mut scenario = scenario(1, 0.25);
+fn a_token_that_only_reads_is_exit_code_4_for_every_operation() {
+    let mut scenario = scenario(2, 8.0);
     let scopes =
         dropscale::doctor::SCOPES.split_whitespace().filter(|scope| scope.ends_with(":read"));
     scenario.account.scopes = Some(scopes.map(str::to_owned).collect());
-    let (code, document, _) = run(&Api::of(&scenario).url, &["pause", "1h"]);
-    assert!(
-        code == 4 && document["error"].as_str().unwrap().contains("lacks the scope"),
-        "{code} {document}"
-    );
+    let api = Api::of(&scenario);
+
+    for line in [
+        "up --yes",
+        "down --yes",
+        "scale +1 --yes",
+        "detach web001 --yes",
+        "reboot web001 --yes",
+        "limits --min 2 --until 1h",
+        "pause 1h",
+        "deploy --renew --yes",
+        "auto",
+        "doctor --rehearse --yes",
+    ] {
+        let arguments: Vec<&str> = line.split(' ').collect();
+        let (code, document, _) = quick(&api, &arguments);
+        assert_eq!(code, 4, "{line}: {document}");
+        assert!(document.to_string().contains("lacks the scope"), "{line}: {document}");
+    }
+}
+
+#[test]
+fn a_scope_that_is_missed_halfway_is_exit_code_4() {
+    for (missing, line) in [
+        ("droplet:create", "up --yes"),
+        ("droplet:create", "deploy --renew --yes"),
+        ("droplet:delete", "down --yes"),
+        ("droplet:update", "reboot web001 --yes"),
+        ("tag:create", "reboot --all --yes"),
+    ] {
+        let mut scenario = scenario(2, 0.25);
+        let scopes = dropscale::doctor::SCOPES.split_whitespace().filter(|scope| *scope != missing);
+        scenario.account.scopes = Some(scopes.map(str::to_owned).collect());
+
+        let arguments: Vec<&str> = line.split(' ').collect();
+        let (code, document, _) = quick(&Api::of(&scenario), &arguments);
+        assert_eq!(code, 4, "{line}: {document}");
+    }
 }
 
 #[test]

@@ -36,7 +36,7 @@ pub async fn run(
     let reboot =
         async |driver: &mut Driver<'_>| driver.reboot_series(&mut series, args.method()).await;
     let failure = match operator.drive(None, "interrupted", reboot).await {
-        Ok(()) => failed_operation(&series),
+        Ok(()) => failed_operation(&series, &operator),
         Err(failure) => Some(failure),
     };
 
@@ -98,7 +98,7 @@ fn plan(
     Ok(plan)
 }
 
-fn failed_operation(series: &RebootSeries) -> Option<Failure> {
+fn failed_operation(series: &RebootSeries, operator: &Operator<'_>) -> Option<Failure> {
     let state = series.failed.as_ref()?;
     let outcome = scale::outcome(state);
     let text = if state.kind.id().is_recovery() {
@@ -106,7 +106,7 @@ fn failed_operation(series: &RebootSeries) -> Option<Failure> {
     } else {
         format!("stopped at {}: {outcome}", series.waiting.front()?.name)
     };
-    Some(Failure::new(scale::exit_code(state), text))
+    Some(Failure::new(operator.exit_code(state), text))
 }
 
 fn describe_skipped(series: &RebootSeries) -> Option<String> {

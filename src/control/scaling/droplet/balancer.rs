@@ -228,8 +228,8 @@ pub async fn attach_again(
 
     match attached {
         Ok(()) => wait_until_listed(work, balancer, id).await,
-        Err(OperationError::Failed { class: FailureClass::Refused, text }) => {
-            Err(OperationError::failed(FailureClass::Attach, text))
+        Err(OperationError::Failed { class: FailureClass::Refused, text, cause }) => {
+            Err(OperationError::Failed { class: FailureClass::Attach, text, cause })
         }
         Err(stop) => Err(stop),
     }

@@ -81,7 +81,7 @@ pub async fn bring_into_service(
     match undo_addition(work, clone).await {
         Ok(_) if stop.is_refusal() => Err(stop),
         Ok(undone) => Err(stop.and(&undone.text())),
-        Err(undo_error) => Err(stop.and(&undo_error.text())),
+        Err(undo_error) => Err(stop.and(&undo_error.text()).with_cause_of(&undo_error)),
     }
 }
 
@@ -245,10 +245,10 @@ pub async fn undo_addition(work: &DropletWork<'_>, clone: &TaggedClone) -> Dropl
             clone.delete_pending_tag(work).await;
             Done::new(&clone.name, KEPT).and(Some(refusal.to_string()))
         }
-        Err(OperationError::Failed { class, text }) => {
+        Err(OperationError::Failed { class, text, cause }) => {
             let text =
                 format!("{} (droplet {}) could not be removed: {text}", clone.name, clone.id);
-            return Err(OperationError::failed(class, text).and(HOW_TO_FINISH));
+            return Err(OperationError::Failed { class, text, cause }.and(HOW_TO_FINISH));
         }
     };
     work.set_leftover(None);

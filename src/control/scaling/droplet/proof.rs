@@ -39,7 +39,8 @@ pub async fn wait_for_proof(
                 return Err(unproven(droplet, &cause));
             }
             Err(error) if is_last || !error.is_transient() => {
-                return Err(unproven(droplet, &format!("its health could not be read ({error})")));
+                let cause = format!("its health could not be read ({error})");
+                return Err(unproven(droplet, &cause).with_cause_of(&error.into()));
             }
             Ok(_) | Err(_) => work.wait(health_interval(timing)).await?,
         }

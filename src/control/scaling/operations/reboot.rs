@@ -213,17 +213,20 @@ async fn reboot_in_service(
         return match rebooting::bring_back(work, droplet, Comeback::Unchanged).await {
             Ok(_) if stop.is_refusal() => Err(stop),
             Ok(back) => Err(stop.and(&back.text())),
-            Err(_) => Err(stop.and(HOW_TO_PUT_BACK)),
+            Err(error) => Err(stop.and(HOW_TO_PUT_BACK).with_cause_of(&error)),
         };
     }
 
     let comeback = Comeback::Booted(REBOOTED, results);
-    let problem = match rebooting::bring_back(work, droplet, comeback).await {
-        Ok(done) if done.is(REBOOTED) => return Ok(done),
-        Ok(left_alone) => left_alone.text(),
-        Err(stop) => stop.text(),
-    };
-    Err(OperationError::failed(FailureClass::Changed, format!("the reboot has ended. {problem}")))
+    match rebooting::bring_back(work, droplet, comeback).await {
+        Ok(done) if done.is(REBOOTED) => Ok(done),
+        Ok(left_alone) => Err(failure_after_reboot(&left_alone.text())),
+        Err(stop) => Err(failure_after_reboot(&stop.text()).with_cause_of(&stop)),
+    }
+}
+
+fn failure_after_reboot(problem: &str) -> OperationError {
+    OperationError::failed(FailureClass::Changed, format!("the reboot has ended. {problem}"))
 }
 
 async fn take_out_and_reboot(

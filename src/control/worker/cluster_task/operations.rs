@@ -75,7 +75,7 @@ impl ClusterTask<'_> {
         let runner = self.runner.fork();
         let shared = Arc::clone(&self.shared);
         async move {
-            let state = runner.run(operation, report, shared.stopped.clone()).await;
+            let state = runner.run(operation, report, shared.stopped.clone()).await.state;
             drop(shared);
             state
         }

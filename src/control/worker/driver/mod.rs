@@ -23,7 +23,7 @@ use super::ClusterController;
 use crate::control::next::{
     Attempts, BlockReason, Delay, Goal, Next, NextOperation, Situation, next,
 };
-use crate::control::scaling::{OperationState, Outcome, Reporter};
+use crate::control::scaling::{OperationEnd, OperationState, Outcome, Reporter};
 use crate::io::cloud::CloudError;
 use crate::model::cluster::{Nonce, Observation};
 use crate::model::policy::Refusal;
@@ -67,6 +67,8 @@ pub(crate) struct Driver<'a> {
     stop: CancellationToken,
     /// The cluster as it was last known.
     pub observation: Option<Arc<Observation>>,
+    /// Set if the last operation has failed because of the token.
+    pub denial: Option<CloudError>,
     /// Whether nothing has happened since the cluster was read.
     is_current: bool,
     attempts: Attempts,
@@ -109,6 +111,7 @@ impl<'a> Driver<'a> {
             report,
             stop,
             observation: None,
+            denial: None,
             is_current: false,
             attempts: Attempts::default(),
             own_lock: None,
@@ -274,7 +277,8 @@ impl<'a> Driver<'a> {
         }
         unless_stopped(&self.stop.clone(), Box::pin(self.prepare(goal, due, observation))).await?;
 
-        let state = self.run_unless_abandoned(due).await?;
+        let OperationEnd { state, denial } = self.run_unless_abandoned(due).await?;
+        self.denial = denial;
         let ends_goal = goal.is_ended_by(&due.operation, &state);
         let outcome = state.outcome.clone();
         self.own_lock = Some(state.nonce.clone());
@@ -291,6 +295,13 @@ impl<'a> Driver<'a> {
         };
         self.report_step(goal, &outcome, is_last_step);
 
+        // A release would repeat the step in vain.
+        if matches!(goal, Goal::Release(_))
+            && let Some(error) = self.denial.clone()
+        {
+            return Err(DriverError::Unauthorized(error));
+        }
+
         match outcome {
             Outcome::Done(_) => self.stalled_since = None,
             Outcome::Refused(_) | Outcome::Failed(_) if ends_goal => {}
@@ -305,7 +316,7 @@ impl<'a> Driver<'a> {
     async fn run_unless_abandoned(
         &mut self,
         due: &NextOperation,
-    ) -> Result<OperationState, DriverError> {
+    ) -> Result<OperationEnd, DriverError> {
         let runner = self.controller.runner();
         let running =
             runner.run(due.operation.clone(), Arc::clone(&self.report), self.stop.clone());
@@ -313,7 +324,7 @@ impl<'a> Driver<'a> {
 
         tokio::select! {
             biased;
-            state = running => Ok(state),
+            end = running => Ok(end),
             () = overdue => Err(DriverError::Abandoned),
         }
     }

@@ -1,7 +1,6 @@
 //! Sends requests within the rate limits, retries them, and logs them. All clones of a client share
 //! one connection.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -42,7 +41,6 @@ pub struct Connection {
     rate_limiter: Arc<Mutex<RateLimiter>>,
     patience: Arc<Mutex<Option<Patience>>>,
     recent: RecentRequests,
-    was_last_write_denied: Arc<AtomicBool>,
     pub writes: broadcast::Sender<AcceptedWrite>,
 }
 
@@ -76,7 +74,6 @@ impl Connection {
             ))),
             patience: Arc::default(),
             recent: RecentRequests::default(),
-            was_last_write_denied: Arc::default(),
             writes: broadcast::Sender::new(16),
             options,
         })
@@ -88,10 +85,6 @@ impl Connection {
 
     pub fn set_patience(&self, announce: Option<AnnounceWait>) {
         *self.patience() = announce.map(Patience::new);
-    }
-
-    pub fn was_last_write_denied(&self) -> bool {
-        self.was_last_write_denied.load(Ordering::Relaxed)
     }
 
     pub fn api_url(&self) -> &ApiUrl {
@@ -246,8 +239,6 @@ impl Connection {
             return;
         }
 
-        let is_denied = result.as_ref().is_err_and(|failure| failure.error.is_unauthorized());
-        self.was_last_write_denied.store(is_denied, Ordering::Relaxed);
         self.recent.add(sent);
 
         if let Ok(response) = result

@@ -96,11 +96,6 @@ impl Client {
         self.check_scopes([ApiRequest::delete_snapshot(NO_DROPLET)]).await.missing.is_empty()
     }
 
-    /// Returns true if the last change has failed because the token is invalid or may not make it.
-    pub(crate) fn was_last_write_denied(&self) -> bool {
-        self.connection.was_last_write_denied()
-    }
-
     async fn check_scopes(&self, requests: impl IntoIterator<Item = ApiRequest>) -> ScopeCheck {
         let requests: Vec<ApiRequest> = requests.into_iter().collect();
         let results =
