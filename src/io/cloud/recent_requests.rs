@@ -20,6 +20,16 @@ pub struct SentRequest {
     pub id: Option<String>,
 }
 
+impl SentRequest {
+    /// Returns the tag that it has put on a droplet, if it was such a request and has succeeded.
+    pub(crate) fn attached_tag(&self) -> Option<&str> {
+        if !matches!(self.status, Some(200..300)) {
+            return None;
+        }
+        self.request.strip_prefix("POST /v2/tags/")?.strip_suffix("/resources")
+    }
+}
+
 /// The last requests. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct RecentRequests(Arc<Mutex<VecDeque<SentRequest>>>);

@@ -12,8 +12,10 @@ use crate::app::commands::text::{Cell, colored, plain};
 use crate::app::program::console::{Ink, Style, safe};
 use crate::control::journal::{Record, RecordKind};
 use crate::control::scaling::{Kind, Phase};
-use crate::io::cloud::{ActionStatus, DropletAction};
-use crate::model::cluster::{ScalingRecord, elapsed, format_duration};
+use crate::io::cloud::{ActionStatus, DropletAction, SentRequest};
+use crate::model::cluster::{
+    ReleaseState, ScalingRecord, Tag, TagValue, Version, elapsed, format_duration,
+};
 use crate::model::release::PastRelease;
 use crate::util::sort::Sort;
 use crate::util::text::fit_name;
@@ -31,6 +33,8 @@ struct RecordedOperation<'a> {
     phases: BTreeMap<u64, &'a str>,
     /// The droplets whose deletion it has requested.
     deleted: BTreeSet<u64>,
+    /// The version that it has rejected, as a step of a release.
+    rejected: Option<Version>,
     /// The end of its last part.
     ended_at: Timestamp,
     /// How many queue workers it has left to finish their jobs, as far as the journal knows.
@@ -69,9 +73,25 @@ impl RecordedOperation<'_> {
     }
 
     fn only_gives_verdict_on(&self, release: &PastRelease) -> bool {
-        let text = self.last.text.as_deref().unwrap_or_default();
-        self.phases.is_empty() && release.record.has_failed() && text.contains(&release.reason())
+        let has_rejected_it = self.rejected.as_ref() == Some(&release.record.version);
+        self.phases.is_empty() && release.record.has_failed() && has_rejected_it
     }
+}
+
+/// Returns the version whose rejection a step has written to the base droplet.
+fn rejected_version(record: &Record) -> Option<Version> {
+    if record.operation_kind() != Kind::Replace {
+        return None;
+    }
+
+    for tag in record.requests.iter().filter_map(SentRequest::attached_tag).filter_map(Tag::parse) {
+        if let TagValue::Release(release) = tag.value
+            && release.state == ReleaseState::Rejected
+        {
+            return Some(release.other);
+        }
+    }
+    None
 }
 
 /// Returns the operations of the journal, oldest first.
@@ -85,11 +105,15 @@ fn operations(entries: &[HistoryEntry]) -> Vec<RecordedOperation<'_>> {
             last: record,
             phases: BTreeMap::new(),
             deleted: BTreeSet::new(),
+            rejected: None,
             ended_at: record.at,
             draining: 0,
         });
         operation.last = record;
         operation.ended_at = record.at;
+        if let Some(version) = rejected_version(record) {
+            operation.rejected = Some(version);
+        }
 
         let Some(droplet) = record.droplet else { continue };
         if let Some(phase) = &record.phase {
