@@ -269,7 +269,11 @@ impl Client {
         if code == 0 {
             Ok(())
         } else {
-            Err(HookError::Failed { code: Some(code), text: format!("exit code {code}") })
+            Err(HookError::Failed {
+                code: Some(code),
+                text: format!("exit code {code}"),
+                is_silent: false,
+            })
         }
     }
 }

@@ -134,7 +134,11 @@ fn text(operation: &OperationState) -> &str {
 }
 
 fn exit(code: i32) -> HookError {
-    HookError::Failed { code: Some(code), text: "exit code: the secret".to_owned() }
+    HookError::Failed {
+        code: Some(code),
+        text: "exit code: the secret".to_owned(),
+        is_silent: false,
+    }
 }
 
 async fn plan_up(bench: &Bench) -> String {

@@ -65,6 +65,8 @@ pub enum HookError {
         code: Option<i32>,
         /// The exit status, and the last line of its errors.
         text: String,
+        /// Whether it is known to have printed no error.
+        is_silent: bool,
     },
 }
 

@@ -73,7 +73,7 @@ fn check_exit(status: ExitStatus, stderr: &str, has_tilde: bool) -> Result<(), H
     match status.code() {
         Some(0) => Ok(()),
         Some(NOT_EXECUTABLE | NOT_FOUND) => Err(HookError::CannotRun(text)),
-        code => Err(HookError::Failed { code, text }),
+        code => Err(HookError::Failed { code, text, is_silent: stderr.trim().is_empty() }),
     }
 }
 
@@ -248,8 +248,11 @@ mod tests {
     async fn output_is_limited_and_a_background_process_does_not_delay_the_result() {
         assert_eq!(shell("echo 7; sleep 3 &").await.unwrap(), "7\n");
         assert_eq!(shell("yes | head -c 5000000").await.unwrap().len(), MAX_OUTPUT_BYTES);
-        let failed =
-            HookError::Failed { code: Some(3), text: "exit status: 3: no route".to_owned() };
+        let failed = HookError::Failed {
+            code: Some(3),
+            text: "exit status: 3: no route".to_owned(),
+            is_silent: false,
+        };
         assert_eq!(shell("echo first >&2; echo no route >&2; exit 3").await, Err(failed));
         assert!(matches!(shell("no-such-program").await, Err(HookError::CannotRun(_))));
     }

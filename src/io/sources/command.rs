@@ -42,8 +42,7 @@ impl SampleSource for CommandSource {
 impl CommandSource {
     fn explain(&self, error: &HookError) -> SourceError {
         // Without an error message, it may only have found nothing.
-        let is_silent =
-            matches!(error, HookError::Failed { code: Some(1), text } if text.ends_with(": 1"));
+        let is_silent = matches!(error, HookError::Failed { code: Some(1), is_silent: true, .. });
         let advice = if is_silent { format!(". {AT_ZERO}") } else { String::new() };
         SourceError::Failed(format!("{}: {error}{advice}", program_name(&self.words)))
     }
@@ -81,6 +80,8 @@ mod tests {
         assert_eq!(read(&["wc", "-l", "/dev/null"]).await, Ok(0.0));
         assert!(read(&["grep", "-c", "x", "/dev/null"]).await.unwrap_err().ends_with(AT_ZERO));
         assert_eq!(read(&["sh", "-c", "grep -c x /dev/null || [ $? = 1 ]"]).await, Ok(0.0));
+        let error = read(&["sh", "-c", "echo errno: 1 >&2; exit 1"]).await.unwrap_err();
+        assert!(!error.contains(AT_ZERO), "{error}");
         assert!(read(&["echo", "NULL"]).await.unwrap_err().contains("print 0"));
         assert!(
             read(&["echo", "1,234"])

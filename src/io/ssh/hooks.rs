@@ -125,10 +125,13 @@ impl Ssh {
             Ok(code) => Err(HookError::Failed {
                 code: Some(code),
                 text: describe_failure(&format!("exit code {code}"), &stderr),
+                is_silent: false,
             }),
             Err(SshError::Unfinished(_)) => Err(HookError::TimedOut),
             Err(SshError::Connection(_)) => Err(HookError::ConnectionLost),
-            Err(error) => Err(HookError::Failed { code: None, text: error.to_string() }),
+            Err(error) => {
+                Err(HookError::Failed { code: None, text: error.to_string(), is_silent: false })
+            }
         };
         HookEnd { result, stdout, stderr }
     }

@@ -139,7 +139,11 @@ impl Workers {
 
     async fn answer(self, call: HookCall) -> Result<String, HookError> {
         let exit = |code| {
-            Err(HookError::Failed { code: Some(code), text: format!("exit status: {code}") })
+            Err(HookError::Failed {
+                code: Some(code),
+                text: format!("exit status: {code}"),
+                is_silent: false,
+            })
         };
         let id = call
             .variables

@@ -270,6 +270,7 @@ async fn drain(
         return Err(HookError::Failed {
             code: Some(BUSY),
             text: "`clone.prepare` is still running".to_owned(),
+            is_silent: false,
         });
     }
 
