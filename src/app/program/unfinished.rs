@@ -15,7 +15,7 @@ pub fn unfinished(before: &AppState, after: &AppState) -> Vec<String> {
         }
     }
     for (cluster_before, cluster_after) in before.clusters.iter().zip(&after.clusters) {
-        lines.extend(not_started(cluster_before, cluster_after));
+        lines.extend(not_carried_out(cluster_before, cluster_after));
     }
     lines
 }
@@ -45,15 +45,28 @@ fn describe(operation: &OperationState, cluster: &ClusterState, state: &AppState
     format!("Unfinished: {activity} of {}{droplet}{phase}. {advice}", cluster.spec.name)
 }
 
-/// Describes the confirmed operations that were still waiting.
-fn not_started(before: &ClusterState, after: &ClusterState) -> Vec<String> {
+/// Describes the confirmed operations that were still waiting, and a pause that was cut short.
+fn not_carried_out(before: &ClusterState, after: &ClusterState) -> Vec<String> {
     let known = before.events.last();
     let mut lines = Vec::new();
     for event in after.events.iter() {
         // A repeated event keeps its ID, and raises its count.
         let is_new = known.is_none_or(|known| (event.id, event.count) > (known.id, known.count));
-        if is_new && let EventKind::OperationDropped(kind) = event.kind {
-            lines.push(format!("Not started: {} of {}", kind.name.to_lowercase(), after.spec.name));
+        if !is_new {
+            continue;
+        }
+
+        let cluster = &after.spec.name;
+        match &event.kind {
+            EventKind::OperationDropped(kind) => {
+                lines.push(format!("Not started: {} of {cluster}", kind.name.to_lowercase()));
+            }
+            EventKind::OperationEnded { kind, outcome: Outcome::Failed(why), .. }
+                if kind.id().is_of_pause() =>
+            {
+                lines.push(format!("{} of {cluster} failed: {why}", kind.name));
+            }
+            _ => {}
         }
     }
     lines

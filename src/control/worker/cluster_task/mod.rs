@@ -61,7 +61,6 @@ enum ClusterJob {
     FetchedDetail(DropletDetail),
     ReadScalings(Result<Vec<TagSummary>, CloudError>),
     ReadInvoice(Result<Vec<InvoiceItem>, CloudError>),
-    RanBeside(Box<OperationState>),
     TookSnapshot(String, Result<Image, SetupError>),
 }
 
@@ -93,9 +92,11 @@ pub(super) struct ClusterTask<'a> {
     history_range: Duration,
     samples_revision: Option<u64>,
     operation: Option<JoinHandle<OperationState>>,
+    /// Pauses and their ends, which run beside `operation`.
+    beside: JoinSet<OperationState>,
     /// A confirmed release whose snapshot is being taken.
     awaiting_snapshot: Option<ConfirmedRelease>,
-    /// A changed configuration, which waits for the end of the operation.
+    /// A changed configuration, which waits for the end of all operations.
     new_setup: Option<ClusterSetup>,
     reporter: Reporter,
     progress: mpsc::UnboundedReceiver<OperationState>,
@@ -152,6 +153,7 @@ impl<'a> ClusterTask<'a> {
             history_range: range,
             samples_revision: None,
             operation: None,
+            beside: JoinSet::new(),
             awaiting_snapshot: None,
             new_setup: None,
             reporter,
@@ -171,7 +173,7 @@ impl<'a> ClusterTask<'a> {
             if mem::take(&mut self.needs_publish) {
                 self.shared.update(self.index, |published| published.clone_from(&self.state));
             }
-            if self.operation.is_none() && self.new_setup.is_some() {
+            if self.operation.is_none() && self.beside.is_empty() && self.new_setup.is_some() {
                 return self.new_setup;
             }
 
@@ -184,13 +186,15 @@ impl<'a> ClusterTask<'a> {
                 command = self.inbox.commands.recv() => {
                     let Some(command) = command else {
                         self.drop_queued();
-                        self.announce(Autoscaling::Off).await;
+                        let announcement = self.announce(Autoscaling::Off);
+                        tokio::join!(announcement, self.finish_beside());
                         return None;
                     };
                     self.handle_command(command);
                 }
                 Some(progress) = self.progress.recv() => self.handle_progress(progress),
                 Some(result) = operation_end => self.handle_operation_end(result),
+                Some(result) = self.beside.join_next() => self.handle_end_beside(result),
                 Some(job) = self.jobs.join_next() => match job {
                     Ok(job) => self.handle_job(job),
                     Err(error) => resume_crash(error),
@@ -328,10 +332,6 @@ impl<'a> ClusterTask<'a> {
             ClusterJob::ReadInvoice(invoice) => {
                 self.invoice = invoice.ok();
                 self.update_bill();
-            }
-            ClusterJob::RanBeside(operation) => {
-                self.record_end(&operation);
-                self.refresh_soon();
             }
             ClusterJob::TookSnapshot(name, result) => self.handle_snapshot(&name, result),
         }

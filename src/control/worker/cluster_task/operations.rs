@@ -1,18 +1,24 @@
 //! Runs the operations of a cluster, one at a time.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use tokio::task::JoinError;
+use tokio::time::sleep;
 
-use super::{ClusterJob, ClusterTask};
+use super::{ClusterTask, resume_crash};
 use crate::control::next::{BlockReason, Goal, Next, allows_next};
 use crate::control::scaling::{
     Change, ConfirmedRelease, Kind, Operation, OperationKind, OperationState, Outcome, Reporter,
 };
-use crate::control::worker::{ClusterState, Evaluation, EventKind};
+use crate::control::worker::{ClusterState, Evaluation, EventKind, cancelled_by};
 use crate::model::cluster::Observation;
 use crate::model::policy::Refusal;
+
+/// How long a pause may continue after a stop, since no other machine would finish it. The terminal
+/// interface waits only a little longer for the result.
+const PAUSE_GRACE: Duration = Duration::from_millis(600);
 
 impl ClusterTask<'_> {
     /// Runs an operation that the user has confirmed. Finishes an interrupted operation first.
@@ -61,8 +67,33 @@ impl ClusterTask<'_> {
     /// Runs what needs no lock. It does not become the last operation, whose droplets are looked
     /// after without autoscaling, too.
     fn run_beside(&mut self, operation: Operation) {
-        let running = self.run_operation(operation, Arc::new(|_| {}));
-        self.jobs.spawn(async move { ClusterJob::RanBeside(Box::new(running.await)) });
+        let runner = self.runner.fork();
+        let stopped = self.shared.stopped.clone();
+        let overdue = async move {
+            stopped.cancelled().await;
+            sleep(PAUSE_GRACE).await;
+        };
+
+        self.beside.spawn(async move {
+            let run = |stop| runner.run(operation, Arc::new(|_| {}), stop);
+            cancelled_by(overdue, run).await.state
+        });
+    }
+
+    pub(super) fn handle_end_beside(&mut self, result: Result<OperationState, JoinError>) {
+        match result {
+            Ok(operation) => self.record_end(&operation),
+            Err(error) => resume_crash(error),
+        }
+        self.refresh_soon();
+    }
+
+    /// Waits for what runs beside the operation and publishes it, because the control loop ends.
+    pub(super) async fn finish_beside(&mut self) {
+        while let Some(result) = self.beside.join_next().await {
+            self.handle_end_beside(result);
+            self.shared.update(self.index, |published| published.clone_from(&self.state));
+        }
     }
 
     /// Returns the work of an operation. It holds on to the published state, because a stop of the
