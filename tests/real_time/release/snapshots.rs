@@ -179,17 +179,17 @@ fn without_the_base_droplet_the_release_of_another_cluster_still_needs_its_snaps
     let [shared, previous, current] = ["x", "y", "z"].map(|name| add_taken(&site, name));
     let base = site.api.id("base");
     let clone = site.api.id("web001");
-    let size = "s-1vcpu-2gb";
+    let slug = "s-1vcpu-2gb";
     let record = |id: u32, image: u64| {
         let number = 2 * id;
         format!(
-            "dropscale-deploy:web:1780000000:{id}:{number}:1780000000:release:{image}:{size}\
+            "dropscale-deploy:web:1780000000:{id}:{number}:1780000000:release:{image}:{slug}\
              :::::3::ci"
         )
     };
     site.api.world.with(|world| {
         let release =
-            format!("dropscale-release:web:6:accepted:{current}:{size}:{previous}:{size}");
+            format!("dropscale-release:web:6:accepted:{current}:{slug}:{previous}:{slug}");
         for tag in [record(1, shared), record(2, previous), record(3, current), release] {
             world.create_tag(&tag).unwrap();
             world.tag_droplet(&tag, clone).unwrap();
@@ -199,7 +199,7 @@ fn without_the_base_droplet_the_release_of_another_cluster_still_needs_its_snaps
     let unneeded = || site.start("cost").end().document["unneeded_snapshots"]["count"].clone();
     assert_eq!(unneeded(), 1);
 
-    let other = format!("dropscale-release:web:2:accepted:7:{size}:{shared}:{size}");
+    let other = format!("dropscale-release:web:2:accepted:7:{slug}:{shared}:{slug}");
     site.api.world.with(|world| world.create_tag(&other).unwrap());
     assert_eq!(unneeded(), 0);
 }
