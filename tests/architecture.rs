@@ -38,6 +38,14 @@ fn modules() -> Vec<String> {
     table.lines().skip(2).flat_map(of_row).collect()
 }
 
+/// The only imports of `compat`, by file. Two released outputs hold released inputs, and `tui`
+/// cannot have a stand-in, since the folder has its public name.
+const COMPAT_IMPORTS: [(&str, &str); 3] = [
+    ("control/scaling/kind.rs", "compat::scaling as released;"),
+    ("control/worker/state.rs", "compat::scaling as released;"),
+    ("tui/mod.rs", "compat::tui::"),
+];
+
 #[test]
 fn imports_point_one_way() {
     let modules = modules();
@@ -55,17 +63,26 @@ fn imports_point_one_way() {
         if ["lib.rs", "main.rs"].contains(&file.as_str()) {
             continue;
         }
-        let code = text.split("#[cfg(test)]").next().unwrap();
-        // Two released outputs hold released inputs, and `tui` cannot have a stand-in, since the
-        // folder has its public name.
-        let code = code
-            .replace("use crate::compat::scaling as released;", "")
-            .replace("pub use crate::compat::tui::", "");
+        let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
         for import in code.split("crate::").skip(1) {
+            if COMPAT_IMPORTS.iter().any(|(name, start)| file == *name && import.starts_with(start))
+            {
+                continue;
+            }
             assert!(
                 place(import) <= place(&file.replace('/', "::")),
                 "{file} imports {import:.40}"
             );
+        }
+    }
+}
+
+#[test]
+fn the_library_exports_by_name() {
+    for (path, text) in sources(&root().join("src")) {
+        for rest in text.split("pub use ").skip(1) {
+            let export = rest.split(';').next().unwrap();
+            assert!(!export.contains('*'), "{} exports {export}", path.display());
         }
     }
 }
