@@ -84,6 +84,7 @@ fn every_frame_is_complete() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux counts the writes of a thread")]
 fn a_frame_is_one_write() {
     let (mut pty, _journal) = start(Role::Drifting);
     for (columns, rows) in [(300, 100), (80, 24), (500, 200)] {
@@ -93,10 +94,7 @@ fn a_frame_is_one_write() {
     }
     pause(&mut pty);
     let frames = pty.count(BEGIN);
-    let Some(writes) = pty.writes_of(INTERFACE) else {
-        println!("this system does not count the writes of a thread");
-        return;
-    };
+    let writes = pty.writes_of(INTERFACE);
     assert_eq!(writes, frames + 2, "one per frame, and two at the start");
 }
 

@@ -357,14 +357,18 @@ impl Pty {
         self.after.clone().unwrap_or_else(|| termios(self.master.as_ref().unwrap().as_ref()))
     }
 
-    /// Returns the number of write calls of the thread with this name, if the system counts them.
-    pub fn writes_of(&self, thread: &str) -> Option<usize> {
-        let tasks = std::fs::read_dir(format!("/proc/{}/task", self.pid().as_raw_pid())).ok()?;
-        let read = |task: &Path, file| std::fs::read_to_string(task.join(file)).ok();
-        let has_name =
-            |task: &PathBuf| read(task, "comm").is_some_and(|name| name.trim() == thread);
-        let task = tasks.flatten().map(|task| task.path()).find(has_name)?;
-        read(&task, "io")?.lines().find_map(|line| line.strip_prefix("syscw: "))?.parse().ok()
+    /// Returns the number of write calls of the thread with this name. Only Linux counts them.
+    pub fn writes_of(&self, thread: &str) -> usize {
+        const NAME_BYTES_KEPT: usize = 15;
+        let name = thread.get(..NAME_BYTES_KEPT).unwrap_or(thread);
+        let read = |task: &Path, file| std::fs::read_to_string(task.join(file));
+        let has_name = |task: &PathBuf| read(task, "comm").is_ok_and(|comm| comm.trim() == name);
+
+        let tasks = std::fs::read_dir(format!("/proc/{}/task", self.pid().as_raw_pid())).unwrap();
+        let task = tasks.flatten().map(|task| task.path()).find(has_name).expect("no such thread");
+
+        let counters = read(&task, "io").unwrap();
+        counters.lines().find_map(|line| line.strip_prefix("syscw: ")).unwrap().parse().unwrap()
     }
 }
 
