@@ -3,6 +3,9 @@
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Once;
+
+use tokio::signal::unix::{SignalKind, signal};
 
 /// Returns the program with this home folder.
 pub fn dropscale(home: &Path) -> Command {
@@ -21,7 +24,27 @@ pub fn last_release(home: &Path) -> Command {
     )
 }
 
+/// Under `nohup`, children would inherit that SIGHUP is ignored, and tests would wait for them to
+/// stop. A handler that does nothing protects the tests just as well, and is not inherited.
+fn let_children_receive_hangups() {
+    let shell = Command::new("/bin/sh").args(["-c", "kill -HUP $$"]).status().unwrap();
+    let is_ignored = shell.success();
+    if !is_ignored {
+        return;
+    }
+
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap();
+    let context = runtime.enter();
+    // The handler stays for the life of the process.
+    drop(signal(SignalKind::hangup()).unwrap());
+    drop(context);
+    runtime.shutdown_background();
+}
+
 fn launch(binary: &OsStr, home: &Path) -> Command {
+    static HANGUPS: Once = Once::new();
+    HANGUPS.call_once(let_children_receive_hangups);
+
     let path =
         format!("{}/tests/offline:{}", env!("CARGO_MANIFEST_DIR"), std::env::var("PATH").unwrap());
     let mut command = Command::new(binary);
