@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cloud::RebootMethod;
-use dropscale::cluster::DropletId;
+use dropscale::cluster::{DropletId, Pause};
 use dropscale::control::{scaling, worker};
 use dropscale::hook::Processes;
 use dropscale::scaling::{Change, OperationKind, Selection, has_unfinished};
@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use super::{
     Stage, cluster, count, is_recovered, is_running, nonces, rarely_polled, run, serving, started,
-    succeeded,
+    succeeded, world,
 };
 
 #[tokio::test(start_paused = true)]
@@ -212,4 +212,24 @@ async fn a_reboot_that_waits_behind_a_recovery_is_reported_when_the_worker_stops
     handle.stop(Duration::from_secs(5)).await;
     let is_dropped = |event: &EventKind| matches!(event, EventKind::OperationDropped(kind) if kind.key == "reboot");
     assert_eq!(count(&handle.state.borrow().clusters[0], is_dropped), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_confirmed_pause_survives_a_reload() {
+    let (_, cloud) = world();
+    let setup = Setup::new(vec![cluster(false)], nonces());
+    let mut handle = worker::start(cloud, Arc::new(Processes), setup);
+    let read = handle.state.wait_for(|state| state.clusters[0].observation.is_some());
+    let now = read.await.unwrap().clusters[0].observation.as_ref().unwrap().at;
+
+    let pause = Pause { until: now + Duration::from_secs(3600) };
+    let operation = scaling::Operation::requested(scaling::Change::Pause(Some(pause)));
+    let reload = worker::Command::Configure { cluster: 0, setup: cluster(false) };
+    handle.commands.send(worker::Command::Run { cluster: 0, operation }).await.unwrap();
+    handle.commands.send(reload).await.unwrap();
+    sleep(Duration::from_secs(60)).await;
+
+    let cluster = handle.state.borrow().clusters[0].clone();
+    assert_eq!(cluster.observation.as_ref().unwrap().pauses.len(), 1);
+    assert_eq!(count(&cluster, |event| matches!(event, EventKind::OperationEnded { .. })), 1);
 }
