@@ -90,8 +90,8 @@ pub fn read_cluster(
     adapt_defaults(input, &mut spec.timing, &mut policy);
     policy.drains_like_balancer = input.is_default("timing.drain");
     policy.metrics_step = spec.timing.metrics_step;
-    // "false" in quotes could be the name of a load balancer, but only clusters without one have
-    // `clone.drain`.
+    // `load_balancer = "false"` could name a load balancer. Together with `clone.drain`, which only
+    // queue workers have, it means that there is none.
     if spec.load_balancer.eq_ignore_ascii_case("false") && !spec.clone.drain.is_empty() {
         spec.load_balancer.clear();
     }

@@ -149,7 +149,8 @@ async fn repair(
     let stopped = "exited before the repair was complete. Run the command again";
     let operations = operator.pursue(&Goal::Repair, Some(observation), stopped).await?;
 
-    let remaining = check(session, &operator.controller.evaluate().await?).await;
+    let after_repair = operator.controller.evaluate().await?;
+    let remaining = check(session, &after_repair).await;
     let results: String =
         operations.iter().map(|operation| result(operation, console.style)).collect();
     let results = session.command_flags.complete(&results);
@@ -434,7 +435,8 @@ fn report_with_surveys(
 
     let findings: usize = surveys.iter().map(|survey| survey.report.findings.len()).sum();
     // "No problems found" would contradict a finding.
-    if findings == 0 || exit_code(found) != Exit::Done {
+    let has_problems = exit_code(found) != Exit::Done;
+    if has_problems || findings == 0 {
         text += &summary(found, &session.spec().name, style);
     }
     if findings > 0 {

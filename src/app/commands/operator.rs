@@ -224,7 +224,10 @@ impl<'a> Operator<'a> {
         for error in self.controller.drain_errors() {
             console.warn(&safe(error, console.style));
         }
-        ended?.map_err(|error| driver_failure(error, stopped, self.failure_code()))
+
+        // `ended` is only an error if the work was abandoned, and so has no result.
+        let result = ended?;
+        result.map_err(|error| driver_failure(error, stopped, self.failure_code()))
     }
 
     /// Returns the exit code for the operation that has run last.

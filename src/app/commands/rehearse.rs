@@ -168,11 +168,14 @@ async fn rehearse(
     let actions = session.cloud.actions(id).await.unwrap_or_default();
     let creation = actions.into_iter().find(|action| action.kind == "create");
 
-    let was_seen = was_added || phases(&added).any(|phase| phase.phase == Phase::Delete);
+    // A failed addition that went on to delete its clone has seen it too.
+    let has_begun_deletion = phases(&added).any(|phase| phase.phase == Phase::Delete);
+    let was_seen = was_added || has_begun_deletion;
     let mut operations = vec![added];
     if !operator.signals.was_received {
         operations.extend(remove_clone(operator, id, was_seen, session).await?);
     }
+    // A signal can also arrive during the removal.
     if operator.signals.was_received {
         return Err(Failure::new(Exit::Failed, operations.last().map_or("", outcome)));
     }

@@ -86,13 +86,14 @@ async fn check(
     on_fault: OnFault,
 ) -> Result<(), HookError> {
     let is_patient = on_fault == OnFault::Wait;
-    let mut has_failed_before = false;
+    let mut is_second_try = false;
 
     loop {
         let result = contact.attempt(async { hooks.run_for(call.clone()).await.result }).await;
         let Err(error) = result else { return Ok(()) };
 
-        if is_patient && error.is_of_connection() && contact.lasting_fault().is_none() {
+        let may_fault_pass = error.is_of_connection() && contact.lasting_fault().is_none();
+        if is_patient && may_fault_pass {
             sleep(Contact::PAUSE).await;
             continue;
         }
@@ -107,10 +108,10 @@ async fn check(
             HookError::TimedOut => is_patient,
             _ => false,
         };
-        if has_failed_before || !deserves_second_try {
+        if is_second_try || !deserves_second_try {
             return Err(error);
         }
-        has_failed_before = true;
+        is_second_try = true;
     }
 }
 

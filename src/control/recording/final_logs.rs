@@ -138,7 +138,9 @@ async fn sample(ssh: &Ssh, droplet: &Droplet) -> Option<LiveSample> {
     sampler.set_members(&members, &[], &outliers);
 
     loop {
-        let mut update = sampler.next().await.updates.pop()?;
+        // The sampler has one droplet, so a batch has at most one update.
+        let mut batch = sampler.next().await;
+        let mut update = batch.updates.pop()?;
         if update.error.is_some() {
             return None;
         }

@@ -32,6 +32,11 @@ const SAME_ANOMALY_S: i64 = 600;
 /// What has been odd lately, such as `web004: convert 71% CPU for 20s`.
 pub type RecentAnomalies = watch::Receiver<Vec<String>>;
 
+enum Wakeup {
+    StateChanged,
+    Samples(LiveBatch),
+}
+
 /// Reads the only cluster of a control loop whenever its configuration asks for that, until the
 /// loop ends.
 pub fn record_live(
@@ -43,12 +48,12 @@ pub fn record_live(
     tokio::spawn(async move {
         let mut reading: Option<Reading> = None;
         loop {
-            let batch = tokio::select! {
+            let wakeup = tokio::select! {
                 changed = states.changed() => match changed {
-                    Ok(()) => None,
+                    Ok(()) => Wakeup::StateChanged,
                     Err(_) => return,
                 },
-                batch = next_batch(reading.as_mut()) => Some(batch),
+                batch = next_batch(reading.as_mut()) => Wakeup::Samples(batch),
             };
 
             let state = Arc::clone(&states.borrow());
@@ -64,7 +69,7 @@ pub fn record_live(
                 sampler: Sampler::new(Arc::clone(&source), Arc::clone(&clock)),
                 live: LiveRecorder::default(),
             });
-            if let Some(batch) = batch {
+            if let Wakeup::Samples(batch) = wakeup {
                 live.record(batch, cluster, &recorder);
                 anomalies.send_replace(live.describe_anomalies());
             } else {
@@ -128,9 +133,10 @@ impl LiveRecorder {
         }
 
         let has_important_event = self.take_new_events(cluster).iter().any(matters);
-        let mut becomes_dense = false;
-        if has_new_anomaly || has_important_event {
-            becomes_dense = now > self.dense_until;
+        // Around anything notable, the samples of every second are kept.
+        let is_notable = has_new_anomaly || has_important_event;
+        let becomes_dense = is_notable && now > self.dense_until;
+        if is_notable {
             self.dense_until = now + AROUND_S;
         }
         self.add_samples(now, becomes_dense, &mut entries);

@@ -149,7 +149,9 @@ impl Deletion<'_> {
         let approved = uses.approved(observation, &self.work.run.spec);
         for image in uses.snapshots.iter().filter(|image| approved.contains(&image.id)) {
             let is_due = due.iter().any(|snapshot| snapshot.image.id == image.id);
-            if !is_due && self.tried.insert(image.id) {
+            if !is_due && !self.tried.contains(&image.id) {
+                // Later rounds must neither report nor delete it.
+                self.tried.insert(image.id);
                 let why =
                     "it is needed by now, or this machine's `release.keep_snapshots` keeps it";
                 self.problems.push(format!("kept the snapshot {}: {why}", image.name));

@@ -145,7 +145,8 @@ fn command(kind: &FindingKind, member: &Member, observation: &Observation) -> Op
         FindingKind::Off if is_guest => power_on_command(id),
         FindingKind::Off => dropscale("power-on"),
         FindingKind::Detached if is_guest => {
-            attach_command(observation.load_balancer.as_ref()?, id)
+            let balancer = observation.load_balancer.as_ref()?;
+            attach_command(balancer, id)
         }
         FindingKind::Untagged { tag } if observation.load_balancer.is_none() => {
             format!("doctl compute droplet tag {id} --tag-name {tag}")
@@ -155,10 +156,12 @@ fn command(kind: &FindingKind, member: &Member, observation: &Observation) -> Op
             dropscale("attach")
         }
         FindingKind::Outdated => {
-            deploy_command(observation.release.as_ref()?.in_use.image, observation)
+            let release = observation.release.as_ref()?;
+            deploy_command(release.in_use.image, observation)
         }
         FindingKind::BaseNotReplaced => {
-            command(&FindingKind::Outdated, member, observation)? + " --retire-base"
+            let release = observation.release.as_ref()?;
+            deploy_command(release.in_use.image, observation) + " --retire-base"
         }
         FindingKind::Unhealthy => observation.health_check_command(droplet)?,
         FindingKind::NoMetrics { silent_for: Some(_) } => run("sudo systemctl restart do-agent"),

@@ -139,13 +139,16 @@ impl App {
         }
 
         // The indices of watched groups follow those of the configured clusters.
+        let is_group = current >= count;
         let last = count.saturating_sub(1);
-        let next = if is_forward {
-            if current < last { current + 1 } else { 0 }
-        } else if current == 0 {
-            last
+        let edge = if is_forward { last } else { 0 };
+        let starts_over = is_group || current == edge;
+        let next = if starts_over {
+            if is_forward { 0 } else { last }
+        } else if is_forward {
+            current + 1
         } else {
-            last.min(current - 1)
+            current - 1
         };
         vec![Effect::SelectCluster(next)]
     }

@@ -295,9 +295,11 @@ impl App {
             return;
         }
 
-        // Within a cluster, the new droplet replaces the previous one by itself.
+        // Each cluster inspects one droplet, so only a cluster that gets no new one is told to
+        // stop.
+        let current_cluster = current.map(|inspected| inspected.cluster);
         if let Some(Inspected { cluster, .. }) = previous
-            && current.is_none_or(|current| current.cluster != cluster)
+            && current_cluster != Some(cluster)
         {
             self.tasks.push(Task::Send(Command::Inspect { cluster, droplet: None }));
         }

@@ -170,15 +170,14 @@ impl Confirm {
             Question::Quit => return quit(context),
         };
 
-        let mut shows_requests = false;
-        if let Some(refusal) = context.state.refusal()
-            && dialog.button.is_some()
-        {
+        // A dialog without a button does nothing that could be refused.
+        let refusal = if dialog.button.is_some() { context.state.refusal() } else { None };
+        if let Some(refusal) = &refusal {
             dialog.button = None;
             dialog.warnings.insert(0, capitalize(&refusal.to_string()));
-            shows_requests = refusal == Refusal::DryRun;
         }
-        if !shows_requests {
+        // Only a dry run lists the API requests.
+        if refusal != Some(Refusal::DryRun) {
             dialog.requests.clear();
         }
         dialog

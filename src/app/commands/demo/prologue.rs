@@ -132,6 +132,7 @@ impl Prologue {
             (Arc::new(world.clone()), Arc::clone(world.clock()), hooks),
         );
 
+        // The clone is chosen at `runaway_at`, and gets worse at the two later ticks.
         let mut failing_clone = 0;
         let mut tick = 0;
         while world.clock().now() + self.tick <= end {

@@ -148,23 +148,28 @@ fn join_removals<'a>(
             }
         }
 
+        // The deletion is recorded as a recovery. It prolongs the scale-downs that it finishes, and
+        // only gets its own row if it also worked on other droplets.
         let is_recovery = operation.last.operation_kind() == Kind::Recover;
         if is_recovery && !finished_scale_downs.is_empty() {
             for &scale_down in &finished_scale_downs {
                 joined[scale_down].ended_at = operation.ended_at;
             }
-            let did_nothing_else = finished_scale_downs.len() >= operation.phases.len();
+            let droplet_count = operation.phases.len();
+            let did_nothing_else = finished_scale_downs.len() >= droplet_count;
             if did_nothing_else {
                 continue;
             }
         }
 
+        let index = joined.len();
         for id in operation.left_to_drain() {
-            draining.insert(id, joined.len());
+            draining.insert(id, index);
         }
         joined.push(operation);
     }
 
+    // The journal has no deletion of the remaining droplets.
     for (id, scale_down) in draining {
         let may_exist = existing.is_none_or(|existing| existing.contains(&id));
         if may_exist {
@@ -250,7 +255,9 @@ fn time(at: Timestamp) -> Cell {
 
 fn operation_row(operation: &RecordedOperation, style: Style) -> Vec<Cell> {
     let RecordedOperation { first, last, ended_at, draining, .. } = *operation;
-    let seconds = last.seconds.map(|seconds| seconds + elapsed(last.at, ended_at).as_secs_f64());
+    // A scale-down lasts until a later operation has deleted its queue workers.
+    let drain_seconds = elapsed(last.at, ended_at).as_secs_f64();
+    let seconds = last.seconds.map(|seconds| seconds + drain_seconds);
     let mut row = step(&Record { at: first.at, seconds, ..last.clone() }, style);
 
     if last.event != RecordKind::Ended {

@@ -124,7 +124,10 @@ fn episodes(
         let end = run[run.len() - 1].at.as_second() + step_s;
 
         let is_newest = indexes.end == samples.len();
-        let ending = if follows_directly(indexes.end) {
+        // The start and the end were only seen if a good sample lies right next to them.
+        let has_sample_before = follows_directly(indexes.start);
+        let has_sample_after = follows_directly(indexes.end);
+        let ending = if has_sample_after {
             Ending::Seen
         } else if is_newest && evidence.coverage.awaits_samples(metric, end) {
             Ending::Ongoing
@@ -139,7 +142,7 @@ fn episodes(
 
         episodes.push(Episode {
             start,
-            is_start_seen: follows_directly(indexes.start),
+            is_start_seen: has_sample_before,
             end,
             ending,
             droplet: None,

@@ -64,12 +64,12 @@ pub async fn require_idle(
     }
 
     let is_undone_addition = droplet.pending().is_some() && droplet.draining().is_none();
-    let may_work =
+    let is_undrained =
         must_drain(work, droplet) || (is_undone_addition && may_have_jobs(work, droplet));
-    if may_work
+    let may_be_working = is_undrained
         || was_restarted(work, droplet).await?
-        || has_booted_meanwhile(work, clone, droplet).await?
-    {
+        || has_booted_meanwhile(work, clone, droplet).await?;
+    if may_be_working {
         let text = format!("{} may have jobs by now", droplet.name);
         return Err(OperationError::failed(FailureClass::Changed, text));
     }
@@ -220,20 +220,20 @@ pub async fn ask_if_idle(
         drain_despite_one_fault(hooks, spec, droplet, cloud.clock().now()).await
     };
 
-    let had_failed = droplet.has_tag(DRAIN_FAILED_TAG);
+    let is_tagged_as_failed = droplet.has_tag(DRAIN_FAILED_TAG);
     match answer {
         Ok(()) => report_idle(cloud, spec, droplet).await,
         Err(HookError::Failed { code: Some(BUSY), .. }) => {
-            if had_failed {
+            if is_tagged_as_failed {
                 cloud.untag_droplet(DRAIN_FAILED_TAG, droplet.id).await?;
             }
             Ok(DrainAnswer::Busy)
         }
         // A timeout needs no tag of its own: the time in the finishing tag shows it.
         Err(HookError::TimedOut) => Ok(DrainAnswer::Busy),
-        Err(HookError::LoginPaused(_)) if !had_failed => Ok(DrainAnswer::Busy),
+        Err(HookError::LoginPaused(_)) if !is_tagged_as_failed => Ok(DrainAnswer::Busy),
         Err(error) => {
-            if !had_failed {
+            if !is_tagged_as_failed {
                 cloud.add_tag(DRAIN_FAILED_TAG, droplet.id).await?;
             }
             Ok(DrainAnswer::Failed(error))
@@ -317,7 +317,9 @@ fn has_timeout_long_passed(
     }
 
     // The hook waits for the boot, for a login and for cloud-init.
-    let latest_start = spec.timing.boot + timeout + timeout.max(spec.timing.boot);
+    let login_limit = timeout;
+    let cloud_init_limit = timeout.max(spec.timing.boot);
+    let latest_start = spec.timing.boot + login_limit + cloud_init_limit;
     elapsed(addition.at, now) > latest_start + allowed
 }
 

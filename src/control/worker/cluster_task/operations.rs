@@ -286,12 +286,16 @@ impl ClusterTask<'_> {
         self.operation = None;
         let queued = self.take_queued();
 
-        let mut may_start_queued = false;
-        let mut was_refused = false;
+        let ended = result.as_ref().ok();
+        let was_refused =
+            ended.is_some_and(|ended| matches!(ended.outcome, Some(Outcome::Refused(_))));
+        let may_start_queued = match (&queued, ended) {
+            (Some(next), Some(ended)) => may_follow(next, ended),
+            _ => false,
+        };
+
         match result {
             Ok(ended) => {
-                may_start_queued = queued.as_ref().is_some_and(|next| may_follow(next, &ended));
-                was_refused = matches!(ended.outcome, Some(Outcome::Refused(_)));
                 self.record_end(&ended);
                 self.handle_progress(ended);
             }

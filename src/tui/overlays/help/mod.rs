@@ -162,6 +162,7 @@ impl View for Help {
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let theme = context.theme();
         frame.buffer_mut().set_style(area, Style::reset().patch(theme.border));
+        // Only the full list has a scroll position.
         let Some(scroll) = &mut self.scroll else { return self.draw_summary(frame, area, context) };
 
         let mut lines = Self::lines(context);

@@ -124,7 +124,11 @@ impl AccountPage {
     ) {
         let [header, body] =
             Layout::vertical([Constraint::Length(1), Constraint::Fill(1)]).areas(area);
-        self.shown = Vec::from_iter(self.selected(rows).map(|row| row.shown()));
+        // `shown` starts with the selected row, followed by the visible ones.
+        self.shown.clear();
+        if let Some(selected) = self.selected(rows) {
+            self.shown.push(selected.shown());
+        }
 
         let mut droplets = Vec::new();
         for (place, index) in self.selection.place(frame, body, context, &ids(rows)) {
@@ -183,7 +187,7 @@ impl View for AccountPage {
         let rows = self.rows(&DropletTable::of_account(context), context);
         let is_moved = self.selection.handle_key(action, &ids(&rows));
         let selected = self.selected(&rows);
-        // Keys that are typed before the next frame act on the selection, too.
+        // The first of `shown` counts as selected. Another key may need it before the next frame.
         if let Some(row) = selected {
             self.shown.insert(0, row.shown());
         }
@@ -263,14 +267,15 @@ impl View for AccountPage {
         frame.render_widget(Paragraph::new(lines), indented(top));
 
         self.selection.update(&ids(&rows));
-        // The foot only gets more than its text from rows that the list does not need.
+        // The foot always has room for its text, and also gets the rows that the list leaves.
         let foot = self
             .selected(&rows)
             .map(|row| text::Foot::new(context, row.group, row.droplet(), area));
         let foot_height = foot.as_ref().map_or(0, text::Foot::least_height);
         let with_header = rows_of(&rows).max(1).saturating_add(1);
-        let list = Constraint::Length(with_header.min(rest.height.saturating_sub(foot_height)));
-        let [list, below] = Layout::vertical([list, Constraint::Fill(1)]).areas(rest);
+        let list_height =
+            Constraint::Length(with_header.min(rest.height.saturating_sub(foot_height)));
+        let [list, below] = Layout::vertical([list_height, Constraint::Fill(1)]).areas(rest);
 
         self.shown.clear();
         if !rows.is_empty() || !context.filter.is_empty() {

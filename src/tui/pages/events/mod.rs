@@ -125,7 +125,7 @@ pub fn draw_last_events(
     let events = last_events(context, RECENT_EVENTS);
     let is_empty = events.is_empty();
     let mut rows = join_operations(events.into_iter().filter(is_shown));
-    // While an incident goes on, its rows are the news. Afterwards, its title is enough.
+    // The last incident that has ended shrinks to its title. One that goes on keeps its rows.
     if let Some(last) = incidents(context).iter().rfind(|incident| !incident.is_ongoing) {
         rows = fold(rows, std::slice::from_ref(last));
         rows.retain(|row| !matches!(row.place, Place::Within(_)));
@@ -133,9 +133,10 @@ pub fn draw_last_events(
 
     let mut lines = Vec::new();
     for row in rows.iter().take(inner.height.into()) {
-        // A few rows are better spent on several events than on one.
+        // In a panel too low for a border, each event is cut to one row, so that several fit.
         let may_wrap = has_border && row.end.is_none();
-        let max_width = if may_wrap { u16::MAX } else { inner.width };
+        let uncut = u16::MAX;
+        let max_width = if may_wrap { uncut } else { inner.width };
         lines.extend(wrap(&row.line(context, max_width), inner.width));
     }
     if is_empty && lines.is_empty() {
@@ -251,6 +252,7 @@ impl EventsPage {
         let past = context.recorded?;
         let at = self.cursor(context)?;
 
+        // The droplets of the selected row come first, if anything was recorded of them.
         let mut candidates = Vec::new();
         if let Some(row) = self.selected(context) {
             if moment_of(&row, context) == at {
@@ -289,6 +291,7 @@ impl EventsPage {
 
         let cursor = self.cursor(context);
         self.timeline.show(context, cursor);
+        // The timeline may take a little more than half of the rows below the headline.
         let room = if area.height < MIN_HEIGHT { 0 } else { (area.height - text_height) * 9 / 16 };
         let heights = [
             Constraint::Length(text_height),

@@ -131,7 +131,9 @@ impl<'a> Comparison<'a> {
     /// Draws what the verdict judges: the responses, or without them the CPU of both versions.
     fn draw_charts(&self, frame: &mut Frame, area: Rect) {
         let charts = self.charts();
-        if draw_responses(frame, area, &self.context, charts, self.observation.trial.as_ref()) {
+        let canary = self.observation.trial.as_ref();
+        let has_responses = draw_responses(frame, area, &self.context, charts, canary);
+        if has_responses {
             return;
         }
 
@@ -313,6 +315,7 @@ fn share_rows(room: u16, lane_count: u16, release_count: u16, is_wide: bool) -> 
 
     let rest = room - releases;
     let charts_fit = rest >= MIN_CHART + ONE_LANE;
+    // Beside charts, the droplets get at most three fifths of the rows.
     let max_lanes = if charts_fit { (rest * 3 / 5).min(rest - MIN_CHART) } else { rest };
     let wanted_lanes = if is_wide { lane_count.max(release_count + 1) } else { lane_count };
     let lanes = wanted_lanes.saturating_add(BORDER_ROWS).min(max_lanes);
@@ -332,6 +335,7 @@ fn fit_lines(lines: Vec<Line<'static>>, area: Rect) -> Vec<Line<'static>> {
             continue;
         }
 
+        // The last two spans are the result and the machine. What is before them stays as it is.
         let _machine = line.spans.pop();
         let Some(result) = line.spans.pop() else { continue };
         let indent = line.width();
