@@ -82,7 +82,7 @@ fn many(arguments: &Arguments) -> ExitCode {
             match run::start(arguments.from + number * arguments.step, false) {
                 Ok(tally) => sum = sum.and(tally),
                 Err(found) if broken.fetch_add(1, Ordering::Relaxed) < arguments.show => {
-                    println!("{found}\n")
+                    println!("{found}\n");
                 }
                 Err(found) => println!("seed {}: {}\n", found.seed, found.what),
             }

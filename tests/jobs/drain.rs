@@ -16,7 +16,7 @@ use crate::scaling::bench::{Bench, pending as operation};
 
 fn tag_first_clone(bench: &Bench, tag: &str) {
     bench.by_hand("web001", |world, id| {
-        world.create_tag(tag).and_then(|()| world.tag_droplet(tag, id)).unwrap()
+        world.create_tag(tag).and_then(|()| world.tag_droplet(tag, id)).unwrap();
     });
 }
 

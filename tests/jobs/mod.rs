@@ -46,7 +46,7 @@ fn workers_in(scenario: &str, clones: u32, settings: &str) -> Bench {
         Workers::new(&bench.world, Queue { job_time: MINUTE * 180, backlog, ..Queue::default() });
     let queue = Arc::clone(&workers.queue);
     bench.world.with(|world| {
-        world.before_each_call(move |call, world| queue.lock().unwrap().before_call(call, world))
+        world.before_each_call(move |call, world| queue.lock().unwrap().before_call(call, world));
     });
     bench.workers = Some(workers);
     bench

@@ -26,7 +26,7 @@ fn any_cluster() -> impl Strategy<Value = Observation> {
                     1 => member.droplet.status = DropletStatus::Off,
                     6 => member.droplet.status = DropletStatus::Unknown,
                     9 | 10 => {
-                        (member.health, member.failing_since) = (Health::Unhealthy, Some(at(-60)))
+                        (member.health, member.failing_since) = (Health::Unhealthy, Some(at(-60)));
                     }
                     2 => member.droplet.tags.push(operation.pending()),
                     3 => member.droplet.tags.push(operation.draining()),

@@ -134,7 +134,7 @@ const CASES: &[Case] = &[
             s.members[1]
                 .droplet
                 .tags
-                .push(OperationTag { at: at(-900), nonce: Nonce::new(1) }.pending())
+                .push(OperationTag { at: at(-900), nonce: Nonce::new(1) }.pending());
         },
         ScalingAction::Up,
         ScalingAction::NoChange,

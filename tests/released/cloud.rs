@@ -93,7 +93,7 @@ async fn workers_that_a_release_has_begun_to_remove_finish_their_jobs_and_are_re
             bench.queue().job_time = MINUTE * 10;
             for tag in state.tags.iter().map(|tag| dated(tag)) {
                 bench.by_hand("web001", |world, id| {
-                    world.create_tag(&tag).and(world.tag_droplet(&tag, id)).unwrap()
+                    world.create_tag(&tag).and(world.tag_droplet(&tag, id)).unwrap();
                 });
             }
             for tag in &state.base_tags {
@@ -178,7 +178,7 @@ async fn a_worker_stays_while_a_preparation_of_3a12ce0_may_run_on_it() {
     ] {
         let tag = dated(tag);
         bench.by_hand("web001", |world, id| {
-            world.create_tag(&tag).and(world.tag_droplet(&tag, id)).unwrap()
+            world.create_tag(&tag).and(world.tag_droplet(&tag, id)).unwrap();
         });
     }
     bench.autoscale(&mut bench.controller(), MINUTE * 18).await;

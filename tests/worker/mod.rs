@@ -490,7 +490,7 @@ async fn the_first_refresh_is_shown_before_unused_tags_are_searched() {
 async fn a_machine_that_stops_autoscaling_before_its_next_refresh_does_not_count_as_scaling() {
     for delay in [Duration::ZERO, Duration::from_secs(2)] {
         let mut stage = Stage::with(|setup| {
-            setup.clusters = vec![ClusterSetup { auto: true, ..rarely_polled() }]
+            setup.clusters = vec![ClusterSetup { auto: true, ..rarely_polled() }];
         });
         stage.until("refreshed", |c| c.observation.is_some()).await;
         sleep(delay).await;

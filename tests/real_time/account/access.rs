@@ -115,11 +115,11 @@ fn an_allow_list_and_a_database_that_name_the_reserved_ip_are_notes() {
     let base = api.id("base");
     let server = extended(&api, move |path, body| match path.split('?').next().unwrap() {
         "reserved_ips" => {
-            *body = json!({ "reserved_ips": [{ "ip": "192.0.2.7", "droplet": { "id": base } }] })
+            *body = json!({ "reserved_ips": [{ "ip": "192.0.2.7", "droplet": { "id": base } }] });
         }
         "databases" => *body = json!({ "databases": [{ "id": "d1", "name": "shop" }] }),
         "databases/d1/firewall" => {
-            *body = json!({ "rules": [{ "type": "ip_addr", "value": "192.0.2.7" }] })
+            *body = json!({ "rules": [{ "type": "ip_addr", "value": "192.0.2.7" }] });
         }
         "load_balancers" => {
             for balancer in items(body, "load_balancers") {

@@ -122,7 +122,7 @@ fn the_client_does_not_repeat_a_reboot_whose_response_is_lost() {
         let api = Api::new(1, 0.25);
         let is_reboot = |call: &Call| call.method == "POST" && call.path.ends_with("/actions");
         api.world.with(|world| {
-            world.inject(move |call| if is_reboot(call) { fault.clone() } else { ApiFault::None })
+            world.inject(move |call| if is_reboot(call) { fault.clone() } else { ApiFault::None });
         });
         let (code, document, err) = quick(&api, &["reboot", "web001", "--yes"]);
         assert_eq!((code, reboots(&api)), (0, vec!["reboot"]), "{document} {err}");

@@ -161,8 +161,7 @@ fn each_assumption_that_a_response_breaks_fails() {
         (
             "type=gpus",
             |body| {
-                *body =
-                    json!({ "droplets": [crate::cloud::calls::droplet(1)], "meta": { "total": 1 } })
+                *body = json!({ "droplets": [crate::cloud::calls::droplet(1)], "meta": { "total": 1 } });
             },
             "gpu_list",
         ),

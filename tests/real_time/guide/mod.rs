@@ -123,7 +123,7 @@ impl Reader {
         for (language, block) in blocks(&page(name)) {
             match language {
                 "console" => {
-                    commands += exchanges(block).inspect(|exchange| self.check(exchange)).count()
+                    commands += exchanges(block).inspect(|exchange| self.check(exchange)).count();
                 }
                 "toml" if name != "setup" => self.edit(block),
                 _ => {}

@@ -112,7 +112,7 @@ fn doctor_names_an_idle_clone_and_removes_it() {
         (api.id("web001"), OperationTag { at: Timestamp::now(), nonce: Nonce::new(1) }.draining());
     for tag in [idle.replace("draining", "finishing"), idle] {
         api.world.with(|world| {
-            world.create_tag(&tag).and_then(|()| world.tag_droplet(&tag, id)).unwrap()
+            world.create_tag(&tag).and_then(|()| world.tag_droplet(&tag, id)).unwrap();
         });
     }
     let found = run(home.path(), &api, "doctor").1.to_string();

@@ -95,7 +95,7 @@ impl Site {
     fn new() -> Self {
         let home = tempfile::tempdir().unwrap();
         let (socket, write) = (home.path().join("redis.sock"), |name, text: &str| {
-            fs::write(home.path().join(name), text).unwrap()
+            fs::write(home.path().join(name), text).unwrap();
         });
         let redis = Process::start_quietly(
             Command::new("redis-server")

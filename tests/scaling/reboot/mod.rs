@@ -94,7 +94,7 @@ impl Bench {
         let seen = Arc::clone(&tags);
         self.by_hand(name, |world, id| {
             world.after_each_call(move |_, world| {
-                seen.lock().unwrap().extend(world.droplet(id).unwrap().tags.clone())
+                seen.lock().unwrap().extend(world.droplet(id).unwrap().tags.clone());
             });
         });
         tags
@@ -329,7 +329,7 @@ async fn a_reboot_whose_response_is_lost_is_not_repeated() {
             call.method == "POST" && call.path.ends_with("/actions")
         };
         bench.world.with(|world| {
-            world.inject(move |call| if is_reboot(call) { fault.clone() } else { ApiFault::None })
+            world.inject(move |call| if is_reboot(call) { fault.clone() } else { ApiFault::None });
         });
         let operation = bench.reboot("web001", Graceful).await;
         assert!(text(&operation).contains(expected), "{settings}: {}", text(&operation));

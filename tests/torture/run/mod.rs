@@ -301,7 +301,7 @@ impl RandomRun {
             format!("{} {} {} {}", call.at_ms - EPOCH * 1000, call.caller, call.method, call.path)
         };
         self.world.with(|world| {
-            recording::record(&format!("seed-{}", self.plan.seed), world.log().iter().map(line))
+            recording::record(&format!("seed-{}", self.plan.seed), world.log().iter().map(line));
         });
     }
 

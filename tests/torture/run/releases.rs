@@ -111,7 +111,7 @@ impl Living {
         while !self.is_over() {
             match machine.read_for_release().await {
                 Ok(seen) if std::mem::take(&mut must_undo) => {
-                    Box::pin(self.undo_at_maximum(&seen, &mut machine)).await
+                    Box::pin(self.undo_at_maximum(&seen, &mut machine)).await;
                 }
                 Ok(seen) => Box::pin(self.ask_for_something(&seen, &mut machine)).await,
                 Err(_) => {}
@@ -139,7 +139,7 @@ impl Living {
                 self.change_account("creates a pause", |world, _| world.create_tag(&tag).unwrap());
                 sleep(self.run.plan.scenario.consistency.tag_usable_after).await;
                 return self.change_account("pauses", |world, base| {
-                    world.tag_droplet(&tag, base).unwrap()
+                    world.tag_droplet(&tag, base).unwrap();
                 });
             }
             3 => {
@@ -217,12 +217,12 @@ impl Living {
         use dropscale::policy::NotReleased::{Blocked, TooExpensive};
         match refusal {
             Refusal::BackingOff { class: Limit, .. } => {
-                self.run.world.with(|world| world.set_droplet_limit(100))
+                self.run.world.with(|world| world.set_droplet_limit(100));
             }
             Refusal::NotReleased(Blocked { why, .. }) => return self.raise_limit(why, has_command),
             _ if has_command => return false,
             Refusal::DropletLimit { .. } => {
-                self.run.world.with(|world| world.set_droplet_limit(100))
+                self.run.world.with(|world| world.set_droplet_limit(100));
             }
             Refusal::SpendingLimit { .. } | Refusal::NotReleased(TooExpensive { .. }) => {
                 lock(&self.run.checker).configured.max_monthly_cost = None;
@@ -238,7 +238,7 @@ impl Living {
             line.split(' ').collect::<Vec<_>>()[..]
         {
             return self.change_account(line, |world, _| {
-                drop(world.tag_droplet(tag, id.parse().unwrap()))
+                drop(world.tag_droplet(tag, id.parse().unwrap()));
             });
         }
         let find = |name: Option<String>| {

@@ -55,7 +55,7 @@ fn a_name_that_starts_a_sentence_stays_as_it_is() {
     ] {
         let mut screen = typed(Fixture::new(4), line);
         screen.update_observation(|seen| {
-            seen.load_balancer.as_mut().unwrap().membership = Membership::ById
+            seen.load_balancer.as_mut().unwrap().membership = Membership::ById;
         });
         screen.press(KeyCode::Enter);
         screen.expect(start);

@@ -52,7 +52,7 @@ fn a_removal_names_its_droplet_and_removes_no_other() {
     screen.expect("Remove clone web002 (id 1002");
     // Another clone has become the newest meanwhile.
     screen.update(|state| {
-        state.clusters[0].observation = Fixture::new(4).build().clusters[0].observation.clone()
+        state.clusters[0].observation = Fixture::new(4).build().clusters[0].observation.clone();
     });
     screen.expect("Remove clone web002 (id 1002");
     assert_eq!(screen.keys("y"), [down(clone(2))]);
@@ -64,7 +64,7 @@ fn a_plan_that_has_changed_must_be_read_again() {
     screen.keys("u");
     screen.expect("Add clone web003");
     screen.update(|state| {
-        state.clusters[0].observation = Fixture::new(4).build().clusters[0].observation.clone()
+        state.clusters[0].observation = Fixture::new(4).build().clusters[0].observation.clone();
     });
     screen.expect("Add clone web004");
     assert!(screen.keys("y").is_empty());
@@ -82,7 +82,7 @@ fn a_refusal_explains_itself_and_cannot_be_confirmed() {
     let mut screen = Screen::new(Fixture::new(3));
     screen.keys("u");
     screen.update(|state| {
-        state.clusters[0].policy = Fixture::new(3).max(3).build().clusters[0].policy.clone()
+        state.clusters[0].policy = Fixture::new(3).max(3).build().clusters[0].policy.clone();
     });
     screen.expect("The maximum of 3 droplets is reached");
     assert!(screen.keys("y").is_empty());
@@ -198,7 +198,7 @@ fn the_page_of_a_removed_droplet_closes() {
     screen.press(KeyCode::Enter);
     screen.keys("d");
     screen.update_observation(|observation| {
-        observation.members.retain(|member| member.droplet.id != clone(1))
+        observation.members.retain(|member| member.droplet.id != clone(1));
     });
     screen.expect("The droplet no longer exists");
     screen.expect("NAME");

@@ -117,7 +117,7 @@ fn an_event_leads_to_the_logs_of_its_droplet_and_moment() {
     assert_eq!(request(&screen.keys("l")).query.since, query.since + Duration::from_secs(60));
     assert_eq!(request(&screen.keys("G")).query.end, LogEnd::Never);
     screen.update_observation(|observation| {
-        observation.members.retain(|member| member.droplet.id != clone(2))
+        observation.members.retain(|member| member.droplet.id != clone(2));
     });
     screen.expect("The droplet was removed, so its logs are gone");
 }

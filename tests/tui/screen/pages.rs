@@ -39,7 +39,7 @@ fn a_selection_stays_on_its_droplet() {
     let mut screen = Screen::new(Fixture::new(5));
     screen.keys("jj");
     screen.update_observation(|observation| {
-        observation.members.retain(|member| member.droplet.id != clone(1))
+        observation.members.retain(|member| member.droplet.id != clone(1));
     });
     let tasks = screen.press(KeyCode::Enter);
     assert_eq!(tasks, [Task::Send(Command::Inspect { cluster: 0, droplet: Some(clone(2)) })]);
@@ -169,7 +169,7 @@ fn the_status_of_a_droplet_names_its_stage() {
         screen.expect(word);
     }
     screen.update_observation(|observation| {
-        observation.members[2].droplet.status = DropletStatus::Unknown
+        observation.members[2].droplet.status = DropletStatus::Unknown;
     });
     screen.expect("! unknown");
 }
