@@ -4,6 +4,7 @@ mod detail;
 mod fast_path;
 mod large;
 mod operations;
+mod resize;
 
 use std::sync::Arc;
 use std::time::Duration;

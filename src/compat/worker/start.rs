@@ -80,7 +80,9 @@ impl Command {
     /// available.
     pub(crate) fn describing(command: New) -> Self {
         match command {
-            New::Refresh { cluster } => Self::Refresh { cluster },
+            New::Refresh { cluster } | New::Resize { cluster, resize: None } => {
+                Self::Refresh { cluster }
+            }
             New::Auto { cluster, on } => Self::Auto { cluster, on },
             New::Run { cluster, operation } => {
                 let problem =
@@ -88,6 +90,10 @@ impl Command {
                 let run = Operation::describing(operation)
                     .map(|operation| Self::Run { cluster, operation });
                 run.unwrap_or(Self::ReportConfiguration { cluster, problem })
+            }
+            // A released control loop does not let it wait, and keeps no number.
+            New::Resize { cluster, resize: Some(resize) } => {
+                Self::describing(New::Run { cluster, operation: resize.operation() })
             }
             New::Focus { cluster } => Self::Focus { cluster },
             New::Show { droplets, groups } => Self::Show { droplets, groups },

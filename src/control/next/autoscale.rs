@@ -125,6 +125,7 @@ pub(crate) fn due_operation(
         decision: Some(Arc::clone(decision)),
         why: Some(decision.explain(Some(observation))),
         shortfall: None,
+        resize: None,
         approved_snapshots: Vec::new(),
     })
 }

@@ -18,6 +18,7 @@ mod operations;
 mod plan;
 mod progress;
 mod release_tags;
+mod resize;
 mod result;
 mod run;
 mod scaler;
@@ -38,6 +39,8 @@ pub use operations::{
 };
 pub use plan::{Plan, PlanOptions, PlannedDroplet, PlannedDroplets};
 pub use progress::{CloneProgress, OperationState, Outcome, Phase, PhaseState};
+pub use resize::Resize;
+pub(crate) use resize::WaitingResize;
 pub(crate) use result::{OperationEnd, OperationError};
 pub(crate) use run::OutputRecorder;
 pub use run::Reporter;

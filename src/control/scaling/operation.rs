@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::{Change, Deployment, OperationKind};
+use super::{Change, Deployment, OperationKind, Resize};
 use crate::model::cluster::SnapshotProof;
 use crate::model::policy::{Decision, Explanation};
 
@@ -18,12 +18,21 @@ pub struct Operation {
     pub(crate) shortfall: Option<String>,
     /// The snapshots that the confirmed plan of a release has named for deletion.
     pub(crate) approved_snapshots: Vec<SnapshotProof>,
+    /// The confirmed number of droplets that it was started for.
+    pub(crate) resize: Option<Box<Resize>>,
 }
 
 impl Operation {
     /// An operation that a person has confirmed. The cooldown and a pause were only warnings.
     pub fn requested(change: Change) -> Self {
-        Self { change, decision: None, why: None, shortfall: None, approved_snapshots: Vec::new() }
+        Self {
+            change,
+            decision: None,
+            why: None,
+            shortfall: None,
+            resize: None,
+            approved_snapshots: Vec::new(),
+        }
     }
 
     pub(crate) fn is_requested(&self) -> bool {

@@ -19,6 +19,8 @@ pub(super) const HOW_TO_PUT_BACK: &str = "The droplet may be out of service unti
 pub(crate) enum OperationError {
     /// On purpose. Nothing of it remains.
     Refused(Refusal),
+    /// What a person has confirmed no longer applies, for this reason. Nothing was changed.
+    Outdated(String),
     Failed {
         /// The kind of failure, for the backoff.
         class: FailureClass,
@@ -39,14 +41,14 @@ impl OperationError {
     }
 
     pub(super) fn is_refusal(&self) -> bool {
-        matches!(self, Self::Refused(_))
+        matches!(self, Self::Refused(_) | Self::Outdated(_))
     }
 
     /// Adds what remains, as another sentence.
     pub fn and(self, rest: &str) -> Self {
         let text = format!("{}. {rest}", self.text());
         match self {
-            Self::Refused(_) => Self::failed(FailureClass::Changed, text),
+            Self::Refused(_) | Self::Outdated(_) => Self::failed(FailureClass::Changed, text),
             Self::Failed { class, cause, .. } => Self::Failed { class, text, cause },
         }
     }
@@ -61,7 +63,7 @@ impl OperationError {
 
     fn cause(&self) -> Option<&CloudError> {
         match self {
-            Self::Refused(_) => None,
+            Self::Refused(_) | Self::Outdated(_) => None,
             Self::Failed { cause, .. } => cause.as_deref(),
         }
     }
@@ -69,7 +71,7 @@ impl OperationError {
     pub fn text(&self) -> String {
         match self {
             Self::Refused(refusal) => refusal.to_string(),
-            Self::Failed { text, .. } => text.clone(),
+            Self::Outdated(text) | Self::Failed { text, .. } => text.clone(),
         }
     }
 }
@@ -181,6 +183,18 @@ pub(crate) struct OperationEnd {
     pub state: OperationState,
     /// Set if it has failed because the token is invalid or may not make a request.
     pub denial: Option<CloudError>,
+    pub errors: Vec<OperationError>,
+}
+
+impl OperationEnd {
+    /// Returns true if it did not start, because another operation had the lock.
+    pub fn was_locked_out(&self) -> bool {
+        matches!(self.errors[..], [OperationError::Refused(Refusal::InFlight { .. })])
+    }
+
+    pub fn is_outdated(&self) -> bool {
+        matches!(self.errors[..], [OperationError::Outdated(_)])
+    }
 }
 
 /// Returns the first error that the token has caused.

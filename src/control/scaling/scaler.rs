@@ -11,7 +11,7 @@ use super::result::{
     summarize,
 };
 use super::run::{BackoffScope, OutputRecorder, Reader, Reporter, Run, lock};
-use super::{CloneProgress, Operation, OperationState};
+use super::{CloneProgress, Operation, OperationState, WaitingResize};
 use crate::control::observe::ClusterObserver;
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{Backoff, ClusterSpec, FailureClass, Nonce};
@@ -27,6 +27,7 @@ pub(crate) struct ClusterScaler {
     policy: Arc<Policy>,
     nonces: Nonces,
     stop: watch::Sender<bool>,
+    waiting: WaitingResize,
     record_output: Option<OutputRecorder>,
 }
 
@@ -37,11 +38,23 @@ impl ClusterScaler {
         policy: Arc<Policy>,
         nonces: Nonces,
     ) -> Self {
-        Self { cloud, spec, policy, nonces, stop: watch::Sender::new(false), record_output: None }
+        Self {
+            cloud,
+            spec,
+            policy,
+            nonces,
+            stop: watch::Sender::new(false),
+            waiting: WaitingResize::default(),
+            record_output: None,
+        }
     }
 
     pub(crate) fn recording_output(self, record_output: Option<OutputRecorder>) -> Self {
         Self { record_output, ..self }
+    }
+
+    pub(crate) fn taking_from(self, waiting: WaitingResize) -> Self {
+        Self { waiting, ..self }
     }
 
     /// Runs an operation until it ends.
@@ -114,6 +127,7 @@ impl ClusterScaler {
             cloud,
             spec: Arc::clone(&self.spec),
             policy: Arc::clone(&self.policy),
+            waiting: self.waiting.clone(),
             options: operation.options(),
             operation,
             nonce,
@@ -152,7 +166,11 @@ impl ClusterScaler {
         if is_visible && let Some(lease) = run.lease.get() {
             lease.release().await;
         }
-        OperationEnd { state: run.end(summarize(&results)), denial: find_denial(&results) }
+        OperationEnd {
+            state: run.end(summarize(&results)),
+            denial: find_denial(&results),
+            errors: results.into_iter().filter_map(Result::err).collect(),
+        }
     }
 }
 

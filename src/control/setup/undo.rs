@@ -190,7 +190,9 @@ impl From<OperationError> for UndoError {
     fn from(stop: OperationError) -> Self {
         match stop {
             OperationError::Refused(refusal) => Self::Refused(refusal),
-            OperationError::Failed { text, .. } => Self::Failed(text),
+            OperationError::Outdated(text) | OperationError::Failed { text, .. } => {
+                Self::Failed(text)
+            }
         }
     }
 }

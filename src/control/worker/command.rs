@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::ClusterSetup;
-use crate::control::scaling::Operation;
+use crate::control::scaling::{Operation, Resize};
 use crate::model::cluster::DropletId;
 
 /// A command from the user. `cluster` is an index into [`AppState::clusters`](super::AppState).
@@ -15,6 +15,9 @@ pub enum Command {
     Auto { cluster: usize, on: bool },
     /// Runs an operation. The user has confirmed it.
     Run { cluster: usize, operation: Operation },
+    /// Changes the number of droplets as soon as possible. It replaces a resize that has not
+    /// started, and `None` withdraws that one.
+    Resize { cluster: usize, resize: Option<Resize> },
     /// Refreshes this cluster at the full rate, and the others less often.
     Focus { cluster: usize },
     /// Says what is on the screen while the account or one of its groups has the focus. Only this

@@ -14,7 +14,7 @@ use crate::control::journal::{Journal, JournalWriter};
 use crate::control::next::{Goal, Situation};
 use crate::control::observe::{CachedMetrics, ClusterObserver, MetricSelection, Samples};
 use crate::control::scaling::{
-    Nonces, delete_each_tag, expired_tags, has_recent_unused_tags, unused_tags,
+    Nonces, WaitingResize, delete_each_tag, expired_tags, has_recent_unused_tags, unused_tags,
 };
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::io::hook::Hooks;
@@ -303,6 +303,7 @@ impl ClusterController {
     /// Returns a runner for an operation, so that this controller can keep refreshing.
     pub(crate) fn runner(&self) -> OperationRunner {
         OperationRunner {
+            waiting: WaitingResize::default(),
             cloud: Arc::clone(&self.cloud),
             spec: Arc::clone(&self.spec),
             policy: Arc::clone(&self.policy),

@@ -7,7 +7,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::control::journal::Journal;
 use crate::control::observe::ClusterObserver;
-use crate::control::scaling::{ClusterScaler, Nonces, Operation, OperationEnd, Reporter};
+use crate::control::scaling::{
+    ClusterScaler, Nonces, Operation, OperationEnd, Reporter, WaitingResize,
+};
 use crate::io::cloud::{DynCloud, RecentRequests};
 use crate::model::cluster::ClusterSpec;
 use crate::model::policy::Policy;
@@ -21,6 +23,7 @@ pub struct OperationRunner {
     pub(super) nonces: Nonces,
     pub(super) observer: ClusterObserver,
     pub(super) journal: Journal,
+    pub(super) waiting: WaitingResize,
 }
 
 impl OperationRunner {
@@ -33,6 +36,7 @@ impl OperationRunner {
             nonces: Arc::clone(&self.nonces),
             observer: self.observer.fork(),
             journal: self.journal.clone(),
+            waiting: self.waiting.clone(),
         }
     }
 
@@ -49,6 +53,7 @@ impl OperationRunner {
             let cloud = self.cloud.with_log(&recent);
             let observer = self.observer.with_cloud(Arc::clone(&cloud));
             let scaler = ClusterScaler::new(cloud, self.spec, self.policy, self.nonces)
+                .taking_from(self.waiting)
                 .recording_output(self.journal.output_recorder());
             let report = self.journal.record_operation(&operation, recent, report);
 

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::account::AccountTask;
-use super::cluster_task::{ClusterTask, Inbox};
+use super::cluster_task::{ClusterTask, Inbox, ResizeQueue};
 use super::{
     AccountSetup, AccountState, AppState, ClusterState, Command, DemoCommand, EventKind, event,
 };
@@ -192,6 +192,7 @@ fn spawn_cluster_task(
         is_focused: focus == Some(index),
         inspected: None,
         queued: None,
+        resize: ResizeQueue::default(),
         has_requested_release: false,
     };
     tokio::spawn(run_cluster(Arc::clone(shared), index, inbox));
@@ -271,6 +272,9 @@ fn report_crash(shared: &Shared, index: usize, inbox: &mut Inbox, error: &str) {
         } else if cluster.awaited_snapshot().is_some() {
             event::record(cluster, now, EventKind::OperationDropped(OperationKind::DEPLOY));
         }
+        if let Some(resize) = inbox.resize.withdraw() {
+            event::record(cluster, now, EventKind::OperationDropped(resize.change.kind()));
+        }
         cluster.queued = None;
     });
 }
@@ -337,6 +341,7 @@ fn recipients<'a>(
         Command::Refresh { cluster }
         | Command::Auto { cluster, .. }
         | Command::Run { cluster, .. }
+        | Command::Resize { cluster, .. }
         | Command::Range { cluster, .. }
         | Command::Inspect { cluster, .. }
         | Command::Configure { cluster, .. }

@@ -141,6 +141,12 @@ impl ClusterState {
         self.queued = operation.and_then(released::Operation::describing);
     }
 
+    /// Returns the confirmed addition or removal that has not started.
+    pub(crate) fn waiting_resize(&self) -> Option<Change> {
+        let change = Change::from(self.queued.as_ref()?.change.clone());
+        matches!(change, Change::Up(_) | Change::Down(_)).then_some(change)
+    }
+
     /// Returns the confirmed release whose snapshot is being taken.
     pub(crate) fn release_after_snapshot(&self) -> Option<&Deployment> {
         match &self.queued.as_ref()?.change {

@@ -145,6 +145,12 @@ impl Observation {
         self.members.len()
     }
 
+    /// The number of droplets once all that have started to come or to leave have done so. A new
+    /// droplet of a release and its predecessor count as one.
+    pub(crate) fn count_planned(&self) -> usize {
+        self.members.iter().filter(|member| !member.is_draining() && !self.is_extra(member)).count()
+    }
+
     /// The number of members that are powered off.
     pub fn count_off(&self) -> usize {
         self.members.iter().filter(|member| member.is_off()).count()

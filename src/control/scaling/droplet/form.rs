@@ -208,7 +208,7 @@ impl Form {
             (Self::Balancer, OperationError::Failed { .. }) => {
                 format!("has left the load balancer and is still billed. {HOW_TO_FINISH}")
             }
-            (Self::Balancer, OperationError::Refused(_)) => format!(
+            (Self::Balancer, OperationError::Refused(_) | OperationError::Outdated(_)) => format!(
                 "was being removed. To keep it, power it on, attach it to the load balancer and \
                  remove its tag {tag}. Otherwise delete it"
             ),

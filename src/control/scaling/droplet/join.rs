@@ -239,11 +239,11 @@ async fn wait_until_listed(work: &DropletWork<'_>, clone: &TaggedClone) {
 pub async fn undo_addition(work: &DropletWork<'_>, clone: &TaggedClone) -> DropletResult {
     let done = match remove_addition(work, clone).await {
         Ok(achievement) => Done::new(&clone.name, achievement),
-        Err(OperationError::Refused(refusal)) => {
+        Err(refused @ (OperationError::Refused(_) | OperationError::Outdated(_))) => {
             // It was protected or changed manually. From now on it is reported like any other
             // clone.
             clone.delete_pending_tag(work).await;
-            Done::new(&clone.name, KEPT).and(Some(refusal.to_string()))
+            Done::new(&clone.name, KEPT).and(Some(refused.text()))
         }
         Err(OperationError::Failed { class, text, cause }) => {
             let text =

@@ -244,12 +244,10 @@ impl<'a> Removal<'a> {
         work.run.attempt(work.run.cloud.delete_tag(&clone.tag)).await;
         work.set_leftover(None);
 
-        match stop {
-            OperationError::Refused(refusal) => OperationError::Refused(refusal),
-            failed @ OperationError::Failed { .. } => {
-                failed.and(&format!("{} was not removed", clone.name))
-            }
+        if stop.is_refusal() {
+            return stop;
         }
+        stop.and(&format!("{} was not removed", clone.name))
     }
 
     /// Returns false if the clone is gone, or if a person has changed it.
@@ -260,8 +258,8 @@ impl<'a> Removal<'a> {
             return false;
         }
         match self.clone.check_removable(self.work).await {
-            Ok(None) | Err(OperationError::Refused(_)) => false,
-            Ok(Some(_)) | Err(OperationError::Failed { .. }) => true,
+            Ok(droplet) => droplet.is_some(),
+            Err(error) => !error.is_refusal(),
         }
     }
 

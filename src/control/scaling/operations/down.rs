@@ -262,6 +262,7 @@ impl Run {
         let record = self.record_tag(&observation, planned.count_after);
         self.attempt(self.cloud.create_tag(record)).await;
 
+        let planned = self.commit_to(planned, &observation)?;
         let clones = planned.existing();
         let work =
             self.work_on(clones.iter().map(|clone| (Some(clone.droplet), clone.name.clone())));

@@ -7,6 +7,7 @@ pub(super) mod deploy;
 mod detach;
 mod down;
 mod limit;
+mod more_clones;
 mod pause;
 mod power_on;
 mod reboot;

@@ -1,6 +1,8 @@
 //! Adds clones in parallel. If one fails, the others continue. `droplet::join` has the steps for
 //! each one.
 
+use std::sync::Arc;
+
 use futures::future;
 use tokio::sync::Semaphore;
 
@@ -290,6 +292,15 @@ pub struct Addition {
     pub operation: OperationTag,
 }
 
+/// Clones that were planned together.
+pub(super) struct Batch<'a> {
+    pub work: Vec<DropletWork<'a>>,
+    pub additions: Vec<Addition>,
+    pub observation: Arc<Observation>,
+    /// The reason why there are fewer than requested.
+    pub limit: Option<Refusal>,
+}
+
 impl Run {
     /// Adds the planned clones.
     pub async fn up(&self) -> Result<Vec<DropletResult>, OperationError> {
@@ -303,23 +314,40 @@ impl Run {
                 self.plan(&observation, PlanOptions { force: true, ..self.plan_options() })?;
         }
 
-        let base = &observation.require_base(&self.spec).map_err(Refusal::from)?.droplet;
+        let plan = self.commit_to(planned, &observation)?;
+        let record_tag = self.record_tag(&observation, plan.count_after);
+        let additions = self.additions(&plan, &observation, 0, record_tag)?;
+        let work = self.work_on(plan.new_names().iter().map(|name| (None, name.clone())));
+        Ok(self.add_batches(Batch { work, additions, observation, limit: plan.limit }).await)
+    }
+
+    /// Describes the clones of a plan, which start at this position in the operation.
+    pub(super) fn additions(
+        &self,
+        plan: &Plan,
+        observation: &Observation,
+        first_index: usize,
+        record_tag: &str,
+    ) -> Result<Vec<Addition>, Refusal> {
+        let base = &observation.require_base(&self.spec)?.droplet;
         let mut additions = Vec::new();
-        for (index, name) in planned.new_names().iter().enumerate() {
-            let operation = self.operation_tag(index);
-            let mut droplet = new_droplet(&observation, &self.spec, base, name, &operation)?;
-            droplet.tags.push(self.record_tag(&observation, planned.count_after).clone());
+        for (offset, name) in plan.new_names().iter().enumerate() {
+            let operation = self.operation_tag(first_index + offset);
+            let mut droplet = new_droplet(observation, &self.spec, base, name, &operation)?;
+            droplet.tags.push(record_tag.to_owned());
             additions.push(Addition { droplet, operation });
         }
+        Ok(additions)
+    }
 
-        let work =
-            self.work_on(additions.iter().map(|addition| (None, addition.droplet.name.clone())));
+    pub(super) async fn add_batch(&self, batch: Batch<'_>) -> Vec<DropletResult> {
+        let Batch { work, additions, observation, limit } = batch;
         let mut results =
             self.add_all(work, additions, &self.spec.clone.fallback_sizes, &observation).await;
-        if let Some(limit) = planned.limit {
+        if let Some(limit) = limit {
             results.push(Err(limit.into()));
         }
-        Ok(results)
+        results
     }
 
     /// Adds these clones in parallel, as many at a time as DigitalOcean creates.

@@ -21,7 +21,7 @@ use self::lease::{Lease, RETRY_AFTER, host_name};
 pub use self::options::{BackoffScope, Pace, Reads, RunOptions};
 pub use self::work::DropletWork;
 use super::result::{DropletResult, OperationError};
-use super::{CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions};
+use super::{CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions, WaitingResize};
 use crate::control::observe::ClusterObserver;
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::io::hook::Hooks;
@@ -67,6 +67,7 @@ pub struct Run {
     /// The configured policy.
     pub policy: Arc<Policy>,
     pub operation: Operation,
+    pub waiting: WaitingResize,
     pub options: RunOptions,
     pub nonce: Nonce,
     pub reader: AsyncMutex<Reader>,
@@ -143,12 +144,21 @@ impl Run {
                 Some(explanation) => explanation.recorded,
                 None => RecordedReason::word("manual"),
             };
-            let count_before =
-                observation.members.iter().filter(|member| !member.is_draining()).count();
-            let now = self.cloud.clock().now();
-            let record = ScalingRecord::new(now, (count_before, count_after), reason, &host_name());
-            record.tag(&self.spec.clone_prefix)
+            self.new_record_tag(observation, count_after, reason)
         })
+    }
+
+    pub fn new_record_tag(
+        &self,
+        observation: &Observation,
+        count_after: usize,
+        reason: RecordedReason,
+    ) -> String {
+        let count_before =
+            observation.members.iter().filter(|member| !member.is_draining()).count();
+        let now = self.cloud.clock().now();
+        let record = ScalingRecord::new(now, (count_before, count_after), reason, &host_name());
+        record.tag(&self.spec.clone_prefix)
     }
 
     /// The start of the operation, before it works on clones.
@@ -172,6 +182,24 @@ impl Run {
             for (index, (droplet, name)) in clones.into_iter().enumerate() {
                 state.clones.push(CloneProgress { droplet, name: Some(name), ..locking.clone() });
                 work.push(DropletWork { run: self, index });
+            }
+        });
+        work
+    }
+
+    /// Starts the work on further new clones.
+    pub fn work_on_more(&self, names: &[String]) -> Vec<DropletWork<'_>> {
+        let mut work = Vec::new();
+        self.update(|state| {
+            // All clones start with the same phase, in which the cluster was locked.
+            let locking = state.clones.first().and_then(|first| first.phases.first()).cloned();
+            for name in names {
+                work.push(DropletWork { run: self, index: state.clones.len() });
+                state.clones.push(CloneProgress {
+                    name: Some(name.clone()),
+                    phases: Vec::from_iter(locking.clone()),
+                    ..CloneProgress::default()
+                });
             }
         });
         work

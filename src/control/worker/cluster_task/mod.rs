@@ -3,6 +3,7 @@
 
 mod fast_path;
 mod operations;
+mod resize;
 mod schedule;
 mod snapshot;
 
@@ -15,6 +16,7 @@ use fast_path::FastPath;
 use futures::future::OptionFuture;
 use jiff::Timestamp;
 use operations::mark_crashed;
+pub(super) use resize::ResizeQueue;
 use tokio::sync::mpsc;
 use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
@@ -28,7 +30,9 @@ use super::{
     ClusterController, ClusterSetup, ClusterState, Command, ConnectionState, DropletDetail,
     Evaluation, EventKind, Outage, PastMetrics, detail, event,
 };
-use crate::control::scaling::{ConfirmedRelease, Operation, OperationState, Reporter};
+use crate::control::scaling::{
+    ConfirmedRelease, Operation, OperationEnd, OperationState, Reporter,
+};
 use crate::control::setup::SetupError;
 use crate::io::cloud::{CloudError, TagSummary};
 use crate::io::live::LoadWatch;
@@ -50,6 +54,7 @@ pub(super) struct Inbox {
     pub inspected: Option<DropletId>,
     /// A confirmed operation that waits for another one.
     pub queued: Option<Operation>,
+    pub resize: ResizeQueue,
     /// Whether a person has started or rolled back a release here. Then it continues without
     /// autoscaling, too.
     pub has_requested_release: bool,
@@ -91,8 +96,11 @@ pub(super) struct ClusterTask<'a> {
     next_invoice_read: Option<Instant>,
     history_range: Duration,
     samples_revision: Option<u64>,
-    operation: Option<JoinHandle<OperationState>>,
-    /// Pauses and their ends, which run beside `operation`.
+    operation: Option<JoinHandle<OperationEnd>>,
+    operation_ended_at: Instant,
+    /// The start of the last refresh that has succeeded.
+    observed_at: Instant,
+    /// Pauses and changes of the limits, which run beside `operation`.
     beside: JoinSet<OperationState>,
     /// A confirmed release whose snapshot is being taken.
     awaiting_snapshot: Option<ConfirmedRelease>,
@@ -153,6 +161,8 @@ impl<'a> ClusterTask<'a> {
             history_range: range,
             samples_revision: None,
             operation: None,
+            operation_ended_at: start,
+            observed_at: start,
             beside: JoinSet::new(),
             awaiting_snapshot: None,
             new_setup: None,
@@ -216,6 +226,8 @@ impl<'a> ClusterTask<'a> {
             }
             Command::Auto { on, .. } => self.set_autoscaling(on),
             Command::Run { operation, .. } => self.run_requested(operation),
+            Command::Resize { resize: Some(resize), .. } => self.request_resize(resize),
+            Command::Resize { resize: None, .. } => self.withdraw_resize(),
             Command::Focus { cluster } => {
                 self.inbox.is_focused = cluster == self.index;
                 self.schedule();
@@ -360,6 +372,7 @@ impl<'a> ClusterTask<'a> {
     fn handle_evaluation(&mut self, controller: Box<ClusterController>, evaluation: &Evaluation) {
         let observation = &evaluation.observation;
         self.retry_at = None;
+        self.observed_at = self.refresh_started;
         self.state.connection = ConnectionState::Live;
         if let Some(after) = self.outage.end(observation.at) {
             self.log(EventKind::Reconnected { after });
@@ -418,7 +431,10 @@ impl<'a> ClusterTask<'a> {
         }
 
         self.run_queued();
-        if self.operation.is_some() {
+        self.start_resize();
+        let is_resize_next =
+            self.inbox.resize.waiting.get().is_some() && self.is_observation_outdated();
+        if self.operation.is_some() || is_resize_next {
             self.controller = Some(controller);
             return;
         }

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use tokio::task::JoinError;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::{ClusterTask, resume_crash};
 use crate::control::next::{BlockReason, Goal, Next, allows_next};
 use crate::control::scaling::{
-    Change, ConfirmedRelease, Kind, Operation, OperationKind, OperationState, Outcome, Reporter,
+    Change, ConfirmedRelease, Kind, Operation, OperationEnd, OperationKind, OperationState,
+    Outcome, Reporter,
 };
 use crate::control::worker::{ClusterState, Evaluation, EventKind, cancelled_by};
 use crate::model::cluster::Observation;
@@ -27,7 +28,8 @@ impl ClusterTask<'_> {
             self.log_refusal(&operation, refusal);
             return;
         }
-        if operation.kind().id().is_of_pause() {
+        let kind = operation.kind().id();
+        if kind.is_of_pause() || (kind == Kind::Limit && self.operation.is_some()) {
             self.run_beside(operation);
             return;
         }
@@ -42,7 +44,7 @@ impl ClusterTask<'_> {
         }
 
         // Autoscaling would often be in the way of a release, so a release may wait for its turn.
-        let is_deployment = operation.kind().id() == Kind::Deploy;
+        let is_deployment = kind == Kind::Deploy;
         let may_wait = is_deployment && self.inbox.queued.is_none();
         if self.operation.is_some() && !may_wait {
             self.log_refusal(&operation, Refusal::InFlight { host: None, lock_expires_in: None });
@@ -66,7 +68,7 @@ impl ClusterTask<'_> {
 
     /// Runs what needs no lock. It does not become the last operation, whose droplets are looked
     /// after without autoscaling, too.
-    fn run_beside(&mut self, operation: Operation) {
+    pub(super) fn run_beside(&mut self, operation: Operation) {
         let runner = self.runner.fork();
         let stopped = self.shared.stopped.clone();
         let overdue = async move {
@@ -102,17 +104,18 @@ impl ClusterTask<'_> {
         &self,
         operation: Operation,
         report: Reporter,
-    ) -> impl Future<Output = OperationState> + use<> {
-        let runner = self.runner.fork();
+    ) -> impl Future<Output = OperationEnd> + use<> {
+        let mut runner = self.runner.fork();
+        runner.waiting = self.inbox.resize.waiting.clone();
         let shared = Arc::clone(&self.shared);
         async move {
-            let state = runner.run(operation, report, shared.stopped.clone()).await.state;
+            let end = runner.run(operation, report, shared.stopped.clone()).await;
             drop(shared);
-            state
+            end
         }
     }
 
-    fn recovery_before(&self, operation: &Operation) -> Option<Operation> {
+    pub(super) fn recovery_before(&self, operation: &Operation) -> Option<Operation> {
         match self.state.next(&Goal::Request(operation.clone()))? {
             Next::Do(first) if first.operation != *operation => Some(first.operation),
             _ => None,
@@ -120,7 +123,9 @@ impl ClusterTask<'_> {
     }
 
     fn queue(&mut self, operation: Operation) {
-        self.inbox.queued = Some(operation);
+        if let Some(replaced) = self.inbox.queued.replace(operation) {
+            self.log(EventKind::OperationDropped(replaced.kind()));
+        }
         self.publish_queue();
     }
 
@@ -131,9 +136,12 @@ impl ClusterTask<'_> {
     }
 
     pub(super) fn publish_queue(&mut self) {
-        let waiting = match &self.inbox.queued {
-            Some(operation) => Some(operation.clone()),
-            None => self.awaiting_snapshot.clone().map(Operation::from),
+        let waiting = if let Some(operation) = &self.inbox.queued {
+            Some(operation.clone())
+        } else if let Some(release) = &self.awaiting_snapshot {
+            Some(release.clone().into())
+        } else {
+            self.inbox.resize.waiting.get().map(|resize| resize.operation())
         };
         self.state.set_queued(waiting);
         self.needs_publish = true;
@@ -141,13 +149,16 @@ impl ClusterTask<'_> {
 
     /// Reports a confirmed operation that will not start, because the control loop ends.
     pub(super) fn drop_queued(&mut self) {
+        self.drop_resize();
         if let Some(operation) = self.take_queued() {
             self.log(EventKind::OperationDropped(operation.kind()));
+        }
+        if self.needs_publish {
             self.shared.update(self.index, |published| published.clone_from(&self.state));
         }
     }
 
-    fn is_locked_by_others(&self) -> bool {
+    pub(super) fn is_locked_by_others(&self) -> bool {
         let Some(observation) = &self.state.observation else { return false };
         let Some(lock) = observation.lock() else { return false };
         self.state.operation.as_ref().is_none_or(|operation| operation.nonce != lock.nonce)
@@ -210,13 +221,13 @@ impl ClusterTask<'_> {
         goals
     }
 
-    fn log_refusal(&mut self, operation: &Operation, refusal: Refusal) {
+    pub(super) fn log_refusal(&mut self, operation: &Operation, refusal: Refusal) {
         let kind = operation.kind();
         let droplet = operation.change.droplet();
         self.log(EventKind::OperationRefused { kind, droplet, refusal });
     }
 
-    fn start(&mut self, operation: Operation) {
+    pub(super) fn start(&mut self, operation: Operation) {
         let kind = operation.kind();
         if kind.id() == Kind::Deploy {
             self.changes.is_release_own = true;
@@ -241,7 +252,10 @@ impl ClusterTask<'_> {
             self.changes.ignore(droplet);
         }
         self.state.operation = Some(Arc::new(operation));
-        self.needs_publish = true;
+
+        // The operation may just have taken the waiting resize.
+        self.keep_started_resize();
+        self.publish_queue();
     }
 
     /// Counts and logs an operation that has ended. The two parts of a queue worker's removal are
@@ -282,39 +296,37 @@ impl ClusterTask<'_> {
         operation.kind
     }
 
-    pub(super) fn handle_operation_end(&mut self, result: Result<OperationState, JoinError>) {
+    pub(super) fn handle_operation_end(&mut self, result: Result<OperationEnd, JoinError>) {
         self.operation = None;
-        let queued = self.take_queued();
-
-        let ended = result.as_ref().ok();
-        let was_refused =
-            ended.is_some_and(|ended| matches!(ended.outcome, Some(Outcome::Refused(_))));
-        let may_start_queued = match (&queued, ended) {
-            (Some(next), Some(ended)) => may_follow(next, ended),
-            _ => false,
-        };
-
+        self.operation_ended_at = Instant::now();
         match result {
-            Ok(ended) => {
-                self.record_end(&ended);
-                self.handle_progress(ended);
-            }
+            Ok(end) => self.continue_after(&end),
             Err(error) => {
                 mark_crashed(&mut self.state, self.shared.cloud.clock().now());
                 self.log(EventKind::OperationCrashed(error.to_string()));
+                self.drop_queued();
+                self.refresh_soon();
             }
         }
+    }
 
-        if let Some(next) = queued {
-            if may_start_queued {
+    fn continue_after(&mut self, end: &OperationEnd) {
+        self.record_end(&end.state);
+        let had_resize = self.inbox.resize.waiting.get().is_some();
+        self.review_resize(end);
+        self.handle_progress(end.state.clone());
+
+        if let Some(next) = self.take_queued() {
+            if may_follow(&next, &end.state) {
                 self.start(next);
                 return;
             }
             self.log(EventKind::OperationDropped(next.kind()));
         }
 
-        // After a refresh, autoscaling would immediately start a refused operation again.
-        if !was_refused {
+        // After a refresh, a refused operation would immediately be started again.
+        let was_refused = matches!(end.state.outcome, Some(Outcome::Refused(_)));
+        if !was_refused || (had_resize && !end.was_locked_out()) {
             self.must_refresh = true;
         }
         self.schedule();

@@ -25,7 +25,8 @@ impl ClusterTask<'_> {
     /// Returns the time between two refreshes of a small cluster.
     fn refresh_interval(&self) -> Duration {
         let timing = &self.state.spec.timing;
-        let interval = if self.operation.is_some() {
+        let awaits_lock = self.inbox.resize.waiting.get().is_some() && self.is_locked_by_others();
+        let interval = if self.operation.is_some() || awaits_lock {
             self.interval_during_operation()
         } else if self.inbox.is_focused || self.state.auto {
             timing.poll

@@ -277,7 +277,7 @@ impl<'a> Driver<'a> {
         }
         unless_stopped(&self.stop.clone(), Box::pin(self.prepare(goal, due, observation))).await?;
 
-        let OperationEnd { state, denial } = self.run_unless_abandoned(due).await?;
+        let OperationEnd { state, denial, .. } = self.run_unless_abandoned(due).await?;
         self.denial = denial;
         let ends_goal = goal.is_ended_by(&due.operation, &state);
         let outcome = state.outcome.clone();

@@ -1,0 +1,124 @@
+//! A number of droplets that a person has confirmed. It waits until an operation has locked the
+//! cluster and takes it. Until that moment, the person can change or withdraw it.
+
+use tokio::sync::watch;
+
+use super::result::OperationError;
+use super::run::Run;
+use super::{Change, Operation, Plan, PlanOptions, Selection};
+use crate::model::cluster::{Observation, TemporaryLimits, plural};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Resize {
+    /// The size of the cluster afterwards.
+    pub count: usize,
+    /// The most clones that may be added, or exactly the clones that may be deleted.
+    pub change: Change,
+    /// Limits that keep the number for a while. They are written when the addition starts.
+    pub keep: Option<TemporaryLimits>,
+}
+
+impl Resize {
+    pub(crate) fn operation(&self) -> Operation {
+        Operation {
+            resize: Some(Box::new(self.clone())),
+            ..Operation::requested(self.change.clone())
+        }
+    }
+
+    pub(crate) fn is_addition(&self) -> bool {
+        matches!(self.change, Change::Up(_))
+    }
+
+    /// Returns what is left to do in this cluster, which is never more than was confirmed.
+    fn remaining_change(&self, observation: &Observation) -> Result<Change, OperationError> {
+        let size = observation.count_planned();
+        let droplets = plural(size, "droplet");
+        match &self.change {
+            Change::Up(confirmed) if size < self.count => {
+                Ok(Change::Up((self.count - size).min(*confirmed)))
+            }
+            Change::Down(Selection::Droplets(ids)) if size == self.count + ids.len() => {
+                Ok(self.change.clone())
+            }
+            _ => Err(OperationError::Outdated(format!("the cluster has {droplets} by now"))),
+        }
+    }
+}
+
+/// The place where a resize waits. The control loop shares it with its running operation.
+#[derive(Clone, Default)]
+pub(crate) struct WaitingResize(watch::Sender<Option<Resize>>);
+
+impl WaitingResize {
+    pub fn get(&self) -> Option<Resize> {
+        self.0.borrow().clone()
+    }
+
+    /// Returns the resize that was waiting before.
+    pub fn replace(&self, resize: Option<Resize>) -> Option<Resize> {
+        self.0.send_replace(resize)
+    }
+
+    /// Removes this resize. Returns false if it was changed or withdrawn meanwhile.
+    pub fn take(&self, resize: &Resize) -> bool {
+        self.0.send_if_modified(|waiting| {
+            let is_unchanged = waiting.as_ref() == Some(resize);
+            if is_unchanged {
+                *waiting = None;
+            }
+            is_unchanged
+        })
+    }
+
+    /// Returns an addition as soon as one is waiting, without taking it.
+    pub async fn next_addition(&self) -> Resize {
+        let mut changes = self.0.subscribe();
+        loop {
+            if let Some(resize) = self.get()
+                && resize.is_addition()
+            {
+                return resize;
+            }
+            // The channel cannot close, because `self` is a sender.
+            let _ = changes.changed().await;
+        }
+    }
+}
+
+impl Run {
+    /// Plans a resize. Refuses a removal that is only partly possible, because the person has not
+    /// seen that result.
+    pub(super) fn plan_resize(
+        &self,
+        resize: &Resize,
+        observation: &Observation,
+    ) -> Result<Plan, OperationError> {
+        let change = resize.remaining_change(observation)?;
+        let policy = self.policy.in_force(observation);
+        let options = PlanOptions { force: true, ..self.plan_options() };
+        let plan = change.plan(observation, &self.spec, &policy, options)?;
+
+        if !resize.is_addition()
+            && let Some(limit) = plan.limit
+        {
+            return Err(limit.into());
+        }
+        Ok(plan)
+    }
+
+    /// Returns the final plan of a scaling. Call it directly before the work on the droplets
+    /// starts, since a resize can no longer be withdrawn afterwards.
+    pub(super) fn commit_to(
+        &self,
+        plan: Plan,
+        observation: &Observation,
+    ) -> Result<Plan, OperationError> {
+        let Some(resize) = &self.operation.resize else { return Ok(plan) };
+        let plan = self.plan_resize(resize, observation)?;
+        if !self.waiting.take(resize) {
+            return Err(OperationError::Outdated("it was changed or withdrawn".to_owned()));
+        }
+        Ok(plan)
+    }
+}

@@ -1,0 +1,159 @@
+//! Starts a confirmed number of droplets when its turn has come. A running scale-up takes an
+//! addition by itself, so that one rarely waits here.
+
+use std::mem;
+
+use super::ClusterTask;
+use crate::control::next::allows_next;
+use crate::control::scaling::{
+    Change, Operation, OperationEnd, OperationKind, Resize, Selection, WaitingResize,
+};
+use crate::control::worker::EventKind;
+use crate::model::cluster::{Observation, TemporaryLimits};
+use crate::model::findings::Level;
+
+#[derive(Default)]
+pub(in crate::control::worker) struct ResizeQueue {
+    pub waiting: WaitingResize,
+    /// The limits to write as soon as an operation has taken the waiting resize.
+    keep: Option<TemporaryLimits>,
+    attempt: Attempt,
+}
+
+/// What was last started for the waiting resize.
+#[derive(Default, Clone, Copy, PartialEq, Eq)]
+enum Attempt {
+    #[default]
+    Nothing,
+    /// An interrupted operation is being resumed first.
+    Recovering,
+    Recovered,
+    /// Its own operation is locking the cluster.
+    Locking,
+}
+
+impl ResizeQueue {
+    pub fn withdraw(&mut self) -> Option<Resize> {
+        let resize = self.waiting.replace(None)?;
+        self.keep = None;
+        Some(resize)
+    }
+}
+
+impl ClusterTask<'_> {
+    pub(super) fn request_resize(&mut self, resize: Resize) {
+        if let Some(refusal) = self.shared.refusal.clone() {
+            self.log_refusal(&resize.operation(), refusal);
+            return;
+        }
+        self.keep_started_resize();
+
+        let queue = &mut self.inbox.resize;
+        queue.keep = resize.keep;
+        queue.attempt = Attempt::Nothing;
+        queue.waiting.replace(Some(resize));
+
+        self.publish_queue();
+        self.start_resize();
+        if self.operation.is_none() {
+            self.refresh_soon();
+        }
+    }
+
+    pub(super) fn withdraw_resize(&mut self) {
+        let event = match self.inbox.resize.withdraw() {
+            Some(resize) => {
+                notice(Level::Info, format!("{} was withdrawn", resize.change.kind().name))
+            }
+            None => notice(
+                Level::Warning,
+                "Too late to withdraw: nothing is waiting any more".to_owned(),
+            ),
+        };
+        self.log(event);
+        self.publish_queue();
+    }
+
+    /// Reports a resize that will not start.
+    pub(super) fn drop_resize(&mut self) {
+        if let Some(resize) = self.inbox.resize.withdraw() {
+            self.log(EventKind::OperationDropped(resize.change.kind()));
+            self.publish_queue();
+        }
+    }
+
+    /// Starts the waiting resize if nothing is in its way.
+    pub(super) fn start_resize(&mut self) {
+        let Some(resize) = self.inbox.resize.waiting.get() else { return };
+        let Some(observation) = &self.state.observation else { return };
+        let is_busy = self.operation.is_some() || self.is_locked_by_others();
+        if is_busy || self.is_observation_outdated() || awaits_creation(&resize, observation) {
+            return;
+        }
+
+        let operation = resize.operation();
+        if self.inbox.resize.attempt != Attempt::Recovered
+            && let Some(recovery) = self.recovery_before(&operation)
+        {
+            self.inbox.resize.attempt = Attempt::Recovering;
+            self.start(recovery);
+            return;
+        }
+        self.inbox.resize.attempt = Attempt::Locking;
+        self.start(operation);
+    }
+
+    /// An observation from before the end of the last operation shows its clones as unfinished.
+    pub(super) fn is_observation_outdated(&self) -> bool {
+        self.observed_at < self.operation_ended_at
+    }
+
+    /// Decides whether the resize goes on waiting after an operation has ended.
+    pub(super) fn review_resize(&mut self, end: &OperationEnd) {
+        match mem::take(&mut self.inbox.resize.attempt) {
+            Attempt::Nothing | Attempt::Recovered => {}
+            _ if end.was_locked_out() => {}
+            Attempt::Recovering if allows_next(&end.state) => {
+                self.inbox.resize.attempt = Attempt::Recovered;
+            }
+            Attempt::Locking if end.is_outdated() => self.end_outdated_resize(),
+            Attempt::Recovering | Attempt::Locking => self.drop_resize(),
+        }
+    }
+
+    /// A removal has to be confirmed again. An addition is only outdated if others have added the
+    /// droplets, and the person still wants to keep those.
+    fn end_outdated_resize(&mut self) {
+        let waiting = &self.inbox.resize.waiting;
+        if waiting.get().is_some_and(|resize| resize.is_addition()) {
+            waiting.replace(None);
+        } else {
+            self.drop_resize();
+        }
+    }
+
+    /// Writes the limits of a resize that has started, unless somebody has set others meanwhile.
+    pub(super) fn keep_started_resize(&mut self) {
+        if self.inbox.resize.waiting.get().is_some() {
+            return;
+        }
+        let Some(limits) = self.inbox.resize.keep.take() else { return };
+        let Some(observation) = &self.state.observation else { return };
+
+        if observation.temporary_limits().is_some() || limits.until <= observation.at {
+            self.log(EventKind::OperationDropped(OperationKind::LIMIT));
+            return;
+        }
+        self.run_beside(Operation::requested(Change::Limit(Some(limits))));
+    }
+}
+
+/// DigitalOcean does not delete a droplet that it is still creating.
+fn awaits_creation(resize: &Resize, observation: &Observation) -> bool {
+    let Change::Down(Selection::Droplets(ids)) = &resize.change else { return false };
+    observation.being_created().any(|clone| ids.contains(&clone.droplet.id))
+}
+
+fn notice(level: Level, text: String) -> EventKind {
+    EventKind::Finding { level, droplet: None, text }
+}
