@@ -58,7 +58,7 @@ pub struct RecordedPast {
 
 impl RecordedPast {
     pub(super) fn final_logs(&self, id: DropletId) -> Option<&FinalLogs> {
-        self.replay.final_logs.iter().rfind(|logs| logs.droplet == id.0)
+        self.replay.last_words.iter().rfind(|logs| logs.droplet == id.0)
     }
 }
 

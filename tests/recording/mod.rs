@@ -219,7 +219,7 @@ fn the_first_version_of_the_format_is_read() {
         (Some(time(START + 240)), 1)
     );
     assert_eq!(
-        (replay.events[0].level, &*replay.final_logs[0].log[0]),
+        (replay.events[0].level, &*replay.last_words[0].log[0]),
         (Level::Warning, "ERROR no database")
     );
     assert_eq!(replay.events[1].operation.as_ref().unwrap().0, "down");
@@ -279,7 +279,7 @@ fn what_1e8ab29_has_recorded_is_read_by_those_who_know_its_droplets() {
             .unwrap();
         assert_eq!(recording.damaged, 0);
         let replay = Playback::new(&recording, &PastMetrics::default(), "");
-        (replay.lanes.iter().filter(|lane| lane.gone_by.is_some()).count(), replay.final_logs.len())
+        (replay.lanes.iter().filter(|lane| lane.gone_by.is_some()).count(), replay.last_words.len())
     };
     assert_eq!(
         [&[3_164_001, 3_164_007][..], &[3_164_001], &[7]].map(read),

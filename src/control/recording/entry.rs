@@ -212,7 +212,7 @@ impl RecordedEvent {
 
 /// What was read from a failed clone before its removal.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct FinalLogs {
+pub struct LastWords {
     pub at: i64,
     pub droplet: u64,
     pub name: String,
@@ -224,6 +224,9 @@ pub struct FinalLogs {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base: Option<u64>,
 }
+
+/// The manual's word for it. The struct keeps the name that was released.
+pub type FinalLogs = LastWords;
 
 impl FinalLogs {
     pub(crate) fn new(

@@ -46,7 +46,8 @@ pub struct RecordedPeriod {
     pub(super) releases: BTreeMap<i64, RecordedRelease>,
     /// Each with the run that has recorded it.
     pub events: Vec<(Arc<str>, RecordedEvent)>,
-    pub final_logs: Vec<FinalLogs>,
+    /// The name is part of the released library.
+    pub last_words: Vec<FinalLogs>,
     /// The lines that cannot be read.
     pub damaged: usize,
     /// The files that are too long to be read.
@@ -140,7 +141,7 @@ impl RecordedPeriod {
             Ok(RecordedEntry::Traffic { at, values }) => add_samples(samples, None, at, values),
             Ok(RecordedEntry::Release(release)) => self.add_release(release),
             Ok(RecordedEntry::Event(event)) => self.events.push((Arc::clone(run), event)),
-            Ok(RecordedEntry::FinalLogs(final_logs)) => self.final_logs.push(final_logs),
+            Ok(RecordedEntry::FinalLogs(final_logs)) => self.last_words.push(final_logs),
             Ok(RecordedEntry::Live(..)) => {}
             // A later version may have written an unknown kind of entry.
             Err(error) if error.is_data() => {}

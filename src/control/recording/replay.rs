@@ -31,7 +31,8 @@ pub struct Playback {
     /// Those of other processes, the oldest first.
     pub events: Vec<RecordedEvent>,
     /// The oldest first.
-    pub final_logs: Vec<FinalLogs>,
+    /// The name is part of the released library.
+    pub last_words: Vec<FinalLogs>,
 }
 
 /// The life of a droplet.
@@ -72,7 +73,7 @@ impl Lane {
 impl Playback {
     /// `history` is what the API still knows.
     pub fn new(recording: &RecordedPeriod, history: &PastMetrics, own_run: &str) -> Self {
-        let mut final_logs = recording.final_logs.clone();
+        let mut final_logs = recording.last_words.clone();
         final_logs.stable_sort_by_key(|logs| logs.at);
 
         let lanes = lanes(recording);
@@ -91,7 +92,7 @@ impl Playback {
             means,
             traffic: traffic::combine(recording, history),
             events: recording.events_without(own_run),
-            final_logs,
+            last_words: final_logs,
         }
     }
 
@@ -159,7 +160,7 @@ fn lanes(recording: &RecordedPeriod) -> Vec<Lane> {
     add_refreshes(&mut lanes, recording);
 
     // A command records no refreshes, so only the final logs show when its clone was removed.
-    for final_logs in &recording.final_logs {
+    for final_logs in &recording.last_words {
         if let Some(lane) = lanes.get_mut(&final_logs.droplet)
             && lane.spans.is_empty()
             && lane.gone_by.is_none()

@@ -33,7 +33,7 @@ fn night(droplets: usize, size: (u16, u16)) -> Screen {
     let log = (1..=12).map(|page| format!("GET /page/{page} 200")).chain(log.map(str::to_owned));
     let log =
         log.map(|text| format!("2025-11-24T11:37:55+0000 {name} shop[811]: {text}")).collect();
-    recording.final_logs.push(FinalLogs {
+    recording.last_words.push(FinalLogs {
         base: None,
         at: now - 1325,
         droplet: lost.0,

@@ -172,7 +172,7 @@ fn may_have_scaled(evidence: &Evidence, operations: &Operations, [start, end]: [
 
 /// Returns each droplet that stood out once, the most important first.
 fn suspects(evidence: &Evidence, group: &Group) -> Vec<u64> {
-    let final_logs = &evidence.playback.final_logs;
+    let final_logs = &evidence.playback.last_words;
     let first = final_logs.partition_point(|logs| logs.at < group.first.start);
     let with_final_logs = final_logs[first..]
         .iter()

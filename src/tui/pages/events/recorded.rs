@@ -41,7 +41,7 @@ pub fn last_events(context: &Context, count: usize) -> Vec<Event> {
     let restored = newest.iter().map(|event| (time(event.at), restore(event)));
     events.extend(assign_ids(RECORDED, restored));
     let final_logs =
-        replay.final_logs.iter().map(|logs| (time(logs.at), describe_final_logs(logs)));
+        replay.last_words.iter().map(|logs| (time(logs.at), describe_final_logs(logs)));
     events.extend(assign_ids(FINAL_LOGS, final_logs));
 
     events.stable_sort_by_key(|event| Reverse(event.at.as_second()));
