@@ -7,6 +7,7 @@
 //! and `terminal` writes each frame at once and always restores the terminal.
 
 mod app;
+mod autoscaling;
 mod command;
 mod demo;
 mod event_loop;

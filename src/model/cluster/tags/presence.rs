@@ -1,6 +1,7 @@
 //! The machines that scale a cluster. Each keeps one tag on the base droplet, so that all others
 //! know about it. Earlier releases ignore the tag.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -67,6 +68,28 @@ impl Presence {
     /// Returns true if the machine scales the cluster.
     pub fn is_alive(&self, now: Timestamp) -> bool {
         self.is_on && elapsed(self.at, now) < Self::EXPIRY
+    }
+
+    /// Returns true for a tag of the machine with this name.
+    pub(crate) fn is_of(&self, host: &str) -> bool {
+        self.host == host_label(host)
+    }
+
+    /// Returns the machine that scales the cluster: of several, the one that was seen last.
+    pub(crate) fn last_alive<'a>(
+        oldest_first: impl DoubleEndedIterator<Item = &'a Self>,
+        now: Timestamp,
+    ) -> Option<&'a Self> {
+        // Only a machine's newest tag counts, because it can stop without deleting the previous
+        // one.
+        let mut hosts = BTreeSet::new();
+        for presence in oldest_first.rev() {
+            let is_newest_of_host = hosts.insert(&presence.host);
+            if is_newest_of_host && presence.is_alive(now) {
+                return Some(presence);
+            }
+        }
+        None
     }
 
     /// Returns true if this needs no new tag: another one says the same, and was written recently.

@@ -1,0 +1,121 @@
+//! The one state of a cluster's autoscaling, whichever machine does it.
+
+use jiff::Timestamp;
+use ratatui::style::Style;
+
+use super::Theme;
+use super::format::fit;
+use super::view::Context;
+use crate::control::scaling::host_name;
+use crate::control::worker::{ClusterState, EventKind};
+use crate::model::cluster::Presence;
+use crate::model::policy::ScalingMode;
+
+/// The columns of a machine's name at most.
+const MAX_HOST: usize = 20;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Autoscaling<'a> {
+    /// This program scales the cluster. Another one may do so, too.
+    Here,
+    /// Only another program does, usually the service on another machine.
+    Elsewhere(&'a Presence),
+    /// It is on here, but the configuration only lets it recommend changes.
+    Advising,
+    /// No machine may scale.
+    Paused {
+        until: Timestamp,
+    },
+    Off,
+    /// It is off here, and the cluster has not been read.
+    Unknown,
+}
+
+impl<'a> Autoscaling<'a> {
+    pub fn of(cluster: &'a ClusterState) -> Self {
+        if let Some(observation) = &cluster.observation
+            && let Some(pause) = observation.pauses.last()
+            && pause.until > observation.at
+        {
+            return Self::Paused { until: pause.until };
+        }
+        if cluster.auto && cluster.policy.mode != ScalingMode::Advise {
+            return Self::Here;
+        }
+        if let Some(scaler) = other_scaler(cluster) {
+            return Self::Elsewhere(scaler);
+        }
+        if cluster.auto {
+            return Self::Advising;
+        }
+        if cluster.observation.is_some() { Self::Off } else { Self::Unknown }
+    }
+
+    /// Returns true if a machine changes the number of droplets by itself.
+    pub fn is_on(self) -> bool {
+        matches!(self, Self::Here | Self::Elsewhere(_))
+    }
+
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Here | Self::Elsewhere(_) => "on",
+            Self::Advising => "advising",
+            Self::Paused { .. } => "paused",
+            Self::Off => "off",
+            Self::Unknown => "unknown",
+        }
+    }
+
+    /// Returns where or until when, after a space.
+    pub fn detail(self, context: &Context) -> String {
+        match self {
+            Self::Here => " here".to_owned(),
+            Self::Elsewhere(scaler) => format!(" ({})", fit(&scaler.host, MAX_HOST)),
+            Self::Paused { until } => format!(" until {}", format_end(until, context)),
+            Self::Advising | Self::Off | Self::Unknown => String::new(),
+        }
+    }
+
+    /// Returns `on here`, `on (bastion)`, `paused until 15:32`, and so on.
+    pub fn describe(self, context: &Context) -> String {
+        format!("{}{}", self.word(), self.detail(context))
+    }
+
+    pub fn style(self, theme: &Theme) -> Style {
+        match self {
+            Self::Here | Self::Elsewhere(_) => theme.ok,
+            Self::Advising => theme.capacity,
+            Self::Paused { .. } => theme.warning,
+            Self::Off | Self::Unknown => theme.label,
+        }
+    }
+}
+
+/// Returns the other program that scales the cluster, or would without a pause.
+pub fn other_scaler(cluster: &ClusterState) -> Option<&Presence> {
+    let observation = cluster.observation.as_ref()?;
+    let others = observation.presences.iter().filter(|presence| !is_own(presence, cluster));
+    Presence::last_alive(others, observation.at)
+}
+
+/// Returns true for a tag of this program. The name alone does not tell, because the service may
+/// run on the same machine.
+fn is_own(presence: &Presence, cluster: &ClusterState) -> bool {
+    if cluster.policy.mode == ScalingMode::Advise || !presence.is_of(&host_name()) {
+        return false;
+    }
+
+    // The tag is still read for a moment after autoscaling was turned off.
+    let was_on_then = cluster.events.iter().any(|event| {
+        matches!(event.kind, EventKind::Autoscaling { on: false }) && event.at >= presence.at
+    });
+    cluster.auto || was_on_then
+}
+
+/// Formats the end of a pause, with its day unless that is today.
+pub fn format_end(until: Timestamp, context: &Context) -> String {
+    let zone = &context.options.zone;
+    let end = until.to_zoned_datetime(zone.clone());
+    let today = context.now.to_zoned_datetime(zone.clone()).date();
+    end.strftime(if end.date() == today { "%H:%M" } else { "%b %-d %H:%M" }).to_string()
+}
