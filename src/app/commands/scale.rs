@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use clap::Args;
 use serde_json::Value;
@@ -21,8 +22,8 @@ use crate::control::scaling::{
 };
 use crate::control::worker::{ClusterController, Evaluation};
 use crate::io::cloud::ApiRequest;
-use crate::model::cluster::{Observation, Role, plural};
-use crate::model::policy::{Policy, Refusal};
+use crate::model::cluster::{Metric, Observation, Role, plural};
+use crate::model::policy::{LoadEstimate, Policy, Refusal};
 
 #[derive(Debug, Clone, Default, Args)]
 pub struct UpArgs {
@@ -158,6 +159,9 @@ pub async fn run(
     console: Console,
 ) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
+    if kind == Kind::Down {
+        read_cpu(&mut controller);
+    }
     let evaluation = controller.evaluate().await?;
 
     let droplet = match name {
@@ -190,6 +194,9 @@ pub async fn set_count(
     console: Console,
 ) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
+    if !matches!(args.droplets, DropletCount::More(_)) {
+        read_cpu(&mut controller);
+    }
     let evaluation = controller.evaluate().await?;
     let observation = &evaluation.observation;
     check_limits(args.droplets, &evaluation)?;
@@ -204,6 +211,11 @@ pub async fn set_count(
         },
     };
     scale(&change, args.yes, &evaluation, controller, session, console).await
+}
+
+/// The warning about overload needs the CPU usage, even if the policy does not.
+fn read_cpu(controller: &mut ClusterController) {
+    controller.show(&[Metric::Cpu], Duration::ZERO);
 }
 
 fn check_limits(wanted: DropletCount, evaluation: &Evaluation) -> Result<(), Failure> {
@@ -263,6 +275,9 @@ pub fn ask(
 ) -> Result<Option<Plan>, Failure> {
     let plan = change.plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED);
     let mut plan = plan.map_err(|refusal| refuse(refusal, evaluation))?;
+    if let Some(warning) = overload_warning(&plan, evaluation) {
+        plan.warnings.insert(0, warning);
+    }
     add_command_flags(&mut plan, session);
 
     let [about_one, about_several] = change.kind().questions;
@@ -270,6 +285,18 @@ pub fn ask(
     let is_confirmed =
         Preview::new(&plan, console.style).confirm(yes, question, Stream::Out, session, console)?;
     Ok(is_confirmed.then_some(plan))
+}
+
+/// Warns if the droplets that remain after a removal cannot handle the current load.
+fn overload_warning(plan: &Plan, evaluation: &Evaluation) -> Option<String> {
+    let Change::Down(Selection::Droplets(removed)) = &plan.change else { return None };
+    let observation = &evaluation.observation;
+    let remaining =
+        observation.serving().filter(|member| !removed.contains(&member.droplet.id)).count();
+    if remaining == observation.serving().count() {
+        return None;
+    }
+    LoadEstimate::of(observation, &evaluation.policy, remaining)?.overload_warning()
 }
 
 /// Makes the commands that a plan suggests reach the session's cluster.

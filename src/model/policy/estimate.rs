@@ -1,0 +1,161 @@
+//! Estimates what another number of droplets would mean for the current traffic.
+
+use super::evaluate::compare_with_thresholds;
+use super::target::{PEAK_ALLOWANCE, is_saturated, round_up};
+use super::{Policy, stepwise};
+use crate::model::cluster::{Metric, Observation, Projection, elapsed, plural};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum LoadLevel {
+    Fine,
+    /// Above the target, or above the threshold for scaling up.
+    AboveTarget,
+    Overloaded,
+}
+
+/// The busiest metric if the current traffic were shared by another number of droplets.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct LoadEstimate {
+    pub metric: Metric,
+    /// The mean over the droplets that serve now.
+    pub now: f64,
+    /// The mean afterwards. For overloaded CPUs it can exceed 100%, so it is not worth showing.
+    pub after: f64,
+    /// The target, or the threshold for scaling up.
+    pub target: Option<f64>,
+    /// What `after` means.
+    pub level: LoadLevel,
+    /// How many droplets keep the metrics at their targets. `None` without a target, or if full
+    /// CPUs hide a part of the load.
+    pub needed: Option<usize>,
+}
+
+impl LoadEstimate {
+    /// Estimates the load of this many serving droplets. Returns `None` without enough fresh data.
+    /// Full CPUs only give a lower bound, so they can only prove overload.
+    pub fn of(observation: &Observation, policy: &Policy, serving: usize) -> Option<Self> {
+        let serving_now = observation.serving().count();
+        if serving == 0 || serving_now == 0 {
+            return None;
+        }
+
+        let loads: Vec<SharedLoad> = shared_metrics(observation, policy)
+            .filter_map(|metric| SharedLoad::measure(metric, observation, policy))
+            .collect();
+        let busiest = loads.iter().max_by(|left, right| {
+            let by_level = left.level(serving).cmp(&right.level(serving));
+            by_level.then(left.needed().cmp(&right.needed()))
+        })?;
+
+        let level = busiest.level(serving);
+        let is_lower_bound = loads.iter().any(|load| is_saturated(load.metric, load.mean));
+        if is_lower_bound && level != LoadLevel::Overloaded {
+            return None;
+        }
+
+        let metric = busiest.metric;
+        let now = busiest.mean_with(serving_now);
+        Some(Self {
+            metric,
+            now: if metric == Metric::Cpu { now.min(100.0) } else { now },
+            after: busiest.mean_with(serving),
+            target: busiest.target,
+            level,
+            needed: if is_lower_bound { None } else { busiest.needed_with(&loads) },
+        })
+    }
+
+    /// Returns the warning for a plan that overloads the cluster.
+    pub fn overload_warning(&self) -> Option<String> {
+        if self.level != LoadLevel::Overloaded {
+            return None;
+        }
+
+        let title = self.metric.title();
+        let now = self.metric.format(self.now);
+        let warning = format!("the cluster would be overloaded: {title} is {now} now");
+        match self.needed {
+            Some(needed) => {
+                Some(format!("{warning}, and this load needs {}", plural(needed, "droplet")))
+            }
+            None => Some(warning),
+        }
+    }
+}
+
+/// Returns the metrics that fall in proportion when droplets are added.
+fn shared_metrics(observation: &Observation, policy: &Policy) -> impl Iterator<Item = Metric> {
+    let mut metrics: Vec<Metric> = policy.metrics().collect();
+    // Full CPUs delay requests whatever the policy is. For queue workers they can be normal.
+    if observation.load_balancer.is_some() && !metrics.contains(&Metric::Cpu) {
+        metrics.push(Metric::Cpu);
+    }
+    metrics.retain(|metric| metric.projection() == Projection::Shared);
+    metrics.into_iter().filter(|metric| !stepwise::applies_to(*metric))
+}
+
+/// The mean of a metric, and the number of droplets that shared the load when it was measured.
+struct SharedLoad {
+    metric: Metric,
+    mean: f64,
+    serving: f64,
+    target: Option<f64>,
+}
+
+impl SharedLoad {
+    fn measure(metric: Metric, observation: &Observation, policy: &Policy) -> Option<Self> {
+        let targets = if policy.targets.is_empty() { &policy.scale_up } else { &policy.targets };
+        let target = targets.get(&metric).copied();
+
+        // Unlike readings, samples stay valid when droplets come and go.
+        let newest = observation.history.iter().rfind(|sample| sample.values.contains_key(&metric));
+        if let Some(sample) = newest
+            && elapsed(sample.at, observation.at) <= policy.stale_after
+            && sample.share_known(metric) >= 0.5
+            && sample.serving > 0.0
+        {
+            let mean = sample.values.get(&metric)?.value;
+            return Some(Self { metric, mean, serving: sample.serving, target });
+        }
+
+        let readings = compare_with_thresholds(metric, observation, policy);
+        if readings.known * 2 < readings.serving {
+            return None;
+        }
+        let serving = observation.serving().count() as f64;
+        Some(Self { metric, mean: readings.value?, serving, target })
+    }
+
+    fn mean_with(&self, droplets: usize) -> f64 {
+        self.mean * self.serving / droplets as f64
+    }
+
+    fn needed(&self) -> Option<usize> {
+        Some(round_up(self.mean * self.serving / self.target?))
+    }
+
+    /// Returns what the most demanding target needs, unless this metric would still be overloaded.
+    fn needed_with(&self, all: &[Self]) -> Option<usize> {
+        let needed = all.iter().filter_map(Self::needed).max()?;
+        (self.level(needed) != LoadLevel::Overloaded).then_some(needed)
+    }
+
+    fn level(&self, droplets: usize) -> LoadLevel {
+        let mean = self.mean_with(droplets);
+        let target = self.target.unwrap_or(f64::INFINITY);
+        let is_overloaded = match self.metric {
+            Metric::Cpu => is_saturated(Metric::Cpu, mean),
+            // Up to a load of 1, no process waits for a processor.
+            Metric::Load => mean > target.max(1.0),
+            _ => mean > target * PEAK_ALLOWANCE,
+        };
+
+        if is_overloaded {
+            LoadLevel::Overloaded
+        } else if mean > target {
+            LoadLevel::AboveTarget
+        } else {
+            LoadLevel::Fine
+        }
+    }
+}
