@@ -13,8 +13,16 @@ use crate::tui::widgets::{RowSelection, boxed_panel, indented, overlay_area, scr
 
 type Check = Box<dyn Fn(&Context) -> bool>;
 
-/// Returns the entry for a text, or perhaps what is wrong with it.
-type Parser = fn(&str, &Context) -> Result<ListEntry, Option<String>>;
+type Parser = fn(&str, &Context) -> Typed;
+
+/// What the text in the text field is, apart from a filter.
+pub enum Typed {
+    /// A command, which gets this entry.
+    Command(ListEntry),
+    /// A command that cannot be used, for this reason.
+    Invalid(String),
+    OnlyFilter,
+}
 
 /// The rows of a list with a text field at most.
 const MAX_HEIGHT: u16 = 22;
@@ -50,7 +58,7 @@ pub struct List {
     input: Option<Input>,
     /// Makes an entry of the text itself.
     parser: Option<Parser>,
-    typed: Result<ListEntry, Option<String>>,
+    typed: Typed,
     selection: RowSelection,
 }
 
@@ -61,7 +69,7 @@ impl List {
             entries,
             input: None,
             parser: None,
-            typed: Err(None),
+            typed: Typed::OnlyFilter,
             selection: RowSelection::default(),
         }
     }
@@ -104,7 +112,7 @@ impl List {
             }
         }
 
-        if self.typed.is_ok() {
+        if matches!(self.typed, Typed::Command(_)) {
             best.push(TYPED);
         }
         [best, others].concat()
@@ -139,7 +147,7 @@ impl List {
 
         if matches.is_empty() {
             let text = match &self.typed {
-                Err(Some(error)) => error.as_str(),
+                Typed::Invalid(reason) => reason.as_str(),
                 _ => "No match",
             };
             let lines: Vec<Line> =
@@ -150,7 +158,8 @@ impl List {
 
     fn entry(&self, index: u64) -> Option<&ListEntry> {
         if index == TYPED {
-            self.typed.as_ref().ok()
+            let Typed::Command(entry) = &self.typed else { return None };
+            Some(entry)
         } else {
             self.entries.get(usize::try_from(index).ok()?)
         }
@@ -202,7 +211,9 @@ impl View for List {
     fn edit(&mut self, request: InputRequest, context: &Context) -> Vec<Effect> {
         if let Some(input) = &mut self.input {
             input.handle(request);
-            self.typed = self.parser.map_or(Err(None), |parse| parse(input.value(), context));
+            if let Some(parse) = self.parser {
+                self.typed = parse(input.value(), context);
+            }
         }
         self.selection = RowSelection::default();
         Vec::new()

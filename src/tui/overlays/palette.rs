@@ -2,6 +2,7 @@
 //! arguments.
 
 use super::choices::sortable;
+use super::list::Typed;
 use super::{Confirm, List, ListEntry, Question};
 use crate::config::keymap::{Binding, KeyAction, KeyContext};
 use crate::control::scaling::{Change, Selection};
@@ -43,7 +44,7 @@ pub fn palette(context: &Context) -> List {
         entries.push(ListEntry::new(label, detail, move || vec![Effect::SelectCluster(index)]));
     }
 
-    List::new("Commands", entries).with_filter().with_parser(typed_entry)
+    List::new("Commands", entries).with_filter().with_parser(parse_typed)
 }
 
 fn is_command(binding: &Binding, context: &Context) -> bool {
@@ -52,24 +53,29 @@ fn is_command(binding: &Binding, context: &Context) -> bool {
         && !matches!(binding.action, KeyAction::Cluster(_) | KeyAction::Palette)
 }
 
-/// Returns the entry for a command of the shell, unless an action has the same name and effect.
-fn typed_entry(line: &str, context: &Context) -> Result<ListEntry, Option<String>> {
-    let request = match (context.parse_command)(line, context) {
-        Ok(request) => request,
-        Err(CommandError::Unknown) => return Err(None),
-        Err(CommandError::Unusable(text) | CommandError::Refused(text)) => return Err(Some(text)),
-    };
+fn parse_typed(line: &str, context: &Context) -> Typed {
+    match (context.parse_command)(line, context) {
+        Ok(request) => match request_entry(request, line, context) {
+            Some(entry) => Typed::Command(entry),
+            None => Typed::OnlyFilter,
+        },
+        Err(CommandError::Unknown) => Typed::OnlyFilter,
+        Err(CommandError::Unusable(text) | CommandError::Refused(text)) => Typed::Invalid(text),
+    }
+}
 
+/// Returns the entry for a command of the shell, unless an action has the same name and effect.
+fn request_entry(request: Request, line: &str, context: &Context) -> Option<ListEntry> {
     match request {
-        Request::Press(action) => key_entry(action, line, context).ok_or(None),
-        Request::Logs { droplet, filter } => Ok(logs_entry(droplet, filter)),
-        Request::Ssh(id) => ssh_entry(id, context).ok_or(None),
+        Request::Press(action) => key_entry(action, line, context),
+        Request::Logs { droplet, filter } => Some(logs_entry(droplet, filter)),
+        Request::Ssh(id) => ssh_entry(id, context),
         Request::Scale(count) => {
             let label = format!("Scale to {}", plural(count, "droplet"));
-            Ok(question_entry(label, Question::Scale(count)))
+            Some(question_entry(label, Question::Scale(count)))
         }
         Request::Operate(change) => {
-            Ok(question_entry(describe(&change, context), Question::Operate(change)))
+            Some(question_entry(describe(&change, context), Question::Operate(change)))
         }
     }
 }
