@@ -170,10 +170,12 @@ impl<'a> Comparison<'a> {
             return None;
         }
 
-        let droplets = if version.has_base { clones.len() + 1 } else { clones.len() };
-        let share = 100.0 * droplets as f64 / self.observation.serving().count().max(1) as f64;
+        let version_count = if version.has_base { clones.len() + 1 } else { clones.len() };
+        let serving_count = self.observation.serving().count().max(1);
+        let percent = 100.0 * version_count as f64 / serving_count as f64;
+
         let name = format!("{:<VERSION_WIDTH$} ", fit_name(&version.name, VERSION_WIDTH));
-        let traffic = format!("{:<10} {share:>3.0}% of traffic", plural(clones.len(), "clone"));
+        let traffic = format!("{:<10} {percent:>3.0}% of traffic", plural(clones.len(), "clone"));
         let mut line = Line::from(vec![Span::styled(name, style), traffic.into()]);
 
         for (metric, label) in
@@ -250,42 +252,36 @@ impl<'a> Comparison<'a> {
     }
 
     fn draw(&self, frame: &mut Frame, area: Rect) {
-        let theme = self.context.theme();
-        let width = indented(area).width;
-        let is_wide = area.width >= WIDE;
-        let mut text = wrap(&Line::from(vec![self.title(), "  ".into(), self.sentence()]), width);
-        text.push(self.steps());
+        let title = Line::from(vec![self.title(), "  ".into(), self.sentence()]);
+        let mut headline = wrap(&title, indented(area).width);
+        headline.push(self.steps());
         let evidence = self.best_evidence(area);
         let lanes = self.lanes();
         let releases = self.releases();
 
-        let evidence_rows = match &evidence {
-            Some(evidence) => (rows_of(&evidence.lines) + BORDER_ROWS).min(area.height / 3 + 1),
-            None => 0,
-        };
-        let room = area.height.saturating_sub(rows_of(&text) + evidence_rows);
-        let rows = share_rows(room, rows_of(&lanes), rows_of(&releases), is_wide);
-        let heights = [rows_of(&text), rows.charts, rows.lanes + rows.releases, evidence_rows];
-        let [top, charts, lists, bottom] =
-            Layout::vertical(heights.map(Constraint::Length)).areas(area);
-        let [droplets, list] = if is_wide {
-            Layout::horizontal([Constraint::Fill(1); 2]).areas(lists)
-        } else {
-            Layout::vertical([rows.lanes, rows.releases].map(Constraint::Length)).areas(lists)
-        };
+        let areas =
+            Areas::new(area, &headline, evidence.as_ref(), rows_of(&lanes), rows_of(&releases));
 
-        frame.render_widget(Paragraph::new(text), indented(top));
-        self.draw_charts(frame, charts);
-        self.draw_lanes(frame, droplets, &lanes);
-        let block = panel(theme, "Releases".bold());
-        frame.render_widget(
-            Paragraph::new(fit_lines(releases, block.inner(list))).block(block),
-            list,
-        );
-        if let Some(Evidence { title, note: text, lines }) = evidence {
-            let block = panel(theme, title.bold()).title(note(Span::styled(text, theme.label)));
-            frame.render_widget(Paragraph::new(lines).block(block), bottom);
+        frame.render_widget(Paragraph::new(headline), indented(areas.headline));
+        self.draw_charts(frame, areas.charts);
+        self.draw_lanes(frame, areas.lanes, &lanes);
+        self.draw_releases(frame, areas.releases, releases);
+        if let Some(evidence) = evidence {
+            self.draw_evidence(frame, areas.evidence, evidence);
         }
+    }
+
+    fn draw_releases(&self, frame: &mut Frame, area: Rect, releases: Vec<Line<'static>>) {
+        let block = panel(self.context.theme(), "Releases".bold());
+        let lines = fit_lines(releases, block.inner(area));
+        frame.render_widget(Paragraph::new(lines).block(block), area);
+    }
+
+    fn draw_evidence(&self, frame: &mut Frame, area: Rect, evidence: Evidence) {
+        let theme = self.context.theme();
+        let block = panel(theme, evidence.title.bold())
+            .title(note(Span::styled(evidence.note, theme.label)));
+        frame.render_widget(Paragraph::new(evidence.lines).block(block), area);
     }
 }
 
@@ -296,6 +292,48 @@ struct Evidence {
     lines: Vec<Line<'static>>,
 }
 
+/// Where the parts of the page are drawn.
+struct Areas {
+    headline: Rect,
+    charts: Rect,
+    lanes: Rect,
+    releases: Rect,
+    evidence: Rect,
+}
+
+impl Areas {
+    /// The headline and the evidence get their rows first. The other parts share the rest.
+    fn new(
+        page: Rect,
+        headline_lines: &[Line],
+        shown_evidence: Option<&Evidence>,
+        lane_count: u16,
+        release_count: u16,
+    ) -> Self {
+        let headline_rows = rows_of(headline_lines);
+        let max_evidence_rows = page.height / 3 + 1;
+        let evidence_rows = match shown_evidence {
+            Some(Evidence { lines, .. }) => (rows_of(lines) + BORDER_ROWS).min(max_evidence_rows),
+            None => 0,
+        };
+
+        let is_wide = page.width >= WIDE;
+        let free_rows = page.height.saturating_sub(headline_rows + evidence_rows);
+        let shares = share_rows(free_rows, lane_count, release_count, is_wide);
+        let list_rows = shares.lanes + shares.releases;
+
+        let heights = [headline_rows, shares.charts, list_rows, evidence_rows];
+        let [headline, charts, lists, evidence] =
+            Layout::vertical(heights.map(Constraint::Length)).areas(page);
+        let [lanes, releases] = if is_wide {
+            Layout::horizontal([Constraint::Fill(1); 2]).areas(lists)
+        } else {
+            Layout::vertical([shares.lanes, shares.releases].map(Constraint::Length)).areas(lists)
+        };
+        Self { headline, charts, lanes, releases, evidence }
+    }
+}
+
 struct Heights {
     charts: u16,
     lanes: u16,
@@ -304,58 +342,79 @@ struct Heights {
 
 /// Divides rows among the charts, the droplets and the releases. If these are side by side, the
 /// releases need none of their own.
-fn share_rows(room: u16, lane_count: u16, release_count: u16, is_wide: bool) -> Heights {
-    const ONE_LANE: u16 = 1 + BORDER_ROWS;
+fn share_rows(free_rows: u16, lane_count: u16, release_count: u16, is_wide: bool) -> Heights {
+    let release_rows = if is_wide { 0 } else { rows_for_releases(free_rows, release_count) };
+
+    let wanted_lanes = if is_wide { lane_count.max(release_count + 1) } else { lane_count };
+    let lane_rows = rows_for_lanes(free_rows - release_rows, wanted_lanes);
+
+    let rows_left = free_rows - release_rows - lane_rows;
+    let chart_rows = if rows_left >= MIN_CHART { rows_left } else { 0 };
+    Heights { charts: chart_rows, lanes: lane_rows, releases: release_rows }
+}
+
+/// In a small terminal, earlier releases get no rows, because the droplets matter more.
+fn rows_for_releases(free_rows: u16, release_count: u16) -> u16 {
     const THREE_LANES: u16 = 3 + BORDER_ROWS;
 
-    // In a small terminal, the droplets matter more than earlier releases.
-    let wanted_releases = release_count.min(room / 8).max(1) + BORDER_ROWS;
-    let releases_fit = room >= MIN_CHART + THREE_LANES + wanted_releases;
-    let releases = if releases_fit && !is_wide { wanted_releases } else { 0 };
+    let listed_count = release_count.min(free_rows / 8).max(1);
+    let wanted_rows = listed_count + BORDER_ROWS;
+    let fits = free_rows >= MIN_CHART + THREE_LANES + wanted_rows;
+    if fits { wanted_rows } else { 0 }
+}
 
-    let rest = room - releases;
-    let charts_fit = rest >= MIN_CHART + ONE_LANE;
-    // Beside charts, the droplets get at most three fifths of the rows.
-    let max_lanes = if charts_fit { (rest * 3 / 5).min(rest - MIN_CHART) } else { rest };
-    let wanted_lanes = if is_wide { lane_count.max(release_count + 1) } else { lane_count };
-    let lanes = wanted_lanes.saturating_add(BORDER_ROWS).min(max_lanes);
+/// If charts fit as well, the droplets get at most three fifths of the rows.
+fn rows_for_lanes(free_rows: u16, lane_count: u16) -> u16 {
+    const ONE_LANE: u16 = 1 + BORDER_ROWS;
 
-    let charts = if rest - lanes >= MIN_CHART { rest - lanes } else { 0 };
-    Heights { charts, lanes, releases }
+    let charts_fit = free_rows >= MIN_CHART + ONE_LANE;
+    let max_rows =
+        if charts_fit { (free_rows * 3 / 5).min(free_rows - MIN_CHART) } else { free_rows };
+    lane_count.saturating_add(BORDER_ROWS).min(max_rows)
 }
 
 /// Shortens lines that end with a result and a machine. The machine is dropped first. Then the
 /// result is wrapped, or cut if rows are scarce.
 fn fit_lines(lines: Vec<Line<'static>>, area: Rect) -> Vec<Line<'static>> {
-    let mut spare = area.height.saturating_sub(rows_of(&lines));
+    let mut spare_rows = area.height.saturating_sub(rows_of(&lines));
     let mut fitted = Vec::new();
-    for mut line in lines {
+    for line in lines {
         if line.width() <= area.width.into() {
             fitted.push(line);
-            continue;
-        }
-
-        // The last two spans are the result and the machine. What is before them stays as it is.
-        let _machine = line.spans.pop();
-        let Some(result) = line.spans.pop() else { continue };
-        let indent = line.width();
-        let room = area.width.saturating_sub(u16::try_from(indent).unwrap_or(0));
-
-        let mut rows = wrap(&Line::from(result.clone()), room);
-        let extra_rows = rows_of(&rows) - 1;
-        if extra_rows <= spare {
-            spare -= extra_rows;
-        } else {
-            rows = vec![Span::styled(fit(&result.content, room.into()), result.style).into()];
-        }
-
-        for (index, row) in rows.into_iter().enumerate() {
-            let start =
-                if index == 0 { line.spans.clone() } else { vec![" ".repeat(indent).into()] };
-            fitted.push(Line::from([start, row.spans].concat()));
+        } else if let [prefix @ .., result, _machine] = line.spans.as_slice() {
+            let rows = fit_result(prefix, result, area.width, spare_rows);
+            let extra_rows = rows_of(&rows) - 1;
+            spare_rows -= extra_rows;
+            fitted.extend(rows);
         }
     }
     fitted
+}
+
+/// Wraps a result to the right of its prefix, or cuts it if that takes too many extra rows.
+fn fit_result(
+    prefix: &[Span<'static>],
+    result: &Span<'static>,
+    width: u16,
+    max_extra_rows: u16,
+) -> Vec<Line<'static>> {
+    let prefix_width: usize = prefix.iter().map(Span::width).sum();
+    let result_width = width.saturating_sub(u16::try_from(prefix_width).unwrap_or(0));
+
+    let wrapped = wrap(&Line::from(result.clone()), result_width);
+    let extra_rows = rows_of(&wrapped) - 1;
+    if extra_rows > max_extra_rows {
+        let cut = Span::styled(fit(&result.content, result_width.into()), result.style);
+        return vec![Line::from([prefix, &[cut]].concat())];
+    }
+
+    let indent = [Span::raw(" ".repeat(prefix_width))];
+    let mut rows = Vec::new();
+    for (index, row) in wrapped.iter().enumerate() {
+        let start = if index == 0 { prefix } else { &indent };
+        rows.push(Line::from([start, &row.spans].concat()));
+    }
+    rows
 }
 
 fn before_and_since(canary: &Trial, metric: Metric) -> Option<String> {

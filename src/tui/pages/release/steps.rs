@@ -195,28 +195,33 @@ impl Comparison<'_> {
     /// Returns the steps, and how long the release has taken or will take.
     pub fn steps(&self) -> Line<'static> {
         let theme = self.context.theme();
-        let last_progress = if self.is_running() { Progress::Running } else { Progress::Done };
-
-        let mut steps = Vec::new();
-        let mut batches_left = 0;
-        if self.record.kind == ReleaseKind::Repair {
-            steps.push(step(theme, last_progress, "outdated clones replaced"));
+        let (mut steps, batches_left) = if self.record.kind == ReleaseKind::Repair {
+            (vec![self.last_step("outdated clones replaced")], 0)
         } else if self.release.state == ReleaseState::Rejected {
-            if let Some(failure) = self.failure() {
-                steps.extend(self.failed_steps(failure));
-                steps.push(step(theme, Progress::Pending, "all"));
-            }
-            let rollback = if self.is_running() { "rolling back" } else { "rolled back" };
-            steps.push(step(theme, last_progress, rollback));
+            (self.rollback_steps(), 0)
         } else {
-            steps = self.forward_steps();
-            batches_left = self.batches_left();
-        }
+            (self.forward_steps(), self.batches_left())
+        };
 
         if let Some(time) = self.describe_time(batches_left) {
             steps.push(Span::styled(time, theme.label));
         }
         steps.into()
+    }
+
+    fn last_step(&self, text: &str) -> Span<'static> {
+        let progress = if self.is_running() { Progress::Running } else { Progress::Done };
+        step(self.context.theme(), progress, text)
+    }
+
+    fn rollback_steps(&self) -> Vec<Span<'static>> {
+        let mut steps = Vec::new();
+        if let Some(failure) = self.failure() {
+            steps.extend(self.failed_steps(failure));
+            steps.push(step(self.context.theme(), Progress::Pending, "all"));
+        }
+        steps.push(self.last_step(if self.is_running() { "rolling back" } else { "rolled back" }));
+        steps
     }
 
     fn describe_time(&self, batches_left: u32) -> Option<String> {
