@@ -96,6 +96,16 @@ impl Help {
         lines.extend(SYMBOLS.map(|(symbol, meaning)| row(context, symbol, KEY_WIDTH, meaning)));
         lines
     }
+
+    /// Returns the lines, without a blank one at the top of the second column.
+    fn lines_for_columns(column_count: u16, context: &Context) -> Vec<Line<'static>> {
+        let mut lines = Self::lines(context);
+        let top_of_second = lines.len() / usize::from(column_count);
+        if lines.get(top_of_second).is_some_and(|line| line.width() == 0) {
+            lines.remove(top_of_second);
+        }
+        lines
+    }
 }
 
 fn column_count(area: Rect, column_width: u16) -> u16 {
@@ -165,14 +175,8 @@ impl View for Help {
         // Only the full list has a scroll position.
         let Some(scroll) = &mut self.scroll else { return self.draw_summary(frame, area, context) };
 
-        let mut lines = Self::lines(context);
         let columns = column_count(area, COLUMN_WIDTH);
-        // The second column must not start with a blank line.
-        let end_of_first = lines.len() / usize::from(columns);
-        if lines.get(end_of_first).is_some_and(|line| line.width() == 0) {
-            lines.remove(end_of_first);
-        }
-
+        let lines = Self::lines_for_columns(columns, context);
         let rows = u16::try_from(lines.len()).unwrap_or(u16::MAX).div_ceil(columns);
         let height = (rows + BORDERS).min(area.height);
         let area = overlay_area(frame, context, area, (area.width, height));
@@ -180,10 +184,14 @@ impl View for Help {
         let inner = block.inner(area);
         frame.render_widget(block, area);
 
-        *scroll = (*scroll).min(rows.saturating_sub(inner.height));
-        let layout = Layout::horizontal(vec![Constraint::Fill(1); columns.into()]).spacing(1);
-        for (lines, column) in lines.chunks(rows.max(1).into()).zip(layout.split(inner).iter()) {
-            frame.render_widget(Paragraph::new(lines.to_vec()).scroll((*scroll, 0)), *column);
+        let max_scroll = rows.saturating_sub(inner.height);
+        *scroll = max_scroll.min(*scroll);
+
+        let column_areas =
+            Layout::horizontal(vec![Constraint::Fill(1); columns.into()]).spacing(1).split(inner);
+        let column_texts = lines.chunks(rows.max(1).into());
+        for (text, column_area) in column_texts.zip(column_areas.iter()) {
+            frame.render_widget(Paragraph::new(text.to_vec()).scroll((*scroll, 0)), *column_area);
         }
         scrollbar(frame, theme, inner, (*scroll).into(), inner.height.into(), rows.into());
     }

@@ -169,6 +169,16 @@ fn ids(rows: &[AccountRow]) -> Vec<u64> {
     rows.iter().map(AccountRow::id).collect()
 }
 
+/// The foot always has room for its text, and also gets the rows that the list leaves.
+fn split_list_and_foot(area: Rect, row_count: u16, min_foot_height: u16) -> [Rect; 2] {
+    const HEADER_HEIGHT: u16 = 1;
+
+    let full_list_height = row_count.max(1).saturating_add(HEADER_HEIGHT);
+    let max_list_height = area.height.saturating_sub(min_foot_height);
+    let list_height = full_list_height.min(max_list_height);
+    Layout::vertical([Constraint::Length(list_height), Constraint::Fill(1)]).areas(area)
+}
+
 impl View for AccountPage {
     fn hints(&self, _context: &Context) -> Vec<Hint> {
         vec![
@@ -257,32 +267,28 @@ impl View for AccountPage {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
+        let summary = text::summary(context, indented(area));
+        let [summary_area, body] =
+            Layout::vertical([Constraint::Length(rows_of(&summary)), Constraint::Fill(1)])
+                .areas(area);
+        frame.render_widget(Paragraph::new(summary), indented(summary_area));
+
         let table = DropletTable::of_account(context);
         let rows = self.rows(&table, context);
-
-        let lines = text::summary(context, indented(area));
-        let [top, rest] =
-            Layout::vertical([Constraint::Length(rows_of(&lines)), Constraint::Fill(1)])
-                .areas(area);
-        frame.render_widget(Paragraph::new(lines), indented(top));
-
         self.selection.update(&ids(&rows));
-        // The foot always has room for its text, and also gets the rows that the list leaves.
+
         let foot = self
             .selected(&rows)
             .map(|row| text::Foot::new(context, row.group, row.droplet(), area));
-        let foot_height = foot.as_ref().map_or(0, text::Foot::least_height);
-        let with_header = rows_of(&rows).max(1).saturating_add(1);
-        let list_height =
-            Constraint::Length(with_header.min(rest.height.saturating_sub(foot_height)));
-        let [list, below] = Layout::vertical([list_height, Constraint::Fill(1)]).areas(rest);
+        let min_foot_height = foot.as_ref().map_or(0, text::Foot::least_height);
+        let [list_area, foot_area] = split_list_and_foot(body, rows_of(&rows), min_foot_height);
 
         self.shown.clear();
         if !rows.is_empty() || !context.filter.is_empty() {
-            self.draw_list(frame, indented(list), &table, &rows, context);
+            self.draw_list(frame, indented(list_area), &table, &rows, context);
         }
         if let Some(foot) = foot {
-            foot.draw(frame, below, context);
+            foot.draw(frame, foot_area, context);
         }
     }
 }

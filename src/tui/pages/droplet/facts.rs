@@ -149,12 +149,19 @@ fn live_values(context: &Context, sample: &LiveSample) -> Vec<Line<'static>> {
         fact(context.theme(), "Waiting for", list(sample, &pressure)),
     ];
 
+    lines.extend(live_disks(context, sample));
+    lines
+}
+
+fn live_disks(context: &Context, sample: &LiveSample) -> Vec<Line<'static>> {
     let mut disks: Vec<_> = sample.disks.iter().collect();
     disks.stable_sort_by(|left, right| {
         let read_only_first = right.is_read_only.cmp(&left.is_read_only);
         let fullest_first = right.percent().total_cmp(&left.percent());
         read_only_first.then(fullest_first)
     });
+
+    let mut lines = Vec::new();
     for usage in disks.iter().take(MAX_DISKS) {
         let remark = if usage.is_read_only {
             "read-only".to_owned()

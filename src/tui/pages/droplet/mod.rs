@@ -162,6 +162,29 @@ impl DropletPage {
         let total = scrolled_text(frame, inner, lines, &mut self.scroll);
         scrollbar(frame, theme, inner, self.scroll.into(), inner.height.into(), total);
     }
+
+    /// Draws the logs at the bottom, if they are shown. Returns the area above them.
+    fn draw_logs(
+        &mut self,
+        frame: &mut Frame,
+        area: Rect,
+        context: &Context,
+        has_logs: bool,
+    ) -> Rect {
+        let logs_height = if has_logs { area.height * 3 / 10 } else { 0 };
+        let [above, logs_area] =
+            Layout::vertical([Constraint::Fill(1), Constraint::Length(logs_height)]).areas(area);
+
+        if has_logs {
+            let logs = self.logs.take().unwrap_or_default();
+            logs.draw(frame, logs_area, context);
+            self.logs = Some(logs);
+        } else if context.live.is_none() {
+            // Hidden logs are only kept while there is live data.
+            self.logs = None;
+        }
+        above
+    }
 }
 
 fn live_sample<'a>(context: &Context<'a>, member: &Member) -> Option<&'a LiveSample> {
@@ -274,18 +297,13 @@ impl View for DropletPage {
 
         let headline = self.headline(context, indented(area).width);
         let headline_height = Constraint::Length(rows_of(&headline).min(area.height / 3));
-        let [top, rest] = Layout::vertical([headline_height, Constraint::Fill(1)]).areas(area);
+        let [top, below_headline] =
+            Layout::vertical([headline_height, Constraint::Fill(1)]).areas(area);
         frame.render_widget(Paragraph::new(headline), indented(top));
 
         let is_replay = context.live.is_some_and(Live::is_recorded);
         let has_logs = sample.is_some() && !is_replay && area.height >= MIN_HEIGHT_WITH_LOGS;
-        let logs_height = Constraint::Length(if has_logs { rest.height * 3 / 10 } else { 0 });
-        let [body, logs] = Layout::vertical([Constraint::Fill(1), logs_height]).areas(rest);
-        if has_logs {
-            self.logs.get_or_insert_default().draw(frame, logs, context);
-        } else if context.live.is_none() {
-            self.logs = None;
-        }
+        let body = self.draw_logs(frame, below_headline, context, has_logs);
 
         let facts_area = match sample {
             Some(sample) => draw_live(frame, body, context, member, sample),

@@ -124,12 +124,8 @@ pub fn draw_last_events(
     let inner = block.inner(area);
     let events = last_events(context, RECENT_EVENTS);
     let is_empty = events.is_empty();
-    let mut rows = join_operations(events.into_iter().filter(is_shown));
-    // The last incident that has ended shrinks to its title. One that goes on keeps its rows.
-    if let Some(last) = incidents(context).iter().rfind(|incident| !incident.is_ongoing) {
-        rows = fold(rows, std::slice::from_ref(last));
-        rows.retain(|row| !matches!(row.place, Place::Within(_)));
-    }
+    let all_rows = join_operations(events.into_iter().filter(is_shown));
+    let rows = collapse_last_incident(all_rows, context);
 
     let mut lines = Vec::new();
     for row in rows.iter().take(inner.height.into()) {
@@ -143,6 +139,15 @@ pub fn draw_last_events(
         lines.push(Line::styled(NO_EVENTS, context.theme().label));
     }
     frame.render_widget(Paragraph::new(lines).block(block), area);
+}
+
+/// Shrinks the last incident that has ended to its title. One that goes on keeps its rows.
+fn collapse_last_incident(rows: Vec<EventRow>, context: &Context) -> Vec<EventRow> {
+    let Some(last) = incidents(context).iter().rfind(|incident| !incident.is_ongoing) else {
+        return rows;
+    };
+    let folded = fold(rows, std::slice::from_ref(last));
+    folded.into_iter().filter(|row| !matches!(row.place, Place::Within(_))).collect()
 }
 
 fn incidents<'a>(context: &Context<'a>) -> &'a [Incident] {
@@ -291,11 +296,10 @@ impl EventsPage {
 
         let cursor = self.cursor(context);
         self.timeline.show(context, cursor);
-        // The timeline may take a little more than half of the rows below the headline.
-        let room = if area.height < MIN_HEIGHT { 0 } else { (area.height - text_height) * 9 / 16 };
+        let max_timeline_height = Self::max_timeline_height(area.height, text_height);
         let heights = [
             Constraint::Length(text_height),
-            Constraint::Length(self.timeline.height(context, room)),
+            Constraint::Length(self.timeline.height(context, max_timeline_height)),
             Constraint::Fill(1),
         ];
         let [top, timeline, below] = Layout::vertical(heights).areas(area);
@@ -310,15 +314,26 @@ impl EventsPage {
         self.timeline.draw(frame, timeline, context, marked);
 
         let (Some(past), Some(subject)) = (context.recorded, subject) else { return below };
-        let [list, panel] = if area.width >= WIDE {
-            Layout::horizontal([Constraint::Fill(4), Constraint::Fill(3)]).areas(below)
-        } else if area.height >= TALL {
-            Layout::vertical([Constraint::Fill(1); 2]).areas(below)
-        } else {
-            return below;
-        };
+        let Some(layout) = Self::layout_with_panel(area) else { return below };
+        let [list, panel] = layout.areas(below);
         draw_moment(frame, panel, context, past, subject);
         list
+    }
+
+    /// The timeline may take a little more than half of the rows below the headline.
+    fn max_timeline_height(page_height: u16, headline_height: u16) -> u16 {
+        if page_height < MIN_HEIGHT { 0 } else { (page_height - headline_height) * 9 / 16 }
+    }
+
+    /// Returns the layout of the list and the panel of a moment, if the page has room for both.
+    fn layout_with_panel(page: Rect) -> Option<Layout> {
+        if page.width >= WIDE {
+            Some(Layout::horizontal([Constraint::Fill(4), Constraint::Fill(3)]))
+        } else if page.height >= TALL {
+            Some(Layout::vertical([Constraint::Fill(1); 2]))
+        } else {
+            None
+        }
     }
 
     fn open_selected(&self, context: &Context) -> Vec<Effect> {

@@ -88,6 +88,28 @@ impl EventRow {
     pub fn line(&self, context: &Context, width: u16) -> Line<'static> {
         let theme = context.theme();
         let Wording { marked_by, text, extra } = self.wording(context);
+        let mut line = self.prefix(marked_by, context);
+
+        let count =
+            if self.event.count > 1 { format!(" ×{}", self.event.count) } else { String::new() };
+        let free_width = usize::from(width).saturating_sub(line.width() + count.width());
+        let text = fit(&context.complete(&text), free_width);
+
+        // If the extra text fits, it takes the place of the count.
+        let gap = "  ";
+        let width_with_extra = text.width() + gap.len() + extra.width();
+        let shows_extra = !extra.is_empty() && width_with_extra <= free_width;
+        let suffix = if shows_extra { format!("{gap}{}", fit(extra, free_width)) } else { count };
+
+        let is_heading = matches!(self.place, Place::Heading(_));
+        line.push_span(if is_heading { text.bold() } else { text.into() });
+        line.push_span(Span::styled(suffix, theme.label));
+        line
+    }
+
+    /// Returns what stands before the text: the time and the symbol.
+    fn prefix(&self, marked_by: &Event, context: &Context) -> Line<'static> {
+        let theme = context.theme();
         let (symbol, style) = symbol(context, marked_by);
 
         let time = clock_or_day(self.event.at, context.now, &context.options.zone);
@@ -96,17 +118,6 @@ impl EventRow {
             line.push_span(Span::styled("│ ", theme.border));
         }
         line.push_span(Span::styled(format!("{symbol} "), style));
-
-        let count =
-            if self.event.count > 1 { format!(" ×{}", self.event.count) } else { String::new() };
-        let room = usize::from(width).saturating_sub(line.width() + count.width());
-        let text = fit(&context.complete(&text), room);
-        let shows_extra = !extra.is_empty() && text.width() + extra.width() + 2 <= room;
-        let suffix = if shows_extra { format!("  {}", fit(extra, room)) } else { count };
-
-        let is_heading = matches!(self.place, Place::Heading(_));
-        line.push_span(if is_heading { text.bold() } else { text.into() });
-        line.push_span(Span::styled(suffix, theme.label));
         line
     }
 }
@@ -131,26 +142,26 @@ fn symbol(context: &Context, event: &Event) -> (&'static str, Style) {
 
 /// Joins the end of each operation to its start. Events and rows are the newest first.
 pub fn join_operations(events: impl IntoIterator<Item = Event>) -> Vec<EventRow> {
-    // An end comes before its start, and gets a row of its own. The start then takes it out of that
-    // row and leaves `None` there, so that the other indices stay valid.
-    let mut rows = Vec::<Option<EventRow>>::new();
-    let mut unmatched_ends = BTreeMap::<Kind, usize>::new();
-    for event in events {
-        let mut row = EventRow::new(event);
-        match &row.event.kind {
-            EventKind::OperationEnded { kind, .. } => {
-                unmatched_ends.insert(kind.id().whole(), rows.len());
-            }
-            EventKind::OperationStarted { kind, .. } => {
-                if let Some(index) = unmatched_ends.remove(&kind.id().whole()) {
-                    row.end = rows[index].take().map(|end| end.event);
-                }
-            }
-            _ => {}
+    let newest_first: Vec<Event> = events.into_iter().collect();
+
+    let mut rows = Vec::<EventRow>::new();
+    let mut row_of_running = BTreeMap::<Kind, usize>::new();
+    for event in newest_first.into_iter().rev() {
+        if let EventKind::OperationEnded { kind, .. } = &event.kind
+            && let Some(index) = row_of_running.remove(&kind.id().whole())
+        {
+            rows[index].end = Some(event);
+            continue;
         }
-        rows.push(Some(row));
+
+        if let EventKind::OperationStarted { kind, .. } = &event.kind {
+            row_of_running.insert(kind.id().whole(), rows.len());
+        }
+        rows.push(EventRow::new(event));
     }
-    rows.into_iter().flatten().collect()
+
+    rows.reverse();
+    rows
 }
 
 /// Puts the rows of each incident below its heading. Its steps replace the findings that say the

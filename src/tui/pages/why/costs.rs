@@ -67,16 +67,30 @@ fn savings(context: &Context, stretches: &[Stretch], total: Duration) -> Vec<Lin
         vec![fact(theme, "Droplets", format!("{least:.0} to {most:.0}, {mean:.1} on average"))];
 
     if let Some(price) = context.cluster.observation.as_deref().and_then(mean_price) {
-        let [cost, fixed] = [mean, most].map(|count| (count * price.monthly).round());
-        let saved = format!("{}/mo, or {:.0}%", dollars(fixed - cost), (1.0 - mean / most) * 100.0);
-        let always = Span::styled(
-            format!("{:<12}{}/mo", format!("Always {most:.0}"), dollars(fixed)),
-            theme.label,
-        );
-        lines.push(fact(theme, "Cost", format!("about {}/mo at this rate", dollars(cost))));
-        lines.extend([always.into(), fact(theme, "Saved", Span::styled(saved, theme.ok))]);
+        lines.extend(cost_lines(context, mean, most, price.monthly));
     }
     lines
+}
+
+/// Compares the cost of the mean number of droplets with that of always running the peak number.
+fn cost_lines(
+    context: &Context,
+    mean_count: f64,
+    peak_count: f64,
+    monthly_price: f64,
+) -> [Line<'static>; 3] {
+    let theme = context.theme();
+    let cost = (mean_count * monthly_price).round();
+    let peak_cost = (peak_count * monthly_price).round();
+    let saved_percent = (1.0 - mean_count / peak_count) * 100.0;
+
+    let peak_label = format!("Always {peak_count:.0}");
+    let saved = format!("{}/mo, or {saved_percent:.0}%", dollars(peak_cost - cost));
+    [
+        fact(theme, "Cost", format!("about {}/mo at this rate", dollars(cost))),
+        Span::styled(format!("{peak_label:<12}{}/mo", dollars(peak_cost)), theme.label).into(),
+        fact(theme, "Saved", Span::styled(saved, theme.ok)),
+    ]
 }
 
 /// Says for how long the droplets were clearly too few, as far as the metrics go back.
@@ -86,18 +100,7 @@ fn shortage(context: &Context, total: Duration) -> Option<Line<'static>> {
     let last = needed.last()?;
     let covered = age(elapsed(first.at, last.at));
 
-    // A gap in the samples is not a shortage, so each sample counts for at most one step plus 2% of
-    // the period.
-    let max_interval = total / 50 + context.cluster.policy.metrics_step;
-    let mut short = Duration::ZERO;
-    for pair in needed.samples().windows(2) {
-        if let [previous, need] = pair
-            && let Some(serving) = value::serving_at(context.cluster, need.at)
-            && need.value > serving * MetricLimits::TOLERANCE
-        {
-            short += elapsed(previous.at, need.at).min(max_interval);
-        }
-    }
+    let short = time_with_too_few(context, needed.samples(), total);
 
     let period =
         if covered == age(total) { String::new() } else { format!(" in the last {covered}") };
@@ -106,6 +109,23 @@ fn shortage(context: &Context, total: Duration) -> Option<Line<'static>> {
         _ => Span::styled(format!("for {}{period}", age(short)), context.theme().warning),
     };
     Some(fact(context.theme(), "Too few", text))
+}
+
+/// Returns for how long fewer droplets were serving than were needed.
+fn time_with_too_few(context: &Context, needed: &[Sample], total: Duration) -> Duration {
+    // A gap in the samples is not a shortage, so each sample counts for at most one step plus 2% of
+    // the period.
+    let max_interval = total / 50 + context.cluster.policy.metrics_step;
+    let mut short = Duration::ZERO;
+    for pair in needed.windows(2) {
+        if let [previous, need] = pair
+            && let Some(serving) = value::serving_at(context.cluster, need.at)
+            && need.value > serving * MetricLimits::TOLERANCE
+        {
+            short += elapsed(previous.at, need.at).min(max_interval);
+        }
+    }
+    short
 }
 
 pub fn panel(context: &Context) -> Panel {

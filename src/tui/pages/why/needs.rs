@@ -175,14 +175,10 @@ fn rows<'a>(context: &Context, decision: &'a Decision) -> Vec<Row<'a>> {
 fn lines(context: &Context, decision: &Decision, width: u16) -> Vec<Line<'static>> {
     let theme = context.theme();
     let rows = rows(context, decision);
-    let label_width = rows.iter().map(|row| row.label.width()).max().unwrap_or(0).min(MAX_LABEL);
-    let detail_width = rows.iter().map(|row| row.detail.width()).max().unwrap_or(0);
-    let room = usize::from(width).saturating_sub(label_width + detail_width + 4);
-    let bar_width = room.saturating_sub(COUNT_WIDTH).min(MAX_BAR);
-    let track_width = room.saturating_sub(THRESHOLDS_WIDTH).clamp(4, MAX_BAR);
-
+    let Widths { label: label_width, detail: detail_width, bar: bar_width, track: track_width } =
+        Widths::new(&rows, width);
     let highest = rows.iter().map(Row::droplets).max().unwrap_or(0);
-    let full_bar = highest.max(decision.current).max(1);
+    let droplets_in_full_bar = highest.max(decision.current).max(1);
 
     let mut lines = Vec::new();
     for (index, row) in rows.iter().enumerate() {
@@ -200,7 +196,7 @@ fn lines(context: &Context, decision: &Decision, width: u16) -> Vec<Line<'static
         ];
         match &row.demand {
             Demand::Droplets(count) => {
-                let bar = "━".repeat((bar_width * count / full_bar).max(1));
+                let bar = "━".repeat((bar_width * count / droplets_in_full_bar).max(1));
                 spans.extend([Span::styled(bar, bar_style), format!(" {count}").bold()]);
             }
             Demand::Thresholds(rule) => spans.extend(track(context, rule, track_width)),
@@ -209,6 +205,31 @@ fn lines(context: &Context, decision: &Decision, width: u16) -> Vec<Line<'static
         lines.push(Line::from(spans));
     }
     lines
+}
+
+/// The widths of the parts of a row, in columns. A row has either a bar or a track.
+struct Widths {
+    label: usize,
+    detail: usize,
+    bar: usize,
+    track: usize,
+}
+
+impl Widths {
+    fn new(rows: &[Row], total_width: u16) -> Self {
+        const GAP: usize = 2;
+        const MIN_TRACK: usize = 4;
+
+        let label = rows.iter().map(|row| row.label.width()).max().unwrap_or(0).min(MAX_LABEL);
+        let detail = rows.iter().map(|row| row.detail.width()).max().unwrap_or(0);
+        let free_width = usize::from(total_width).saturating_sub(label + GAP + detail + GAP);
+        Self {
+            label,
+            detail,
+            bar: free_width.saturating_sub(COUNT_WIDTH).min(MAX_BAR),
+            track: free_width.saturating_sub(THRESHOLDS_WIDTH).clamp(MIN_TRACK, MAX_BAR),
+        }
+    }
 }
 
 pub fn panel(context: &Context, decision: &Decision, width: u16) -> Panel {
@@ -232,17 +253,18 @@ fn track(context: &Context, rule: &Rule, width: usize) -> Vec<Span<'static>> {
     let column = |value: f64| ((value / top * width as f64).round() as usize).min(width - 1);
 
     // Each threshold has a mark on the track, and its value after the track.
-    let mut line = vec![Span::styled("─", theme.border); width];
+    let mut cells = vec![Span::styled("─", theme.border); width];
+    let mut legend = Vec::new();
     for (value, symbol, vote) in [(rule.down, "▼", Vote::Down), (rule.up, "▲", Vote::Up)] {
         if let Some(value) = value {
-            line[column(value)] = Span::styled(symbol, theme.label);
+            cells[column(value)] = Span::styled(symbol, theme.label);
             let style = if rule.vote == vote { theme.capacity } else { theme.label };
-            line.push(Span::styled(format!("  {symbol} {}", rule.metric.format(value)), style));
+            legend.push(Span::styled(format!("  {symbol} {}", rule.metric.format(value)), style));
         }
     }
 
     if let Some(value) = rule.value {
-        line[column(value)] = Span::styled("●", theme.zone(limits.zone(value))).bold();
+        cells[column(value)] = Span::styled("●", theme.zone(limits.zone(value))).bold();
     }
-    line
+    [cells, legend].concat()
 }
