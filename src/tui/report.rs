@@ -23,26 +23,20 @@ pub fn markdown(
     events: &[Event],
 ) -> String {
     let is_present = period.end >= Period::new(context).end;
-    let mut start = period.end.checked_sub(period.range).unwrap_or_default();
-    let mut end = if is_present { context.now } else { period.end };
+    let charts_start = period.end.checked_sub(period.range).unwrap_or_default();
+    let charts_end = if is_present { context.now } else { period.end };
+    let shown = shown.filter(|incident| overlaps(incident, charts_start, charts_end));
 
     let mut text = format!("# {}\n\n", escape(&context.cluster.spec.name));
-    let shown = shown.filter(|incident| overlaps(incident, start, end));
-    if let Some(incident) = shown {
-        add_headline(&mut text, incident, context);
-    }
-    for incident in context.recorded.iter().flat_map(|past| &*past.incidents) {
-        if overlaps(incident, start, end) && Some(incident) != shown {
-            add_headline(&mut text, incident, context);
-        }
-    }
+    add_headlines(&mut text, shown, [charts_start, charts_end], context);
 
     // An incident can be longer than the charts.
-    if let Some(incident) = shown {
-        let [incident_start, incident_end] = full_period(incident);
-        start = start.min(incident_start);
-        end = end.max(incident_end);
-    }
+    let [start, end] = match shown.map(full_period) {
+        Some([incident_start, incident_end]) => {
+            [charts_start.min(incident_start), charts_end.max(incident_end)]
+        }
+        None => [charts_start, charts_end],
+    };
     let zone = &context.options.zone;
     let _ = writeln!(text, "{} to {}", date(start, zone), date(end, zone));
 
@@ -67,6 +61,23 @@ fn full_period(incident: &Incident) -> [Timestamp; 2] {
 fn overlaps(incident: &Incident, start: Timestamp, end: Timestamp) -> bool {
     let [incident_start, incident_end] = full_period(incident);
     incident_start <= end && incident_end >= start
+}
+
+/// Adds the incident that is shown, and then the others of the period.
+fn add_headlines(
+    text: &mut String,
+    shown: Option<&Incident>,
+    [start, end]: [Timestamp; 2],
+    context: &Context,
+) {
+    if let Some(incident) = shown {
+        add_headline(text, incident, context);
+    }
+    for incident in context.recorded.iter().flat_map(|past| &*past.incidents) {
+        if overlaps(incident, start, end) && Some(incident) != shown {
+            add_headline(text, incident, context);
+        }
+    }
 }
 
 fn add_headline(text: &mut String, incident: &Incident, context: &Context) {

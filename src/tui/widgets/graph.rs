@@ -121,32 +121,40 @@ impl Graph {
     }
 
     fn draw_bar(self, buffer: &mut Buffer, curve: &Curve, bar: &Bar, x: u16) {
-        let per_row = self.steps_per_row();
-        let bar_height = bar.left_height.max(bar.right_height);
+        let steps_per_row = self.steps_per_row();
+        let bar_steps = bar.left_height.max(bar.right_height);
+
         let rows_upwards = (self.area.top()..self.area.bottom()).rev();
         for (row, y) in rows_upwards.enumerate() {
-            let bottom = row * per_row;
-            let top = bottom + per_row;
-            if bottom >= bar_height {
+            let steps_below = row * steps_per_row;
+            if steps_below >= bar_steps {
                 break;
             }
 
-            // The top cell has the colour of the peak, and each other cell that of its middle.
-            let middle_step = (bottom + top) as f64 / 2.0;
-            let middle_value = middle_step / self.steps() as f64 * curve.top;
-            let value = if top >= bar_height { bar.peak } else { middle_value };
-            let mut style = (curve.style)(bar.peak_index, value);
-            if top < bar.edge {
-                style = style.add_modifier(self.fill);
-            }
-
-            let left = bar.left_height.saturating_sub(bottom).min(per_row);
-            let right = bar.right_height.saturating_sub(bottom).min(per_row);
+            let style = self.cell_style(curve, bar, steps_below);
+            let left_steps = bar.left_height.saturating_sub(steps_below).min(steps_per_row);
+            let right_steps = bar.right_height.saturating_sub(steps_below).min(steps_per_row);
             if let Some(cell) = buffer.cell_mut((x, y)) {
                 cell.reset();
-                cell.set_char(self.filled_symbol(left, right)).set_style(style);
+                cell.set_char(self.filled_symbol(left_steps, right_steps)).set_style(style);
             }
         }
+    }
+
+    /// The top cell of a bar has the colour of the peak, and each other cell that of its middle.
+    fn cell_style(self, curve: &Curve, bar: &Bar, bottom_step: usize) -> Style {
+        let top_step = bottom_step + self.steps_per_row();
+        let is_top_cell = top_step >= bar.left_height.max(bar.right_height);
+        let value = if is_top_cell {
+            bar.peak
+        } else {
+            let middle_step = (bottom_step + top_step) as f64 / 2.0;
+            middle_step / self.steps() as f64 * curve.top
+        };
+
+        let style = (curve.style)(bar.peak_index, value);
+        let is_below_edge = top_step < bar.edge;
+        if is_below_edge { style.add_modifier(self.fill) } else { style }
     }
 
     /// Returns the character that is filled by this many steps on each side.

@@ -123,20 +123,31 @@ impl Period {
         between: fn(Sample, Sample, i64) -> f64,
     ) -> Vec<Option<f64>> {
         let busiest = if busy == Busy::High { f64::max } else { f64::min };
-        // A column without samples gets its value from those around it, unless they are too far
-        // apart.
-        self.collect(series, columns, busiest, |past, future, at| {
-            let before = *past.last()?;
-            let max_gap = usual_distance_ms(past, future).saturating_mul(MAX_DISTANCE);
-            let Some(&after) = future.first() else {
-                // The newest samples may only be late, so the last value lasts twice as long.
-                let age = at - before.at.as_millisecond();
-                return (age <= max_gap.saturating_mul(2)).then_some(before.value);
-            };
-
-            let is_gap = distance_ms(&[before, after]) > max_gap;
-            if is_gap { None } else { Some(between(before, after, at)) }
+        self.collect(series, columns, busiest, |earlier, later, at_ms| {
+            Self::estimate(earlier, later, at_ms, between)
         })
+    }
+
+    /// Returns a value for a column without samples from those around it, unless they are too far
+    /// apart.
+    fn estimate(
+        earlier: &[Sample],
+        later: &[Sample],
+        at_ms: i64,
+        between: fn(Sample, Sample, i64) -> f64,
+    ) -> Option<f64> {
+        let before = *earlier.last()?;
+        let max_gap_ms = usual_distance_ms(earlier, later).saturating_mul(MAX_DISTANCE);
+
+        if let Some(&after) = later.first() {
+            let is_gap = distance_ms(&[before, after]) > max_gap_ms;
+            return if is_gap { None } else { Some(between(before, after, at_ms)) };
+        }
+
+        // The newest samples may only be late, so the last value lasts twice as long.
+        let age_ms = at_ms - before.at.as_millisecond();
+        let is_stale = age_ms > max_gap_ms.saturating_mul(2);
+        if is_stale { None } else { Some(before.value) }
     }
 
     /// Returns the highest value in each column of a series that has a sample for each change.

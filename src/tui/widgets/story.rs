@@ -71,14 +71,33 @@ pub fn draw_story(frame: &mut Frame, area: Rect, context: &Context) {
         return;
     }
 
-    let mut subjects = subjects(context);
-    let columns = usize::from(area.width / MIN_WIDTH).max(1);
+    let subjects = subjects(context);
+    let max_per_row = usize::from(area.width / MIN_WIDTH).max(1);
     let has_two_rows = area.height >= 2 * MIN_HEIGHT && subjects.len() > FIRST_ROW;
-    // A single row is drawn as the lower one, below an empty upper row.
-    let upper_count = if has_two_rows { FIRST_ROW.min(columns) } else { 0 };
-    subjects.truncate(upper_count + columns);
+    if !has_two_rows {
+        draw_row(frame, area, context, &arrange(subjects, max_per_row, context));
+        return;
+    }
 
-    // The charts read from cause to effect.
+    // The lower row gets a little less than half of the height.
+    let lower_height = (area.height * 4 / 9).max(MIN_HEIGHT);
+    let [upper, lower] =
+        Layout::vertical([Constraint::Fill(1), Constraint::Length(lower_height)]).areas(area);
+
+    let upper_count = FIRST_ROW.min(max_per_row);
+    let shown = arrange(subjects, upper_count + max_per_row, context);
+    draw_row(frame, upper, context, &shown[..upper_count]);
+    draw_row(frame, lower, context, &shown[upper_count..]);
+}
+
+/// Keeps the most important charts, and orders them from cause to effect.
+fn arrange(
+    mut subjects: Vec<ChartSubject>,
+    max_count: usize,
+    context: &Context,
+) -> Vec<ChartSubject> {
+    subjects.truncate(max_count);
+
     let traffic = ChartSubject::traffic(context);
     subjects.stable_sort_by_key(|subject| match subject {
         _ if Some(*subject) == traffic => 0,
@@ -86,13 +105,7 @@ pub fn draw_story(frame: &mut Frame, area: Rect, context: &Context) {
         ChartSubject::Metric(Metric::Cpu) => 2,
         _ => 3,
     });
-
-    let lower_height =
-        if has_two_rows { (area.height * 4 / 9).max(MIN_HEIGHT) } else { area.height };
-    let [upper, lower] =
-        Layout::vertical([Constraint::Fill(1), Constraint::Length(lower_height)]).areas(area);
-    draw_row(frame, upper, context, &subjects[..upper_count]);
-    draw_row(frame, lower, context, &subjects[upper_count..]);
+    subjects
 }
 
 fn draw_row(frame: &mut Frame, row: Rect, context: &Context, subjects: &[ChartSubject]) {

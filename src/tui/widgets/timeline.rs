@@ -240,10 +240,7 @@ impl Timeline {
         self.draw_border(frame, area, context, &lane_rows);
 
         let charts = Rect { height: heights.charts, ..inner };
-        let places = Layout::vertical(vec![Constraint::Fill(1); strips.len()]).split(charts);
-        for (strip, place) in strips.iter().zip(places.iter()) {
-            self.draw_strip(frame, *place, label_width, context, strip);
-        }
+        self.draw_strips(frame, charts, label_width, context, &strips);
 
         let mut rows = inner.rows().skip(heights.charts.into());
         if heights.has_lane_title
@@ -345,6 +342,20 @@ impl Timeline {
             if let Some(at) = period.start_of(index, self.columns) {
                 context.target(column, Target::Time(at));
             }
+        }
+    }
+
+    fn draw_strips(
+        &self,
+        frame: &mut Frame,
+        charts: Rect,
+        label_width: u16,
+        context: &Context,
+        strips: &[Strip],
+    ) {
+        let places = Layout::vertical(vec![Constraint::Fill(1); strips.len()]).split(charts);
+        for (strip, place) in strips.iter().zip(places.iter()) {
+            self.draw_strip(frame, *place, label_width, context, strip);
         }
     }
 }
