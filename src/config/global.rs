@@ -219,6 +219,17 @@ fn column(name: &str) -> Result<Column, String> {
 
 pub fn read_keymap(input: &mut Input<'_>) -> Keymap {
     let default = Keymap::default();
+    let overrides = read_key_overrides(input, &default);
+    let (keymap, conflicts) = default.with_overrides(&overrides);
+    for conflict in conflicts {
+        let key = KEYS.key(conflict.name);
+        input.warn(&key, format!("{key}: {conflict}"));
+    }
+    keymap
+}
+
+/// Reads the keys of each action, also under the names that it had before it was merged.
+fn read_key_overrides(input: &mut Input<'_>, default: &Keymap) -> Vec<KeyOverride> {
     let mut overrides = Vec::new();
     for binding in default.listed_bindings() {
         let names: Vec<String> = binding.keys.iter().map(ToString::to_string).collect();
@@ -232,11 +243,5 @@ pub fn read_keymap(input: &mut Input<'_>) -> Keymap {
             overrides.push(KeyOverride { name, keys, contexts });
         }
     }
-
-    let (keymap, conflicts) = default.with_overrides(&overrides);
-    for conflict in conflicts {
-        let key = KEYS.key(conflict.name);
-        input.warn(&key, format!("{key}: {conflict}"));
-    }
-    keymap
+    overrides
 }

@@ -247,17 +247,21 @@ fn read_thresholds(
                 field.variable(format!("SCALE_{direction}_WHEN_{}", metric.key()).to_uppercase());
         }
 
-        let rises_with_load = metric.busy() == Busy::High;
-        let triggers_above = if is_up { rises_with_load } else { !rises_with_load };
-        let side = if triggers_above { "above" } else { "below" };
-        let doc =
-            format!("Scale {direction} {side} this value{}: {}.", unit(metric), metric.describe());
-
+        let doc = describe_threshold(metric, is_up);
         if let Some(threshold) = input.read(section, field, &doc) {
             thresholds.insert(metric, threshold);
         }
     }
     thresholds
+}
+
+fn describe_threshold(metric: Metric, is_up: bool) -> String {
+    let direction = if is_up { "up" } else { "down" };
+    let side = match (metric.busy(), is_up) {
+        (Busy::High, true) | (Busy::Low, false) => "above",
+        (Busy::High, false) | (Busy::Low, true) => "below",
+    };
+    format!("Scale {direction} {side} this value{}: {}.", unit(metric), metric.describe())
 }
 
 /// The default thresholds of `scale.go`, or examples for a metric that it did not have.

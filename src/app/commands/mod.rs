@@ -82,9 +82,9 @@ use crate::control::scaling::Kind;
 /// Runs the command line of this process.
 pub fn run_process() -> Exit {
     let mut cli = Cli::parse();
-    if let Some(CliCommand::Hosts(_)) = cli.command {
+    if matches!(cli.command, Some(CliCommand::Hosts(_))) && cli.global.output.is_none() {
         // Its output is for scripts, which would take a document with an error for addresses.
-        cli.global.output.get_or_insert(Output::Text);
+        cli.global.output = Some(Output::Text);
     }
     run(&cli)
 }

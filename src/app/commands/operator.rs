@@ -342,19 +342,22 @@ fn sum_up_removal(
         }
     }
 
-    let mut clauses = Vec::new();
-    for (names, verb) in [(&removed, "removed"), (&kept, "kept")] {
-        match names.as_slice() {
-            [] => {}
-            [name] => clauses.push(format!("{name} was {verb}")),
-            names => clauses.push(format!("{} were {verb}", names.join(", "))),
-        }
-    }
-    let text = clauses.join("; ");
-
+    let text = describe_removal(&removed, &kept);
     if has_started_well && kept.is_empty() {
         Outcome::Done(text)
     } else {
         Outcome::Refused(format!("{text}. That is less than requested"))
     }
+}
+
+fn describe_removal(removed: &[&str], kept: &[&str]) -> String {
+    let mut clauses = Vec::new();
+    for (names, verb) in [(removed, "removed"), (kept, "kept")] {
+        match names {
+            [] => {}
+            [name] => clauses.push(format!("{name} was {verb}")),
+            names => clauses.push(format!("{} were {verb}", names.join(", "))),
+        }
+    }
+    clauses.join("; ")
 }

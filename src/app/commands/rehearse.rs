@@ -347,6 +347,23 @@ impl RehearsalReport {
             self.snapshot_gib
         );
 
+        [headline, self.tables(style), self.proposals()].join("\n")
+    }
+
+    fn proposals(&self) -> String {
+        let mut settings = String::new();
+        for Timeout { setting, proposed, .. } in &self.timeouts {
+            if let Some(proposed) = proposed {
+                let _ = writeln!(settings, "{setting} = \"{}\"", format_duration(*proposed));
+            }
+        }
+        if settings.is_empty() {
+            return "The configured timeouts fit this account.\n".to_owned();
+        }
+        format!("Better timeouts for the section [clusters.NAME.timing]:\n{settings}")
+    }
+
+    fn tables(&self, style: Style) -> String {
         let mut steps = TextTable::new(&["STEP", "TIME"]);
         for (step, duration) in &self.durations {
             steps.row(vec![plain(step.describe()), plain(format_duration(*duration))]);
@@ -361,20 +378,7 @@ impl RehearsalReport {
             ]);
         }
 
-        [headline, steps.render(style), timeouts.render(style), self.proposals()].join("\n")
-    }
-
-    fn proposals(&self) -> String {
-        let mut settings = String::new();
-        for Timeout { setting, proposed, .. } in &self.timeouts {
-            if let Some(proposed) = proposed {
-                let _ = writeln!(settings, "{setting} = \"{}\"", format_duration(*proposed));
-            }
-        }
-        if settings.is_empty() {
-            return "The configured timeouts fit this account.\n".to_owned();
-        }
-        format!("Better timeouts for the section [clusters.NAME.timing]:\n{settings}")
+        [steps.render(style), timeouts.render(style)].join("\n")
     }
 }
 

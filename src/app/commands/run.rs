@@ -366,14 +366,7 @@ fn group_equal_results<'a>(results: &'a [DropletResult<'_>]) -> Vec<ResultGroup<
 
 /// Returns what follows the names: one line of output beside them, or several below.
 fn describe_result(result: &RemoteResult, style: Style) -> String {
-    let mut lines = [result.stdout.lines(), result.stderr.lines()].concat();
-    let skipped = result.stdout.skipped_bytes + result.stderr.skipped_bytes;
-    if skipped > 0 {
-        lines.push(
-            style.paint(Ink::Warning, &format!("… skipped {}", plural(skipped, "more byte"))),
-        );
-    }
-
+    let lines = output_lines(result, style);
     let failure = match &result.exit {
         Ok(0) => None,
         Ok(code) => Some(format!(" exit code {code}")),
@@ -391,6 +384,17 @@ fn describe_result(result: &RemoteResult, style: Style) -> String {
             text
         }
     }
+}
+
+fn output_lines(result: &RemoteResult, style: Style) -> Vec<String> {
+    let mut lines = [result.stdout.lines(), result.stderr.lines()].concat();
+    let skipped = result.stdout.skipped_bytes + result.stderr.skipped_bytes;
+    if skipped > 0 {
+        lines.push(
+            style.paint(Ink::Warning, &format!("… skipped {}", plural(skipped, "more byte"))),
+        );
+    }
+    lines
 }
 
 fn names(droplets: &[&Droplet]) -> String {

@@ -150,16 +150,19 @@ impl Server {
             connections.retain(|connection| !connection.task.is_finished());
             connections.push(Arc::clone(&server).connect(stream));
             if connections.len() > MAX_CONNECTIONS {
-                // Clients with the secret are dropped last, since they may be waiting for the end
-                // of an operation.
-                let oldest_untrusted = connections
-                    .iter()
-                    .position(|connection| !connection.is_trusted.load(Ordering::Relaxed));
-                let oldest = 0;
-                let dropped = connections.remove(oldest_untrusted.unwrap_or(oldest));
+                let dropped = connections.remove(Self::next_to_drop(&connections));
                 dropped.task.abort();
             }
         }
+    }
+
+    /// Returns the index of the connection to close. Clients with the secret are dropped last,
+    /// since they may be waiting for the end of an operation.
+    fn next_to_drop(oldest_first: &[HttpConnection]) -> usize {
+        let oldest_untrusted = oldest_first
+            .iter()
+            .position(|connection| !connection.is_trusted.load(Ordering::Relaxed));
+        oldest_untrusted.unwrap_or(0)
     }
 
     fn connect(self: Arc<Self>, stream: TcpStream) -> HttpConnection {

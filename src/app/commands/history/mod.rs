@@ -228,7 +228,6 @@ impl HistoryPrinter {
     /// Prints the last entries. Text continues the table that was printed before.
     fn print(&mut self, entries: &[HistoryEntry], limit: Option<usize>) -> Result<(), Failure> {
         let console = self.console;
-        let style = self.console.style;
         if console.format == OutputFormat::Json {
             for entry in last(entries, limit) {
                 console.document_line(&entry.document())?;
@@ -236,6 +235,13 @@ impl HistoryPrinter {
             return Ok(());
         }
 
+        let text = self.render(entries, limit);
+        console.print_next(&text)
+    }
+
+    /// Adds the entries to the table, and returns the text that has not been printed yet.
+    fn render(&mut self, entries: &[HistoryEntry], limit: Option<usize>) -> String {
+        let style = self.console.style;
         let existing = self.existing.as_ref();
         let rows = if self.is_detailed {
             rows::steps(entries, style)
@@ -257,7 +263,7 @@ impl HistoryPrinter {
                 entries.iter().filter(|entry| limit.is_none() || entry.at() >= oldest_shown.at());
             text += &summary::incidents_and_logs(shown, style);
         }
-        console.print_next(&text)
+        text
     }
 }
 
@@ -315,17 +321,7 @@ fn merge(
     cloud: CloudHistory,
 ) -> Vec<HistoryEntry> {
     let mut names = cloud.droplets.unwrap_or_default();
-    // The journal and the recording also know droplets that were deleted.
-    for record in &records {
-        if let Some(id) = record.droplet
-            && let Some(name) = &record.droplet_name
-        {
-            names.insert(DropletId(id), name.clone());
-        }
-    }
-    for droplet in recording.droplets.values() {
-        names.insert(DropletId(droplet.id), droplet.name.clone());
-    }
+    names.extend(recorded_names(&records, &recording));
 
     let mut entries = Vec::new();
     for action in cloud.actions {
@@ -353,6 +349,22 @@ fn merge(
 
     entries.stable_sort_by_key(HistoryEntry::at);
     entries
+}
+
+/// Returns the droplet names in the journal and the recording, which also know deleted droplets.
+fn recorded_names(records: &[Record], recording: &RecordedPeriod) -> Vec<(DropletId, String)> {
+    let mut names = Vec::new();
+    for record in records {
+        if let Some(id) = record.droplet
+            && let Some(name) = &record.droplet_name
+        {
+            names.push((DropletId(id), name.clone()));
+        }
+    }
+    for droplet in recording.droplets.values() {
+        names.push((DropletId(droplet.id), droplet.name.clone()));
+    }
+    names
 }
 
 /// Returns true if an operation of the journal was running at the time of a scaling.

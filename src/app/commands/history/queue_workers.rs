@@ -30,8 +30,19 @@ impl LaterDeletions {
     /// Gives the records of later deletions the kind of a recovery, as in 0.2.0, so that each
     /// scale-down is counted once.
     pub fn rename(&mut self, records: &mut [Record]) {
+        let later_deletions = self.track_all(records);
+        for record in records {
+            if record.operation.as_ref().is_some_and(|id| later_deletions.contains(id)) {
+                record.kind = Some(OperationKind::RECOVER.key.to_owned());
+            }
+        }
+    }
+
+    /// Follows the scale-downs in the records. Returns the IDs of those that end as later
+    /// deletions.
+    fn track_all(&mut self, records: &[Record]) -> BTreeSet<String> {
         let mut later_deletions = BTreeSet::new();
-        for record in &*records {
+        for record in records {
             let Some(id) = &record.operation else { continue };
             if record.operation_kind() != Kind::Down {
                 continue;
@@ -45,12 +56,7 @@ impl LaterDeletions {
                 }
             }
         }
-
-        for record in records {
-            if record.operation.as_ref().is_some_and(|id| later_deletions.contains(id)) {
-                record.kind = Some(OperationKind::RECOVER.key.to_owned());
-            }
-        }
+        later_deletions
     }
 
     /// Notes whether a step of a scale-down starts a removal or continues an earlier one.

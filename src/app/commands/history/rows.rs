@@ -41,7 +41,7 @@ struct RecordedOperation<'a> {
     draining: usize,
 }
 
-impl RecordedOperation<'_> {
+impl<'a> RecordedOperation<'a> {
     /// Returns the droplets that a scale-down has left to finish their jobs.
     fn left_to_drain(&self) -> Vec<u64> {
         let is_removal =
@@ -50,6 +50,34 @@ impl RecordedOperation<'_> {
             return Vec::new();
         }
         self.phases.keys().copied().filter(|id| json!(Phase::Mark) == self.phases[id]).collect()
+    }
+
+    fn new(first: &'a Record) -> Self {
+        Self {
+            first,
+            last: first,
+            phases: BTreeMap::new(),
+            deleted: BTreeSet::new(),
+            rejected: None,
+            ended_at: first.at,
+            draining: 0,
+        }
+    }
+
+    fn add(&mut self, record: &'a Record) {
+        self.last = record;
+        self.ended_at = record.at;
+        if let Some(version) = rejected_version(record) {
+            self.rejected = Some(version);
+        }
+
+        let Some(droplet) = record.droplet else { return };
+        if let Some(phase) = &record.phase {
+            self.phases.insert(droplet, phase);
+        }
+        if is_phase(record, Phase::Delete) {
+            self.deleted.insert(droplet);
+        }
     }
 
     /// Returns true if the action started on one of the operation's droplets while it ran.
@@ -100,28 +128,7 @@ fn operations(entries: &[HistoryEntry]) -> Vec<RecordedOperation<'_>> {
     for entry in entries {
         let HistoryEntry::Step(record) = entry else { continue };
         let Some(id) = &record.operation else { continue };
-        let operation = by_id.entry(id).or_insert_with(|| RecordedOperation {
-            first: record,
-            last: record,
-            phases: BTreeMap::new(),
-            deleted: BTreeSet::new(),
-            rejected: None,
-            ended_at: record.at,
-            draining: 0,
-        });
-        operation.last = record;
-        operation.ended_at = record.at;
-        if let Some(version) = rejected_version(record) {
-            operation.rejected = Some(version);
-        }
-
-        let Some(droplet) = record.droplet else { continue };
-        if let Some(phase) = &record.phase {
-            operation.phases.insert(droplet, phase);
-        }
-        if is_phase(record, Phase::Delete) {
-            operation.deleted.insert(droplet);
-        }
+        by_id.entry(id).or_insert_with(|| RecordedOperation::new(record)).add(record);
     }
 
     let mut operations: Vec<RecordedOperation> = by_id.into_values().collect();
@@ -139,14 +146,7 @@ fn join_removals<'a>(
     // For each draining droplet, the index in `joined` of the scale-down that marked it.
     let mut draining: BTreeMap<u64, usize> = BTreeMap::new();
     for operation in operations {
-        let mut finished_scale_downs = Vec::new();
-        if operation.is_done() {
-            for id in &operation.deleted {
-                if let Some(scale_down) = draining.remove(id) {
-                    finished_scale_downs.push(scale_down);
-                }
-            }
-        }
+        let finished_scale_downs = remove_deleted(&mut draining, &operation);
 
         // The deletion is recorded as a recovery. It prolongs the scale-downs that it finishes, and
         // only gets its own row if it also worked on other droplets.
@@ -177,6 +177,23 @@ fn join_removals<'a>(
         }
     }
     joined
+}
+
+/// Removes the droplets that an operation has deleted from `draining`. Returns the index of the
+/// scale-down of each.
+fn remove_deleted(
+    draining: &mut BTreeMap<u64, usize>,
+    operation: &RecordedOperation,
+) -> Vec<usize> {
+    let mut finished_scale_downs = Vec::new();
+    if operation.is_done() {
+        for id in &operation.deleted {
+            if let Some(scale_down) = draining.remove(id) {
+                finished_scale_downs.push(scale_down);
+            }
+        }
+    }
+    finished_scale_downs
 }
 
 /// One row per operation, and per action that does not belong to one. `existing` are the cluster's

@@ -31,11 +31,7 @@ pub struct Choices {
 impl Choices {
     /// Returns the choices of the command line. Flags override the `.env` file.
     pub fn new(args: &InitArgs, global: &Global) -> Result<Self, Failure> {
-        let mut env_file = None;
-        if let Some(path) = &args.from_env {
-            let variables = Environment::from_env_file(path);
-            env_file = Some(variables.map_err(|error| Failure::new(Exit::Usage, error))?);
-        }
+        let env_file = Self::read_env_file(args)?;
         let from_env = match &env_file {
             Some(variables) => {
                 let mut config = config::load_ignoring_hooks(&Flags::default(), variables)?;
@@ -59,8 +55,16 @@ impl Choices {
             health_path: args.health_path.clone(),
         };
 
-        let max = args.max.map(usize::from).or(from_env.as_ref().map(|cluster| cluster.policy.max));
+        let max = match args.max {
+            Some(max) => Some(usize::from(max)),
+            None => from_env.as_ref().map(|cluster| cluster.policy.max),
+        };
         Ok(Self { args: args.clone(), wishes, max, env_file, from_env })
+    }
+
+    fn read_env_file(args: &InitArgs) -> Result<Option<Environment>, Failure> {
+        let Some(path) = &args.from_env else { return Ok(None) };
+        Environment::from_env_file(path).map(Some).map_err(|error| Failure::new(Exit::Usage, error))
     }
 
     /// Returns the proposed cluster, or `None` if there is only what is configured already. Asks

@@ -58,6 +58,16 @@ fn price_suffix(step: &SetupStep<'_>) -> String {
 impl SetupPlan {
     /// Describes what will be done, with prices.
     pub fn text(&self, style: Style) -> String {
+        let mut text: String =
+            self.describe_setup().lines().map(|line| safe(line, style) + "\n").collect();
+        if !self.has_agent {
+            let warning = safe(&self.agent_warning(), style);
+            let _ = writeln!(text, "{}: {warning}", style.paint(Ink::Warning, "warning"));
+        }
+        text
+    }
+
+    fn describe_setup(&self) -> String {
         let base = &self.proposal.base;
         let mut text = format!("To set up the cluster {}, dropscale will:\n", self.proposal.name);
         if let Some(step) = self.certificate_step() {
@@ -83,12 +93,6 @@ impl SetupPlan {
             let _ = write!(text, ", for ${:.2} to ${at_maximum:.2} a month", price.monthly);
         }
         text += ".\n";
-
-        let mut text: String = text.lines().map(|line| safe(line, style) + "\n").collect();
-        if !self.has_agent {
-            let warning = safe(&self.agent_warning(), style);
-            let _ = writeln!(text, "{}: {warning}", style.paint(Ink::Warning, "warning"));
-        }
         text
     }
 

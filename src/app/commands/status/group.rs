@@ -49,27 +49,29 @@ pub async fn status(
     style: Style,
 ) -> Result<StatusOutput, CloudError> {
     let observation = watched.read(Some(&METRICS)).await?;
-    let Description { mut document, mut text } =
+    let Description { mut document, text: group_text } =
         describe(&watched.group, &observation, watched, certificates, style).await;
 
-    let mut init_command = watched.init_command().await;
-    if watched.group.manager.is_some() {
-        init_command = None;
-    }
-    document["init"] = json!(init_command);
+    let init_command = watched.init_command().await;
+    let offered_command = if watched.group.manager.is_none() { init_command } else { None };
+    document["init"] = json!(offered_command);
 
-    if watched.is_account() {
+    let text = if watched.is_account() {
         let account = describe_account(&observation, watched, certificates, style).await;
         document["groups"] = account.document;
-        text = account.text;
+        account.text
     } else {
-        text += "It is only watched here.";
-        if let Some(command) = init_command {
-            text += &safe(&format!(" To autoscale it, run `{command}`."), style);
-        }
-        text.push('\n');
-    }
+        group_text + &only_watched_line(offered_command.as_deref(), style)
+    };
     Ok(StatusOutput { document, text, observation: Arc::new(observation) })
+}
+
+fn only_watched_line(init_command: Option<&str>, style: Style) -> String {
+    let advice = match init_command {
+        Some(command) => safe(&format!(" To autoscale it, run `{command}`."), style),
+        None => String::new(),
+    };
+    format!("It is only watched here.{advice}\n")
 }
 
 struct Description {

@@ -221,7 +221,9 @@ impl Alerts {
         let is_ongoing =
             self.known.iter().any(|(key, alert)| alert.is_open && is_of_incident(key.event));
         if is_ongoing {
-            self.incident_since.get_or_insert(now);
+            if self.incident_since.is_none() {
+                self.incident_since = Some(now);
+            }
             return;
         }
 
