@@ -145,30 +145,40 @@ fn cell(column: ChartColumn, bottom: f64, droplets_per_row: f64, ascii: bool) ->
 
 /// Returns a line with as many days or hours as fit.
 fn time_labels(start: Timestamp, end: Timestamp, width: usize) -> String {
-    const HOUR: i64 = 3600;
-    const DAY: i64 = 24 * HOUR;
-    const LABEL_WIDTH: i64 = 8;
+    const LABEL_COLUMNS: i64 = 8;
 
-    let width = i64::try_from(width).unwrap_or(i64::MAX);
+    let total_columns = i64::try_from(width).unwrap_or(i64::MAX);
     let start_s = start.as_second();
     let total_s = (end.as_second() - start_s).max(1);
-    let to_columns = |seconds: i64| seconds * width / total_s;
+    let to_columns = |seconds: i64| seconds * total_columns / total_s;
 
-    let steps = [HOUR, 3 * HOUR, 6 * HOUR, 12 * HOUR, DAY, 2 * DAY, 7 * DAY, 14 * DAY];
-    let step = steps.into_iter().find(|step| to_columns(*step) >= LABEL_WIDTH).unwrap_or(30 * DAY);
-    let format = if step < DAY { "%H:%M" } else { "%b %-d" };
+    let step_s = shortest_label_step_s(|step_s| to_columns(step_s) >= LABEL_COLUMNS);
+    let format = if step_s < DAY_S { "%H:%M" } else { "%b %-d" };
+    let first_label_s = round_up(start_s, step_s);
 
     let mut line = String::new();
-    // The first label is at the start, rounded up to a whole step.
-    let mut at = (start_s + step - 1).div_euclid(step) * step;
-    while let Ok(time) = Timestamp::from_second(at) {
-        let column = to_columns(at - start_s);
-        if column + LABEL_WIDTH > width {
+    for label_s in (0..).map(|index| first_label_s + index * step_s) {
+        let Ok(time) = Timestamp::from_second(label_s) else { break };
+        let column = to_columns(label_s - start_s);
+        if column + LABEL_COLUMNS > total_columns {
             break;
         }
+
         let padding = usize::try_from(column).unwrap_or_default().saturating_sub(line.len());
         let _ = write!(line, "{}{}", " ".repeat(padding), time.strftime(format));
-        at += step;
     }
     line
+}
+
+const HOUR_S: i64 = 3600;
+const DAY_S: i64 = 24 * HOUR_S;
+
+fn shortest_label_step_s(has_room: impl Fn(i64) -> bool) -> i64 {
+    let steps_s =
+        [HOUR_S, 3 * HOUR_S, 6 * HOUR_S, 12 * HOUR_S, DAY_S, 2 * DAY_S, 7 * DAY_S, 14 * DAY_S];
+    steps_s.into_iter().find(|step_s| has_room(*step_s)).unwrap_or(30 * DAY_S)
+}
+
+fn round_up(value: i64, step: i64) -> i64 {
+    (value + step - 1).div_euclid(step) * step
 }

@@ -55,9 +55,24 @@ pub struct Droplets {
 /// Returns the part of a policy that can be replayed, or `None` if there is none. It acts where the
 /// configured one only advises.
 pub fn replayable(policy: &Policy) -> Option<Policy> {
-    let mut replayed = Policy {
-        scale_up: only_modelled(&policy.scale_up),
-        scale_down: only_modelled(&policy.scale_down),
+    // Targets take precedence over thresholds.
+    let thresholds = |configured| {
+        if policy.targets.is_empty() { only_modelled(configured) } else { BTreeMap::new() }
+    };
+    let mode = match policy.mode {
+        ScalingMode::Advise => ScalingMode::Auto,
+        other => other,
+    };
+    let forecast = match policy.forecast {
+        ForecastMode::Advise => ForecastMode::Off,
+        other => other,
+    };
+
+    let replayed = Policy {
+        mode,
+        forecast,
+        scale_up: thresholds(&policy.scale_up),
+        scale_down: thresholds(&policy.scale_down),
         targets: only_modelled(&policy.targets),
         own_metrics: [].into(),
         fast_path: false,
@@ -66,18 +81,6 @@ pub fn replayable(policy: &Policy) -> Option<Policy> {
         stale_after: policy.stale_after.max(METRICS_STEP * 5),
         ..policy.clone()
     };
-
-    // Targets take precedence over thresholds.
-    if !policy.targets.is_empty() {
-        replayed.scale_up.clear();
-        replayed.scale_down.clear();
-    }
-    if policy.mode == ScalingMode::Advise {
-        replayed.mode = ScalingMode::Auto;
-    }
-    if policy.forecast == ForecastMode::Advise {
-        replayed.forecast = ForecastMode::Off;
-    }
 
     let has_metrics = replayed.metrics().next().is_some();
     has_metrics.then_some(replayed)
@@ -194,24 +197,32 @@ impl<'a> Replay<'a> {
     fn advance(&mut self, rate: Option<f64>) -> bool {
         let now = self.observation.at;
         self.continue_operation(now);
+        self.reveal_samples(now);
 
-        // As at DigitalOcean, a sample only becomes visible after a delay.
+        let is_due = self.operation.is_none() && self.next_decision <= now;
+        let has_scaled = if is_due { self.decide(now) } else { false };
+
+        let tick_end = now + TICK;
+        self.measure_tick(rate, tick_end);
+        self.observation.at = tick_end;
+        has_scaled
+    }
+
+    /// As at DigitalOcean, a sample only becomes visible after a delay.
+    fn reveal_samples(&mut self, now: Timestamp) {
         while self.delayed.front().is_some_and(|sample| sample.at + METRICS_DELAY <= now) {
             self.observation.history.extend(self.delayed.pop_front());
             self.record_readings();
         }
+    }
 
-        let is_due = self.operation.is_none() && self.next_decision <= now;
-        let has_scaled = is_due && self.decide(now);
-
-        let end = now + TICK;
+    /// Adds a tick to the current step. A complete step becomes a sample.
+    fn measure_tick(&mut self, rate: Option<f64>, tick_end: Timestamp) {
         self.step.add(rate, self.observation.members.len(), self.droplets.capacity);
         if self.step.ticks == TICKS_PER_STEP {
             let completed = std::mem::take(&mut self.step);
-            self.delayed.extend(completed.sample(end));
+            self.delayed.extend(completed.sample(tick_end));
         }
-        self.observation.at = end;
-        has_scaled
     }
 
     fn count(&self) -> Count {

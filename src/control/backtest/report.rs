@@ -179,15 +179,26 @@ fn policies_to_compare(policy: &Policy, targets: &[f64], can_forecast: bool) -> 
         policies.push(configured.clone());
     }
 
-    // Forecasts need a target. Those of the configured policy come first.
-    let with_targets = configured.iter().chain(&policies).find(|policy| !policy.targets.is_empty());
-    if can_forecast && let Some(policy) = with_targets {
-        let with_forecast = Policy { forecast: ForecastMode::Full, ..policy.clone() };
+    if can_forecast && let Some(basis) = basis_of_forecast(configured.as_ref(), &policies) {
+        let with_forecast = Policy { forecast: ForecastMode::Full, ..basis.clone() };
         if !policies.contains(&with_forecast) {
             policies.push(with_forecast);
         }
     }
     policies
+}
+
+/// Chooses the policy to try forecasts with. Forecasts need a target.
+fn basis_of_forecast<'a>(
+    configured: Option<&'a Policy>,
+    compared: &'a [Policy],
+) -> Option<&'a Policy> {
+    if let Some(configured) = configured
+        && !configured.targets.is_empty()
+    {
+        return Some(configured);
+    }
+    compared.iter().find(|policy| !policy.targets.is_empty())
 }
 
 fn with_cpu_target(policy: &Policy, target: f64) -> Policy {

@@ -212,12 +212,7 @@ pub struct Timeout {
 /// Compares the configured timeouts with what was measured.
 pub fn compare(durations: &Durations, timing: &Timing) -> Vec<Timeout> {
     let took = |step| durations.get(&step).copied();
-    let restore = took(Step::Restore).unwrap_or_default();
-    // A creation that outlasts the timeout is continued later, so it needs no longer one.
-    let boot = match took(Step::Boot) {
-        Some(boot) if restore < timing.boot => Some(restore + boot),
-        _ => None,
-    };
+    let boot = time_to_boot(durations, timing);
     // A health result can be two steps old. The operation waits that long on top of the timeout.
     let health = took(Step::Health).map(|health| health.saturating_sub(timing.metrics_step * 2));
     let attach = [Step::Attach, Step::Detach].into_iter().filter_map(took).max();
@@ -241,6 +236,17 @@ pub fn compare(durations: &Durations, timing: &Timing) -> Vec<Timeout> {
         compared.push(Timeout { setting, configured, needed, proposed });
     }
     compared
+}
+
+/// Returns the time that the timeout `boot` has to cover, which includes restoring the snapshot.
+fn time_to_boot(durations: &Durations, timing: &Timing) -> Option<Duration> {
+    let boot = *durations.get(&Step::Boot)?;
+    let restore = durations.get(&Step::Restore).copied().unwrap_or_default();
+    if restore >= timing.boot {
+        // A creation that outlasts the timeout is continued later, so it needs no longer one.
+        return None;
+    }
+    Some(restore + boot)
 }
 
 /// Returns a better timeout, unless the configured one fits. One measurement is no reason to go

@@ -187,7 +187,9 @@ impl Lateness {
 
     fn add_up_to_date(&mut self, received: Duration) {
         self.answers += 1;
-        self.up_to_date_from.get_or_insert(received);
+        if self.up_to_date_from.is_none() {
+            self.up_to_date_from = Some(received);
+        }
     }
 
     fn add_outdated(&mut self, sent: Duration) {
@@ -240,15 +242,13 @@ fn is_detach(AcceptedWrite { request, .. }: &AcceptedWrite, balancer: &LoadBalan
 /// A 404 counts as an outdated answer. Other errors say nothing.
 async fn poll(written_at: Instant, is_visible: impl AsyncFn() -> Result<bool>) -> Lateness {
     let mut lateness = Lateness::default();
-    let mut up_to_date_in_a_row = 0;
-    let mut min_wait = Duration::ZERO;
+    let mut streak = Streak::default();
 
     loop {
         // An outdated answer is dated by its request, so that waiting for our own rate limit does
         // not make it seem later.
         let sent = written_at.elapsed();
-        let is_certain = up_to_date_in_a_row >= ANSWERS_IN_A_ROW && sent >= min_wait;
-        if is_certain || sent >= MAX_WAIT {
+        if streak.is_conclusive(sent) || sent >= MAX_WAIT {
             return lateness;
         }
 
@@ -259,15 +259,11 @@ async fn poll(written_at: Instant, is_visible: impl AsyncFn() -> Result<bool>) -
         match answer {
             Ok(true) => {
                 lateness.add_up_to_date(written_at.elapsed());
-                up_to_date_in_a_row += 1;
+                streak.length += 1;
             }
             Ok(false) => {
-                // If only some answers are outdated, a series of good ones proves little.
-                if up_to_date_in_a_row > 0 {
-                    min_wait = WAIT_AFTER_RELAPSE;
-                }
                 lateness.add_outdated(sent);
-                up_to_date_in_a_row = 0;
+                streak.end();
             }
             Err(error) if error.is_transient() => {}
             Err(_) => return lateness,
@@ -276,6 +272,31 @@ async fn poll(written_at: Instant, is_visible: impl AsyncFn() -> Result<bool>) -
         // Reads get rarer with time, which keeps the result precise to about a fifth.
         let interval = (sent / 5).clamp(MIN_INTERVAL, MAX_INTERVAL);
         sleep(interval).await;
+    }
+}
+
+/// The answers in a row that were up to date.
+#[derive(Default)]
+struct Streak {
+    length: u32,
+    /// Whether an outdated answer has ever followed one that was up to date.
+    has_relapsed: bool,
+}
+
+impl Streak {
+    fn end(&mut self) {
+        if self.length > 0 {
+            self.has_relapsed = true;
+        }
+        self.length = 0;
+    }
+
+    fn is_conclusive(&self, waited: Duration) -> bool {
+        // If only some answers are outdated, a series of good ones proves little.
+        if self.has_relapsed && waited < WAIT_AFTER_RELAPSE {
+            return false;
+        }
+        self.length >= ANSWERS_IN_A_ROW
     }
 }
 
