@@ -109,8 +109,23 @@ struct CpuSeconds {
 /// Calculates the CPU usage in percent between two samples from the cumulative seconds of each
 /// mode. After a reboot the counters start again, and there is no value.
 fn cpu_percent(series: &[LabelledSeries]) -> Vec<Sample> {
+    let totals = cpu_seconds(series);
+
+    let mut usage = Vec::new();
+    for (previous, (&at, current)) in totals.values().zip(totals.iter().skip(1)) {
+        let all = current.all - previous.all;
+        let idle = current.idle - previous.idle;
+        if all > 0.0 && idle >= 0.0 {
+            usage.push(Sample { at, value: used_percent(idle, all) });
+        }
+    }
+    usage
+}
+
+/// Adds up the counters of the modes, for each time at which all of them have a sample.
+fn cpu_seconds(modes: &[LabelledSeries]) -> BTreeMap<Timestamp, CpuSeconds> {
     let mut totals: BTreeMap<Timestamp, CpuSeconds> = BTreeMap::new();
-    for mode in series {
+    for mode in modes {
         let is_idle =
             matches!(mode.labels.get("mode").map(String::as_str), Some("idle" | "iowait"));
         for sample in &mode.samples {
@@ -124,17 +139,8 @@ fn cpu_percent(series: &[LabelledSeries]) -> Vec<Sample> {
     }
 
     // With a missing mode the counters would seem to go backwards.
-    totals.retain(|_, total| total.modes == series.len());
-
-    let mut usage = Vec::new();
-    for (previous, (&at, current)) in totals.values().zip(totals.iter().skip(1)) {
-        let all = current.all - previous.all;
-        let idle = current.idle - previous.idle;
-        if all > 0.0 && idle >= 0.0 {
-            usage.push(Sample { at, value: used_percent(idle, all) });
-        }
-    }
-    usage
+    totals.retain(|_, total| total.modes == modes.len());
+    totals
 }
 
 /// Adds public and private traffic. A droplet without a private interface has no private series.

@@ -83,16 +83,10 @@ impl Past<'_> {
         let settled: Vec<_> =
             sampled.iter().copied().filter(|checked| self.served(checked, start)).collect();
         let measured = if settled.is_empty() { &sampled } else { &settled };
-        let mut values = self.estimates(metrics, measured, at);
 
-        // The load balancer reports the requests of all droplets together.
-        let serving = self.mean_count(start, at, &values, earlier);
-        if let Some(total) = values.remove(&Metric::Requests)
-            && serving > 0.0
-        {
-            values.insert(Metric::Requests, Estimate::exact(total.value / serving));
-        }
-
+        let reported = self.estimates(metrics, measured, at);
+        let serving = self.mean_count(start, at, &reported, earlier);
+        let values = Self::with_requests_per_droplet(reported, serving);
         if values.is_empty() {
             return None;
         }
@@ -100,6 +94,19 @@ impl Past<'_> {
         let reporting =
             sampled.iter().filter(|checked| self.reports_all(checked.member, metrics, at)).count();
         Some(LoadSample { at, serving, reporting, missing: sampled.len() - reporting, values })
+    }
+
+    /// The load balancer reports the requests of all droplets together. If none serves, the
+    /// requests per droplet are unknown.
+    fn with_requests_per_droplet(
+        mut values: BTreeMap<Metric, Estimate>,
+        serving: f64,
+    ) -> BTreeMap<Metric, Estimate> {
+        let Some(total) = values.remove(&Metric::Requests) else { return values };
+        if serving > 0.0 {
+            values.insert(Metric::Requests, Estimate::exact(total.value / serving));
+        }
+        values
     }
 
     /// Returns the value of each metric that is known at a time.

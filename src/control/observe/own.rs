@@ -59,6 +59,11 @@ impl CustomMetricReader {
             samples.push(Sample { at: now, value: current.value });
         }
 
+        self.remember(result, now);
+        samples
+    }
+
+    fn remember(&mut self, result: Result<SourceValue, SourceError>, now: Timestamp) {
         // One bad reading is tolerated. Two in a row are a gap, and earlier samples no longer
         // count.
         let was_unreliable = self.last.as_ref().is_some_and(|last| !is_reliable(&last.result));
@@ -66,7 +71,14 @@ impl CustomMetricReader {
             self.gap_until = Some(now);
         }
         self.last = Some(LastReading { at: now, result });
-        samples
+    }
+
+    fn problem(&self, text: String) -> Problem {
+        Problem::OwnMetric { name: self.metric.key().to_owned(), error: text }
+    }
+
+    fn per_droplet(&self, value: f64, serving: f64) -> f64 {
+        if self.metric.is_total() { value / serving } else { value }
     }
 }
 
@@ -112,24 +124,20 @@ impl ClusterObserver {
         };
 
         for reader in &self.custom_metrics {
-            let metric = reader.metric;
             let Some(last) = &reader.last else { continue };
-            let error = match &last.result {
-                Ok(current) => current.warning.clone(),
-                Err(error) => Some(error.to_string()),
-            };
-            if let Some(error) = error {
-                observation
-                    .problems
-                    .push(Problem::OwnMetric { name: metric.key().to_owned(), error });
-            }
-
-            if serving > 0.0
-                && let Ok(current) = &last.result
-            {
-                let value = if metric.is_total() { current.value / serving } else { current.value };
-                observation.cluster_readings.insert(metric, Reading { value, at: last.at });
-                observation.history.extend(self.past_loads(reader, current, serving));
+            match &last.result {
+                Ok(current) => {
+                    if let Some(warning) = &current.warning {
+                        observation.problems.push(reader.problem(warning.clone()));
+                    }
+                    if serving > 0.0 {
+                        let value = reader.per_droplet(current.value, serving);
+                        let reading = Reading { value, at: last.at };
+                        observation.cluster_readings.insert(reader.metric, reading);
+                        observation.history.extend(self.past_loads(reader, current, serving));
+                    }
+                }
+                Err(error) => observation.problems.push(reader.problem(error.to_string())),
             }
         }
         observation.history.stable_sort_by_key(|sample| sample.at);

@@ -195,26 +195,29 @@ fn estimate_capacity(
     cpu: &BTreeMap<Timestamp, Vec<f64>>,
     serving: impl Fn(Timestamp) -> Option<usize>,
 ) -> Option<Capacity> {
-    let mut samples = Vec::new();
+    let mut loads = Vec::new();
     for (&at, usages) in cpu {
         if let Some(droplets) = serving(at)
             && droplets > 0
             && let Some(rate) = requests.at(at)
         {
             let mean_cpu = usages.iter().sum::<f64>() / usages.len() as f64;
-            samples.push(DropletLoad { requests: rate / droplets as f64, cpu: mean_cpu });
+            loads.push(DropletLoad { requests: rate / droplets as f64, cpu: mean_cpu });
         }
     }
 
-    samples.stable_sort_by(|left, right| right.requests.total_cmp(&left.requests));
-    samples.truncate(samples.len().div_ceil(4));
+    loads.stable_sort_by(|left, right| right.requests.total_cmp(&left.requests));
+    let busiest_quarter = &loads[..loads.len().div_ceil(4)];
+    extrapolate_capacity(busiest_quarter)
+}
 
-    let total_requests: f64 = samples.iter().map(|sample| sample.requests).sum();
-    let total_cpu: f64 = samples.iter().map(|sample| sample.cpu).sum();
-    // The capacity is the rate of requests at which the CPU usage would reach 100%.
+/// The capacity is the rate of requests at which the CPU usage would reach 100%.
+fn extrapolate_capacity(loads: &[DropletLoad]) -> Option<Capacity> {
+    let total_requests: f64 = loads.iter().map(|load| load.requests).sum();
+    let total_cpu: f64 = loads.iter().map(|load| load.cpu).sum();
     (total_requests > 0.0 && total_cpu > 0.0).then(|| Capacity {
         requests: total_requests / total_cpu * 100.0,
-        measured_at: total_cpu / samples.len() as f64,
+        measured_at: total_cpu / loads.len() as f64,
     })
 }
 

@@ -205,15 +205,18 @@ impl NameCache {
         let released = versions.iter().map(|version| version.image).collect();
         self.set_released(released, cloud, spec, observation).await?;
 
-        let mut slugs: Vec<&String> = versions.iter().map(|version| &version.size).collect();
-        slugs.extend(&spec.clone.size);
-        slugs.extend(&spec.clone.fallback_sizes);
-        let sizes = self.sizes.iter().flat_map(|sizes| &sizes.value);
-        observation.clone_sizes =
-            sizes.filter(|size| slugs.contains(&&size.slug)).cloned().collect();
-
+        let released_slugs = versions.iter().map(|version| &version.size).collect();
+        observation.clone_sizes = self.clone_sizes(released_slugs, spec);
         self.fill_in_snapshots(observation, spec, previous.map(|version| version.image));
         Ok(())
+    }
+
+    /// Returns the known sizes that have one of these slugs, or are configured for clones.
+    fn clone_sizes<'a>(&self, mut slugs: Vec<&'a String>, spec: &'a ClusterSpec) -> Vec<Size> {
+        let Some(known) = &self.sizes else { return Vec::new() };
+        slugs.extend(&spec.clone.size);
+        slugs.extend(&spec.clone.fallback_sizes);
+        known.value.iter().filter(|size| slugs.contains(&&size.slug)).cloned().collect()
     }
 
     /// Remembers the images of the release, and reads what the cache lacks for them.

@@ -119,7 +119,10 @@ impl Samples {
     }
 
     pub(super) fn record_serving_count(&mut self, at: Timestamp, serving: usize) {
-        self.first_refresh.get_or_insert(at);
+        if self.first_refresh.is_none() {
+            self.first_refresh = Some(at);
+        }
+
         let value = serving as f64;
         let is_new =
             self.serving_counts.last().is_none_or(|last| last.value.total_cmp(&value).is_ne());

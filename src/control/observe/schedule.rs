@@ -356,8 +356,9 @@ impl FetchSchedule {
     /// Estimates what others send in a whole hour, from how far the available requests have fallen
     /// since the first call. Another program may have started only recently.
     fn hourly_requests_of_others(&mut self, now: Timestamp, available: f64) -> f64 {
-        let first =
-            self.first_available.get_or_insert(RequestCount { at: now, requests: available });
+        let first = self.first_available.unwrap_or(RequestCount { at: now, requests: available });
+        self.first_available = Some(first);
+
         let sent_by_others = (first.requests - available).max(0.0);
 
         // A short time says little about the hour, so the count is at most doubled.

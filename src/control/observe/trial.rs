@@ -155,19 +155,29 @@ impl CanaryReader {
             (trial, None)
         };
 
-        // A temporary error of the response times fails the reading at first. If the error lasts,
-        // the trial goes on without them.
         if let Some(error) = times_error {
-            let since = earlier_failure.map_or(now, |failure| failure.since);
-            let unread = Unread::times(error);
-            self.unread_times = Some(UnreadTimes { since, unread: unread.clone() });
-            if unread.error.is_transient() && elapsed(since, now) < OUTAGE_PATIENCE {
-                return Err(unread);
-            }
+            let failing_since = earlier_failure.map_or(now, |failure| failure.since);
+            self.record_times_error(error, failing_since, now)?;
         }
 
         self.last = Some(LastReading { at: now, subject, trial: trial.clone() });
         Ok(trial)
+    }
+
+    /// A temporary error of the response times fails the reading at first. If the error lasts, the
+    /// trial goes on without them.
+    fn record_times_error(
+        &mut self,
+        error: CloudError,
+        since: Timestamp,
+        now: Timestamp,
+    ) -> Result<(), Unread> {
+        let unread = Unread::times(error);
+        self.unread_times = Some(UnreadTimes { since, unread: unread.clone() });
+        if unread.error.is_transient() && elapsed(since, now) < OUTAGE_PATIENCE {
+            return Err(unread);
+        }
+        Ok(())
     }
 
     /// Returns the trial. If the response times could not be read, also returns that error.
@@ -227,17 +237,25 @@ impl CanaryReader {
             read_timed_responses(cloud, rollout.observation, window, step).await?
         };
 
+        if Self::is_baseline_complete(&baseline, rollout) {
+            self.baseline = Some(Baseline { started_at, responses: baseline.steps.clone() });
+        }
+        Ok(baseline)
+    }
+
+    fn is_baseline_complete(baseline: &TimedResponses, rollout: &Rollout<'_>) -> bool {
+        if baseline.times_error.is_some() {
+            return false;
+        }
+        let step = rollout.spec.timing.metrics_step;
+        let started_at = rollout.record.at;
+
         // The last sample before the release arrives late, or never if there were no requests. So
         // the wait is longer while it is missing, but still ends.
         let has_last_sample =
             baseline.steps.last().is_some_and(|sample| elapsed(sample.at, started_at) < step);
         let wait = if has_last_sample { step } else { step * LATEST_SAMPLE_STEPS };
-        let is_complete =
-            baseline.times_error.is_none() && elapsed(started_at, rollout.observation.at) > wait;
-        if is_complete {
-            self.baseline = Some(Baseline { started_at, responses: baseline.steps.clone() });
-        }
-        Ok(baseline)
+        elapsed(started_at, rollout.observation.at) > wait
     }
 }
 

@@ -246,7 +246,9 @@ impl WatchedMetrics {
                 // The droplet or load balancer was deleted a moment ago.
                 Err(error) if error.is_not_found() => {}
                 Err(error) => {
-                    self.gap.get_or_insert(Gap { part: Gap::METRICS, error: Some(error) });
+                    if self.gap.is_none() {
+                        self.gap = Some(Gap { part: Gap::METRICS, error: Some(error) });
+                    }
                 }
             }
         }

@@ -172,15 +172,7 @@ impl ClusterController {
             observation.live = self.live.take();
 
             let policy = Arc::new(self.policy.in_force(&observation));
-            let mut decision = decide(&observation, &self.spec, &policy);
-            if decision.wanted == ScalingAction::Up {
-                let (room, _) = policy.room(&observation, &self.spec);
-                if room > 0 {
-                    // The account's limit also counts the droplets outside the cluster.
-                    Box::pin(self.observer.count_other_droplets(&mut observation)).await;
-                    decision = decide(&observation, &self.spec, &policy);
-                }
-            }
+            let decision = self.decide_within_account(&mut observation, &policy).await;
 
             let mut findings = findings(&observation, &self.spec, &policy);
             findings.extend(other_limits(&observation, &self.policy));
@@ -191,6 +183,26 @@ impl ClusterController {
                 policy,
             })
         })
+    }
+
+    /// The account's limit also counts the droplets outside the cluster. They are only read if the
+    /// cluster wants to grow, and has room.
+    async fn decide_within_account(
+        &mut self,
+        observation: &mut Observation,
+        policy: &Policy,
+    ) -> Decision {
+        let decision = decide(observation, &self.spec, policy);
+        if decision.wanted != ScalingAction::Up {
+            return decision;
+        }
+        let (room, _) = policy.room(observation, &self.spec);
+        if room == 0 {
+            return decision;
+        }
+
+        Box::pin(self.observer.count_other_droplets(observation)).await;
+        decide(observation, &self.spec, policy)
     }
 
     /// Reads the cluster, and again if the result shows that one reading is not enough.

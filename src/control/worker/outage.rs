@@ -48,7 +48,9 @@ impl Outage {
         usage: Usage,
         interval: Duration,
     ) -> Retry {
-        let since = *self.since.get_or_insert(now);
+        let since = self.since.unwrap_or(now);
+        self.since = Some(since);
+
         let delay = match rate_limit_delay(error, now, usage) {
             Some(delay) => delay,
             None => self.backoff(error, interval),

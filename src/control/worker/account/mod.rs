@@ -310,7 +310,6 @@ impl AccountTask {
             let observation = self.metrics.observation(group, resources, &health);
             let findings = watched_findings(&observation, &cluster.spec, &cluster.policy);
 
-            cluster.history = Arc::default();
             if self.focus == Some(index) {
                 let memory = self.memories.entry(index).or_default();
                 let samples = self.metrics.samples(&observation, &memory.pool_history);
@@ -324,6 +323,8 @@ impl AccountTask {
                 for kind in memory.changes.find_watched(situation, &findings) {
                     event::record(cluster, observation.at, kind);
                 }
+            } else {
+                cluster.history = Arc::default();
             }
 
             cluster.observation = Some(Arc::new(observation));

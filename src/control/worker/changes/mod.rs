@@ -280,6 +280,11 @@ impl Changes {
             }
         }
 
+        Self::describe_ended_problems(resolved, gone)
+    }
+
+    /// `gone` are the problems of droplets that no longer exist.
+    fn describe_ended_problems(resolved: Vec<&Finding>, gone: Vec<&Finding>) -> Vec<EventKind> {
         let mut events = Vec::new();
         for group in group_findings(resolved) {
             events.push(EventKind::FindingResolved {
