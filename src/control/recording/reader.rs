@@ -165,26 +165,30 @@ impl RecordedPeriod {
     /// Returns the events without those of one run, the oldest first. Of two processes that report
     /// the same, one counts.
     pub fn events_without(&self, own_run: &str) -> Vec<RecordedEvent> {
+        let of_others = self.distinct_events().into_iter().filter(|(run, _)| *run != own_run);
+        of_others.map(|(_, event)| event.clone()).collect()
+    }
+
+    /// Returns each event with the run that has reported it first, the oldest first.
+    fn distinct_events(&self) -> Vec<(&str, &RecordedEvent)> {
         const SAME_EVENT_S: i64 = 300;
+
         let mut all: Vec<&(Arc<str>, RecordedEvent)> = self.events.iter().collect();
         all.stable_sort_by_key(|(_, event)| event.at);
 
-        let mut events = Vec::new();
+        let mut distinct = Vec::new();
         let mut last_by_text = BTreeMap::new();
         for (run, event) in all {
-            if let Some(&(last_run, last_at)) = last_by_text.get(&event.text)
-                && last_run != run
-                && event.at.saturating_sub(last_at) < SAME_EVENT_S
-            {
-                continue;
-            }
-
-            last_by_text.insert(&event.text, (run, event.at));
-            if run.as_ref() != own_run {
-                events.push(event.clone());
+            let repeats_other_run =
+                last_by_text.get(&event.text).is_some_and(|&(last_run, last_at)| {
+                    last_run != run && event.at.saturating_sub(last_at) < SAME_EVENT_S
+                });
+            if !repeats_other_run {
+                last_by_text.insert(&event.text, (run, event.at));
+                distinct.push((run.as_ref(), event));
             }
         }
-        events
+        distinct
     }
 }
 

@@ -16,7 +16,8 @@ use crate::control::worker::{AppState, ClusterState, Event, EventKind};
 use crate::io::cloud::Clock;
 use crate::io::hook::Hooks;
 use crate::io::live::{
-    Anomaly, LiveBatch, LiveSource, Sampler, StoredSample, Timeline, find_anomalies,
+    Anomaly, LiveBatch, LiveSample, LiveSource, Sampler, StoredSample, Timeline, Track,
+    find_anomalies,
 };
 use crate::io::ssh::SshError;
 use crate::model::cluster::{Droplet, DropletId, Outliers};
@@ -65,10 +66,12 @@ pub fn record_live(
                 continue;
             }
 
-            let Reading { sampler, live } = reading.get_or_insert_with(|| Reading {
-                sampler: Sampler::new(Arc::clone(&source), Arc::clone(&clock)),
-                live: LiveRecorder::default(),
-            });
+            if reading.is_none() {
+                let sampler = Sampler::new(Arc::clone(&source), Arc::clone(&clock));
+                reading = Some(Reading { sampler, live: LiveRecorder::default() });
+            }
+            let Some(Reading { sampler, live }) = &mut reading else { continue };
+
             if let Wakeup::Samples(batch) = wakeup {
                 live.record(batch, cluster, &recorder);
                 anomalies.send_replace(live.describe_anomalies());
@@ -98,6 +101,34 @@ async fn next_batch(reading: Option<&mut Reading>) -> LiveBatch {
 struct RecentAnomaly {
     last_found_at: i64,
     text: String,
+}
+
+/// How many samples are kept at the moment.
+#[derive(Clone, Copy)]
+enum Density {
+    /// One in each calm interval.
+    Calm,
+    /// Every second, including those that were skipped a moment ago.
+    BecomingDense,
+    /// Every second.
+    Dense,
+}
+
+impl Density {
+    /// Returns the samples of a droplet to keep now, the oldest first.
+    fn samples_to_keep(self, track: &Track, last_kept: i64, now: i64) -> Vec<&LiveSample> {
+        // All droplets are due in the same second, so that they can be compared.
+        let is_due = now.div_euclid(CALM_INTERVAL_S) > last_kept.div_euclid(CALM_INTERVAL_S);
+        let newest_first: Vec<&LiveSample> = match self {
+            Self::Calm if is_due => {
+                track.before(now, 1).filter(|sample| sample.scan.is_some()).collect()
+            }
+            Self::Calm => Vec::new(),
+            Self::BecomingDense => track.before(now, AROUND_S).collect(),
+            Self::Dense => track.before(now, (now - last_kept).min(AROUND_S)).collect(),
+        };
+        newest_first.into_iter().rev().collect()
+    }
 }
 
 /// Chooses the samples of one cluster that are kept.
@@ -133,13 +164,8 @@ impl LiveRecorder {
         }
 
         let has_important_event = self.take_new_events(cluster).iter().any(matters);
-        // Around anything notable, the samples of every second are kept.
-        let is_notable = has_new_anomaly || has_important_event;
-        let becomes_dense = is_notable && now > self.dense_until;
-        if is_notable {
-            self.dense_until = now + AROUND_S;
-        }
-        self.add_samples(now, becomes_dense, &mut entries);
+        let density = self.update_density(now, has_new_anomaly || has_important_event);
+        self.add_samples(now, density, &mut entries);
 
         let account = cluster.observation.as_ref().and_then(|seen| seen.account_id.as_deref());
         recorder.append(recorder.key(&cluster.spec.name, account), now, entries);
@@ -198,37 +224,36 @@ impl LiveRecorder {
         sorted.into_iter().cloned().collect()
     }
 
-    fn add_samples(&mut self, now: i64, becomes_dense: bool, entries: &mut Entries) {
+    fn add_samples(&mut self, now: i64, density: Density, entries: &mut Entries) {
         self.kept.retain(|id, _| self.timeline.tracks.contains_key(id));
-        let is_dense = now <= self.dense_until;
 
         for (id, track) in &self.timeline.tracks {
-            let last_kept = self.kept.entry(*id).or_default();
-            // All droplets are due in the same second, so that they can be compared.
-            let is_due = now.div_euclid(CALM_INTERVAL_S) > last_kept.div_euclid(CALM_INTERVAL_S);
-            let seconds_to_keep = if becomes_dense {
-                // The samples that were skipped a moment ago are wanted now.
-                AROUND_S
-            } else if is_dense {
-                (now - *last_kept).min(AROUND_S)
-            } else if is_due {
-                1
-            } else {
-                continue;
-            };
-
-            let newest_first: Vec<_> = track
-                .before(now, seconds_to_keep)
-                .filter(|sample| is_dense || sample.scan.is_some())
-                .collect();
-            for sample in newest_first.into_iter().rev() {
+            let mut last_kept = self.kept.get(id).copied().unwrap_or_default();
+            for sample in density.samples_to_keep(track, last_kept, now) {
                 // A stored sample can refer to the previous second, but only if that was kept.
                 let previous =
-                    track.before(sample.second - 1, 1).find(|earlier| earlier.second == *last_kept);
+                    track.before(sample.second - 1, 1).find(|earlier| earlier.second == last_kept);
                 let stored = StoredSample::of(sample, previous);
                 entries.push((sample.second, RecordedEntry::Live(id.0, stored)));
-                *last_kept = sample.second;
+                last_kept = sample.second;
             }
+            self.kept.insert(*id, last_kept);
+        }
+    }
+
+    /// Around anything notable, the samples of every second are kept.
+    fn update_density(&mut self, now: i64, is_notable: bool) -> Density {
+        let was_dense = now <= self.dense_until;
+        if is_notable {
+            self.dense_until = now + AROUND_S;
+        }
+
+        if was_dense {
+            Density::Dense
+        } else if is_notable {
+            Density::BecomingDense
+        } else {
+            Density::Calm
         }
     }
 }

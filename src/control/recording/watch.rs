@@ -210,21 +210,22 @@ impl StateRecorder {
     }
 
     fn add_traffic(&mut self, cluster: &ClusterState, entries: &mut Entries) {
+        // Samples that are far apart are means, which would hide the peaks that another process has
+        // recorded.
+        let longest_gap = cluster.policy.metrics_step * 2;
+
         let mut unrecorded = ValuesBySecond::new();
         for (metric, series) in traffic::of_history(&cluster.history) {
-            let recorded_until = self.traffic.entry(metric).or_insert(i64::MIN);
-            for pair in series.samples().windows(2) {
-                // Samples that are far apart are means, which would hide the peaks that another
-                // process has recorded.
-                if elapsed(pair[0].at, pair[1].at) > cluster.policy.metrics_step * 2 {
-                    continue;
-                }
-                for sample in pair {
-                    let at = sample.at.as_second();
-                    if at > *recorded_until {
-                        insert_rounded(&mut unrecorded, at, metric, sample.value);
-                        *recorded_until = at;
-                    }
+            let close_pairs = series
+                .samples()
+                .windows(2)
+                .filter(|pair| elapsed(pair[0].at, pair[1].at) <= longest_gap);
+            for sample in close_pairs.flatten() {
+                let at = sample.at.as_second();
+                let is_new = self.traffic.get(&metric).is_none_or(|last_at| at > *last_at);
+                if is_new {
+                    insert_rounded(&mut unrecorded, at, metric, sample.value);
+                    self.traffic.insert(metric, at);
                 }
             }
         }

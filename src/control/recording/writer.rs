@@ -215,6 +215,11 @@ impl Appender {
     fn make_room(&mut self, now_hour: i64, bytes: u64) -> io::Result<()> {
         DirBuilder::new().recursive(true).mode(0o700).create(&self.folder)?;
 
+        self.prune_if_due(now_hour, bytes)?;
+        self.require_free_space(bytes)
+    }
+
+    fn prune_if_due(&mut self, now_hour: i64, bytes: u64) -> io::Result<()> {
         let bytes_between_checks = self.retention.bytes / PARTS_OF_LIMIT;
         self.unchecked_bytes += bytes;
         if self.pruned_in != now_hour || self.unchecked_bytes > bytes_between_checks {
@@ -225,6 +230,10 @@ impl Appender {
             self.unchecked_bytes = 0;
         }
 
+        Ok(())
+    }
+
+    fn require_free_space(&self, bytes: u64) -> io::Result<()> {
         let disk = statvfs(&self.folder)?;
         let free_bytes = disk.f_bavail.saturating_mul(disk.f_frsize);
         if free_bytes < self.retention.reserve_bytes.saturating_add(bytes) {

@@ -311,20 +311,25 @@ impl Story<'_> {
             sentences.push(format!("Errors were not measured for {} of it", length(unmeasured_s)));
         }
         let may_have_had_errors = is_in_title || is_above_limit || unmeasured_s > 0;
-        if may_have_had_errors {
-            return sentences;
-        }
-
-        // Errors are only denied if no sample is missing.
-        if coverage.unmeasured_s(Metric::Errors, with_lead_up) == 0 {
-            let until = if coverage.awaits_samples(Metric::Errors, end) {
-                " up to the last sample"
-            } else {
-                ""
-            };
-            sentences.push(format!("Errors stayed below {}{until}", percent(coverage.error_limit)));
+        if !may_have_had_errors {
+            sentences.extend(self.deny_errors(with_lead_up));
         }
         sentences
+    }
+
+    /// Errors are only denied if no sample is missing.
+    fn deny_errors(&self, [start, end]: [i64; 2]) -> Option<String> {
+        let coverage = self.evidence.coverage;
+        if coverage.unmeasured_s(Metric::Errors, [start, end]) != 0 {
+            return None;
+        }
+
+        let until = if coverage.awaits_samples(Metric::Errors, end) {
+            " up to the last sample"
+        } else {
+            ""
+        };
+        Some(format!("Errors stayed below {}{until}", percent(coverage.error_limit)))
     }
 
     fn response_times(&self) -> Option<String> {

@@ -27,19 +27,21 @@ pub struct Harm {
 impl<'a> Title<'a> {
     pub fn new(evidence: &Evidence, group: &Group<'a>) -> Self {
         // A problem that started earlier has its own incident.
-        let mut episodes = group.episodes.clone();
-        episodes.retain(|episode| {
-            episode.start >= group.first.start || !episode.is_problem(evidence.step_s)
-        });
-        let slow = about(Metric::ResponseTime, &episodes);
+        let is_earlier_problem = |episode: &Episode| {
+            episode.start < group.first.start && episode.is_problem(evidence.step_s)
+        };
+        let candidates: Vec<&Episode> =
+            group.episodes.iter().copied().filter(|episode| !is_earlier_problem(episode)).collect();
+        let slow = about(Metric::ResponseTime, &candidates);
+        let harm = main_harm(evidence, &candidates);
 
-        let harm = main_harm(evidence, &episodes);
-        let text = if let Some(Harm { metric, peak }) = harm {
-            episodes = about(metric, &episodes);
-            describe_harm(metric, peak.value, &episodes)
+        let (text, episodes) = if let Some(Harm { metric, peak }) = harm {
+            let harmful = about(metric, &candidates);
+            (describe_harm(metric, peak.value, &harmful), harmful)
         } else {
-            episodes.retain(|episode| episode.kind == group.first.kind);
-            describe_failure(evidence, &episodes)
+            let failures: Vec<&Episode> =
+                candidates.into_iter().filter(|episode| episode.kind == group.first.kind).collect();
+            (describe_failure(evidence, &failures), failures)
         };
 
         let first = episodes.first().copied().unwrap_or(group.first);
