@@ -10,7 +10,7 @@ use super::result::{
     Done, DropletResult, HOW_TO_FINISH, HOW_TO_PUT_BACK, OperationEnd, OperationError, find_denial,
     summarize,
 };
-use super::run::{BackoffScope, OutputRecorder, Reader, Reporter, Run, lock};
+use super::run::{BackoffScope, OutputRecorder, Reader, Reporter, Run, StepResult, lock};
 use super::{CloneProgress, Operation, OperationState, WaitingResize};
 use crate::control::observe::ClusterObserver;
 use crate::io::cloud::DynCloud;
@@ -199,10 +199,12 @@ fn interrupted(run: &Run) -> OperationError {
 /// Writes a backoff after a failure, and deletes it after a success. A release has its own, so that
 /// it never delays scaling.
 async fn update_backoff(run: &Run, results: &[DropletResult]) {
-    if let Some(release_failure) = run.release_result.get() {
-        match release_failure {
-            Some(class) => write_backoff(run, &run.spec.release_prefix(), *class).await,
-            None => clear_backoffs(run, &run.spec.release_prefix()).await,
+    if let Some(result) = run.release_result.get() {
+        match result {
+            StepResult::LostDroplet(class) => {
+                write_backoff(run, &run.spec.release_prefix(), *class).await;
+            }
+            StepResult::MadeProgress => clear_backoffs(run, &run.spec.release_prefix()).await,
         }
         return;
     }

@@ -127,15 +127,9 @@ pub async fn drain(removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(),
     let balancer = place.balancer.as_ref();
     work.enter(Phase::Drain);
 
-    let mut time_left = drain_time(work, balancer);
-    if place.had_left {
-        // An earlier operation detached the clone at most `timing.attach` after marking it. The
-        // time since then counts as draining.
-        let marked_for = elapsed(clone.since, work.run.cloud.clock().now());
-        let drained_for = marked_for.saturating_sub(work.run.spec.timing.attach);
-        time_left = time_left.saturating_sub(drained_for);
-    }
-    work.wait(time_left).await?;
+    let drained_for =
+        if place.had_left { time_drained_earlier(work, clone) } else { Duration::ZERO };
+    work.wait(drain_time(work, balancer).saturating_sub(drained_for)).await?;
 
     let mut detached_again = 0;
     while let Some(current) = find_reattached(work, balancer, clone).await? {
@@ -155,6 +149,13 @@ pub async fn drain(removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(),
         work.wait(drain_time(work, balancer)).await?;
     }
     Ok(())
+}
+
+/// An earlier operation detached the clone at most `timing.attach` after marking it. The time since
+/// then counts as draining.
+fn time_drained_earlier(work: &DropletWork<'_>, clone: &TaggedClone) -> Duration {
+    let marked_for = elapsed(clone.since, work.run.cloud.clock().now());
+    marked_for.saturating_sub(work.run.spec.timing.attach)
 }
 
 /// Attaches a clone to the load balancer again. Fails if it had left before this operation: it may

@@ -94,16 +94,17 @@ pub async fn boot(
     work: &DropletWork<'_>,
     clone: &TaggedClone,
 ) -> Result<Option<Droplet>, OperationError> {
-    let mut state = wait_until_created(work, clone).await?;
-    if matches!(state, BootState::TimedOut) && !has_creation_failed(work, clone.id).await {
-        // DigitalOcean is only slow, and is still creating the droplet.
-        return Ok(None);
-    }
-    if let BootState::Reached(droplet) = &state
-        && !is_ready(droplet)
-    {
-        state = wait_until_ready(work, clone).await?;
-    }
+    let state = match wait_until_created(work, clone).await? {
+        BootState::Reached(droplet) if !is_ready(&droplet) => wait_until_ready(work, clone).await?,
+        BootState::TimedOut => {
+            if !has_creation_failed(work, clone.id).await {
+                // DigitalOcean is only slow, and is still creating the droplet.
+                return Ok(None);
+            }
+            BootState::TimedOut
+        }
+        other => other,
+    };
 
     let name = &clone.name;
     let limit = format_duration(work.run.spec.timing.boot);

@@ -61,7 +61,8 @@ pub async fn wait_until_ready(
 
         // A lost connection means that the login has worked, so earlier faults no longer count.
         if fault == HookError::ConnectionLost {
-            let login_at = *first_login_at.get_or_insert(started_at);
+            let login_at = first_login_at.unwrap_or(started_at);
+            first_login_at = Some(login_at);
             if login_at.elapsed() < cloud_init_limit {
                 contact = Contact::default();
                 sleep(Contact::PAUSE).await;

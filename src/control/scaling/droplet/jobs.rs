@@ -116,16 +116,11 @@ fn may_restart(action: &DropletAction, droplet: &Droplet, idle_since: Timestamp)
 pub async fn postpone(removal: &Removal<'_>) -> Result<Option<Done>, OperationError> {
     let Removal { work, clone, options, .. } = *removal;
     let Some(droplet) = work.read_droplet(clone.id).await? else { return Ok(None) };
-    let is_marked = droplet.finishing().is_some();
-
-    // An interrupted undoing of an addition can leave a clone marked, but not yet reported idle.
-    let awaits_idle_report = is_marked && droplet.draining().is_none();
-    let is_postponed =
-        must_drain(work, &droplet) || awaits_idle_report || was_restarted(work, &droplet).await?;
-    if !is_postponed {
+    if !must_postpone(work, &droplet).await? {
         return Ok(None);
     }
 
+    let is_marked = droplet.finishing().is_some();
     if !is_marked && let Err(refusal) = clone.require_removable(work.run, &droplet) {
         if options.is_resumed {
             // The next step refuses as well, and takes the draining tag away.
@@ -147,6 +142,15 @@ pub async fn postpone(removal: &Removal<'_>) -> Result<Option<Done>, OperationEr
         final_logs::keep(work, &droplet).await;
     }
     Ok(Some(Done::new(&clone.name, FINISHING)))
+}
+
+async fn must_postpone(work: &DropletWork<'_>, droplet: &Droplet) -> Result<bool, OperationError> {
+    // An interrupted undoing of an addition can leave a clone marked, but not yet reported idle.
+    let awaits_idle_report = droplet.finishing().is_some() && droplet.draining().is_none();
+    if must_drain(work, droplet) || awaits_idle_report {
+        return Ok(true);
+    }
+    was_restarted(work, droplet).await
 }
 
 /// Marks a new clone as finishing instead of deleting it. It takes jobs as soon as it has booted,

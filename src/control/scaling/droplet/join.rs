@@ -129,18 +129,31 @@ async fn boot_and_join(
     let intake = observation.require_intake(spec).map_err(Refusal::from)?;
 
     let joined = Box::pin(Form::of(spec).join(work, &droplet, &observation)).await;
-    let mut remark = joined.map_err(|stop| blame_cloud_init(stop, cloud_init_remark.as_deref()))?;
+    let join_remark =
+        joined.map_err(|stop| blame_cloud_init(stop, cloud_init_remark.as_deref()))?;
 
-    if let Some(project) = intake.project(spec) {
-        let is_moved = work.run.attempt(work.run.cloud.assign_to_project(project, clone.id)).await;
-        let is_configured = spec.clone.project.is_some();
-        if !is_moved && is_configured && remark.is_none() {
-            remark = Some("it could not be moved to its project".to_owned());
-        }
-    }
+    let project_remark = match intake.project(spec) {
+        Some(project) => move_to_project(work, clone, project).await,
+        None => None,
+    };
+    let remark = join_remark.or(project_remark);
 
     finish_addition(work, clone).await;
     Ok(Done::new(&clone.name, SERVING).and(cloud_init_remark).and(remark))
+}
+
+/// Returns a remark if that fails, unless the project is only that of the load balancer.
+async fn move_to_project(
+    work: &DropletWork<'_>,
+    clone: &TaggedClone,
+    project: &str,
+) -> Option<String> {
+    let is_moved = work.run.attempt(work.run.cloud.assign_to_project(project, clone.id)).await;
+    let is_configured = work.run.spec.clone.project.is_some();
+    if is_configured && !is_moved {
+        return Some("it could not be moved to its project".to_owned());
+    }
+    None
 }
 
 /// Returns `None` if DigitalOcean is still creating the clone.

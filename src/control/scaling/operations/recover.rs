@@ -17,7 +17,7 @@ use crate::control::scaling::droplet::leave::{FINISHING, REMOVED, RemovalOptions
 use crate::control::scaling::droplet::{TaggedClone, creation, join, outside, rebooting};
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
 use crate::control::scaling::result::{DropletResult, OperationError};
-use crate::control::scaling::run::{DropletWork, Leftover, Run};
+use crate::control::scaling::run::{DropletWork, Leftover, Run, StepResult};
 use crate::control::scaling::{Change, Plan};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
@@ -149,21 +149,22 @@ impl Run {
             .map(|member| member.droplet.id)
             .collect();
 
-        let mut is_any_undone = false;
-        for (id, result) in added_ids.iter().zip(results) {
-            if !successors.contains(id) {
-                continue;
-            }
-            if is_broken(result) {
-                return self.handle_broken(&rollout).await;
-            }
-            if result.as_ref().is_ok_and(|done| done.is(REMOVED) || done.is(FINISHING)) {
-                is_any_undone = true;
-            }
+        let successor_results: Vec<&DropletResult> = added_ids
+            .iter()
+            .zip(results)
+            .filter(|(id, _)| successors.contains(id))
+            .map(|(_, result)| result)
+            .collect();
+
+        if successor_results.iter().copied().any(is_broken) {
+            return self.handle_broken(&rollout).await;
         }
 
+        let is_any_undone = successor_results
+            .iter()
+            .any(|result| result.as_ref().is_ok_and(|done| done.is(REMOVED) || done.is(FINISHING)));
         if is_any_undone {
-            self.set_release_result(Some(FailureClass::Boot));
+            self.set_release_result(StepResult::LostDroplet(FailureClass::Boot));
         }
         None
     }

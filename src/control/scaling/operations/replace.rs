@@ -12,7 +12,7 @@ use crate::control::scaling::droplet::{TaggedClone, outside};
 use crate::control::scaling::old_snapshots::delete_old_snapshots;
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
-use crate::control::scaling::run::{DropletWork, Run, batch};
+use crate::control::scaling::run::{DropletWork, Run, StepResult, batch};
 use crate::control::scaling::{Change, Phase, Plan, release_tags};
 use crate::model::cluster::{
     DropletId, FailureClass, Member, Observation, OperationTag, RETIRED_TAG, ReleaseFailure,
@@ -145,12 +145,12 @@ impl Run {
             (StepAction::Remove(_), _) => {
                 let results = self.remove_planned(&planned, observation).await;
                 if results.iter().all(Result::is_ok) {
-                    self.set_release_result(None);
+                    self.set_release_result(StepResult::MadeProgress);
                 }
                 results
             }
             (StepAction::Discard(_), _) => {
-                self.set_release_result(Some(FailureClass::Health));
+                self.set_release_result(StepResult::LostDroplet(FailureClass::Health));
                 self.remove_planned(&planned, observation).await
             }
             (StepAction::Keep(ids), _) => vec![self.keep_successors(&ids, observation).await],
@@ -190,11 +190,13 @@ impl Run {
         let start = self.start();
         start.enter(Phase::Cleanup);
 
-        let mut snapshot_report = None;
-        if let Some(rollout) = rollout {
-            release_tags::record_end(&start, &rollout.record, base).await?;
-            snapshot_report = Box::pin(delete_old_snapshots(&start, observation)).await;
-        }
+        let Some(rollout) = rollout else {
+            release_tags::end_release(&start, observation).await?;
+            return Ok(Done::sentence("Release finished: its start was interrupted".to_owned()));
+        };
+
+        release_tags::record_end(&start, &rollout.record, base).await?;
+        let snapshot_report = Box::pin(delete_old_snapshots(&start, observation)).await;
         if let Err(error) = release_tags::end_release(&start, observation).await {
             return Err(match &snapshot_report {
                 Some(report) => error.and(&capitalize(report)),
@@ -202,10 +204,7 @@ impl Run {
             });
         }
 
-        let end = match rollout {
-            Some(_) => describe_end(observation, &self.spec),
-            None => "its start was interrupted".to_owned(),
-        };
+        let end = describe_end(observation, &self.spec);
         Ok(Done::sentence(format!("Release finished: {end}")).and(snapshot_report))
     }
 
@@ -290,7 +289,7 @@ impl Run {
             let verdict = Verdict::Fails(ReleaseFailure::NotStarted);
             result = Some(self.store_verdict(verdict, rollout).await);
         }
-        self.set_release_result(Some(FailureClass::Health));
+        self.set_release_result(StepResult::LostDroplet(FailureClass::Health));
         result
     }
 
@@ -302,7 +301,7 @@ impl Run {
             rollout.release.accepted()
         };
         release_tags::write_release(&self.start(), &release, &record, rollout.observation).await?;
-        self.set_release_result(None);
+        self.set_release_result(StepResult::MadeProgress);
 
         let version = rollout.observation.version_name(rollout.target());
         let remark = remark_on_times(rollout.observation);

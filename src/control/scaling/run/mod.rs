@@ -49,6 +49,13 @@ pub enum Leftover {
     Visible,
 }
 
+/// What a step means for the backoff of its release.
+#[derive(Debug, Clone, Copy)]
+pub enum StepResult {
+    MadeProgress,
+    LostDroplet(FailureClass),
+}
+
 /// The observer, and its last observation.
 pub struct Reader {
     pub observer: ClusterObserver,
@@ -82,8 +89,8 @@ pub struct Run {
     pub record_tag: OnceLock<String>,
     /// Set if a removal has found that the cluster needs its clones.
     pub needs_clones: OnceLock<Refusal>,
-    /// Set if a release has made progress (`None`), or has lost a droplet.
-    pub release_result: OnceLock<Option<FailureClass>>,
+    /// Set if a release has made progress, or has lost a droplet.
+    pub release_result: OnceLock<StepResult>,
     /// By the position of the clone.
     pub leftovers: Mutex<BTreeMap<usize, Leftover>>,
     pub state: Mutex<OperationState>,
@@ -127,8 +134,8 @@ impl Run {
     }
 
     /// Decides about the backoff of the release. Only the first call counts.
-    pub fn set_release_result(&self, failure: Option<FailureClass>) {
-        self.release_result.get_or_init(|| failure);
+    pub fn set_release_result(&self, result: StepResult) {
+        let _ = self.release_result.set(result);
     }
 
     /// The tag for the clone at this position. Each clone has its own, so that it can be found by
