@@ -72,22 +72,32 @@ impl EarlierSamples {
         chance: impl Fn(f64) -> f64,
     ) -> Option<UsualValue> {
         let values: Vec<f64> = self.calm.iter().filter_map(value).collect();
-        let recent_median = quantile(last(&values, LEVEL_SAMPLES).to_vec(), 50);
-        let latest_minimum = quantile(self.latest.iter().filter_map(value), 0);
-        let mut level = match (recent_median, latest_minimum) {
-            (Some(median), Some(minimum)) => median.max(minimum),
-            (Some(only), None) | (None, Some(only)) => only,
-            (None, None) => return None,
-        };
+        let recent_level = self.recent_level(&values, value)?;
 
-        let median = quantile(values.iter().copied(), 50).unwrap_or(level);
+        let median = quantile(values.iter().copied(), 50).unwrap_or(recent_level);
         let variation = variation_beyond_chance(&values, median, chance(median));
 
         let highest_usual = median + DEVIATIONS * (variation + chance(median));
-        if let Some(incident) = self.incident(last(&values, 2), highest_usual, value) {
-            level = incident.max(level);
-        }
+        let level = match self.incident(last(&values, 2), highest_usual, value) {
+            Some(incident_level) => incident_level.max(recent_level),
+            None => recent_level,
+        };
         Some(UsualValue { level, variation })
+    }
+
+    /// Returns the median of the last calm values, or the lowest of the latest if that is higher.
+    fn recent_level(
+        &self,
+        calm_values: &[f64],
+        value: fn(&Responses) -> Option<f64>,
+    ) -> Option<f64> {
+        let calm_median = quantile(last(calm_values, LEVEL_SAMPLES).to_vec(), 50);
+        let latest_minimum = quantile(self.latest.iter().filter_map(value), 0);
+        match (calm_median, latest_minimum) {
+            (Some(median), Some(minimum)) => Some(median.max(minimum)),
+            (Some(only), None) | (None, Some(only)) => Some(only),
+            (None, None) => None,
+        }
     }
 
     /// Returns the level of an incident that began minutes before the new version served, as long
@@ -213,35 +223,46 @@ impl<'a> Baseline<'a> {
 
     fn check_errors(&self, sum: &Responses) -> Option<ReleaseFailure> {
         // Without earlier requests, every error counts.
-        let UsualValue { level: before, variation } = self.errors.unwrap_or_default();
-        let since = sum.error_share();
-        let rise = since - before;
-        // This is the error share of the new droplets, if they cause the whole rise.
-        let of_new_droplets = before + rise / self.share;
-
-        let usual_rise =
-            DEVIATIONS * chance(before, sum.all) + (DEVIATIONS * variation).min(MOST_USUAL_RISE);
-        if let Some(points) = self.limits.error_rise
-            && rise > usual_rise
-            && of_new_droplets > before + points / 100.0
-        {
-            return Some(ReleaseFailure::Errors { before, since });
-        }
-
-        // The absolute limit only applies to the canary. Later, the errors of a droplet that is not
-        // replaced would seem to be those of the new ones.
-        if self.is_trial
-            && let Some(percent) = self.limits.max_errors
-        {
-            let is_too_high =
-                sum.server_errors >= 2.0 && since.min(of_new_droplets) > percent / 100.0;
-            // A version that halves the errors is a repair, and may stay above the limit.
-            let keeps_most_errors = of_new_droplets > before / 2.0;
-            if is_too_high && keeps_most_errors {
-                return Some(ReleaseFailure::Errors { before, since });
-            }
+        let usual = self.errors.unwrap_or_default();
+        if self.have_errors_risen(sum, usual) || self.exceeds_max_errors(sum, usual.level) {
+            return Some(ReleaseFailure::Errors { before: usual.level, since: sum.error_share() });
         }
         None
+    }
+
+    /// Returns true if errors rose by more than is usual, and by more than `error_rise` allows.
+    fn have_errors_risen(&self, sum: &Responses, usual: UsualValue) -> bool {
+        let Some(allowed_points) = self.limits.error_rise else { return false };
+
+        let rise = sum.error_share() - usual.level;
+        let rise_by_chance = DEVIATIONS * chance(usual.level, sum.all);
+        let rise_by_variation = (DEVIATIONS * usual.variation).min(MOST_USUAL_RISE);
+        let is_unusual = rise > rise_by_chance + rise_by_variation;
+
+        let allowed_share = usual.level + allowed_points / 100.0;
+        is_unusual && self.error_share_of_new_droplets(sum, usual.level) > allowed_share
+    }
+
+    fn exceeds_max_errors(&self, sum: &Responses, share_before: f64) -> bool {
+        // The absolute limit only applies to the canary. Later, the errors of a droplet that is not
+        // replaced would seem to be those of the new ones.
+        if !self.is_trial {
+            return false;
+        }
+        let Some(max_percent) = self.limits.max_errors else { return false };
+
+        let canary_share = self.error_share_of_new_droplets(sum, share_before);
+        let has_several_errors = sum.server_errors >= 2.0;
+        let is_too_high = sum.error_share().min(canary_share) > max_percent / 100.0;
+        // A version that halves the errors is a repair, and may stay above the limit.
+        let keeps_most_errors = canary_share > share_before / 2.0;
+        has_several_errors && is_too_high && keeps_most_errors
+    }
+
+    /// Returns the error share of the new droplets, assuming that they cause the whole rise.
+    fn error_share_of_new_droplets(&self, sum: &Responses, share_before: f64) -> f64 {
+        let rise = sum.error_share() - share_before;
+        share_before + rise / self.share
     }
 
     /// A scanner adds client errors to the traffic. A broken version turns successful requests into

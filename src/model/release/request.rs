@@ -410,9 +410,9 @@ impl Deployment {
         observation: &Observation,
         spec: &ClusterSpec,
     ) -> Result<(Release, ReleaseRecord), Refusal> {
-        let (kind, release) = self.choose(observation, spec)?;
+        let (kind, chosen) = self.choose(observation, spec)?;
         let number = observation.release.as_ref().map_or(0, |current| current.number) + 1;
-        let release = Release { number, has_extra: self.release.has_extra, ..release };
+        let release = Release { number, has_extra: self.release.has_extra, ..chosen };
 
         let last = observation.release_record();
         let origin = last.as_ref().map_or(observation.at, |last| last.origin);
@@ -618,8 +618,10 @@ impl Rollout<'_> {
         let mut total = cost.monthly;
         let mut peak = total;
         for old in &outdated {
-            // A rollback can remove a clone first.
-            peak = peak.max(if self.is_rolling_back() { total } else { total + price });
+            // A successor runs beside the old clone, but a rollback can remove that clone first.
+            let during_replacement = if self.is_rolling_back() { total } else { total + price };
+            peak = peak.max(during_replacement);
+
             let old_price = old.droplet.size.price?;
             total += price - old_price.monthly;
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::rollout::TEMPORARY;
 use super::{NextStep, Rollout, StepAction};
-use crate::model::cluster::{DropletId, MassFailure, Member, ReleaseKind, Role};
+use crate::model::cluster::{DropletId, MassFailure, Member, Observation, ReleaseKind, Role};
 use crate::model::policy::Refusal;
 
 /// The CPU usage in percent up to which droplets may take over the requests of others.
@@ -46,14 +46,20 @@ impl Rollout<'_> {
             return None;
         }
 
+        let without = self.observation_without(id);
+        let after_removal = Rollout::running(&without, self.spec, self.policy)?;
+        let has_room = after_removal.room(TEMPORARY).is_ok();
+        has_room.then_some(id)
+    }
+
+    /// Returns the cluster as it would be after the removal of a droplet.
+    fn observation_without(&self, id: DropletId) -> Observation {
         let mut without = self.observation.clone();
         without.members.retain(|member| member.droplet.id != id);
         if let Some(balancer) = &mut without.load_balancer {
             balancer.members.retain(|member| *member != id);
         }
-        let after_removal = Rollout::running(&without, self.spec, self.policy)?;
-        let has_room = after_removal.room(TEMPORARY).is_ok();
-        has_room.then_some(id)
+        without
     }
 
     /// Returns the limit that forces a bad queue worker to leave first. It keeps its place until
@@ -76,11 +82,9 @@ impl Rollout<'_> {
             let is_full = self.room(TEMPORARY).is_err();
             let outdated = self.outdated().into_iter().map(|clone| clone.droplet.id);
             for id in outdated.filter(|id| replaced.contains(id)) {
-                // Each clone is tried together with those that leave already.
-                leaving.insert(id);
-                let may_leave = is_full || self.can_do_without(&leaving);
-                if !may_leave {
-                    leaving.remove(&id);
+                let with_this_clone = leaving.iter().copied().chain([id]).collect();
+                if is_full || self.can_do_without(&with_this_clone) {
+                    leaving.insert(id);
                 }
             }
         }

@@ -208,20 +208,21 @@ impl<'a> Rollout<'a> {
             }
         };
 
-        let mut replaced: Vec<DropletId> = outdated.iter().map(|clone| clone.droplet.id).collect();
+        let clones = outdated.iter().map(|clone| clone.droplet.id);
         if self.is_rolling_back() {
             // A rollback is urgent, so it has no batches.
-            let retires_base = self.must_retire_base()
-                && self.check_base_can_leave().is_ok()
-                && self.room(LASTING).is_ok();
-            if retires_base && let Some(base) = self.observation.base {
-                replaced.push(base);
-            }
-        } else {
-            replaced.truncate(self.batch_size(outdated.len()));
+            return Ok(clones.chain(self.base_ready_to_retire()).take(room).collect());
         }
-        replaced.truncate(room);
-        Ok(replaced)
+        let count = self.batch_size(outdated.len()).min(room);
+        Ok(clones.take(count).collect())
+    }
+
+    /// Returns the base droplet if it has to be retired, and a clone can take its place for good.
+    fn base_ready_to_retire(&self) -> Option<DropletId> {
+        let is_ready = self.must_retire_base()
+            && self.check_base_can_leave().is_ok()
+            && self.room(LASTING).is_ok();
+        if is_ready { self.observation.base } else { None }
     }
 
     /// Returns the base droplet if a canary or a lasting clone has to start beside it.

@@ -65,16 +65,13 @@ impl SnapshotUses {
 
         // Only snapshots from `deploy` that were not rejected count for `keep_snapshots`.
         let history = self.with_earlier_records(observation, spec);
-        let retained = related
+        let retained: BTreeSet<u64> = related
             .iter()
             .filter(|image| proof_of(image).is_some() && history.rejection(image.id).is_none())
-            .take(retention.keep.unwrap_or(0));
-
-        let mut needed = needed_by_cluster(observation);
-        needed.extend(retained.map(|image| image.id));
-        needed.extend(&self.protected);
-        needed.extend(self.droplets.values());
-        needed.extend(self.released_elsewhere(observation, spec));
+            .take(retention.keep.unwrap_or(0))
+            .map(|image| image.id)
+            .collect();
+        let needed = self.needed_images(observation, spec);
         let names: BTreeSet<&String> =
             self.pool_images.iter().chain(&retention.configured).chain([&spec.snapshot]).collect();
 
@@ -83,7 +80,7 @@ impl SnapshotUses {
             // Deleting a snapshot also deletes its copies in other regions.
             let is_copied = image.regions.len() > 1;
             let is_named = names.contains(&image.name) || names.contains(&image.id.to_string());
-            if is_copied || is_named || needed.contains(&image.id) {
+            if is_copied || is_named || needed.contains(&image.id) || retained.contains(&image.id) {
                 continue;
             }
             unneeded.push(UnneededSnapshot {
@@ -93,6 +90,15 @@ impl SnapshotUses {
             });
         }
         unneeded
+    }
+
+    /// Returns the images that are protected, or that a droplet or any cluster depends on.
+    fn needed_images(&self, observation: &Observation, spec: &ClusterSpec) -> BTreeSet<u64> {
+        let mut needed = needed_by_cluster(observation);
+        needed.extend(&self.protected);
+        needed.extend(self.droplets.values());
+        needed.extend(self.released_elsewhere(observation, spec));
+        needed
     }
 
     /// Returns the snapshots that were taken from the base droplet or released to the cluster.
@@ -199,20 +205,14 @@ impl SnapshotUses {
         assume_accepted(&mut after);
 
         // The replaced clones no longer need their snapshots.
-        let mut uses = self.clone();
-        uses.droplets.retain(|id, _| {
-            observation.member(*id).is_none_or(|member| !is_replaceable(member, spec))
-        });
         after.members.retain(|member| !is_replaceable(member, spec));
+        let mut uses = self.without_replaceable_clones(observation, spec);
 
         // The new snapshot counts as one of those that are kept.
         if deployment.lacks_snapshot()
             && let Some(snapshot) = after.image(deployment.version().image)
         {
-            if let Some(proof) = SnapshotProof::of(snapshot) {
-                uses.tags.push(proof.tag(&spec.clone_prefix));
-            }
-            uses.snapshots.push(snapshot.clone());
+            uses.assume_taken(snapshot, spec);
         }
 
         let release_id = |seen: &Observation| seen.release_record().map(|record| record.id);
@@ -222,6 +222,22 @@ impl SnapshotUses {
         }
         // A running release keeps its first plan, all of which another machine may delete.
         uses.deletable(&after, spec, &SnapshotRetention { keep: Some(0), ..retention.clone() })
+    }
+
+    fn without_replaceable_clones(&self, observation: &Observation, spec: &ClusterSpec) -> Self {
+        let mut uses = self.clone();
+        uses.droplets.retain(|id, _| {
+            observation.member(*id).is_none_or(|member| !is_replaceable(member, spec))
+        });
+        uses
+    }
+
+    /// Adds a snapshot that a release will take, with the tag that proves its origin.
+    fn assume_taken(&mut self, snapshot: &Image, spec: &ClusterSpec) {
+        if let Some(proof) = SnapshotProof::of(snapshot) {
+            self.tags.push(proof.tag(&spec.clone_prefix));
+        }
+        self.snapshots.push(snapshot.clone());
     }
 
     /// Returns the images in the releases and release records of other clusters. Those can have the

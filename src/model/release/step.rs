@@ -272,12 +272,7 @@ impl Rollout<'_> {
     }
 
     fn start_batch_or_finish(&self) -> Result<NextStep, Refusal> {
-        let mut replaced = self.next_replaced()?;
-        // With few API requests left, the release goes on more slowly.
-        if let Some(left) = self.observation.requests_left {
-            let affordable = (left as usize).saturating_sub(RESERVED_REQUESTS) / REQUESTS_PER_CLONE;
-            replaced.truncate(affordable.max(1));
-        }
+        let replaced = self.affordable_batch()?;
 
         if let Some(limit) = self.must_drain_for_room() {
             let is_room_coming = self.observation.finishing().next().is_some();
@@ -295,6 +290,16 @@ impl Rollout<'_> {
             self.require_metrics()?;
         }
         Ok(self.addition(replaced, &[]))
+    }
+
+    /// Returns the droplets to replace next. With few API requests left, the batch is smaller.
+    fn affordable_batch(&self) -> Result<Vec<DropletId>, Refusal> {
+        let batch = self.next_replaced()?;
+        let Some(requests_left) = self.observation.requests_left else { return Ok(batch) };
+
+        let spare_requests = (requests_left as usize).saturating_sub(RESERVED_REQUESTS);
+        let affordable_clones = (spare_requests / REQUESTS_PER_CLONE).max(1);
+        Ok(batch.into_iter().take(affordable_clones).collect())
     }
 
     /// The step when no clone in service is left to replace.
@@ -433,12 +438,13 @@ impl Rollout<'_> {
                 continue;
             }
 
-            // Each droplet is tried together with those before it, and stays if the minimum needs
-            // it.
-            removed.insert(leaving.droplet.id);
-            if leaving.serves() && !self.observation.can_spare_all(&removed, self.policy.min) {
-                removed.remove(&leaving.droplet.id);
+            let with_this_droplet = removed.iter().copied().chain([leaving.droplet.id]).collect();
+            let is_needed_for_minimum = leaving.serves()
+                && !self.observation.can_spare_all(&with_this_droplet, self.policy.min);
+            if is_needed_for_minimum {
                 blocked_successor = Some(successor);
+            } else {
+                removed.insert(leaving.droplet.id);
             }
         }
 

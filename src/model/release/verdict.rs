@@ -247,11 +247,7 @@ impl Rollout<'_> {
         }
 
         let trial = observation.trial.as_ref()?;
-        let first = match trial.joined_at {
-            Some(joined_at) => trial.since.partition_point(|sample| sample.at < joined_at),
-            None => 0,
-        };
-        let samples = &trial.since[first..];
+        let samples = responses_since_joining(trial);
         if self.awaits_responses(trial, samples, successors) {
             return None;
         }
@@ -329,4 +325,11 @@ impl Rollout<'_> {
             None
         }
     }
+}
+
+/// Returns the responses since the new droplets joined, or all of the trial if that is unknown.
+fn responses_since_joining(trial: &Trial) -> &[Responses] {
+    let Some(joined_at) = trial.joined_at else { return &trial.since };
+    let first = trial.since.partition_point(|sample| sample.at < joined_at);
+    &trial.since[first..]
 }
