@@ -141,18 +141,12 @@ fn recommend(
         return Recommendation { action: ScalingAction::NoChange, desired: current, reason };
     }
 
-    let by_load = if policy.targets.is_empty() {
-        let (action, reason) = recommend_by_thresholds(rules, observation, spec, policy);
-        let desired = match action {
-            ScalingAction::Up => current + 1,
-            ScalingAction::Down => current.saturating_sub(1),
-            ScalingAction::NoChange => current,
-        };
-        Recommendation { action, desired, reason }
+    let by_metrics = if policy.targets.is_empty() {
+        step_by_thresholds(rules, observation, spec, policy)
     } else {
         recommend_by_targets(tracked, forecast, observation, spec, policy)
     };
-    let by_load = recommend_by_surge(&by_load, observation, policy).unwrap_or(by_load);
+    let by_load = recommend_by_surge(&by_metrics, observation, policy).unwrap_or(by_metrics);
 
     // Adding a droplet is more urgent than replacing a failing one, unless there is no room.
     if by_load.action == ScalingAction::Up {
@@ -166,6 +160,23 @@ fn recommend(
         return Recommendation { action: ScalingAction::Down, desired: current, reason };
     }
     by_load
+}
+
+/// Thresholds add or remove one droplet at a time.
+fn step_by_thresholds(
+    rules: &[Rule],
+    observation: &Observation,
+    spec: &ClusterSpec,
+    policy: &Policy,
+) -> Recommendation {
+    let current = available_count(observation);
+    let (action, reason) = recommend_by_thresholds(rules, observation, spec, policy);
+    let desired = match action {
+        ScalingAction::Up => current + 1,
+        ScalingAction::Down => current.saturating_sub(1),
+        ScalingAction::NoChange => current,
+    };
+    Recommendation { action, desired, reason }
 }
 
 /// What the fast path asks for, if that is more.
@@ -504,18 +515,31 @@ fn refusals_down(
             found.push(Refusal::WouldOverload { metrics });
         }
     }
-    found.extend(refusals(observation, spec, policy));
-
-    // The hold after a surge replaces a shorter cooldown.
-    let is_for_load = matches!(reason, Reason::Calm | Reason::Target { .. });
-    if is_for_load
-        && let Some(hold) = surge_hold(observation, policy)
-        && observation.cooldown(policy.scaling_interval).is_none_or(|cooldown| hold > cooldown)
-    {
-        found.retain(|refusal| !matches!(refusal, Refusal::Cooldown { .. }));
+    let general = refusals(observation, spec, policy).into_iter();
+    if let Some(hold) = hold_instead_of_cooldown(reason, observation, policy) {
+        found.extend(general.filter(|refusal| !matches!(refusal, Refusal::Cooldown { .. })));
         found.push(Refusal::Cooldown { remaining: hold });
+    } else {
+        found.extend(general);
     }
     found
+}
+
+/// Returns the hold after a surge, if it applies to this removal and outlasts the cooldown.
+fn hold_instead_of_cooldown(
+    reason: &Reason,
+    observation: &Observation,
+    policy: &Policy,
+) -> Option<Duration> {
+    let is_for_load = matches!(reason, Reason::Calm | Reason::Target { .. });
+    if !is_for_load {
+        return None;
+    }
+    let hold = surge_hold(observation, policy)?;
+    match observation.cooldown(policy.scaling_interval) {
+        Some(cooldown) if cooldown >= hold => None,
+        _ => Some(hold),
+    }
 }
 
 /// Returns why the next clone to remove has to stay, or why there is none.

@@ -159,22 +159,14 @@ pub fn forecast(
     let work = Work::new(&observation.history, metric, target, &past, observation.at)?;
     let last = work.levels.last()?;
 
-    let creation_time =
-        observation.creation_time.unwrap_or_default() + observation.preparation_time();
-    let reaction_steps = past.steps(REACTION_TIME);
-    let steps_until_serving =
-        past.steps(UNTIL_SERVING).max(past.whole_steps(creation_time) + reaction_steps);
-    // The forecast is for the last steps before a droplet that is added now can serve.
-    let window = steps_until_serving - reaction_steps..=steps_until_serving;
-
+    let window = forecast_window(observation, &past);
     let expected = past.expect(last, work.per_request, &window, COVERED);
     let needed = last.needed(last.low, expected);
-    let mut droplets = round_up(needed);
-    if !work.confirms_more_than(current, &window, &past, policy) {
-        droplets = droplets.min(current);
-    }
+    let is_rise_confirmed = work.confirms_more_than(current, &window, &past, policy);
+    let droplets = if is_rise_confirmed { round_up(needed) } else { round_up(needed).min(current) };
 
-    let within = Duration::from_secs((steps_until_serving * past.step_s).unsigned_abs());
+    let seconds_until_serving = window.end() * past.step_s;
+    let within = Duration::from_secs(seconds_until_serving.unsigned_abs());
     let may_remove = droplets <= current && past.may_remove(last, observation);
     Some(Forecast {
         at: observation.at.checked_add(within).unwrap_or(observation.at),
@@ -185,6 +177,16 @@ pub fn forecast(
         is_usual: expected.trust >= 1.0,
         later: may_remove.then(|| work.needed_later(&past, expected.trust, policy).max(droplets)),
     })
+}
+
+/// Returns the last steps before a droplet that is added now can serve, counted from now.
+fn forecast_window(observation: &Observation, past: &PastRequests) -> RangeInclusive<i64> {
+    let creation_time =
+        observation.creation_time.unwrap_or_default() + observation.preparation_time();
+    let reaction_steps = past.steps(REACTION_TIME);
+    let steps_until_serving =
+        past.steps(UNTIL_SERVING).max(past.whole_steps(creation_time) + reaction_steps);
+    steps_until_serving - reaction_steps..=steps_until_serving
 }
 
 /// The work during one step, in droplets that are as busy as they may be.
@@ -257,19 +259,13 @@ impl WorkSample {
         let measured = self.mean.value * (1.0 + hidden) * to_work;
         let noise = target * NOISE * to_work;
 
-        let mut value = measured;
-        let mut unexplained = 0.0;
-        if let Some(rate) = self.rate {
-            let by_requests = rate * per_request;
+        let value = match self.rate {
             // Requests are measured more exactly than CPU usage.
-            if !self.is_saturated() {
-                value = by_requests.clamp(measured - noise, measured + noise);
+            Some(rate) if !self.is_saturated() => {
+                (rate * per_request).clamp(measured - noise, measured + noise)
             }
-            // Work beyond what requests and noise explain comes from something else, such as a job.
-            let visible = self.mean.value * to_work;
-            unexplained = (visible - by_requests * REQUEST_ALLOWANCE - noise).max(0.0);
-        }
-
+            _ => measured,
+        };
         let margin = self.mean.margin * to_work;
         // The hidden work and the reserve both allow for an unknown rise. To avoid counting it
         // twice, the reserve shrinks by the hidden share.
@@ -279,9 +275,17 @@ impl WorkSample {
             value,
             low: value - margin,
             high: value + margin,
-            unexplained,
+            unexplained: self.unexplained_work(to_work, per_request, noise),
             reserve,
         }
+    }
+
+    /// Returns the work beyond what requests and noise explain, such as that of a job.
+    fn unexplained_work(&self, to_work: f64, per_request: f64, noise: f64) -> f64 {
+        let Some(rate) = self.rate else { return 0.0 };
+        let visible = self.mean.value * to_work;
+        let by_requests = rate * per_request * REQUEST_ALLOWANCE;
+        (visible - by_requests - noise).max(0.0)
     }
 }
 
@@ -348,30 +352,39 @@ impl Work {
 
     /// Returns the most droplets that are needed until a removal has paid off.
     fn needed_later(&self, past: &PastRequests, trust: f64, policy: &Policy) -> usize {
-        let last_step = self.levels.last().map_or(0, |level| level.step);
-        let levels_within = |steps: i64| {
-            self.levels.iter().rev().take_while(move |level| last_step - level.step < steps)
-        };
-        // A job of the last hour may run again.
-        let largest_job = levels_within(past.steps(HOUR_BEFORE))
-            .map(|level| level.unexplained)
-            .fold(0.0, f64::max);
-
-        // Each of the last samples makes a forecast for the same period, which starts now.
-        let mut most = 0.0_f64;
-        let agreement = if trust >= 1.0 { AGREEMENT } else { AGREEMENT_IF_UNKNOWN };
-        for level in self.latest(count(past.steps(agreement)), past) {
-            let steps_ago = last_step - level.step;
-            let window = steps_ago + 1..=steps_ago + past.steps(BEFORE_REMOVAL);
-            let expected = past.expect(level, self.per_request, &window, COVERED_AFTER_REMOVAL);
-            most = most.max(level.needed(level.high, expected) + largest_job);
-        }
+        let expected = self.highest_forecast(past, trust);
 
         // The work within `scale_down_after` counts as it was.
-        for level in levels_within(past.whole_steps(policy.stabilization_down) + 1) {
-            most = most.max(level.high);
+        let recent = self.levels_within(past.whole_steps(policy.stabilization_down) + 1);
+        round_up(recent.map(|level| level.high).fold(expected, f64::max))
+    }
+
+    /// Returns the most work that one of the last samples expects until a removal has paid off.
+    fn highest_forecast(&self, past: &PastRequests, trust: f64) -> f64 {
+        // A job of the last hour may run again.
+        let last_hour = self.levels_within(past.steps(HOUR_BEFORE));
+        let largest_job = last_hour.map(|level| level.unexplained).fold(0.0, f64::max);
+
+        let agreement = if trust >= 1.0 { AGREEMENT } else { AGREEMENT_IF_UNKNOWN };
+        let mut highest = 0.0_f64;
+        for level in self.latest(count(past.steps(agreement)), past) {
+            // Each sample makes a forecast for the same period, which starts now.
+            let steps_ago = self.steps_since(level);
+            let window = steps_ago + 1..=steps_ago + past.steps(BEFORE_REMOVAL);
+            let expected = past.expect(level, self.per_request, &window, COVERED_AFTER_REMOVAL);
+            highest = highest.max(level.needed(level.high, expected) + largest_job);
         }
-        round_up(most)
+        highest
+    }
+
+    /// Returns the levels of the last steps, newest first.
+    fn levels_within(&self, steps: i64) -> impl Iterator<Item = &WorkLevel> {
+        self.levels.iter().rev().take_while(move |level| self.steps_since(level) < steps)
+    }
+
+    fn steps_since(&self, level: &WorkLevel) -> i64 {
+        let last_step = self.levels.last().map_or(0, |last| last.step);
+        last_step - level.step
     }
 }
 
@@ -400,8 +413,8 @@ struct Moment {
 
 /// How the work went on after an earlier moment.
 struct Case {
-    /// How much that moment differs from the present.
-    distance: f64,
+    /// How much higher its jump was than the present one. Near 0, the two moments are alike.
+    extra_jump: f64,
     rise: f64,
     weight: f64,
 }
@@ -475,30 +488,44 @@ impl PastRequests {
         let Some(rate_now) = self.rate(level.step) else {
             return Expectation { work: level.value, trust: 0.0 };
         };
-        let jump_now = self.jump(level.step, rate_now, per_request);
-
-        let mut cases = Vec::with_capacity(self.moments.len());
-        let mut jumps_as_high = 0;
-        for moment in &self.moments {
-            let then = level.step - moment.steps_back;
-            let Some(rate) = self.rate(then) else { continue };
-            let later_rates = window.clone().filter_map(|steps| self.rate(then + steps));
-            let Some(highest) = later_rates.reduce(f64::max) else { continue };
-
-            let difference = self.jump(then, rate, per_request) - jump_now;
-            if difference >= 0.0 {
-                jumps_as_high += 1;
-            }
-            // Dividing by the spread makes rises from different levels of work comparable.
-            let rise = (highest - rate) * per_request / spread(rate * per_request);
-            cases.push(Case { distance: difference.abs(), rise, weight: moment.weight });
-        }
+        let mut cases = self.cases(level.step, rate_now, per_request, window);
 
         // The past says nothing about a jump that has hardly ever happened.
+        let jumps_as_high = cases.iter().filter(|case| case.extra_jump >= 0.0).count();
         let is_spike = jumps_as_high < MIN_OCCURRENCES
             && rate_now > self.hourly_mean(level.step) * (1.0 + MIN_SPIKE_RISE);
         let trust = if is_spike { 0.0 } else { (cases.len() as f64 / ENOUGH_MOMENTS).min(1.0) };
-        Expectation { work: level.value + rise(&mut cases, covered) * spread(level.value), trust }
+
+        let added_work = rise(&mut cases, covered) * spread(level.value);
+        Expectation { work: level.value + added_work, trust }
+    }
+
+    /// Returns how the work went on within the window after each earlier moment that has data.
+    fn cases(
+        &self,
+        step_now: i64,
+        rate_now: f64,
+        per_request: f64,
+        window: &RangeInclusive<i64>,
+    ) -> Vec<Case> {
+        let jump_now = self.jump(step_now, rate_now, per_request);
+
+        let mut cases = Vec::with_capacity(self.moments.len());
+        for moment in &self.moments {
+            let step_then = step_now - moment.steps_back;
+            let Some(rate_then) = self.rate(step_then) else { continue };
+            let later_rates = window.clone().filter_map(|steps| self.rate(step_then + steps));
+            let Some(highest_rate) = later_rates.reduce(f64::max) else { continue };
+
+            let added_work = (highest_rate - rate_then) * per_request;
+            cases.push(Case {
+                extra_jump: self.jump(step_then, rate_then, per_request) - jump_now,
+                // Dividing by the spread makes rises from different levels of work comparable.
+                rise: added_work / spread(rate_then * per_request),
+                weight: moment.weight,
+            });
+        }
+        cases
     }
 
     /// Returns false right after a change, and after what may be an outage.
@@ -564,7 +591,7 @@ fn moments(now: Timestamp, step_s: i64, policy: &Policy) -> Vec<Moment> {
 /// Takes the half of the cases that are most like now, and returns a rise that the share `covered`
 /// of them did not exceed.
 fn rise(cases: &mut [Case], covered: f64) -> f64 {
-    cases.sort_by(|left, right| left.distance.total_cmp(&right.distance));
+    cases.sort_by(|left, right| left.extra_jump.abs().total_cmp(&right.extra_jump.abs()));
     let half = (cases.len() / 2 + 1).min(cases.len());
     let similar = &mut cases[..half];
 

@@ -174,11 +174,11 @@ impl<'a> BusyBase<'a> {
         }
         let mut clones_total = 0.0;
         for clone in &clones {
-            let value = fresh_reading(clone, metric, observation.at, policy)?.value;
-            if !is_idle(clone, base, processor_share(metric, value)) {
+            let reading = fresh_reading(clone, metric, observation.at, policy)?;
+            if !is_idle(clone, base, processor_share(metric, reading.value)) {
                 return None;
             }
-            clones_total += value;
+            clones_total += reading.value;
         }
         Some(Self { base, metric, value, clones, clones_total })
     }
@@ -188,17 +188,17 @@ impl<'a> BusyBase<'a> {
         let Some(base) = observation.base_member() else { return false };
         let clones = settled_clones(observation, policy);
         policy.processor_metrics().into_iter().all(|metric| {
-            let share = |member: &Member| {
+            let share_of = |member: &Member| {
                 let reading = fresh_reading(member, metric, observation.at, policy)?;
                 Some(processor_share(metric, reading.value))
             };
             // Both limits are stricter than those that find the problem: a clone must not be idle
             // even at half its load. Otherwise, a value near a limit would be reported again and
             // again.
-            let is_base_calm = share(base).is_some_and(|share| share < LOW_SHARE);
-            let has_clone_work = clones
-                .iter()
-                .any(|clone| share(clone).is_some_and(|share| !is_idle(clone, base, share / 2.0)));
+            let is_base_calm = share_of(base).is_some_and(|share| share < LOW_SHARE);
+            let has_clone_work = clones.iter().any(|clone| {
+                share_of(clone).is_some_and(|share| !is_idle(clone, base, share / 2.0))
+            });
             is_base_calm || has_clone_work
         })
     }

@@ -170,25 +170,30 @@ impl Policy {
         let now = observation.at;
         let temporary = observation.temporary_limits();
 
-        let mut changes: Vec<Timestamp> =
-            self.schedule.starts(now).into_iter().map(|(at, _)| at).collect();
-        for (period, _) in self.schedule.dates() {
-            changes.extend([period.start, period.end]);
-        }
-        if let Some(temporary) = temporary {
-            changes.push(temporary.until);
-        }
-        changes.retain(|at| *at > now);
-        changes.stable_sort();
-
         let current = self.limits_at(now, temporary);
-        for at in changes {
+        for at in self.possible_changes(observation) {
             let limits = self.limits_at(at, temporary);
             if limits != current {
                 return Some((at.to_zoned_datetime(self.schedule.time_zone.clone()), limits));
             }
         }
         None
+    }
+
+    /// Returns the future times at which the limits may change, earliest first.
+    fn possible_changes(&self, observation: &Observation) -> Vec<Timestamp> {
+        let now = observation.at;
+        let mut changes: Vec<Timestamp> =
+            self.schedule.starts(now).into_iter().map(|(at, _)| at).collect();
+        for (period, _) in self.schedule.dates() {
+            changes.extend([period.start, period.end]);
+        }
+        if let Some(temporary) = observation.temporary_limits() {
+            changes.push(temporary.until);
+        }
+        changes.retain(|at| *at > now);
+        changes.stable_sort();
+        changes
     }
 }
 
