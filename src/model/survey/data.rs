@@ -299,6 +299,17 @@ fn describe_folders(
     period: &str,
     count: impl Fn(&Folder) -> u32,
 ) -> Vec<String> {
+    let mut totals = count_with_subfolders(facts, count);
+    totals.stable_sort_by_key(|(_, total)| Reverse(*total));
+    let at_least = if facts.finished.contains(&Section::Files) { "" } else { "at least " };
+    let describe = |(path, total)| {
+        format!("{} got {at_least}{} {period}", place(facts, path), plural(total, noun))
+    };
+    totals.into_iter().map(describe).collect()
+}
+
+/// Returns the topmost folders in which files count, each with the files in and below it.
+fn count_with_subfolders(facts: &Facts, count: impl Fn(&Folder) -> u32) -> Vec<(&str, usize)> {
     // In this order, each folder is followed by its subfolders.
     let mut folders: Vec<&Folder> = facts.folders.iter().collect();
     folders.stable_sort_by_key(|folder| Path::new(&folder.path));
@@ -316,13 +327,7 @@ fn describe_folders(
             _ => totals.push((&folder.path, files)),
         }
     }
-
-    totals.stable_sort_by_key(|(_, total)| Reverse(*total));
-    let at_least = if facts.finished.contains(&Section::Files) { "" } else { "at least " };
-    let describe = |(path, total)| {
-        format!("{} got {at_least}{} {period}", place(facts, path), plural(total, noun))
-    };
-    totals.into_iter().map(describe).collect()
+    totals
 }
 
 fn add_limited(report: &mut Report, risk: &Risk, evidence: Vec<String>) {

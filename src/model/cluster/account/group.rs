@@ -82,6 +82,22 @@ fn is_managed_by_dropscale(droplet: &Droplet) -> bool {
 impl Resources {
     /// Returns the groups in their order. Each droplet is listed in exactly one.
     pub fn groups(&self) -> Vec<Group> {
+        let mut groups = Vec::new();
+        for (id, droplets) in self.droplets_by_group() {
+            let group = self.build(id, &droplets);
+            // The nodes behind a load balancer of Kubernetes already have a group.
+            let is_redundant =
+                group.listed.is_empty() && group.manager == Some(Manager::Kubernetes);
+            if !is_redundant {
+                groups.push(group);
+            }
+        }
+        groups.stable_sort_by_key(|group| (group.id.rank(), group.name.to_lowercase()));
+        groups
+    }
+
+    /// Returns the droplets that are listed in each group. Some groups have none.
+    fn droplets_by_group(&self) -> BTreeMap<GroupId, BTreeSet<DropletId>> {
         let mut listed: BTreeMap<GroupId, BTreeSet<DropletId>> = BTreeMap::new();
         // A load balancer without droplets is billed, too.
         for balancer in &self.balancers {
@@ -99,15 +115,7 @@ impl Resources {
         for droplet in self.droplets.values() {
             listed.entry(self.place(droplet, &tag_counts)).or_default().insert(droplet.id);
         }
-
-        let mut groups: Vec<Group> =
-            listed.into_iter().map(|(id, droplets)| self.build(id, &droplets)).collect();
-        // The nodes behind a load balancer of Kubernetes already have a group.
-        let is_redundant =
-            |group: &Group| group.listed.is_empty() && group.manager == Some(Manager::Kubernetes);
-        groups.retain(|group| !is_redundant(group));
-        groups.stable_sort_by_key(|group| (group.id.rank(), group.name.to_lowercase()));
-        groups
+        listed
     }
 
     /// Returns how many droplets have each of the user's tags.
@@ -176,27 +184,9 @@ impl Resources {
     }
 
     fn build(&self, id: GroupId, listed: &BTreeSet<DropletId>) -> Group {
-        let balancer = match &id {
-            GroupId::LoadBalancer(id) => self.balancers.iter().find(|balancer| balancer.id == *id),
-            _ => None,
-        };
-        let pool = match &id {
-            GroupId::Pool(id) => self.pools.iter().find(|pool| pool.id == *id),
-            _ => None,
-        };
-
-        let is_member = |droplet: &&Droplet| match &id {
-            GroupId::Droplet(id) => *id == droplet.id,
-            GroupId::Account => true,
-            GroupId::LoadBalancer(_) => {
-                balancer.is_some_and(|balancer| is_behind(droplet, balancer))
-            }
-            GroupId::Pool(_) => pool.is_some_and(|pool| pool.members.contains_key(&droplet.id)),
-            GroupId::Tag(tag) => droplet.has_tag(tag),
-            GroupId::Others | GroupId::Kubernetes => listed.contains(&droplet.id),
-        };
-        let mut droplets: Vec<&Droplet> = self.droplets.values().filter(is_member).collect();
-        droplets.stable_sort_by_key(|droplet| (droplet.created_at, droplet.id));
+        let balancer = self.balancer_of_group(&id);
+        let pool = self.pool_of_group(&id);
+        let droplets = self.members_oldest_first(&id, listed);
 
         let name = match &id {
             GroupId::Droplet(_) => droplets.first().map_or("deleted", |droplet| &droplet.name),
@@ -209,16 +199,50 @@ impl Resources {
         };
 
         let members: Vec<DropletId> = droplets.iter().map(|droplet| droplet.id).collect();
-        let manager =
-            if id == GroupId::Account { None } else { self.manager(&droplets, balancer.is_some()) };
+        let manager = if id == GroupId::Account {
+            None
+        } else if let Some(of_droplets) = self.manager(&droplets, balancer.is_some()) {
+            Some(of_droplets)
+        } else {
+            pool.cloned().map(Manager::Pool)
+        };
+
         Group {
             name: name.to_owned(),
             listed: members.iter().copied().filter(|id| listed.contains(id)).collect(),
             members,
             balancer: balancer.cloned(),
-            manager: manager.or_else(|| pool.cloned().map(Manager::Pool)),
+            manager,
             id,
         }
+    }
+
+    fn members_oldest_first(&self, id: &GroupId, listed: &BTreeSet<DropletId>) -> Vec<&Droplet> {
+        let balancer = self.balancer_of_group(id);
+        let pool = self.pool_of_group(id);
+        let is_member = |droplet: &&Droplet| match id {
+            GroupId::Droplet(only) => *only == droplet.id,
+            GroupId::Account => true,
+            GroupId::LoadBalancer(_) => {
+                balancer.is_some_and(|balancer| is_behind(droplet, balancer))
+            }
+            GroupId::Pool(_) => pool.is_some_and(|pool| pool.members.contains_key(&droplet.id)),
+            GroupId::Tag(tag) => droplet.has_tag(tag),
+            GroupId::Others | GroupId::Kubernetes => listed.contains(&droplet.id),
+        };
+        let mut droplets: Vec<&Droplet> = self.droplets.values().filter(is_member).collect();
+        droplets.stable_sort_by_key(|droplet| (droplet.created_at, droplet.id));
+        droplets
+    }
+
+    fn balancer_of_group(&self, group: &GroupId) -> Option<&LoadBalancer> {
+        let GroupId::LoadBalancer(id) = group else { return None };
+        self.balancers.iter().find(|balancer| balancer.id == *id)
+    }
+
+    fn pool_of_group(&self, group: &GroupId) -> Option<&Pool> {
+        let GroupId::Pool(id) = group else { return None };
+        self.pools.iter().find(|pool| pool.id == *id)
     }
 
     /// A tag such as `production` spans droplets with different managers, so all must agree unless

@@ -57,23 +57,19 @@ impl Estimate {
         }
 
         let count = values.len() as f64;
-        let value = values.iter().sum::<f64>() / count;
-        let moment = |power: i32| values.iter().map(|v| (v - value).powi(power)).sum::<f64>();
-        let variance = moment(2) / (count - 1.0);
+        let mean = values.iter().sum::<f64>() / count;
+        let summed_deviations =
+            |power: i32| values.iter().map(|value| (value - mean).powi(power)).sum::<f64>();
+        let variance = summed_deviations(2) / (count - 1.0);
         if values.len() >= population || variance <= 0.0 {
-            return Some(Self::exact(value));
+            return Some(Self::exact(mean));
         }
-
-        // Approximates the 97.5% quantile of Student's t-distribution.
-        let quantile = 1.96 + 2.4 / (count - 2.0).max(0.2);
-        // A few droplets at their limit make the distribution skewed, and the usual interval too
-        // narrow.
-        let skewness = moment(3).abs() / count / variance.powf(1.5);
-        let correction = skewness * (1.0 + 2.0 * quantile * quantile) / (12.0 * count.sqrt());
 
         let unread_share = 1.0 - count / population as f64;
         let standard_error = (variance / count * unread_share).sqrt();
-        Some(Self { value, margin: standard_error * (quantile + correction) })
+        let skewness = summed_deviations(3).abs() / count / variance.powf(1.5);
+        let margin = standard_error * standard_errors_in_margin(count, skewness);
+        Some(Self { value: mean, margin })
     }
 }
 
@@ -103,4 +99,14 @@ pub struct LiveCpu {
     pub percent: [f64; 2],
     /// Whether it has started to serve recently.
     pub is_new: bool,
+}
+
+/// Returns how many standard errors a 95% confidence interval reaches to each side.
+fn standard_errors_in_margin(sample_size: f64, skewness: f64) -> f64 {
+    // Approximates the 97.5% quantile of Student's t-distribution.
+    let quantile = 1.96 + 2.4 / (sample_size - 2.0).max(0.2);
+    // A few droplets at their limit make the distribution skewed, and the usual interval too
+    // narrow.
+    let correction = skewness * (1.0 + 2.0 * quantile * quantile) / (12.0 * sample_size.sqrt());
+    quantile + correction
 }

@@ -31,6 +31,20 @@ impl Responses {
         times: &[LabelledSeries],
         step: Duration,
     ) -> Vec<Self> {
+        let mut steps = Self::count_by_step(rates, step);
+        for sample in times.iter().flat_map(|series| &series.samples) {
+            if sample.value > 0.0
+                && let Some(responses) = steps.get_mut(&sample.at)
+            {
+                let slowest_ms = responses.p95_ms.unwrap_or(0.0);
+                responses.p95_ms = Some(slowest_ms.max(sample.value * 1000.0));
+            }
+        }
+        steps.into_values().collect()
+    }
+
+    /// Turns the rates of each class of status codes into numbers of responses.
+    fn count_by_step(rates: &[LabelledSeries], step: Duration) -> BTreeMap<Timestamp, Self> {
         let mut steps: BTreeMap<Timestamp, Self> = BTreeMap::new();
         for series in rates {
             // Responses without a class would count as successful.
@@ -47,16 +61,7 @@ impl Responses {
                 }
             }
         }
-
-        for sample in times.iter().flat_map(|series| &series.samples) {
-            if sample.value > 0.0
-                && let Some(responses) = steps.get_mut(&sample.at)
-            {
-                let slowest_ms = responses.p95_ms.unwrap_or(0.0);
-                responses.p95_ms = Some(slowest_ms.max(sample.value * 1000.0));
-            }
-        }
-        steps.into_values().collect()
+        steps
     }
 
     /// Adds up several steps. Of their times, the median counts.

@@ -160,20 +160,22 @@ impl Observation {
             ReleaseKind::Cancel | ReleaseKind::Repair => Some(first.version.clone()),
             ReleaseKind::Undo => None,
             ReleaseKind::Release => {
-                // The next change names what this release replaced: a rollback returns to that
-                // version, and a release stores it.
                 let next_change = records
                     .find(|next| matches!(next.kind, ReleaseKind::Release | ReleaseKind::Undo));
-                let previous = match next_change {
-                    Some(rollback) if rollback.kind == ReleaseKind::Undo => {
-                        Some(rollback.version.clone())
-                    }
-                    Some(release) => release.previous.clone(),
-                    None => self.previous_version(),
-                };
+                let previous = self.version_replaced_before(next_change);
                 // Without a previous version, the first release was a renewal.
                 Some(previous.unwrap_or_else(|| first.version.clone()))
             }
+        }
+    }
+
+    /// Returns what a release has replaced, given the change that followed it. A rollback returns
+    /// to that version, and another release stores it.
+    fn version_replaced_before(&self, next_change: Option<&ReleaseRecord>) -> Option<Version> {
+        match next_change {
+            Some(rollback) if rollback.kind == ReleaseKind::Undo => Some(rollback.version.clone()),
+            Some(release) => release.previous.clone(),
+            None => self.previous_version(),
         }
     }
 }

@@ -33,7 +33,11 @@ impl LostTags {
         };
         let search = TagSearch { unused, observation, prefix: &spec.clone_prefix, founded_at };
 
-        let mut lost = Self::default();
+        let mut lost = Self {
+            pauses: search.running_pauses(),
+            limits: search.running_limits(),
+            ..Self::default()
+        };
         if let Some(release) = &observation.release {
             lost.restorable = search.companions(release);
         } else if let Some(release) = search.newest_release() {
@@ -47,11 +51,6 @@ impl LostTags {
             }
         }
 
-        lost.pauses = unused.iter().filter_map(|tag| Pause::parse(search.prefix, tag)).collect();
-        lost.pauses.retain(|pause| pause.until > observation.at);
-        lost.limits = TemporaryLimits::parse_all(search.prefix, unused);
-        lost.limits
-            .retain(|limits| limits.until > observation.at && search.is_since_founding(limits.at));
         lost
     }
 }
@@ -67,6 +66,19 @@ struct TagSearch<'a> {
 impl TagSearch<'_> {
     fn is_since_founding(&self, at: Timestamp) -> bool {
         at.as_second() >= self.founded_at.as_second()
+    }
+
+    fn running_pauses(&self) -> Vec<Pause> {
+        let pauses = self.unused.iter().filter_map(|tag| Pause::parse(self.prefix, tag));
+        pauses.filter(|pause| pause.until > self.observation.at).collect()
+    }
+
+    fn running_limits(&self) -> Vec<TemporaryLimits> {
+        let now = self.observation.at;
+        TemporaryLimits::parse_all(self.prefix, self.unused)
+            .into_iter()
+            .filter(|limits| limits.until > now && self.is_since_founding(limits.at))
+            .collect()
     }
 
     fn newest_release(&self) -> Option<Release> {
