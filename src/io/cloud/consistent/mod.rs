@@ -225,20 +225,19 @@ impl ConsistentCloud {
                 strict_since: self.strict_since,
             };
             let response = request().await;
-            match &response {
-                Ok(_) => {}
-                Err(error) if error.is_not_found() && query.can_be_missing() => {
-                    times_not_found += 1;
-                }
+            let is_not_found = match &response {
+                Ok(_) => false,
+                Err(error) if error.is_not_found() && query.can_be_missing() => true,
                 Err(_) => return response,
+            };
+            if is_not_found {
+                times_not_found += 1;
             }
 
             let now = self.now();
             let pause_if_outdated =
                 self.writes().check(&attempt, content(response.as_ref().ok()), now);
-            // The only error that gets here is a 404. It is believed once it has come several
-            // times, or if the deletion is known.
-            let is_not_found = response.is_err();
+            // A 404 is believed once it has come several times, or if the deletion is known.
             let is_unconfirmed_404 =
                 is_not_found && times_not_found < CONFIRMATIONS && !self.was_deleted(&query);
             let pause = match pause_if_outdated {

@@ -71,6 +71,13 @@ impl Visibility {
         self.misses += 1;
         self.lag = lag;
     }
+
+    fn mark_shown(&mut self, now: Stamp) {
+        self.misses = 0;
+        if self.first_shown.is_none() {
+            self.first_shown = Some(now);
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -124,6 +131,20 @@ impl Write {
             // The write has expired, or it is still in progress.
             _ => Evidence::Irrelevant,
         }
+    }
+
+    fn mark_shown(&mut self, query: &Query, now: Stamp) {
+        let was_in_progress = self.at.is_none();
+        // A new droplet can take minutes to appear. Late responses can lack it even after that, so
+        // its write counts from now.
+        let is_late_creation =
+            matches!(self.fact, Fact::Droplet { exists: true, .. }) && self.is_missing();
+        if was_in_progress || is_late_creation {
+            self.at = Some(now);
+        }
+
+        self.was_shown = true;
+        self.queries.entry(query.clone()).or_default().mark_shown(now);
     }
 
     /// Returns true if a response may lack it because a person or another machine has undone it.
@@ -316,26 +337,19 @@ impl Writes {
 
     fn record_shown(&mut self, index: usize, attempt: &Attempt<'_>, now: Stamp) {
         let write = &mut self.recent[index];
-        let written_at = *write.at.get_or_insert(now);
-        let age = attempt.sent_at.instant.saturating_duration_since(written_at.instant);
 
-        // A new droplet can take minutes to appear. Late responses can lack it even after that, so
-        // its write counts from now.
-        let is_creation = matches!(write.fact, Fact::Droplet { exists: true, .. });
-        if is_creation && write.is_missing() {
-            write.at = Some(now);
-        }
-
-        let visibility = write.queries.entry(attempt.query.clone()).or_default();
-        if visibility.misses > 0 {
+        if let Some(visibility) = write.queries.get(attempt.query)
+            && visibility.misses > 0
+        {
             // The write has shown up late. The lag is estimated as its age at the last miss, but at
             // least half of its age now.
+            let written_at = write.at.unwrap_or(now);
+            let age = attempt.sent_at.instant.saturating_duration_since(written_at.instant);
             self.lag = Some(visibility.lag.max(age / 2));
             self.is_uneven |= visibility.has_regressed;
         }
-        visibility.misses = 0;
-        visibility.first_shown.get_or_insert(now);
-        write.was_shown = true;
+
+        write.mark_shown(attempt.query, now);
     }
 }
 

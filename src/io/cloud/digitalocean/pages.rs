@@ -71,9 +71,11 @@ impl Listing {
         page: u32,
     ) -> std::result::Result<Option<RangeInclusive<u32>>, String> {
         let next = match next_page(response, page, self.items.len(), self.is_latest_page_empty) {
-            Ok(Some(next)) => next,
-            Ok(None) => return Ok(None),
-            Err(()) => return Err("the link to its next page is unreadable".to_owned()),
+            NextPage::Number(next) => next,
+            NextPage::End => return Ok(None),
+            NextPage::Unreadable => {
+                return Err("the link to its next page is unreadable".to_owned());
+            }
         };
         if next <= page || self.is_latest_page_empty {
             return Err("the link to its next page leads back".to_owned());
@@ -151,25 +153,30 @@ fn total(response: &Value) -> Option<u64> {
     response.pointer("/meta/total").and_then(Value::as_u64)
 }
 
-/// Returns the number of the next page, or an error if its link is unreadable. Without any links,
-/// the total decides.
-fn next_page(
-    response: &Value,
-    page: u32,
-    items: usize,
-    is_empty: bool,
-) -> std::result::Result<Option<u32>, ()> {
-    match response.pointer("/links/pages/next") {
-        Some(Value::String(link)) if !link.is_empty() => page_number(link).map(Some).ok_or(()),
-        None | Some(Value::Null | Value::String(_)) => {
-            let has_links = response.pointer("/links/pages").is_some_and(Value::is_object);
-            let has_more = !has_links
-                && !is_empty
-                && total(response).is_some_and(|total| total > items as u64);
-            Ok(has_more.then_some(page + 1))
-        }
-        Some(_) => Err(()),
+#[derive(Debug, PartialEq)]
+enum NextPage {
+    Number(u32),
+    End,
+    Unreadable,
+}
+
+/// Finds the page after this one. Without any links, the total decides.
+fn next_page(response: &Value, page: u32, items_read: usize, is_page_empty: bool) -> NextPage {
+    let link = match response.pointer("/links/pages/next") {
+        Some(Value::String(link)) => link.as_str(),
+        None | Some(Value::Null) => "",
+        Some(_) => return NextPage::Unreadable,
+    };
+    if !link.is_empty() {
+        return page_number(link).map_or(NextPage::Unreadable, NextPage::Number);
     }
+
+    let has_other_links = response.pointer("/links/pages").is_some_and(Value::is_object);
+    if has_other_links || is_page_empty {
+        return NextPage::End;
+    }
+    let has_more = total(response).is_some_and(|total| total > items_read as u64);
+    if has_more { NextPage::Number(page + 1) } else { NextPage::End }
 }
 
 /// Returns the `page` parameter of a link, which may be absolute or relative.
@@ -195,20 +202,20 @@ mod tests {
         for (response, next) in [
             (
                 json!({"links": {"pages": {"next": "https://evil.example/v2/l?page=2"}}}),
-                Ok(Some(2)),
+                NextPage::Number(2),
             ),
-            (json!({"links": {"pages": {"next": "/v2/l?per_page=2&page=7"}}}), Ok(Some(7))),
-            (json!({"links": {"pages": {"next": "?page=-1"}}}), Err(())),
-            (json!({"links": {"pages": {"next": 2}}}), Err(())),
-            (json!({"links": {"pages": {"next": null}}}), Ok(None)),
-            (json!({"links": {"pages": {"prev": "x"}}, "meta": {"total": 9}}), Ok(None)),
-            (json!({"links": {"pages": null}, "meta": {"total": 2}}), Ok(None)),
-            (json!({"links": null}), Ok(None)),
-            (json!({}), Ok(None)),
-            (json!({"links": {}, "meta": {"total": 3}}), Ok(Some(2))),
+            (json!({"links": {"pages": {"next": "/v2/l?per_page=2&page=7"}}}), NextPage::Number(7)),
+            (json!({"links": {"pages": {"next": "?page=-1"}}}), NextPage::Unreadable),
+            (json!({"links": {"pages": {"next": 2}}}), NextPage::Unreadable),
+            (json!({"links": {"pages": {"next": null}}}), NextPage::End),
+            (json!({"links": {"pages": {"prev": "x"}}, "meta": {"total": 9}}), NextPage::End),
+            (json!({"links": {"pages": null}, "meta": {"total": 2}}), NextPage::End),
+            (json!({"links": null}), NextPage::End),
+            (json!({}), NextPage::End),
+            (json!({"links": {}, "meta": {"total": 3}}), NextPage::Number(2)),
         ] {
             assert_eq!(next_page(&response, 1, 2, false), next, "{response}");
         }
-        assert_eq!(next_page(&json!({"meta": {"total": 3}}), 1, 0, true), Ok(None));
+        assert_eq!(next_page(&json!({"meta": {"total": 3}}), 1, 0, true), NextPage::End);
     }
 }

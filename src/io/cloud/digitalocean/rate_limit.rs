@@ -140,8 +140,10 @@ impl RateLimiter {
 
         // The server may not have counted the other requests in flight yet.
         let sent = u32::try_from(self.sent.len()).unwrap_or(u32::MAX);
-        let counted = sent.saturating_sub(self.in_flight.saturating_sub(1));
-        self.used_by_others = self.hour_limit.saturating_sub(left).saturating_sub(counted);
+        let maybe_uncounted = self.in_flight.saturating_sub(1);
+        let used_by_us = sent.saturating_sub(maybe_uncounted);
+        let used_by_all = self.hour_limit.saturating_sub(left);
+        self.used_by_others = used_by_all.saturating_sub(used_by_us);
         self.others_expire_at =
             now.saturating_add(reset.unwrap_or(DEFAULT_PAUSE).clamp(MARGIN, HOUR));
     }
@@ -171,12 +173,15 @@ impl RateLimiter {
             paused_until: None,
         };
 
+        (usage, self.remaining_pause(now))
+    }
+
+    fn remaining_pause(&self, now: Duration) -> Option<Duration> {
         let mut resume_at = self.paused_until.unwrap_or(now);
-        if hour_left == 0 {
+        if self.hour_left(now) == 0 {
             resume_at = resume_at.max(self.hour_free_at());
         }
-        let pause = if resume_at > now { Some(resume_at.saturating_sub(now)) } else { None };
-        (usage, pause)
+        if resume_at > now { Some(resume_at.saturating_sub(now)) } else { None }
     }
 
     /// Estimates how many requests other programs have sent in the last minute. The API only tells

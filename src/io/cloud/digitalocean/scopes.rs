@@ -71,8 +71,13 @@ impl Client {
         ];
         let mut check = self.check_scopes(requests).await;
 
-        // A request is also denied if its prerequisite is missing. Then the denial does not prove
-        // that its own scope is missing.
+        Self::forget_unproven_scopes(&mut check);
+        check
+    }
+
+    /// A request is also denied if its prerequisite is missing. Then the denial does not prove
+    /// that its own scope is missing.
+    fn forget_unproven_scopes(check: &mut ScopeCheck) {
         for (scope, prerequisite) in
             [("droplet:create", "image:read"), ("tag:create", "droplet:update")]
         {
@@ -80,7 +85,6 @@ impl Client {
                 check.missing.retain(|found| *found != scope);
             }
         }
-        check
     }
 
     /// Without this scope, the API lists droplets as if they had no volumes.
