@@ -46,7 +46,8 @@ impl Contact {
     }
 
     fn record_failure(&mut self, error: &HookError, started_at: Instant) {
-        let lost_at = *self.lost_at.get_or_insert_with(Instant::now);
+        let lost_at = self.lost_at.unwrap_or_else(Instant::now);
+        self.lost_at = Some(lost_at);
         let lost_for = started_at.saturating_duration_since(lost_at);
 
         let was_attempted = !matches!(error, HookError::LoginPaused(_));

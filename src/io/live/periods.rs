@@ -137,7 +137,9 @@ impl RecentCpu {
                 let joined_at = self.joined_at.unwrap_or(window_start);
                 *self = Self { joined_at: Some(joined_at), ..Self::default() };
             } else if let Some(percent) = sample.get(Gauge::Cpu) {
-                self.measured_since.get_or_insert(sample.second);
+                if self.measured_since.is_none() {
+                    self.measured_since = Some(sample.second);
+                }
                 self.samples.push_back(CpuReading { second: sample.second, percent });
             }
         }

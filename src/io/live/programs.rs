@@ -134,7 +134,7 @@ fn compare<'a>(hosts: &[ProgramHost<'a>], boot_time: Duration) -> Option<Differe
             None => {}
         }
     }
-    find_minority(running, missing)
+    find_minority(&running, missing)
 }
 
 /// A droplet that runs a program, and for how long it has.
@@ -144,10 +144,7 @@ struct ProgramRun<'a> {
     age_s: f64,
 }
 
-fn find_minority<'a>(
-    mut running: Vec<ProgramRun<'a>>,
-    missing: Vec<&'a str>,
-) -> Option<Difference<'a>> {
+fn find_minority<'a>(running: &[ProgramRun<'a>], missing: Vec<&'a str>) -> Option<Difference<'a>> {
     if missing.is_empty() {
         return None;
     }
@@ -162,10 +159,10 @@ fn find_minority<'a>(
     }
 
     // Short jobs are no difference, and neither are jobs that only the base droplet has.
-    running.retain(|run| run.age_s >= MIN_EXTRA_AGE_S);
-    let runs_beyond_base = running.iter().any(|run| run.role != Role::Base);
+    let lasting: Vec<_> = running.iter().filter(|run| run.age_s >= MIN_EXTRA_AGE_S).collect();
+    let runs_beyond_base = lasting.iter().any(|run| run.role != Role::Base);
     if !runs_beyond_base {
         return None;
     }
-    Some(Difference::OnlyOn(running.iter().map(|run| run.droplet).collect()))
+    Some(Difference::OnlyOn(lasting.iter().map(|run| run.droplet).collect()))
 }

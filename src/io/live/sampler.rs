@@ -160,12 +160,18 @@ impl Sampler {
         self.deadline = None;
 
         self.receive_reports();
+        let updates = self.take_updates();
+        LiveBatch { second: *self.seconds.borrow(), updates }
+    }
+
+    /// Returns the state of each droplet, and hands over the samples that it has collected.
+    fn take_updates(&mut self) -> Vec<LiveUpdate> {
         let mut updates = Vec::new();
         for update in self.updates.values_mut() {
             let samples = std::mem::take(&mut update.samples);
             updates.push(LiveUpdate { samples, ..update.clone() });
         }
-        LiveBatch { second: *self.seconds.borrow(), updates }
+        updates
     }
 
     fn start_next_second(&self) {

@@ -32,19 +32,14 @@ pub async fn fetch_final_logs(
     let mut output = FinalOutput::default();
     let end = timeout(limit, output.read(ssh, droplet, source)).await;
 
-    let has_timed_out = end.is_err();
-    let ssh_error = end.ok().and_then(Result::err);
-
-    let problem = if let Some(error) = ssh_error {
-        Some(error.to_string())
-    } else if !output.log.is_empty() {
-        None
-    } else if output.has_log_started {
-        Some("the log is empty, or the SSH user may not read it".to_owned())
-    } else if has_timed_out {
-        Some(format!("no answer within {}", format_duration(limit)))
-    } else {
-        Some("the key may be restricted to another command".to_owned())
+    let problem = match end {
+        Ok(Err(ssh_error)) => Some(ssh_error.to_string()),
+        _ if !output.log.is_empty() => None,
+        _ if output.has_log_started => {
+            Some("the log is empty, or the SSH user may not read it".to_owned())
+        }
+        Err(_timed_out) => Some(format!("no answer within {}", format_duration(limit))),
+        Ok(Ok(())) => Some("the key may be restricted to another command".to_owned()),
     };
     FetchedFinalLogs {
         log: printable(&output.log),

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use jiff::civil::{Date, Time};
-use jiff::tz::Offset;
+use jiff::tz::{Offset, TimeZone};
 use regex::bytes::Captures;
 
 use super::formats::{BEFORE_TIME, TIME_KEYS, TIMES, without_colors};
@@ -112,13 +112,8 @@ fn find_time(text: &str, now: Timestamp, default_offset: Offset) -> Option<Found
         return None;
     }
 
-    // An abbreviation can stand for several zones. The default zone wins if it is among them.
-    let default_zone = default_offset.to_time_zone();
-    let (mut zones, after) = split_zone(after_stamp);
-    if zones.is_empty() || zones.contains(&default_zone) {
-        zones = vec![default_zone];
-    }
-
+    let (named_zones, after) = split_zone(after_stamp);
+    let zones = possible_zones(named_zones, default_offset.to_time_zone());
     let time = read_clock(&leftmost)?;
     let this_year = default_offset.to_datetime(now).year();
     let dates = read_dates(&leftmost, this_year)?;
@@ -130,6 +125,11 @@ fn find_time(text: &str, now: Timestamp, default_offset: Offset) -> Option<Found
 
     let at = most_likely(candidates, now)?;
     Some(FoundTime { at, is_at_start: before_stamp.is_empty(), after })
+}
+
+/// An abbreviation can stand for several zones. The default zone wins if it is among them.
+fn possible_zones(named: Vec<TimeZone>, default: TimeZone) -> Vec<TimeZone> {
+    if named.is_empty() || named.contains(&default) { vec![default] } else { named }
 }
 
 /// Of several meanings, the nearest counts, so that a fresh line is not dropped as old.

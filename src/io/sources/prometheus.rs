@@ -75,6 +75,11 @@ impl Prometheus {
         let request = self.authorize(request).await?;
 
         let mut response = request.send().await.map_err(|error| self.unreachable(&error))?;
+        let body = self.read_body(&mut response).await?;
+        parse_document(response.status(), &body)
+    }
+
+    async fn read_body(&self, response: &mut reqwest::Response) -> Result<Vec<u8>, SourceError> {
         let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(|error| self.unreachable(&error))? {
             body.extend_from_slice(&chunk);
@@ -82,7 +87,7 @@ impl Prometheus {
                 return Err(SourceError::Failed("the response is larger than 4 MiB".to_owned()));
             }
         }
-        parse_document(response.status(), &body)
+        Ok(body)
     }
 
     /// Adds the credentials. They are read each time, so that they can be rotated.

@@ -110,29 +110,30 @@ impl LineReader {
         consume_budget().await;
         loop {
             let bytes = self.input.fill_buf().await.unwrap_or_default();
-            if bytes.is_empty() && self.line.bytes.is_empty() {
+            let has_ended = bytes.is_empty();
+            if has_ended && self.line.bytes.is_empty() {
                 return None;
             }
 
-            let available = bytes.len();
-            let newline = bytes.iter().position(|byte| *byte == b'\n');
-            if let Some(newline) = newline {
+            if let Some(newline) = bytes.iter().position(|byte| *byte == b'\n') {
                 self.line.push(&bytes[..newline]);
                 self.input.consume(newline + 1);
-                break;
+                return Some(self.take_line());
             }
 
             self.line.push(bytes);
-            self.input.consume(available);
-            let has_ended = available == 0;
+            let length = bytes.len();
+            self.input.consume(length);
             if has_ended || self.line.bytes.len() > enough_bytes {
-                break;
+                return Some(self.take_line());
             }
         }
+    }
 
+    fn take_line(&mut self) -> String {
         let line = mem::take(&mut self.line).bytes;
         let text = line.strip_suffix(b"\r").unwrap_or(&line);
-        Some(String::from_utf8_lossy(text).into_owned())
+        String::from_utf8_lossy(text).into_owned()
     }
 
     /// Reads the rest of the output.

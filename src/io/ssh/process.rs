@@ -217,20 +217,26 @@ impl RemoteProcess {
             writing.spawn(async move { pipe.write_all(&input).await });
         }
 
-        let mut result = self.finish_until(limit, stop).await;
-        let proved_code = proof::take_exit_code(&mut result.stdout);
-        result.stderr.remove_through(&format!("{READY}\n"));
-        if matches!(result.exit, Err(SshError::Connection(_))) {
-            result.stderr.remove_messages_of_ssh();
+        Self::apply_proof(self.finish_until(limit, stop).await)
+    }
+
+    /// Turns the result of `ssh` into that of the command: its own output and its proven exit code.
+    fn apply_proof(of_ssh: RemoteResult) -> RemoteResult {
+        let RemoteResult { exit: ssh_exit, mut stdout, mut stderr } = of_ssh;
+
+        stderr.remove_through(&format!("{READY}\n"));
+        if matches!(ssh_exit, Err(SshError::Connection(_))) {
+            stderr.remove_messages_of_ssh();
         }
 
-        result.exit = match (result.exit, proved_code) {
+        let proved_code = proof::take_exit_code(&mut stdout);
+        let exit = match (ssh_exit, proved_code) {
             // The wrapper that prints the proof exits with 0, whatever the command's code is.
             (Ok(0), Some(code)) => Ok(code),
             (Ok(_), _) => Err(SshError::Refused(NO_PROOF.to_owned())),
             (Err(error), _) => Err(error),
         };
-        result
+        RemoteResult { exit, stdout, stderr }
     }
 
     /// Reads the rest of the output, and waits for the end.

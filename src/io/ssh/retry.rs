@@ -98,7 +98,7 @@ impl LoginPauses {
         }
 
         let result = login.await;
-        failures.record(result.as_ref().err(), purpose);
+        failures.record(&result, purpose);
         result
     }
 }
@@ -145,11 +145,11 @@ impl Failures {
         self.hook_streak = None;
     }
 
-    fn record(&mut self, error: Option<&StartError>, purpose: Purpose) {
+    fn record<T>(&mut self, login: &Result<T, StartError>, purpose: Purpose) {
         let now = Instant::now();
         self.refusals.retain(|at| now < *at + REFUSALS_COUNT_FOR);
 
-        let Some(error) = error else {
+        let Err(error) = login else {
             self.record_success();
             return;
         };

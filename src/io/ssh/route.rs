@@ -128,6 +128,13 @@ impl Routes {
         let name = format!("dropscale-jump-{}-{hop_as_word}", self.jump_names.len() + 1);
         self.jump_names.insert(hop.to_owned(), name.clone());
 
+        let text = self.jump_host_settings(hop, &name)?;
+        self.jump_hosts += &text;
+        Ok(name)
+    }
+
+    /// Returns the block of the configuration that leads to a jump host under its new name.
+    fn jump_host_settings(&mut self, hop: &str, name: &str) -> Result<String, SshError> {
         let destination = format!("ssh://{}", hop.trim_start_matches("ssh://"));
         let configured = print_configuration(&[&destination])?;
         // A jump host gets no `Host` line, because scripts take each of those for a droplet.
@@ -139,8 +146,7 @@ impl Routes {
             }
         }
         text += &self.copy_settings(&destination, &configured, &address_keys)?;
-        self.jump_hosts += &text;
-        Ok(name)
+        Ok(text)
     }
 }
 

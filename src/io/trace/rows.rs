@@ -194,7 +194,9 @@ impl RowFormat {
         // another row follows.
         let Some(at_ms) = at_ms else {
             let problem = format!("{} is not a time like those in the other rows", quote(&time));
-            self.deferred_error.get_or_insert(TraceError::at(row.line, problem));
+            if self.deferred_error.is_none() {
+                self.deferred_error = Some(TraceError::at(row.line, problem));
+            }
             return Ok(None);
         };
         if let Some(error) = self.deferred_error.take() {
