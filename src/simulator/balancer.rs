@@ -89,7 +89,8 @@ impl Balancer {
     ) {
         for (id, member) in &mut self.members {
             if is_ready(*id) {
-                let since = *member.passing_since_ms.get_or_insert(now_ms);
+                let since = member.passing_since_ms.unwrap_or(now_ms);
+                member.passing_since_ms = Some(since);
                 if now_ms - since >= healthy_after_ms {
                     member.healthy = true;
                 }

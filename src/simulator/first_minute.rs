@@ -48,24 +48,30 @@ impl FirstMinute {
         let key_after = random_delay(rng, 120);
         let cloud_init = random_delay(rng, 90);
 
+        let outages = Self::random_outages(rng, key_after);
+
+        let outlives_timeout = rng.u8(0..6) == 0;
+        let share = if outlives_timeout { 1.1 + rng.f64() * 2.0 } else { rng.f64() * 0.9 };
+        Self { key_after, cloud_init, outages, preparation: timeout.mul_f64(share), exit_code: 0 }
+    }
+
+    /// Chooses three outages of up to two minutes, at least three minutes apart.
+    fn random_outages(rng: &mut Rng, key_after: Duration) -> Vec<Range<Duration>> {
         let mut outages = Vec::new();
         // The first outage starts after a refused client has logged in, so that two faults never
         // add up to one long one.
-        let mut start = if key_after.is_zero() {
+        let mut earliest_start = if key_after.is_zero() {
             Duration::ZERO
         } else {
             key_after * 3 + Duration::from_secs(20)
         };
         for _ in 0..3 {
-            start += random_delay(rng, 300);
+            let start = earliest_start + random_delay(rng, 300);
             let end = start + Duration::from_secs(1) + random_delay(rng, 119);
             outages.push(start..end);
-            start = end + Duration::from_secs(180);
+            earliest_start = end + Duration::from_secs(180);
         }
-
-        let outlives_timeout = rng.u8(0..6) == 0;
-        let share = if outlives_timeout { 1.1 + rng.f64() * 2.0 } else { rng.f64() * 0.9 };
-        Self { key_after, cloud_init, outages, preparation: timeout.mul_f64(share), exit_code: 0 }
+        outages
     }
 }
 

@@ -61,29 +61,37 @@ impl LogReader for SharedWorld {
 }
 
 async fn send_logs(world: SharedWorld, query: LogQuery, sink: LogSink) {
-    let now = || world.clock().now().as_second();
     sink.notify(LogNotice::Connected).await;
 
-    let mut until =
-        if let LogEnd::At(end) = query.end { end.as_second().min(now()) } else { now() };
-    let mut past = matching_lines(&world, &query, &sink.origin, query.since.as_second()..until);
-    let excess = past.len().saturating_sub(query.max_past_lines);
+    let now_s = world.clock().now().as_second();
+    let past_end_s =
+        if let LogEnd::At(end) = query.end { end.as_second().min(now_s) } else { now_s };
+    send_past(&world, &query, &sink, past_end_s).await;
+
+    if query.end == LogEnd::Never {
+        follow(&world, &query, &sink, past_end_s).await;
+    }
+}
+
+async fn send_past(world: &SharedWorld, query: &LogQuery, sink: &LogSink, end_s: i64) {
+    let lines = matching_lines(world, query, &sink.origin, query.since.as_second()..end_s);
+    let excess = lines.len().saturating_sub(query.max_past_lines);
     if excess > 0 {
-        past.drain(..excess);
         sink.notify(LogNotice::Truncated(query.max_past_lines)).await;
     }
-    sink.send(LogReport::Past(past)).await;
-    if query.end != LogEnd::Never {
-        return;
-    }
+    let newest = lines.into_iter().skip(excess).collect();
+    sink.send(LogReport::Past(newest)).await;
+}
 
+/// Sends the new lines once a second, and never returns.
+async fn follow(world: &SharedWorld, query: &LogQuery, sink: &LogSink, mut sent_until_s: i64) {
     loop {
         sleep(Duration::from_secs(1)).await;
-        let since = until;
-        until = now();
-        for line in matching_lines(&world, &query, &sink.origin, since..until) {
+        let now_s = world.clock().now().as_second();
+        for line in matching_lines(world, query, &sink.origin, sent_until_s..now_s) {
             sink.send(LogReport::Line(line)).await;
         }
+        sent_until_s = now_s;
     }
 }
 

@@ -181,6 +181,16 @@ fn response(
     if has_body {
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     }
+    for (name, text) in api_headers(world, admission) {
+        if let Ok(value) = HeaderValue::from_str(&text) {
+            headers.insert(name, value);
+        }
+    }
+    response
+}
+
+/// Returns the headers that every response of the API has.
+fn api_headers(world: &SharedWorld, admission: &Admission) -> Vec<(&'static str, String)> {
     let now = Duration::from_secs(u64::try_from(world.clock().now().as_second()).unwrap_or(0));
     let mut texts = vec![
         ("x-request-id", request_id(admission)),
@@ -193,13 +203,7 @@ fn response(
         texts.push(("ratelimit-remaining", limits.remaining.to_string()));
         texts.push(("ratelimit-reset", limits.reset_s.to_string()));
     }
-
-    for (name, text) in texts {
-        if let Ok(value) = HeaderValue::from_str(&text) {
-            headers.insert(name, value);
-        }
-    }
-    response
+    texts
 }
 
 fn request_id(admission: &Admission) -> String {

@@ -52,7 +52,11 @@ impl World {
             self.load_ms = to_ms;
         }
 
-        // Forget the droplets and tags that not even an outdated list shows any more.
+        self.forget_unlisted();
+    }
+
+    /// Forgets the droplets and tags that not even an outdated list shows any more.
+    fn forget_unlisted(&mut self) {
         let listed_ms = self.listed_ms();
         self.deleted.retain(|(deleted_at, _)| *deleted_at >= listed_ms);
         for droplet in self.droplets.values_mut() {

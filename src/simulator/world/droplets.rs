@@ -154,7 +154,7 @@ impl World {
     fn start_boot(&mut self, id: u64) -> Option<i64> {
         let boot = &self.scenario.boot;
         let variation = 1.0 + boot.jitter * (self.rng.f64() * 2.0 - 1.0);
-        let boot_ms = ms(boot.time.mul_f64(variation));
+        let varied_boot_ms = ms(boot.time.mul_f64(variation));
 
         // The number of random numbers is always the same, so that one setting does not change the
         // effect of others.
@@ -164,7 +164,7 @@ impl World {
         let unhealthy = happens(boot.sick);
         let silent = happens(self.scenario.metrics.silent);
 
-        let boot_ms = if is_stuck { None } else { Some(boot_ms) };
+        let boot_ms = if is_stuck { None } else { Some(varied_boot_ms) };
         let active_at_ms = boot_ms.map(|boot_ms| self.now_ms + boot_ms);
         if let Some(droplet) = self.droplets.get_mut(&id) {
             let flaw =

@@ -162,18 +162,23 @@ impl World {
         let Some(first) = times.first() else { return Vec::new() };
 
         let mut machine = self.steady_state_machine(droplet);
-        let mut at = first - FINE_STEPPED_S;
+        let mut advanced_to_s = first - FINE_STEPPED_S;
         let mut samples = Vec::with_capacity(times.len());
         for time in times {
-            self.advance_machine(&mut machine, is_in_cluster(droplet), at, time);
+            self.advance_machine(&mut machine, is_in_cluster(droplet), advanced_to_s, time);
             let sample =
                 DropletSample { metrics: machine.snapshot(), agent_reports: droplet.agent_reports };
             samples.push((time, sample));
-            at = time;
+            advanced_to_s = time;
         }
 
         // The CPU counters of the past have to end where those of the simulation begin.
-        self.advance_machine(&mut machine, is_in_cluster(droplet), at, self.simulation_start_s());
+        self.advance_machine(
+            &mut machine,
+            is_in_cluster(droplet),
+            advanced_to_s,
+            self.simulation_start_s(),
+        );
         join_cpu_counters(&mut samples, &machine, &self.machine_at_simulation_start(droplet));
         samples
     }
@@ -198,14 +203,14 @@ impl World {
         let mut machines: Vec<Machine> =
             self.initial_members().map(|droplet| self.steady_state_machine(droplet)).collect();
         let is_member = true;
-        let mut at = first - FINE_STEPPED_S;
+        let mut advanced_to_s = first - FINE_STEPPED_S;
         let mut samples = Vec::with_capacity(times.len());
         for time in times {
             for machine in &mut machines {
-                self.advance_machine(machine, is_member, at, time);
+                self.advance_machine(machine, is_member, advanced_to_s, time);
             }
             samples.push((time, self.past_balancer_sample(&machines, time)));
-            at = time;
+            advanced_to_s = time;
         }
         samples
     }
