@@ -126,3 +126,15 @@ fn an_event_leads_to_the_logs_of_its_droplet_and_moment() {
 fn going_back_continues_at_the_oldest_line() {
     assert_eq!(request(&page().keys("h")).query.end, LogEnd::At(fixtures::now()));
 }
+
+#[test]
+fn the_charts_appear_with_the_first_error() {
+    let mut screen = Screen::new(Fixture::new(3));
+    screen.keys("T");
+    add_lines(&mut screen, 1..10);
+    screen.expect_absent("Errors");
+    add_lines(&mut screen, 10..11);
+    screen.expect("Errors per");
+    screen.keys("/order 3");
+    screen.expect_absent("Errors");
+}

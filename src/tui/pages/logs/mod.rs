@@ -22,7 +22,7 @@ use serde_json::json;
 pub use tail::LogTail;
 
 use crate::config::keymap::KeyAction;
-use crate::io::logs::{LogBatch, LogEnd, LogLine, LogQuery};
+use crate::io::logs::{LogBatch, LogEnd, LogLine, LogQuery, Severity};
 use crate::model::cluster::{DropletId, Member, plural};
 use crate::tui::export::Records;
 use crate::tui::format::date;
@@ -394,7 +394,8 @@ impl View for LogsPage {
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         self.apply_filter(context);
         let notices = self.notice_lines(context, indented(area));
-        let has_charts = area.height >= MIN_HEIGHT_WITH_CHARTS && self.buffer.all().len() > 0;
+        let has_charts = area.height >= MIN_HEIGHT_WITH_CHARTS
+            && self.buffer.matching().any(|line| line.severity == Severity::Error);
         let [charts, title, notice_area, lines] = Layout::vertical([
             Constraint::Length(if has_charts { CHART_ROWS } else { 0 }),
             Constraint::Length(1),
