@@ -14,6 +14,7 @@ mod period;
 mod programs;
 mod progress;
 mod selection;
+mod sparkline;
 mod story;
 mod timeline;
 pub mod value;
@@ -40,6 +41,7 @@ use ratatui::widgets::{
     ScrollbarState,
 };
 pub use selection::RowSelection;
+pub use sparkline::draw_cpu_sparkline;
 pub use story::draw_story;
 pub use timeline::Timeline;
 use unicode_width::UnicodeWidthStr;

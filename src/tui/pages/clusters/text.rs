@@ -1,0 +1,91 @@
+//! What the page of clusters says above and below its table.
+
+use std::cmp::Reverse;
+
+use ratatui::layout::Rect;
+use ratatui::style::Stylize;
+use ratatui::text::{Line, Span};
+
+use crate::model::cluster::{Cost, plural};
+use crate::model::findings::Level;
+use crate::tui::format::monthly;
+use crate::tui::status::{connection_problem, problems};
+use crate::tui::view::Context;
+use crate::tui::widgets::{Autoscaler, wrap};
+use crate::util::sort::Sort;
+
+/// The most rows for each text, as a part of the page.
+const TEXT_PART: u16 = 4;
+
+/// Returns what the clusters have and cost, and the worst problem of each.
+pub fn summary(context: &Context, clusters: &[Context], page: Rect) -> Vec<Line<'static>> {
+    let mut problems: Vec<Problem> = clusters.iter().filter_map(worst_problem).collect();
+    problems.stable_sort_by_key(|problem| Reverse(problem.level));
+
+    let mut lines = wrap(&inventory(clusters), page.width);
+    let problems: Vec<Line> = problems.into_iter().map(|problem| problem.line).collect();
+    lines.extend(whole_problems(&problems, context, page));
+    lines
+}
+
+/// Returns what the autoscaler of a cluster is doing and why, and the cluster's problems.
+pub fn activity(cluster: &Context, page: Rect) -> Vec<Line<'static>> {
+    let mut autoscaler = Autoscaler::new(cluster);
+    let problems = std::mem::take(&mut autoscaler.problems);
+
+    let mut lines = wrap(&autoscaler.headline(page.width), page.width);
+    lines.extend(autoscaler.body(page.width));
+    lines.extend(whole_problems(&problems, cluster, page));
+    lines
+}
+
+fn inventory(clusters: &[Context]) -> Line<'static> {
+    let observations: Vec<_> =
+        clusters.iter().filter_map(|context| context.cluster.observation.as_ref()).collect();
+    let members = observations.iter().flat_map(|observation| &observation.members);
+    let droplets = plural(members.clone().count(), "droplet");
+    let cost = monthly(&Cost::sum(members.map(|member| member.droplet.size.price)));
+
+    let unread = clusters.len() - observations.len();
+    let text = if observations.is_empty() {
+        "not read yet".to_owned()
+    } else if unread > 0 {
+        format!("{droplets} for {cost}/mo, and {} not read yet", plural(unread, "cluster"))
+    } else {
+        format!("{droplets} for {cost}/mo")
+    };
+    Line::from(vec![plural(clusters.len(), "cluster").bold(), format!(": {text}").into()])
+}
+
+struct Problem {
+    level: Level,
+    line: Line<'static>,
+}
+
+fn worst_problem(context: &Context) -> Option<Problem> {
+    let mut all = connection_problem(context.cluster).into_iter().chain(problems(context));
+    let (level, text) = all.find(|(level, _)| *level > Level::Info)?;
+    let (symbol, style) = context.theme().level(level);
+    let line = Line::from(vec![
+        Span::styled(format!("{symbol} "), style),
+        Span::styled(format!("{}  ", context.cluster.spec.name), style).bold(),
+        context.complete(&text).into(),
+    ]);
+    Some(Problem { level, line })
+}
+
+/// Wraps the problems that fit, and counts the others.
+fn whole_problems(problems: &[Line<'static>], context: &Context, page: Rect) -> Vec<Line<'static>> {
+    let room = usize::from(page.height / TEXT_PART);
+    let mut lines = Vec::new();
+    for (index, problem) in problems.iter().enumerate() {
+        let wrapped = wrap(problem, page.width);
+        if index > 0 && lines.len() + wrapped.len() > room {
+            let hidden = problems.len() - index;
+            lines.push(Line::styled(format!("  and {hidden} more"), context.theme().label));
+            break;
+        }
+        lines.extend(wrapped);
+    }
+    lines
+}
