@@ -109,6 +109,16 @@ impl Live {
         Timestamp::from_second(self.timeline.second).ok()
     }
 
+    /// Returns true if a droplet has a sample of the shown second.
+    pub(crate) fn has_samples(&self) -> bool {
+        self.timeline.samples().next().is_some()
+    }
+
+    /// Returns the last second that was recorded or has been shown.
+    pub(crate) fn newest_second(&self) -> i64 {
+        self.recorded.last().copied().unwrap_or(self.timeline.newest())
+    }
+
     pub fn anomalies_of(&self, id: DropletId) -> impl Iterator<Item = &Anomaly> {
         self.anomalies.iter().filter(move |(other, _)| *other == id).map(|(_, anomaly)| anomaly)
     }

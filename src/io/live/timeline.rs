@@ -155,9 +155,11 @@ impl Timeline {
 
     /// Shows this second, or the nearest one that has samples.
     pub fn show(&mut self, second: i64) {
-        let oldest =
-            self.tracks.values().filter_map(|track| Some(track.samples.front()?.second)).min();
-        self.second = second.max(oldest.unwrap_or(self.newest)).min(self.newest);
+        self.second = second.max(self.oldest().unwrap_or(self.newest)).min(self.newest);
+    }
+
+    pub(crate) fn oldest(&self) -> Option<i64> {
+        self.tracks.values().filter_map(|track| Some(track.samples.front()?.second)).min()
     }
 
     pub fn newest(&self) -> i64 {

@@ -15,31 +15,44 @@ use crate::tui::widgets::{DropletTable, PanelGrid, RowSelection, droplet_records
 #[derive(Default)]
 pub struct DropletList {
     selection: RowSelection,
-    has_panels: bool,
+    /// The arrangement that was drawn last, unless that was a table.
+    grid: Option<PanelGrid>,
 }
 
 impl DropletList {
     pub fn new(selected: Option<DropletId>) -> Self {
         Self {
             selection: selected.map(|id| RowSelection::new(id.0)).unwrap_or_default(),
-            has_panels: false,
+            grid: None,
         }
     }
 
     pub fn draw_rows(&mut self, frame: &mut Frame, area: Rect, table: &DropletTable) {
-        self.has_panels = false;
+        self.grid = None;
         table.draw(frame, area, &mut self.selection);
     }
 
+    /// Draws a table from [`DropletTable::steady`] as panels.
     pub fn draw_panels(
         &mut self,
         frame: &mut Frame,
         area: Rect,
-        context: &Context,
+        table: &DropletTable,
         grid: PanelGrid,
     ) {
-        self.has_panels = true;
-        DropletTable::steady(context).draw_panels(frame, area, grid, &mut self.selection);
+        self.grid = Some(grid);
+        table.draw_panels(frame, area, grid, &mut self.selection);
+    }
+
+    pub fn has_panels(&self) -> bool {
+        self.grid.is_some()
+    }
+
+    /// Returns the id of the panel to which an arrow leads, or `None` at the edge of the grid.
+    pub fn neighbour(&self, arrow: KeyAction, context: &Context) -> Option<u64> {
+        let ids = DropletTable::steady(context).ids();
+        let index = ids.iter().position(|id| Some(*id) == self.selection.id())?;
+        ids.get(self.grid?.neighbour(index, ids.len(), arrow)?).copied()
     }
 
     fn open_selected(&self) -> Vec<Effect> {
@@ -60,7 +73,7 @@ impl View for DropletList {
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
-        let table = if self.has_panels {
+        let table = if self.has_panels() {
             DropletTable::steady(context)
         } else {
             DropletTable::new(context)
@@ -72,6 +85,14 @@ impl View for DropletList {
             KeyAction::Filter => Some(vec![Effect::overlay(Filter::new(context))]),
             KeyAction::Sort => Some(vec![Effect::overlay(choose_sorting(context))]),
             KeyAction::Columns => Some(vec![Effect::overlay(choose_columns())]),
+            KeyAction::Left | KeyAction::Right | KeyAction::Up | KeyAction::Down
+                if self.has_panels() =>
+            {
+                if let Some(id) = self.neighbour(action, context) {
+                    self.selection.select(id);
+                }
+                Some(Vec::new())
+            }
             _ => self.selection.handle_key(action, &ids).then(Vec::new),
         }
     }

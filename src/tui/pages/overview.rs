@@ -13,6 +13,7 @@ use super::events::draw_last_events;
 use crate::config::keymap::{KeyAction, KeyOperation, PageName};
 use crate::model::cluster::DropletId;
 use crate::tui::export::Records;
+use crate::tui::live::Live;
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::live::notices;
 use crate::tui::widgets::{
@@ -22,6 +23,9 @@ use crate::tui::widgets::{
 /// From this size on, the events are beside the droplets.
 const WIDE: u16 = 160;
 const TALL: u16 = 34;
+
+/// A lower table would leave the events beside it too few rows.
+const MIN_ROWS_BESIDE_EVENTS: u16 = 8;
 
 /// The most rows for what the autoscaler is doing, as a part of the page.
 const STATUS_PART: u16 = 4;
@@ -71,7 +75,7 @@ impl Areas {
     /// `table` and `known_events` are the rows that both could fill. The charts get what they
     /// leave.
     fn new(area: Rect, table: u16, known_events: u16) -> Self {
-        if area.width >= WIDE && area.height >= TALL {
+        if area.width >= WIDE && area.height >= TALL && table >= MIN_ROWS_BESIDE_EVENTS {
             return Self::side_by_side(area, table);
         }
 
@@ -235,7 +239,9 @@ impl View for Overview {
 
         let grid = panel_grid(area, context, table.count());
         let areas = match grid {
-            Some(grid) => Areas::with_panels(rest, grid, context.live.is_some()),
+            Some(grid) => {
+                Areas::with_panels(rest, grid, context.live.is_some_and(Live::has_samples))
+            }
             None => Areas::new(
                 rest,
                 table.height(frame),
@@ -245,7 +251,10 @@ impl View for Overview {
 
         draw_story(frame, areas.charts, context);
         match grid {
-            Some(grid) => self.droplets.draw_panels(frame, areas.droplets, context, grid),
+            Some(grid) => {
+                let table = DropletTable::steady(context);
+                self.droplets.draw_panels(frame, areas.droplets, &table, grid);
+            }
             None => self.droplets.draw_rows(frame, areas.droplets, &table),
         }
         // A problem that goes on stands at the top.

@@ -134,6 +134,13 @@ pub fn incident(story: &mut Story) {
     }
 }
 
+/// Makes the droplets whose names start with `prefix` refuse the login.
+pub fn refuse_login(story: &mut Story, prefix: &str) {
+    if story.name.starts_with(prefix) {
+        story.silence = Some(Err(SshError::Refused("permission denied".to_owned())));
+    }
+}
+
 fn play(screen: &mut Screen, seconds: Range<i64>, change: impl Fn(&mut Story)) -> Vec<Task> {
     screen.app.add_live(batches(&screen.state, seconds, change));
     screen.draw();
@@ -271,7 +278,7 @@ fn going_back_shows_the_programs_of_that_moment_and_loses_nothing() {
     };
     let mut screen = page(3, short_job);
     screen.expect_absent("gzip");
-    screen.press(KeyCode::Left);
+    screen.keys(" h");
     screen.press(KeyCode::PageUp);
     screen.expect("at 11:58:59");
     screen.expect("gzip 55% CPU for 10s");
@@ -311,7 +318,7 @@ fn the_past_has_the_droplets_and_the_logs_of_that_moment() {
     screen.update_observation(|observation| drop(observation.members.pop()));
     play(&mut screen, 1..30, incident);
     screen.expect_absent("web003");
-    screen.press(KeyCode::Left);
+    screen.keys(" h");
     screen.press(KeyCode::PageUp);
     screen.expect("○ removed");
     screen.expect("convert 56%");
@@ -334,7 +341,7 @@ fn a_silent_droplet_keeps_the_values_of_the_api_with_their_age_and_the_reason() 
     screen.expect(" old: permission denied");
     screen.expect("CPU ~");
     snapshot("live_failures", &screen);
-    screen.press(KeyCode::Left);
+    screen.keys(" h");
     screen.expect_absent("~");
     assert!(screen.keys("r").contains(&Task::RetryLogins));
 }
@@ -381,7 +388,7 @@ fn the_usual_keys_work_on_the_selected_droplet() {
     let mut screen = Screen::new(Fixture::new(6));
     screen.keys("jp");
     play(&mut screen, -60..1, incident);
-    screen.keys("j");
+    screen.keys("l");
     assert!(matches!(&screen.keys("S")[..], [Task::Ssh(droplet)] if droplet.name == "web002"));
     screen.keys("d");
     assert_eq!(screen.keys("y"), [down(clone(2))]);
@@ -417,7 +424,14 @@ fn every_size_and_every_kind_of_character_can_be_drawn() {
             "{}",
             screen.text()
         );
-        for key in [KeyCode::Char(']'), KeyCode::Left, KeyCode::Enter, KeyCode::Esc, KeyCode::Esc] {
+        for key in [
+            KeyCode::Char(']'),
+            KeyCode::Char(' '),
+            KeyCode::Left,
+            KeyCode::Enter,
+            KeyCode::Esc,
+            KeyCode::Esc,
+        ] {
             screen.resize(120, 36);
             screen.press(key);
             for (width, height) in SIZES {

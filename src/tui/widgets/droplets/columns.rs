@@ -3,6 +3,7 @@
 use super::DropletTable;
 use crate::config::column::Column;
 use crate::model::cluster::{Metric, Scope, Unit, dollars};
+use crate::tui::live::Live;
 use crate::util::sort::Sort;
 
 /// The space between two columns.
@@ -126,6 +127,10 @@ impl DropletTable<'_> {
         }
     }
 
+    fn is_live(&self) -> bool {
+        self.context.live.is_some_and(Live::has_samples)
+    }
+
     /// Returns the status, the metrics, the busiest program, age and price.
     fn usual_columns(&self, width: u16) -> Vec<Column> {
         let mut columns = vec![Column::Status];
@@ -137,7 +142,7 @@ impl DropletTable<'_> {
         }
         columns.extend(self.usual_metrics(width).into_iter().map(Column::Metric));
 
-        let is_live = self.context.live.is_some();
+        let is_live = self.is_live();
         if is_live {
             columns.push(Column::Program);
         }
@@ -152,7 +157,7 @@ impl DropletTable<'_> {
         let decisive: Vec<Metric> = self.context.cluster.policy.metrics().collect();
 
         // In a large cluster, only the metrics that decide are fetched.
-        let has_all = self.context.live.is_some()
+        let has_all = self.is_live()
             || self.context.cluster.group.is_some()
             || self.members.iter().all(|member| member.is_sampled);
 

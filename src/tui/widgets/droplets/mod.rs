@@ -33,8 +33,8 @@ use crate::tui::status::{Status, stale_for};
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::{Context, Target};
 
-/// The most droplets for which the page reserves rows before they exist.
-const MAX_RESERVED: usize = 8;
+/// A filter leaves the table this many rows, so that the page stands still while it is typed.
+const KEPT_BY_FILTER: usize = 8;
 
 /// In a lower terminal, the border would take two droplets' rows.
 const MIN_HEIGHT_WITH_BORDER: u16 = 30;
@@ -102,10 +102,10 @@ impl<'a> DropletTable<'a> {
         self.members.iter().map(|member| member.droplet.id.0).collect()
     }
 
-    /// Returns the height with one row for each droplet. It includes those that scaling up may add,
-    /// so that the page does not change with each of them.
+    /// Returns the height with one row for each droplet.
     pub fn height(&self, frame: &Frame) -> u16 {
-        let count = self.members.len().max(self.context.cluster.policy.max.min(MAX_RESERVED));
+        let unfiltered = self.context.cluster.observation.as_ref().map_or(0, |seen| seen.count());
+        let count = self.members.len().max(unfiltered.clamp(1, KEPT_BY_FILTER));
         let around = if has_border(frame) {
             3
         } else if self.is_filtered() {
@@ -363,37 +363,58 @@ impl<'a> DropletTable<'a> {
         let mut peak = 0.0_f64;
         for (place, member) in places.zip(members) {
             let graph = Graph::new(place, context.options);
-            if let Some(values) = self.chart_values(member, metric, graph, period) {
+            let live_values = self.live_values(member, metric, graph);
+            let is_live = live_values.is_some();
+            if let Some(values) =
+                live_values.or_else(|| self.api_values(member, metric, graph, period))
+            {
                 peak = peak.max(highest(&values));
-                charts.push((graph, values));
+                charts.push(DropletChart { graph, values, is_live });
             }
         }
 
-        let live_gauge = if context.live.is_some() { Gauge::of(metric) } else { None };
-        let top = match live_gauge {
-            Some(gauge) if gauge.is_percent() => 100.0,
+        let has_live_charts = charts.iter().any(|chart| chart.is_live);
+        let top = match Gauge::of(metric) {
+            Some(gauge) if has_live_charts && gauge.is_percent() => 100.0,
             _ => MetricLimits::new(metric, &context.cluster.policy).top(peak),
         };
-        let style = &|_, number| value::style(context, metric, number, live_gauge.is_some());
-        for (graph, values) in charts {
+        for DropletChart { graph, values, is_live } in charts {
+            // The API's charts cover another period than live ones, so they must not look alike.
+            let is_muted = has_live_charts && !is_live;
+            let style = &|_, number| {
+                if is_muted {
+                    context.theme().label
+                } else {
+                    value::style(context, metric, number, is_live)
+                }
+            };
             graph.draw(frame.buffer_mut(), &Curve { values: &values, top, style });
         }
     }
 
-    /// Returns the live samples of a droplet while they are read, or else those of the API.
-    fn chart_values(
+    /// Returns the live samples of a droplet, or `None` if the API's values take their place.
+    fn live_values(
+        &self,
+        member: &Member,
+        metric: Metric,
+        graph: Graph,
+    ) -> Option<Vec<Option<f64>>> {
+        let live = self.context.live?;
+        let gauge = Gauge::of(metric)?;
+        let is_only_live = self.column_set == ColumnSet::Live || live.timeline.is_past();
+        if !is_only_live && live.timeline.sample(&member.droplet).is_err() {
+            return None;
+        }
+        Some(droplet_values(live, graph, gauge, member.droplet.id))
+    }
+
+    fn api_values(
         &self,
         member: &Member,
         metric: Metric,
         graph: Graph,
         period: Period,
     ) -> Option<Vec<Option<f64>>> {
-        if let Some(live) = self.context.live
-            && let Some(gauge) = Gauge::of(metric)
-        {
-            return Some(droplet_values(live, graph, gauge, member.droplet.id));
-        }
-
         let series = value::series(self.context.cluster, metric, Some(member))?;
         let values = period.values(series, graph.capacity().into(), metric.busy());
         let current = Value::new(self.context, metric, Some(member)).get();
@@ -412,6 +433,12 @@ impl<'a> DropletTable<'a> {
         let Some(first) = images.next() else { return false };
         images.any(|image| image != first)
     }
+}
+
+struct DropletChart {
+    graph: Graph,
+    values: Vec<Option<f64>>,
+    is_live: bool,
 }
 
 fn has_border(frame: &Frame) -> bool {

@@ -8,6 +8,7 @@ use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 
 use super::{DropletTable, observed_at, version};
+use crate::config::keymap::KeyAction;
 use crate::io::live::Gauge;
 use crate::model::cluster::{Member, Metric, Unit, dollars, elapsed};
 use crate::model::findings::Level;
@@ -57,6 +58,21 @@ impl PanelGrid {
 
     pub fn height(self) -> u16 {
         self.rows * self.panel_height
+    }
+
+    /// Returns the panel to which an arrow leads from the one at `index`, among `count` panels.
+    pub fn neighbour(self, index: usize, count: usize, arrow: KeyAction) -> Option<usize> {
+        let columns = usize::from(self.columns);
+        let column = index % columns;
+        let last = count.checked_sub(1)?;
+        match arrow {
+            KeyAction::Left if column > 0 => Some(index - 1),
+            KeyAction::Right if column + 1 < columns && index < last => Some(index + 1),
+            KeyAction::Up => index.checked_sub(columns),
+            // The last row may be shorter.
+            KeyAction::Down if index / columns < last / columns => Some(last.min(index + columns)),
+            _ => None,
+        }
     }
 
     fn places(self, area: Rect) -> impl Iterator<Item = Rect> {

@@ -1,6 +1,8 @@
 //! What each droplet does this second: what is odd, charts of the cluster, a panel or a row for
 //! each droplet, and the programs.
 
+mod time_bar;
+
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::widgets::Paragraph;
@@ -28,17 +30,55 @@ const CHARTS: [(Gauge, u16); 4] =
 
 pub struct LivePage {
     droplets: DropletList,
+    /// Whether the arrows have moved from the time bar to the panels of a frozen display.
+    has_left_time_bar: bool,
 }
 
 impl LivePage {
     pub fn new(selected: Option<DropletId>) -> Self {
-        Self { droplets: DropletList::new(selected) }
+        Self { droplets: DropletList::new(selected), has_left_time_bar: false }
+    }
+
+    /// Returns true if left and right select a panel. Otherwise they move along the time bar.
+    fn is_in_grid(&self, context: &Context) -> bool {
+        self.droplets.has_panels() && (!context.is_paused || self.has_left_time_bar)
+    }
+
+    /// Moves between the time bar and the panels below it. Returns false if the key does not.
+    fn move_focus(&mut self, action: KeyAction, context: &Context) -> bool {
+        if !context.is_paused || !self.droplets.has_panels() {
+            self.has_left_time_bar = false;
+            return false;
+        }
+
+        self.has_left_time_bar = match action {
+            KeyAction::Down if !self.has_left_time_bar => true,
+            KeyAction::Up if !self.has_left_time_bar => false,
+            KeyAction::Up if self.droplets.neighbour(action, context).is_none() => false,
+            _ => return false,
+        };
+        true
+    }
+
+    fn time_hints(&self, context: &Context) -> Vec<Hint> {
+        if !context.is_paused {
+            return vec![time_bar::REWIND];
+        }
+        if self.is_in_grid(context) {
+            return vec![(KeyAction::Pause, "follow"), (KeyAction::Up, "time bar")];
+        }
+
+        let mut hints = time_hints(context).to_vec();
+        if self.droplets.has_panels() {
+            hints.push((KeyAction::Down, "droplets"));
+        }
+        hints
     }
 }
 
 impl View for LivePage {
     fn hints(&self, context: &Context) -> Vec<Hint> {
-        let mut hints = time_hints(context).to_vec();
+        let mut hints = self.time_hints(context);
         if context.state.demo {
             hints.push((KeyAction::Runaway, "runaway"));
         }
@@ -55,6 +95,12 @@ impl View for LivePage {
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
+        if self.move_focus(action, context) {
+            return Some(Vec::new());
+        }
+        if self.is_in_grid(context) && matches!(action, KeyAction::Left | KeyAction::Right) {
+            return self.droplets.handle_key(action, context);
+        }
         if let Some(effects) = move_in_time(action, context) {
             return Some(effects);
         }
@@ -88,8 +134,9 @@ impl View for LivePage {
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         // Notices take their rows from the charts, so that the droplets stay where they are.
-        let top_height = Constraint::Length((area.height / 4 + 2).min(13));
-        let [top, rest] = Layout::vertical([top_height, Constraint::Fill(1)]).areas(area);
+        let top_height = Constraint::Length((area.height / 4 + 1).min(12));
+        let [top, bar, rest] =
+            Layout::vertical([top_height, Constraint::Length(1), Constraint::Fill(1)]).areas(area);
         draw_top(frame, top, context);
 
         let table = DropletTable::new(context).with_columns(ColumnSet::Live);
@@ -115,10 +162,14 @@ impl View for LivePage {
 
         let [droplets, programs] = layout.areas(rest);
         match grid {
-            Some(grid) => self.droplets.draw_panels(frame, droplets, context, grid),
+            Some(grid) => {
+                let table = DropletTable::steady(context).with_columns(ColumnSet::Live);
+                self.droplets.draw_panels(frame, droplets, &table, grid);
+            }
             None => self.droplets.draw_rows(frame, droplets, &table),
         }
         draw_program_totals(frame, programs, context);
+        time_bar::draw(frame, bar, context, !self.is_in_grid(context));
     }
 }
 
