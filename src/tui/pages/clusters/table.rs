@@ -6,13 +6,15 @@ use ratatui::style::Stylize;
 use ratatui::text::Span;
 
 use crate::model::cluster::Metric;
+use crate::tui::autoscaling::Autoscaling;
 use crate::tui::format::{UNKNOWN, fit_name, monthly};
 use crate::tui::status::Status;
 use crate::tui::view::Context;
-use crate::tui::widgets::{Autoscaler, Value, draw_cpu_sparkline};
+use crate::tui::widgets::{RunningOperation, Value, draw_cpu_sparkline};
 
 const SPACING: u16 = 2;
 const MIN_SPARKLINE_WIDTH: u16 = 8;
+const MAX_SPARKLINE_WIDTH: u16 = 60;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Column {
@@ -42,9 +44,9 @@ impl Column {
 
     /// The columns that a narrow terminal loses, the least important first.
     const OPTIONAL: [Self; 7] = [
-        Self::Activity,
         Self::Limits,
         Self::Sparkline,
+        Self::Activity,
         Self::Price,
         Self::Cpu,
         Self::Serving,
@@ -82,11 +84,14 @@ impl Column {
                 Span::styled(format!("{:>4}", value.content), value.style)
             }
             (Self::Sparkline, _) => " ".repeat(MIN_SPARKLINE_WIDTH.into()).into(),
-            (Self::Autoscaling, _) => Span::raw(if cluster.auto { "on" } else { "off" }),
-            (Self::Activity, _) => {
-                let autoscaler = Autoscaler::new(context);
-                Span::styled(autoscaler.title, autoscaler.style)
+            (Self::Autoscaling, _) => {
+                let state = Autoscaling::of(cluster);
+                Span::styled(state.describe(context), state.style(theme))
             }
+            (Self::Activity, _) => match RunningOperation::find(context) {
+                Some(running) => Span::styled(running.title, theme.capacity),
+                None => Span::default(),
+            },
         }
     }
 }
@@ -107,10 +112,11 @@ impl FilledColumn {
     }
 }
 
-/// Returns the columns that fit. The sparkline gets the room that is left.
+/// Returns the columns that fit and have content. The sparkline gets the room that is left.
 fn columns(clusters: &[Context], width: u16) -> Vec<FilledColumn> {
     let mut columns =
         Vec::from(Column::ALL.map(|column| FilledColumn::new(column, clusters, width)));
+    columns.retain(|filled| filled.cells.iter().any(|cell| cell.width() > 0));
     for optional in Column::OPTIONAL {
         if total_width(&columns) > width {
             columns.retain(|filled| filled.column != optional);
@@ -119,7 +125,7 @@ fn columns(clusters: &[Context], width: u16) -> Vec<FilledColumn> {
 
     let spare = width.saturating_sub(total_width(&columns));
     if let Some(sparkline) = columns.iter_mut().find(|filled| filled.column == Column::Sparkline) {
-        sparkline.width += spare;
+        sparkline.width = (sparkline.width + spare).min(MAX_SPARKLINE_WIDTH);
     }
     columns
 }
