@@ -123,7 +123,7 @@ fn the_key_of_the_open_tab_returns_to_the_previous_one() {
 #[test]
 fn selection_and_cursor_carry_over() {
     let mut screen = Screen::new(Fixture::new(3));
-    screen.keys("jpjew>");
+    screen.keys("jplew>");
     assert!(matches!(&screen.keys("S")[..], [Task::Ssh(droplet)] if droplet.name == "web002"));
     screen.keys("ejjji");
     screen.expect("Droplets 2 ");

@@ -69,9 +69,7 @@ impl LivePage {
         }
 
         let mut hints = time_hints(context).to_vec();
-        if self.droplets.has_panels() {
-            hints.push((KeyAction::Down, "droplets"));
-        }
+        hints.push((KeyAction::Down, "droplets"));
         hints
     }
 }

@@ -57,7 +57,7 @@ fn rewound(
     let start = Span::styled(time(oldest, context), theme.label);
     let end = Span::styled(time(newest, context), theme.label);
     let handle = if has_focus {
-        Span::styled(format!("<{}>", time(shown, context)), theme.selected).bold()
+        Span::styled(format!("←{}→", time(shown, context)), theme.selected).bold()
     } else {
         Span::styled(format!("[{}]", time(shown, context)), theme.warning)
     };

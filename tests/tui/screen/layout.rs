@@ -1,0 +1,148 @@
+//! Keys move as the page looks, no room is spent on nothing, and no text is cut off.
+
+use super::live::{batches, incident, refuse_login};
+use super::*;
+
+/// Opens Live with web-base, web001 and web002 above web003 and web004.
+fn grid() -> Screen {
+    let mut screen = Screen::new(Fixture::new(5));
+    screen.keys("p");
+    screen.app.add_live(batches(&screen.state, -100..1, incident));
+    screen.draw();
+    screen
+}
+
+fn selected(screen: &mut Screen) -> DropletId {
+    let tasks = screen.keys("S");
+    let [.., Task::Ssh(droplet)] = &tasks[..] else { panic!("{tasks:?}") };
+    droplet.id
+}
+
+#[track_caller]
+fn row_with(screen: &Screen, text: &str) -> String {
+    screen.expect(text);
+    screen.text().lines().find(|line| line.contains(text)).unwrap().to_owned()
+}
+
+fn has_sparkline(row: &str) -> bool {
+    row.chars().filter(|c| ('▁'..='█').contains(c)).count() >= 5
+}
+
+#[test]
+fn arrows_move_through_the_grid_and_stop_at_its_edges() {
+    let mut screen = grid();
+    let moves = [
+        ("h", 0),
+        ("k", 0),
+        ("j", 3),
+        ("j", 3),
+        ("h", 3),
+        ("l", 4),
+        ("l", 4),
+        ("k", 1),
+        ("l", 2),
+        ("l", 2),
+        ("j", 4),
+        ("h", 3),
+    ];
+    for (key, number) in moves {
+        screen.keys(key);
+        assert_eq!(selected(&mut screen), clone(number), "after {key}");
+        screen.expect("● now");
+    }
+}
+
+#[test]
+fn the_panels_of_the_overview_move_in_the_same_way() {
+    let mut screen = Screen::with(Fixture::new(2).build(), fixtures::options(), (200, 60));
+    screen.keys("j");
+    assert_eq!(selected(&mut screen), BASE);
+    screen.keys("l");
+    assert_eq!(selected(&mut screen), clone(1));
+}
+
+#[test]
+fn the_time_bar_leads_into_the_past_where_every_panel_can_be_selected() {
+    let mut screen = grid();
+    screen.expect("space rewind ━");
+    screen.keys(" hh");
+    screen.expect("━← 11:59:58 →─");
+
+    screen.keys("jlj");
+    screen.expect("[ 11:59:58 ]");
+    assert_eq!(selected(&mut screen), clone(4));
+    screen.keys("kkl");
+    screen.expect("← 11:59:59 →");
+    screen.keys("g");
+    screen.expect("11:58:20 ← 11:58:20 →─");
+
+    screen.keys("j  ");
+    screen.expect("━← 12:00:00 → 12:00:00");
+}
+
+#[test]
+fn in_a_list_left_still_goes_back_in_time() {
+    let mut screen = grid();
+    screen.resize(80, 24);
+    screen.keys("h");
+    screen.expect("← 11:59:59 →");
+}
+
+#[test]
+fn droplets_that_refuse_the_login_keep_their_sparklines() {
+    for (refusing, size) in pairs(["web", "web001"], [(80, 24), (120, 36)]) {
+        let mut screen = Screen::with(Fixture::new(3).build(), fixtures::options(), size);
+        screen.keys("p");
+        screen.app.add_live(batches(&screen.state, -60..1, |story| refuse_login(story, refusing)));
+        screen.press(KeyCode::Esc);
+        for name in ["web-base", "web001", "web002"] {
+            let row = row_with(&screen, &format!("{name:10}● healthy"));
+            assert!(has_sparkline(&row), "{}", screen.text());
+        }
+    }
+}
+
+#[test]
+fn the_list_of_two_droplets_has_no_empty_rows() {
+    for size in [(120, 36), (170, 44)] {
+        let screen = Screen::with(Fixture::new(2).max(9).build(), fixtures::options(), size);
+        let text = screen.text();
+        let list = text.lines().skip_while(|line| !line.contains("NAME")).skip(1);
+        assert_eq!(list.take_while(|line| line.starts_with('│')).count(), 2, "{text}");
+    }
+}
+
+fn clusters_with(other: Fixture, size: (u16, u16)) -> Screen {
+    let mut state = two_clusters();
+    let spec = Arc::clone(&state.clusters[1].spec);
+    state.clusters[1] = other.build().clusters.remove(0);
+    state.clusters[1].spec = spec;
+    let mut screen = Screen::with(state, fixtures::options(), size);
+    screen.keys("o");
+    screen
+}
+
+#[test]
+fn the_page_of_clusters_sums_them_up_and_names_their_problems() {
+    let mut screen = clusters_with(Fixture::new(4).findings(), (80, 24));
+    screen.expect("2 clusters: 7 droplets for $");
+    assert!(screen.text().lines().nth(2).unwrap().contains(" jobs  "), "{}", screen.text());
+    assert!(has_sparkline(&row_with(&screen, "3 of 3")), "{}", screen.text());
+    screen.keys("j");
+    snapshot("clusters-80x24", &screen);
+
+    screen.resize(50, 12);
+    screen.expect("AUTOSCALING");
+}
+
+#[test]
+fn a_cluster_that_was_not_read_does_not_count_as_empty() {
+    clusters_with(Fixture::new(4).starting(), (80, 24)).expect("and 1 cluster not read yet");
+}
+
+#[test]
+fn each_cluster_has_its_state_of_autoscaling_and_its_operation() {
+    let screen = clusters_with(Fixture::new(4).manual().scaling_up(), (120, 36));
+    assert!(row_with(&screen, "3 of 3").ends_with("on here"), "{}", screen.text());
+    screen.expect("off          Scaling up");
+}
