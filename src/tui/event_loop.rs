@@ -221,7 +221,7 @@ impl EventLoop {
         }
     }
 
-    /// Handles an event and all that are queued behind it, so that they need only one frame.
+    /// Handles an event and those queued behind it, so that they need only one frame.
     fn handle_queued_input(
         &mut self,
         first: Event,
@@ -232,6 +232,9 @@ impl EventLoop {
             let tasks = self.app.handle_input(&event);
             if let Some(exit) = self.run_tasks(tasks) {
                 return Some(exit);
+            }
+            if self.app.take_frame_request() {
+                break;
             }
         }
         None

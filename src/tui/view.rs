@@ -48,6 +48,11 @@ pub trait View {
         KeyContext::Page
     }
 
+    /// Returns true once if the last key has changed something that the next key may confirm.
+    fn take_frame_request(&mut self) -> bool {
+        false
+    }
+
     /// Edits the text field.
     fn edit(&mut self, _request: InputRequest, _context: &Context) -> Vec<Effect> {
         Vec::new()

@@ -70,6 +70,14 @@ pub(crate) enum KeyAction {
     /// Presses the button that changes something.
     Accept,
     SwitchButton,
+    /// Keeps the number of droplets for an hour.
+    Keep,
+    /// Withdraws the number of droplets that is waiting for its turn.
+    Withdraw,
+    Digit(usize),
+    EraseDigit,
+    /// Stands for all digits in the footer.
+    AnyDigit,
 }
 
 impl KeyAction {

@@ -4,6 +4,7 @@
 
 mod action;
 mod key;
+mod number;
 mod overrides;
 pub(crate) mod released;
 mod table;
@@ -26,6 +27,8 @@ pub enum KeyContext {
     Dialog,
     /// A text field. Keys without an action type text.
     Text,
+    /// The dialog for the number of droplets.
+    Number,
 }
 
 /// Mouse actions, if the mouse is turned on.
@@ -107,7 +110,11 @@ impl Keymap {
         event: &KeyEvent,
     ) -> Option<KeyAction> {
         let pressed = Key::from(event);
-        let binding = self.find(context, demo, pressed)?;
+        let binding = match self.find(context, demo, pressed) {
+            Some(binding) => binding,
+            None if context == KeyContext::Number => return number::typing_action(pressed),
+            None => return None,
+        };
         if let KeyAction::Cluster(_) = binding.action {
             // The first key opens the first cluster, and so on.
             let index = binding.keys.iter().position(|key| *key == pressed)?;
@@ -122,19 +129,23 @@ impl Keymap {
             return None;
         }
 
-        let mut candidates = self
+        let candidates = self
             .bindings
             .iter()
-            .filter(|binding| binding.contexts.contains(&context) && binding.keys.contains(&key))
+            .filter(|binding| binding.applies_in(context) && binding.keys.contains(&key))
             .filter(|binding| demo || !binding.is_demo());
-        if let Some(custom) = candidates.clone().find(|binding| binding.is_custom) {
-            return Some(custom);
-        }
-        candidates.next()
+        candidates.min_by_key(|binding| {
+            let is_of_dialogs = binding.contexts.contains(&KeyContext::Dialog);
+            let gives_way = context == KeyContext::Number && !is_of_dialogs;
+            (!binding.is_custom, gives_way)
+        })
     }
 
     /// Returns the first key of an action in this context, as the screen shows it.
     pub(crate) fn first_key(&self, context: KeyContext, action: KeyAction) -> Option<String> {
+        if action == KeyAction::AnyDigit {
+            return Some("0-9".to_owned());
+        }
         self.active_keys(context, |binding| binding.action == action).next().map(Key::to_string)
     }
 
@@ -160,7 +171,7 @@ impl Keymap {
     ) -> impl Iterator<Item = &Key> {
         self.bindings
             .iter()
-            .filter(move |binding| binding.contexts.contains(&context) && is_wanted(binding))
+            .filter(move |binding| binding.applies_in(context) && is_wanted(binding))
             .flat_map(move |binding| {
                 binding.keys.iter().filter(move |key| self.triggers(context, **key, binding.action))
             })

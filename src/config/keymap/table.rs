@@ -33,6 +33,7 @@ const SIMULATION: KeyGroup = (DEMO, PAGE);
 const PROGRAM: KeyGroup = ("Program", PAGE);
 const ALWAYS: KeyGroup = ("Program", EVERYWHERE);
 const CONFIRMATION: KeyGroup = ("Dialogs and lists", DIALOG);
+const NUMBER: KeyGroup = ("Dialogs and lists", &[KeyContext::Number]);
 const CLOSE: KeyGroup = ("Dialogs and lists", OVERLAYS);
 const MATCHES: KeyGroup = ("Dialogs and lists", TEXT);
 
@@ -109,7 +110,7 @@ pub(super) const BINDINGS: &[Binding] = &[
         KeyAction::Operate(KeyOperation::Down),
         &[ch('d')],
         SCALING,
-        "Remove the selected clone, or else the next one",
+        "Remove clones, the selected one first",
     ),
     bind("remove", KeyAction::Operate(KeyOperation::Down), &[], SCALING, "Remove a droplet"),
     bind(
@@ -278,6 +279,8 @@ pub(super) const BINDINGS: &[Binding] = &[
         CONFIRMATION,
         "Select the other button",
     ),
+    bind("keep", KeyAction::Keep, &[ch(' ')], NUMBER, "Keep added droplets for an hour"),
+    bind("withdraw", KeyAction::Withdraw, &[ch('w')], NUMBER, "Withdraw the waiting change"),
     bind("previous_match", KeyAction::Up, &[UP, ctrl('p')], MATCHES, "Previous match"),
     bind("next_match", KeyAction::Down, &[DOWN, TAB, ctrl('n')], MATCHES, "Next match"),
 ];

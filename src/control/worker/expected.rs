@@ -7,6 +7,7 @@ use crate::control::scaling::{
 };
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, DropletStatus, Health, Member, Observation, Role, Stage,
+    plural,
 };
 use crate::model::policy::{Policy, Refusal};
 
@@ -43,6 +44,7 @@ impl<'a> ExpectedCluster<'a> {
         {
             expected.finish_own_work(operation);
         }
+        expected.forget_load();
         Some(expected)
     }
 
@@ -56,7 +58,7 @@ impl<'a> ExpectedCluster<'a> {
         self.plan(&Change::Up(clones))
     }
 
-    /// Plans to remove this many clones, starting with the preferred ones.
+    /// Plans to remove up to this many clones, starting with the preferred ones.
     pub fn plan_removal(&self, clones: usize, preferred: &[DropletId]) -> Result<Plan, Refusal> {
         let mut ids: Vec<DropletId> = preferred.iter().copied().take(clones).collect();
         let mut rest = self.observation.clone();
@@ -64,14 +66,19 @@ impl<'a> ExpectedCluster<'a> {
 
         let is_requested = true;
         while ids.len() < clones {
-            let Some(next) = rest.next_to_remove(self.spec, is_requested) else {
-                return Err(Refusal::NoClone { guests: rest.count_guests() });
-            };
+            let Some(next) = rest.next_to_remove(self.spec, is_requested) else { break };
             let id = next.droplet.id;
             ids.push(id);
             rest.members.retain(|member| member.droplet.id != id);
         }
-        self.plan(&Change::Down(Selection::Droplets(ids)))
+
+        let found = ids.len();
+        let mut plan = self.plan(&Change::Down(Selection::Droplets(ids)))?;
+        if found < clones && plan.limit.is_none() {
+            plan.warnings.push(format!("only {} can be removed", plural(found, "clone")));
+            plan.limit = Some(Refusal::NoClone { guests: rest.count_guests() });
+        }
+        Ok(plan)
     }
 
     /// Returns true if a plan removes a clone that has no ID yet. It cannot be confirmed, because a
@@ -83,6 +90,15 @@ impl<'a> ExpectedCluster<'a> {
     fn plan(&self, change: &Change) -> Result<Plan, Refusal> {
         let options = PlanOptions { own: None, force: true };
         change.plan(&self.observation, self.spec, self.policy, options)
+    }
+
+    /// The load was measured on other droplets, so estimates have to use the real observation.
+    fn forget_load(&mut self) {
+        self.observation.history.clear();
+        self.observation.cluster_readings.clear();
+        for member in &mut self.observation.members {
+            member.readings.clear();
+        }
     }
 
     /// Assumes success for the additions and removals that tags show, on whichever machine.

@@ -65,9 +65,17 @@ impl LoadEstimate {
         })
     }
 
+    pub fn is_fine(&self) -> bool {
+        self.level == LoadLevel::Fine
+    }
+
+    pub fn is_overloaded(&self) -> bool {
+        self.level == LoadLevel::Overloaded
+    }
+
     /// Returns the warning for a plan that overloads the cluster.
     pub fn overload_warning(&self) -> Option<String> {
-        if self.level != LoadLevel::Overloaded {
+        if !self.is_overloaded() {
             return None;
         }
 

@@ -50,7 +50,10 @@ impl App {
                 Effect::Sort(column) => self.shared.settings.sort_by(column),
                 Effect::ToggleColumn(column) => self.shared.settings.toggle_column(column),
                 Effect::Toast(level, text) => self.toast(level, text),
-                Effect::Run(task) => self.tasks.push(task),
+                Effect::Run(task) => {
+                    self.remember_resize(&task);
+                    self.tasks.push(task);
+                }
             }
         }
     }

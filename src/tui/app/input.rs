@@ -37,6 +37,12 @@ impl App {
         self.drain_tasks()
     }
 
+    /// Returns true if a frame has to be drawn before the next key is handled.
+    #[doc(hidden)]
+    pub fn take_frame_request(&mut self) -> bool {
+        self.overlay.as_mut().is_some_and(|overlay| overlay.take_frame_request())
+    }
+
     fn handle_key(&mut self, key: &KeyEvent) {
         self.pointer.release();
         let (view, _) = self.front();

@@ -9,8 +9,8 @@ use crate::model::cluster::{DropletId, Role};
 
 use crate::tui::command::open_ssh;
 use crate::tui::overlays::{
-    Confirm, Help, LimitsDialog, Question, SnapshotList, choose_copy, choose_export, confirm,
-    palette, roll_back,
+    Confirm, Help, LimitsDialog, Question, ResizeDialog, SnapshotList, choose_copy, choose_export,
+    confirm, palette, roll_back,
 };
 use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Effect, Settings, Task, View};
@@ -40,7 +40,8 @@ impl App {
         match action {
             KeyAction::Operate(KeyOperation::Down) => {
                 // Only clones can be removed. If another droplet is selected, dropscale chooses.
-                confirm(KeyOperation::Down, selected.filter(|id| is_clone(&context, *id)))
+                let clone = selected.filter(|id| is_clone(&context, *id));
+                vec![Effect::overlay(ResizeDialog::one_fewer(clone, &context))]
             }
             KeyAction::Operate(operation) => confirm(operation, selected),
             KeyAction::ToggleAuto if context.cluster.auto => {
@@ -153,12 +154,14 @@ impl App {
         vec![Effect::SelectCluster(next)]
     }
 
-    /// Returns true if an operation or autoscaling stops with the program.
+    /// Returns true if an operation, a waiting change or autoscaling stops with the program.
     pub(super) fn stops_something(&self) -> bool {
         !self.latest.demo
-            && self.latest.clusters.iter().any(|cluster| {
-                cluster.is_operating() || cluster.auto || cluster.awaited_snapshot().is_some()
-            })
+            && self
+                .latest
+                .clusters
+                .iter()
+                .any(|cluster| cluster.is_operating() || cluster.auto || cluster.queued.is_some())
     }
 }
 

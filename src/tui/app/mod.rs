@@ -8,10 +8,12 @@ mod input;
 mod keys;
 mod live;
 mod past;
+mod resize;
 mod tabs;
 mod toasts;
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -31,6 +33,7 @@ use super::replay_feed::RecordedPast;
 use super::tab::Tab;
 use super::view::{Context, Settings, Targets, Task, View};
 use crate::config::keymap::{KeyAction, PageName};
+use crate::control::scaling::Resize;
 use crate::control::worker::{AppState, ClusterState, Command, Reviews};
 use crate::model::cluster::DropletId;
 
@@ -124,6 +127,8 @@ pub struct App {
     /// The last key on a page.
     last_action: Option<KeyAction>,
     overlay: Option<Box<dyn View>>,
+    /// The last number of droplets that was confirmed, by the index of the cluster.
+    confirmed_resizes: BTreeMap<usize, Resize>,
     toasts: Vec<Toast>,
     pub(super) pointer: Pointer,
     pub(super) demo: Demo,
@@ -159,6 +164,7 @@ impl App {
             last_action: None,
             visit: AccountVisit::default(),
             overlay: None,
+            confirmed_resizes: BTreeMap::new(),
             toasts: Vec::new(),
             pointer: Pointer::default(),
             demo: Demo::default(),
@@ -225,6 +231,7 @@ impl App {
         self.report_events(&before);
         if !self.shared.is_paused {
             self.show_latest();
+            self.ask_again(&before);
         }
         true
     }

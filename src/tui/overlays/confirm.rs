@@ -10,9 +10,10 @@ use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Padding;
 
+use super::ResizeDialog;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{
-    Change, Kind, Operation, OperationKind, Plan, PlannedDroplets, Selection, change_to_count,
+    Change, Kind, Operation, OperationKind, Plan, PlannedDroplets, Selection,
 };
 use crate::control::worker::{ClusterState, Command, ConnectionState};
 use crate::io::cloud::ApiRequest;
@@ -27,24 +28,22 @@ use crate::tui::widgets::{
 use crate::util::text::{add_flags, capitalize};
 
 /// After the plan has changed, it cannot be confirmed for this long.
-const TIME_TO_READ: Duration = Duration::from_secs(1);
+pub(super) const TIME_TO_READ: Duration = Duration::from_secs(1);
 
-const WIDTH: u16 = 76;
-const WIDTH_WITH_REQUESTS: u16 = 100;
+pub(super) const WIDTH: u16 = 76;
+pub(super) const WIDTH_WITH_REQUESTS: u16 = 100;
 
 /// The columns of the border and the padding.
-const FRAME_COLUMNS: u16 = 4;
+pub(super) const FRAME_COLUMNS: u16 = 4;
 
 /// The rows of the border, the padding and the buttons.
-const FRAME_ROWS: usize = 5;
+pub(super) const FRAME_ROWS: usize = 5;
 
 /// What the user is asked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Question {
     /// Run this operation?
     Operate(Change),
-    /// Change to this many droplets? What that takes can change while the dialog is open.
-    Scale(usize),
     /// Run it although it interrupts jobs? This follows the first question.
     InterruptJobs(Change),
     /// Turn autoscaling on?
@@ -119,17 +118,23 @@ impl KeyOperation {
 /// Asks whether to run an operation, on this droplet if it is about one.
 pub fn confirm(operation: KeyOperation, droplet: Option<DropletId>) -> Vec<Effect> {
     vec![match operation.change(droplet) {
-        Some(change) => Effect::overlay(Confirm::new(Question::Operate(change))),
+        Some(change) => confirm_change(change),
         None => Effect::Toast(Level::Info, "Select a droplet first".to_owned()),
     }]
+}
+
+/// Opens the dialog that asks about this change.
+pub(super) fn confirm_change(change: Change) -> Effect {
+    match ResizeDialog::of_change(&change) {
+        Some(dialog) => Effect::overlay(dialog),
+        None => Effect::overlay(Confirm::new(Question::Operate(change))),
+    }
 }
 
 pub struct Confirm {
     question: Question,
     is_accept_selected: bool,
     scroll: u16,
-    /// Whether dropscale has chosen the droplet.
-    is_chosen: bool,
     /// The dialog as it was last drawn.
     drawn: Option<Dialog>,
     changed_at: Option<Instant>,
@@ -143,28 +148,15 @@ impl Confirm {
             question,
             is_accept_selected: false,
             scroll: 0,
-            is_chosen: false,
             drawn: None,
             changed_at: None,
             opened_at,
         }
     }
 
-    /// Chooses the droplets as soon as nothing else is running. After that, the choice is fixed.
-    fn choose_droplets(&mut self, cluster: &ClusterState) {
-        if let Question::Operate(change @ Change::Down(Selection::Count(_))) = &self.question
-            && !cluster.is_operating()
-            && let Some(Ok(plan)) = cluster.plan_change(change)
-        {
-            self.question = Question::Operate(plan.change);
-            self.is_chosen = true;
-        }
-    }
-
     fn describe_effect(&self, context: &Context) -> Dialog {
         let mut dialog = match &self.question {
-            Question::Operate(change) => explain_operation(context, change, self.is_chosen),
-            Question::Scale(count) => explain_scaling(context, *count),
+            Question::Operate(change) => explain_operation(context, change),
             Question::InterruptJobs(change) => interrupt_jobs(context, change),
             Question::Auto => turn_on_auto(context),
             Question::Quit => return quit(context),
@@ -259,7 +251,6 @@ impl View for Confirm {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        self.choose_droplets(context.cluster);
         let theme = context.theme();
         let dialog = self.describe_effect(context);
         if self.drawn.as_ref().is_some_and(|drawn| drawn.effect != dialog.effect) {
@@ -286,48 +277,53 @@ impl View for Confirm {
         let total = scrolled_text(frame, text, &lines, &mut self.scroll);
         scrollbar(frame, theme, text, self.scroll.into(), text.height.into(), total);
         self.drawn = Some(dialog);
-        self.draw_buttons(frame, buttons, context);
+        draw_buttons(frame, buttons, context, self.button(), self.is_accept_selected);
     }
 }
 
-impl Confirm {
-    fn draw_buttons(&self, frame: &mut Frame, area: Rect, context: &Context) {
-        let theme = context.theme();
-        let buttons_from_right = match self.button() {
-            Some(label) => {
-                let key = context.first_key(KeyContext::Dialog, KeyAction::Accept);
-                let accept = format!("{} ({key})", capitalize(label));
-                vec![(KeyAction::Accept, accept), (KeyAction::Back, "Cancel".to_owned())]
-            }
-            None => vec![(KeyAction::Back, "Close".to_owned())],
-        };
-        let selected = if self.is_accept_selected { KeyAction::Accept } else { KeyAction::Back };
-
-        let mut right = area.right();
-        for (action, label) in buttons_from_right {
-            let is_selected = action == selected;
-            // Brackets show the selected button where colours cannot.
-            let text = if is_selected { format!("[ {label} ]") } else { format!("  {label}  ") };
-            let width = u16::try_from(text.len()).unwrap_or(0);
-            let place = Rect {
-                x: right.saturating_sub(width).max(area.x),
-                width: width.min(area.width),
-                ..area
-            };
-            let span =
-                if is_selected { Span::styled(text, theme.selected).bold() } else { text.bold() };
-            frame.render_widget(span, place);
-            context.target(place, Target::Press(action));
-            right = place.x.saturating_sub(1);
+/// Draws "Cancel" and the button that confirms, or only "Close" if there is none.
+pub(super) fn draw_buttons(
+    frame: &mut Frame,
+    area: Rect,
+    context: &Context,
+    button: Option<&str>,
+    is_accept_selected: bool,
+) {
+    let theme = context.theme();
+    let buttons_from_right = match button {
+        Some(label) => {
+            let key = context.first_key(KeyContext::Dialog, KeyAction::Accept);
+            let accept = format!("{} ({key})", capitalize(label));
+            vec![(KeyAction::Accept, accept), (KeyAction::Back, "Cancel".to_owned())]
         }
+        None => vec![(KeyAction::Back, "Close".to_owned())],
+    };
+    let selected = if is_accept_selected { KeyAction::Accept } else { KeyAction::Back };
+
+    let mut right = area.right();
+    for (action, label) in buttons_from_right {
+        let is_selected = action == selected;
+        // Brackets show the selected button where colours cannot.
+        let text = if is_selected { format!("[ {label} ]") } else { format!("  {label}  ") };
+        let width = u16::try_from(text.len()).unwrap_or(0);
+        let place = Rect {
+            x: right.saturating_sub(width).max(area.x),
+            width: width.min(area.width),
+            ..area
+        };
+        let span =
+            if is_selected { Span::styled(text, theme.selected).bold() } else { text.bold() };
+        frame.render_widget(span, place);
+        context.target(place, Target::Press(action));
+        right = place.x.saturating_sub(1);
     }
 }
 
 /// Plans an operation, or explains why that is impossible at the moment.
 fn plan(context: &Context, change: &Change) -> Result<Plan, String> {
-    // A release is queued behind the running operation, and a pause does not have to wait.
-    let is_allowed_meanwhile =
-        change.kind().id().is_of_release() || change.kind().id().is_of_pause();
+    // A release is queued behind the running operation. Pauses and limits do not have to wait.
+    let kind = change.kind().id();
+    let is_allowed_meanwhile = kind.is_of_release() || kind.is_of_pause() || kind == Kind::Limit;
     if context.cluster.is_operating() && !is_allowed_meanwhile {
         let time =
             RunningOperation::find(context).map(|running| format!(" ({})", running.time(context)));
@@ -343,15 +339,13 @@ fn plan(context: &Context, change: &Change) -> Result<Plan, String> {
     }
 }
 
-fn warnings(context: &Context, plan: &[String], kind: &OperationKind) -> Vec<String> {
+pub(super) fn warnings(context: &Context, plan: &[String], kind: &OperationKind) -> Vec<String> {
     let cluster = context.cluster;
     let mut warnings = Vec::new();
     if let Some(decision) = &cluster.decision
         && are_opposite(decision.wanted, kind.direction)
     {
         warnings.push(format!("the metrics recommend the opposite: {}", decision.why()));
-    } else if cluster.auto && kind.is_scaling {
-        warnings.push("autoscaling is on and will undo this if the metrics ask for it".to_owned());
     }
     warnings.extend_from_slice(plan);
     if matches!(cluster.connection, ConnectionState::Failing { .. }) {
@@ -365,7 +359,7 @@ fn are_opposite(wanted: ScalingAction, planned: ScalingAction) -> bool {
     wanted != planned && wanted != ScalingAction::NoChange && planned != ScalingAction::NoChange
 }
 
-fn describe_request(request: &ApiRequest) -> String {
+pub(super) fn describe_request(request: &ApiRequest) -> String {
     let body = request.body.as_ref().map_or_else(String::new, |body| format!("\n{body:#}"));
     format!("{request}{body}")
 }
@@ -380,7 +374,7 @@ fn add_deleted_snapshots(plan: &mut Plan, context: &Context) -> Vec<UnneededSnap
     plan.add_deleted_snapshots(uses, retention, seen, (&cluster.spec, &cluster.policy))
 }
 
-fn explain_operation(context: &Context, change: &Change, is_chosen: bool) -> Dialog {
+fn explain_operation(context: &Context, change: &Change) -> Dialog {
     let kind = change.kind();
     let mut plan = match plan(context, change) {
         Ok(plan) => plan,
@@ -397,7 +391,6 @@ fn explain_operation(context: &Context, change: &Change, is_chosen: bool) -> Dia
     let operation = Operation { approved_snapshots, ..Operation::requested(plan.change.clone()) };
 
     let (text, remarks) = plan.text.split_once("\n\n").unwrap_or((&plan.text, ""));
-    let remarks = if is_chosen { "To remove another clone, select it first." } else { remarks };
     let run = Command::Run { cluster: context.settings.cluster, operation };
     let interrupts_jobs = change.question_about_jobs(&context.cluster.spec).is_some();
     let next = interrupts_jobs.then(|| Question::InterruptJobs(change.clone()));
@@ -417,23 +410,8 @@ fn explain_operation(context: &Context, change: &Change, is_chosen: bool) -> Dia
     }
 }
 
-fn explain_scaling(context: &Context, count: usize) -> Dialog {
-    let cluster = context.cluster;
-    let is_chosen = false;
-    match cluster.observation.as_ref().and_then(|seen| change_to_count(seen, &cluster.spec, count))
-    {
-        Some(change) => explain_operation(context, &change, is_chosen),
-        None => Dialog {
-            title: "Scale".to_owned(),
-            text: format!("The cluster has {} already.", plural(count, "droplet")),
-            ..Dialog::default()
-        },
-    }
-}
-
 fn interrupt_jobs(context: &Context, change: &Change) -> Dialog {
-    let is_chosen = false;
-    let dialog = explain_operation(context, change, is_chosen);
+    let dialog = explain_operation(context, change);
     if dialog.button.is_none() {
         return dialog;
     }
@@ -469,12 +447,27 @@ fn turn_on_auto(context: &Context) -> Dialog {
     }
 }
 
+/// Says which confirmed change quitting would drop.
+fn describe_waiting(cluster: &ClusterState) -> Option<String> {
+    let name = &cluster.spec.name;
+    let what = match Change::from(cluster.queued.as_ref()?.change.clone()) {
+        Change::Up(clones) => format!("Adding {} to {name}", plural(clones, "droplet")),
+        Change::Down(Selection::Droplets(ids)) => {
+            format!("Removing {} from {name}", plural(ids.len(), "droplet"))
+        }
+        _ if cluster.awaited_snapshot().is_some() => return None,
+        other => format!("{} of {name}", other.kind().name),
+    };
+    Some(format!("{what} has not started, and is cancelled."))
+}
+
 fn quit(context: &Context) -> Dialog {
     let mut lines = Vec::new();
     for cluster in &context.state.clusters {
         if let Some(name) = cluster.awaited_snapshot() {
             lines.push(format!("Snapshot {name} is still taken, but not released."));
         }
+        lines.extend(describe_waiting(cluster));
         let Some(operation) = cluster.running() else { continue };
         let names = if operation.names().is_empty() {
             cluster.spec.name.clone()

@@ -52,6 +52,17 @@ impl LimitsDialog {
         Self { fields, selected: 0, is_replaced: true, error: None }
     }
 
+    /// Starts with limits that are just wide enough for this many droplets.
+    pub fn allowing(count: usize, context: &Context) -> Self {
+        let policy = &context.cluster.policy;
+        let mut dialog = Self::new(context);
+        let [min, max, _] = &mut dialog.fields;
+        *min = Input::new(policy.min.min(count).to_string());
+        *max = Input::new(policy.max.max(count).to_string());
+        dialog.select(usize::from(count > policy.max));
+        dialog
+    }
+
     /// Returns what is wrong with the last answer, or else how to write the end.
     fn explanation(&self, context: &Context) -> Line<'static> {
         let theme = context.theme();

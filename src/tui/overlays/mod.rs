@@ -11,6 +11,7 @@ mod list;
 mod log_line;
 mod palette;
 mod release;
+mod resize;
 
 pub use choices::{choose_columns, choose_copy, choose_export, choose_sorting};
 pub use confirm::{Confirm, Question, confirm};
@@ -23,3 +24,4 @@ pub use list::{List, ListEntry};
 pub use log_line::LineDetails;
 pub use palette::palette;
 pub use release::{SnapshotList, describe_snapshots, roll_back};
+pub use resize::ResizeDialog;

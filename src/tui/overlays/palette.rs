@@ -2,8 +2,9 @@
 //! arguments.
 
 use super::choices::sortable;
+use super::confirm::confirm_change;
 use super::list::Typed;
-use super::{Confirm, List, ListEntry, Question};
+use super::{List, ListEntry, ResizeDialog};
 use crate::config::keymap::{Binding, KeyAction, KeyContext};
 use crate::control::scaling::{Change, Selection};
 use crate::model::cluster::{DropletId, elapsed, format_duration, plural};
@@ -72,10 +73,10 @@ fn request_entry(request: Request, line: &str, context: &Context) -> Option<List
         Request::Ssh(id) => ssh_entry(id, context),
         Request::Scale(count) => {
             let label = format!("Scale to {}", plural(count, "droplet"));
-            Some(question_entry(label, Question::Scale(count)))
+            Some(question_entry(label, move || Effect::overlay(ResizeDialog::serving(count))))
         }
         Request::Operate(change) => {
-            Some(question_entry(describe(&change, context), Question::Operate(change)))
+            Some(question_entry(describe(&change, context), move || confirm_change(change.clone())))
         }
     }
 }
@@ -114,10 +115,8 @@ fn ssh_entry(id: DropletId, context: &Context) -> Option<ListEntry> {
     Some(ListEntry::new(label, "", move || vec![open_ssh(Some(&droplet), is_demo)]))
 }
 
-fn question_entry(label: String, question: Question) -> ListEntry {
-    ListEntry::new(label, "asks first", move || {
-        vec![Effect::Unpause, Effect::overlay(Confirm::new(question.clone()))]
-    })
+fn question_entry(label: String, ask: impl Fn() -> Effect + 'static) -> ListEntry {
+    ListEntry::new(label, "asks first", move || vec![Effect::Unpause, ask()])
 }
 
 fn describe(change: &Change, context: &Context) -> String {

@@ -1,0 +1,31 @@
+//! The keys of the dialog for the number of droplets. It borrows most of them from other contexts,
+//! so that they follow the user's bindings and cannot conflict with them.
+
+use crossterm::event::KeyCode;
+
+use super::{Binding, Key, KeyAction, KeyContext, KeyOperation};
+
+impl Binding {
+    pub(super) fn applies_in(&self, context: KeyContext) -> bool {
+        self.contexts.contains(&context) || (context == KeyContext::Number && self.is_borrowed())
+    }
+
+    fn is_borrowed(&self) -> bool {
+        self.contexts.contains(&KeyContext::Dialog)
+            || matches!(
+                self.action,
+                KeyAction::Operate(KeyOperation::Up | KeyOperation::Down) | KeyAction::Limits
+            )
+    }
+}
+
+/// Returns what a key without a binding does to the number.
+pub(super) fn typing_action(key: Key) -> Option<KeyAction> {
+    match key.code {
+        KeyCode::Backspace => Some(KeyAction::EraseDigit),
+        KeyCode::Char(character) if key.is_text() => {
+            Some(KeyAction::Digit(character.to_digit(10)? as usize))
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,132 @@
+//! What the user has entered, and which number of droplets that means in the cluster as it is now.
+
+use crate::control::scaling::{Change, Selection, change_to_count};
+use crate::control::worker::{ClusterState, ExpectedCluster};
+use crate::model::cluster::DropletId;
+
+/// The cluster that a number is compared with.
+pub struct Start<'a> {
+    pub cluster: &'a ClusterState,
+    pub expected: ExpectedCluster<'a>,
+    /// The number of droplets after the running operation.
+    pub count: usize,
+    /// The number that was confirmed, if that change has not started.
+    pub waiting: Option<usize>,
+    /// The clones that the waiting change deletes.
+    waiting_removals: Vec<DropletId>,
+}
+
+impl<'a> Start<'a> {
+    pub fn of(cluster: &'a ClusterState) -> Option<Self> {
+        if cluster.group.is_some() {
+            return None;
+        }
+        let expected = ExpectedCluster::of(cluster)?;
+        let count = expected.count();
+        let mut start =
+            Self { cluster, expected, count, waiting: None, waiting_removals: Vec::new() };
+
+        match cluster.waiting_resize() {
+            Some(Change::Up(clones)) => start.waiting = Some(count + clones),
+            Some(Change::Down(Selection::Droplets(mut ids))) => {
+                ids.retain(|id| start.has(*id));
+                start.waiting = Some(count.saturating_sub(ids.len()));
+                start.waiting_removals = ids;
+            }
+            _ => {}
+        }
+        Some(start)
+    }
+
+    pub fn has(&self, id: DropletId) -> bool {
+        self.expected.observation.member(id).is_some()
+    }
+
+    /// Returns the number after all that is confirmed. It stays when the waiting change starts.
+    fn confirmed(&self) -> usize {
+        self.waiting.unwrap_or(self.count)
+    }
+
+    fn count_for_serving(&self, serving: usize) -> usize {
+        match change_to_count(&self.expected.observation, &self.cluster.spec, serving) {
+            Some(Change::Up(clones)) => self.count + clones,
+            Some(Change::Down(Selection::Count(clones))) => self.count.saturating_sub(clones),
+            _ => self.count,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Wanted {
+    /// This many more than are confirmed already.
+    More(usize),
+    Fewer(usize),
+    Exactly(usize),
+    /// Like `Exactly`, and the next digit is appended.
+    Typed(usize),
+    /// This many serving droplets, as in the `scale` command.
+    Serving(usize),
+    /// The cluster without the chosen droplets, even if an addition is waiting.
+    WithoutChosen,
+}
+
+pub struct Choice {
+    pub wanted: Wanted,
+    /// The droplets that are removed first. Those that were shown keep their place.
+    pub chosen: Vec<DropletId>,
+    pub may_delete: bool,
+    /// Whether an addition is kept for an hour.
+    pub keeps: bool,
+}
+
+impl Choice {
+    pub fn new(wanted: Wanted, chosen: Vec<DropletId>) -> Self {
+        Self { wanted, chosen, may_delete: !matches!(wanted, Wanted::More(_)), keeps: false }
+    }
+
+    pub fn number(&self, start: &Start) -> usize {
+        let lowest = if self.may_delete { 0 } else { start.count };
+        match self.wanted {
+            Wanted::More(clones) => (start.confirmed() + clones).max(lowest),
+            Wanted::Fewer(clones) => start.confirmed().saturating_sub(clones).max(lowest),
+            Wanted::Exactly(number) | Wanted::Typed(number) => number,
+            Wanted::Serving(serving) => start.count_for_serving(serving),
+            Wanted::WithoutChosen => start.count.saturating_sub(self.removal_order(start).len()),
+        }
+    }
+
+    pub fn step_to(&mut self, number: usize, start: &Start) {
+        let confirmed = start.confirmed();
+        self.wanted = match self.wanted {
+            Wanted::More(_) | Wanted::Fewer(_) if number >= confirmed => {
+                Wanted::More(number - confirmed)
+            }
+            Wanted::More(_) | Wanted::Fewer(_) => Wanted::Fewer(confirmed - number),
+            _ => Wanted::Exactly(number),
+        };
+    }
+
+    pub fn type_digit(&mut self, digit: usize) {
+        self.wanted = match self.wanted {
+            Wanted::Typed(1000..) => return,
+            Wanted::Typed(number) => Wanted::Typed(number * 10 + digit),
+            _ => Wanted::Typed(digit),
+        };
+    }
+
+    pub fn removal_order(&self, start: &Start) -> Vec<DropletId> {
+        let further = self.chosen.iter().filter(|id| !start.waiting_removals.contains(id));
+        start.waiting_removals.iter().chain(further).copied().collect()
+    }
+
+    /// Keeps the droplets of a plan, so that no others take their place. Those of the waiting
+    /// change are left out, because that change may start to remove them at any moment.
+    pub fn fix(&mut self, planned: impl Iterator<Item = DropletId>, start: &Start) {
+        for id in planned {
+            if !self.chosen.contains(&id) {
+                self.chosen.push(id);
+            }
+        }
+        self.chosen.retain(|id| !start.waiting_removals.contains(id));
+    }
+}

@@ -1,0 +1,328 @@
+//! The dialog for the number of droplets. Like every confirmation, it only confirms what it has
+//! drawn. A change of the plan needs time to be read, unless the user has made it.
+
+mod choice;
+mod keep;
+mod proposal;
+mod text;
+
+use std::mem;
+use std::time::Instant;
+
+use choice::{Choice, Start, Wanted};
+use keep::Keep;
+use proposal::{Consent, Proposal};
+use ratatui::Frame;
+use ratatui::layout::{Constraint, Layout, Rect};
+use ratatui::style::Stylize;
+use ratatui::text::{Line, Span};
+use ratatui::widgets::{Block, Padding};
+use text::{Text, warning};
+
+use super::LimitsDialog;
+use super::confirm::{
+    FRAME_COLUMNS, FRAME_ROWS, TIME_TO_READ, WIDTH, WIDTH_WITH_REQUESTS, draw_buttons,
+};
+use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
+use crate::control::scaling::{Change, Resize, Selection};
+use crate::control::worker::Command;
+use crate::model::cluster::{DropletId, plural};
+use crate::tui::view::{Context, Effect, Hint, View};
+use crate::tui::widgets::{boxed_panel, note, overlay_area, scrollbar, scrolled_text, wrap};
+
+const MORE: KeyAction = KeyAction::Operate(KeyOperation::Up);
+const FEWER: KeyAction = KeyAction::Operate(KeyOperation::Down);
+
+pub struct ResizeDialog {
+    choice: Choice,
+    /// Why the dialog has opened by itself, until the user changes the number.
+    reason: Option<String>,
+    is_accept_selected: bool,
+    scroll: u16,
+    /// The plan after the last frame or key, to notice changes that the user has not made.
+    known: Option<Consent>,
+    changed_at: Option<Instant>,
+    drawn: Option<Drawn>,
+    needs_frame: bool,
+}
+
+/// What the last frame showed.
+struct Drawn {
+    consent: Consent,
+    /// Whether names of droplets to delete are further down than the user has scrolled.
+    hides_names: bool,
+    height: u16,
+    text_height: u16,
+}
+
+impl ResizeDialog {
+    fn new(wanted: Wanted, chosen: Vec<DropletId>) -> Self {
+        Self {
+            choice: Choice::new(wanted, chosen),
+            reason: None,
+            is_accept_selected: false,
+            scroll: 0,
+            known: None,
+            changed_at: None,
+            drawn: None,
+            needs_frame: false,
+        }
+    }
+
+    /// Returns `None` for a change that is not about the number of droplets.
+    pub fn of_change(change: &Change) -> Option<Self> {
+        Some(match change {
+            Change::Up(clones) => Self::new(Wanted::More(*clones), Vec::new()),
+            Change::Down(Selection::Count(clones)) => Self::new(Wanted::Fewer(*clones), Vec::new()),
+            Change::Down(Selection::Droplets(ids)) => Self::new(Wanted::WithoutChosen, ids.clone()),
+            _ => return None,
+        })
+    }
+
+    /// Starts with the selected clone, unless that one is leaving already.
+    pub fn one_fewer(selected: Option<DropletId>, context: &Context) -> Self {
+        let mut chosen = Vec::from_iter(selected);
+        if let Some(start) = Start::of(context.cluster) {
+            chosen.retain(|id| start.has(*id));
+        }
+        Self::new(Wanted::Fewer(1), chosen)
+    }
+
+    pub fn serving(count: usize) -> Self {
+        Self::new(Wanted::Serving(count), Vec::new())
+    }
+
+    /// Asks again for a removal that was not started, if there still are too many droplets.
+    pub fn again(dropped: &Resize, context: &Context) -> Option<Self> {
+        let Change::Down(Selection::Droplets(ids)) = &dropped.change else { return None };
+        let start = Start::of(context.cluster)?;
+        if start.count <= dropped.count || start.waiting.is_some() {
+            return None;
+        }
+
+        let chosen: Vec<DropletId> = ids.iter().copied().filter(|id| start.has(*id)).collect();
+        let has_changed = chosen.len() < ids.len() || start.count != dropped.count + ids.len();
+        let cause = if has_changed { ": the cluster has changed" } else { "" };
+        let droplets = plural(dropped.count, "droplet");
+        Some(Self {
+            reason: Some(format!("Scaling down to {droplets} was not started{cause}")),
+            // The first plan counts as a change, since the user does not expect a question.
+            known: Some(Consent::Nothing),
+            ..Self::new(Wanted::Exactly(dropped.count), chosen)
+        })
+    }
+
+    /// Plans on the current state, and notices if that has changed the plan.
+    fn propose<'a>(&mut self, context: &Context<'a>) -> Option<Proposal<'a>> {
+        let proposal = Proposal::new(&self.choice, context);
+        if let Some(proposal) = &proposal
+            && let Some(plan) = proposal.plan()
+            && !proposal.start.expected.lacks_id(plan)
+        {
+            self.choice.fix(plan.existing().iter().map(|clone| clone.droplet), &proposal.start);
+        }
+
+        let consent = proposal.as_ref().map(Proposal::consent).unwrap_or_default();
+        if self.known.as_ref().is_some_and(|known| *known != consent) {
+            self.changed_at = Some(Instant::now());
+            self.is_accept_selected = false;
+        }
+        self.known = Some(consent);
+        proposal
+    }
+
+    /// Handles a key that changes the plan.
+    fn adjust(&mut self, action: KeyAction, context: &Context) {
+        let Some(proposal) = self.propose(context) else { return };
+        let Proposal { start, number, .. } = &proposal;
+        // The number goes one step beyond a limit, so that the dialog can name that limit.
+        let is_too_high = proposal.limit().is_some() && *number > start.count;
+        let is_too_low = proposal.limit().is_some() && *number < start.count;
+        let lowest = if self.choice.may_delete { 1 } else { start.count };
+
+        match action {
+            // The user may not have noticed the question, and expects to add a droplet.
+            MORE if self.reason.is_some() => self.choice = Choice::new(Wanted::More(1), Vec::new()),
+            MORE if !is_too_high => self.choice.step_to(number + 1, start),
+            FEWER if is_too_high => self.choice.step_to(proposal.count_after(), start),
+            FEWER if !is_too_low && *number > lowest => self.choice.step_to(number - 1, start),
+            KeyAction::Digit(digit) => self.choice.type_digit(digit),
+            KeyAction::EraseDigit => self.choice.wanted = Wanted::Typed(number / 10),
+            KeyAction::Keep if matches!(proposal.keep, Keep::Possible(_)) => {
+                self.choice.keeps = !self.choice.keeps;
+            }
+            _ => return,
+        }
+        self.choice.chosen.retain(|id| start.has(*id));
+        self.reason = None;
+
+        self.known = None;
+        self.propose(context);
+        // Keys that arrive all at once, such as pasted text, must not delete a droplet.
+        self.needs_frame = self.drawn.is_some() || !self.choice.may_delete;
+    }
+
+    /// Does what the button says, unless the user cannot have read what it does.
+    fn accept(&mut self, context: &Context) -> Vec<Effect> {
+        let Some(proposal) = self.propose(context) else { return Vec::new() };
+        let Some(drawn) = &self.drawn else { return Vec::new() };
+        if proposal.button().is_none() || drawn.consent != proposal.consent() {
+            return Vec::new();
+        }
+        if self.changed_at.is_some_and(|at| at.elapsed() <= TIME_TO_READ) {
+            return vec![Effect::info("The plan has just changed")];
+        }
+        if drawn.hides_names {
+            self.scroll = self.scroll.saturating_add(drawn.text_height);
+            return vec![Effect::info("It also deletes these")];
+        }
+        send(proposal.resize(), context)
+    }
+
+    fn cancel(&self, context: &Context) -> Vec<Effect> {
+        let mut effects = vec![Effect::Close];
+        if context.cluster.waiting_resize().is_some() {
+            effects.push(Effect::info("The earlier change is still waiting"));
+        } else if self.drawn.as_ref().is_some_and(|drawn| drawn.consent != Consent::Nothing) {
+            effects.push(Effect::info("Cancelled. Nothing was changed"));
+        }
+        effects
+    }
+
+    fn open_limits(&self, context: &Context) -> Effect {
+        Effect::overlay(match Proposal::new(&self.choice, context) {
+            Some(proposal) if proposal.exceeds_limits() => {
+                LimitsDialog::allowing(proposal.number, context)
+            }
+            _ => LimitsDialog::new(context),
+        })
+    }
+
+    /// Returns the lines that the user has to see before a droplet is deleted.
+    fn first_lines(&self, text: Option<&Text>, context: &Context) -> Vec<Line<'static>> {
+        let Some(text) = text else { return vec!["The cluster is still being read.".into()] };
+        let mut lines = Vec::new();
+        if let Some(reason) = &self.reason {
+            lines.extend([warning(reason.clone(), context), Line::default()]);
+        }
+        lines.extend(text.consequences());
+        lines
+    }
+}
+
+impl View for ResizeDialog {
+    fn key_context(&self) -> KeyContext {
+        KeyContext::Number
+    }
+
+    fn take_frame_request(&mut self) -> bool {
+        mem::take(&mut self.needs_frame)
+    }
+
+    fn hints(&self, context: &Context) -> Vec<Hint> {
+        let mut hints = vec![(KeyAction::Back, "close")];
+        let Some(proposal) = Proposal::new(&self.choice, context) else { return hints };
+        if let Some(label) = proposal.button() {
+            hints = vec![(KeyAction::Accept, label), (KeyAction::Back, "cancel")];
+        }
+
+        hints.extend([(MORE, "more"), (FEWER, "fewer"), (KeyAction::AnyDigit, "number")]);
+        if proposal.start.waiting.is_some() && proposal.consent() != Consent::Withdrawal {
+            hints.push((KeyAction::Withdraw, "withdraw"));
+        }
+        if matches!(proposal.keep, Keep::Possible(_)) {
+            hints.push((KeyAction::Keep, "keep"));
+        }
+        hints.push((KeyAction::Limits, "limits"));
+        hints
+    }
+
+    fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
+        let page = self.drawn.as_ref().map_or(0, |drawn| drawn.text_height);
+        match action {
+            KeyAction::Accept => return Some(self.accept(context)),
+            KeyAction::Open if self.is_accept_selected => return Some(self.accept(context)),
+            KeyAction::Open | KeyAction::Back => return Some(self.cancel(context)),
+            KeyAction::Limits => return Some(vec![self.open_limits(context)]),
+            KeyAction::Withdraw if context.cluster.waiting_resize().is_some() => {
+                return Some(send(None, context));
+            }
+            KeyAction::Withdraw => return Some(vec![Effect::info("No change is waiting")]),
+
+            MORE | FEWER | KeyAction::Digit(_) | KeyAction::EraseDigit | KeyAction::Keep => {
+                self.adjust(action, context);
+            }
+            KeyAction::SwitchButton => {
+                self.is_accept_selected = !self.is_accept_selected && self.drawn.is_some();
+            }
+            KeyAction::Up => self.scroll = self.scroll.saturating_sub(1),
+            KeyAction::Down => self.scroll = self.scroll.saturating_add(1),
+            KeyAction::PageUp => self.scroll = self.scroll.saturating_sub(page),
+            KeyAction::PageDown => self.scroll = self.scroll.saturating_add(page),
+            _ => return None,
+        }
+        Some(Vec::new())
+    }
+
+    fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
+        let proposal = self.propose(context);
+        let proposal = proposal.as_ref();
+        let text = proposal.map(|proposal| Text::new(proposal, context));
+        let text = text.as_ref();
+        let consent = proposal.map(Proposal::consent).unwrap_or_default();
+
+        // The dialog never shrinks, so that the number stays in its place.
+        let min_height = self.drawn.as_ref().map_or(0, |drawn| drawn.height);
+        let unchanged = self.drawn.take().filter(|drawn| drawn.consent == consent);
+        if unchanged.is_none() {
+            self.scroll = 0;
+            self.is_accept_selected = false;
+        }
+
+        let first_lines = self.first_lines(text, context);
+        let lines = [first_lines.clone(), text.map(Text::details).unwrap_or_default()].concat();
+        let width =
+            if text.is_some_and(Text::lists_requests) { WIDTH_WITH_REQUESTS } else { WIDTH };
+        let width = width.min(area.width);
+        let rows = count_rows(&lines, width.saturating_sub(FRAME_COLUMNS)) + FRAME_ROWS;
+        let height = u16::try_from(rows).unwrap_or(u16::MAX).max(min_height).min(area.height);
+
+        let area = overlay_area(frame, context, area, (width, height));
+        let block = border(text, context);
+        let [body, _, buttons] =
+            Layout::vertical([Constraint::Fill(1), Constraint::Length(1), Constraint::Length(1)])
+                .areas(block.inner(area));
+        frame.render_widget(block, area);
+        let total = scrolled_text(frame, body, &lines, &mut self.scroll);
+        scrollbar(frame, context.theme(), body, self.scroll.into(), body.height.into(), total);
+
+        let button = proposal.and_then(Proposal::button);
+        self.is_accept_selected &= button.is_some();
+        draw_buttons(frame, buttons, context, button, self.is_accept_selected);
+
+        let last_row = usize::from(self.scroll) + usize::from(body.height);
+        let hides_names = proposal.is_some_and(|proposal| proposal.removed() > 0)
+            && count_rows(&first_lines, body.width) > last_row
+            && unchanged.is_none_or(|drawn| drawn.hides_names);
+        self.drawn = Some(Drawn { consent, hides_names, height, text_height: body.height });
+    }
+}
+
+fn send(resize: Option<Resize>, context: &Context) -> Vec<Effect> {
+    vec![Effect::Close, Command::Resize { cluster: context.settings.cluster, resize }.into()]
+}
+
+fn count_rows(lines: &[Line], width: u16) -> usize {
+    lines.iter().map(|line| wrap(line, width).len()).sum()
+}
+
+fn border(text: Option<&Text>, context: &Context) -> Block<'static> {
+    let theme = context.theme();
+    let cluster = context.cluster;
+    let limits = format!("{} to {} allowed", cluster.policy.min, cluster.policy.max);
+    let style = if text.is_some_and(Text::is_dangerous) { theme.error } else { theme.label };
+    boxed_panel(theme, format!("Scale {}", cluster.spec.name).bold())
+        .title(note(Span::styled(limits, theme.label)))
+        .border_style(style)
+        .padding(Padding::new(1, 1, 1, 0))
+}

@@ -1,0 +1,220 @@
+//! What confirming a number would do. It is planned on known data, without a request to the API.
+
+use std::cmp::Ordering;
+
+use super::choice::{Choice, Start, Wanted};
+use super::keep::Keep;
+use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
+use crate::control::scaling::{Change, Kind, Plan, PlannedDroplets, Resize};
+use crate::model::cluster::{Member, TemporaryLimits, plural};
+use crate::model::policy::Refusal;
+use crate::tui::view::Context;
+use crate::tui::widgets::RunningOperation;
+
+pub enum Step {
+    Change(Box<Plan>),
+    /// Withdraws the change that is waiting.
+    Withdraw,
+    Refused(Refusal),
+    /// Nothing can be planned, for this reason.
+    Nothing(String),
+}
+
+/// What a confirmation covers. If that changes, the user has to read it again.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub enum Consent {
+    #[default]
+    Nothing,
+    Withdrawal,
+    Change {
+        droplets: PlannedDroplets,
+        kept: Option<usize>,
+    },
+}
+
+pub struct Proposal<'a> {
+    pub start: Start<'a>,
+    /// The number that the user asks for. Limits may allow only a part of the change.
+    pub number: usize,
+    pub step: Step,
+    pub keep: Keep,
+    /// The limits that are written with the addition.
+    pub kept: Option<TemporaryLimits>,
+    /// The operation that has to finish first.
+    pub waits_for: Option<RunningOperation<'a>>,
+    /// Why the plan cannot be confirmed.
+    pub obstacle: Option<String>,
+}
+
+impl<'a> Proposal<'a> {
+    /// Returns `None` until the cluster has been read.
+    pub fn new(choice: &Choice, context: &Context<'a>) -> Option<Self> {
+        let start = Start::of(context.cluster)?;
+        let number = choice.number(&start);
+        let is_addition = number > start.count;
+        let mut proposal = Self {
+            step: plan_step(number, choice, &start, context),
+            start,
+            number,
+            keep: Keep::Needless,
+            kept: None,
+            waits_for: operation_before(is_addition, context),
+            obstacle: None,
+        };
+
+        proposal.obstacle = proposal.find_obstacle(context);
+        if proposal.added() > 0 {
+            proposal.keep = Keep::of(proposal.serving_after(), context);
+        }
+        if choice.keeps
+            && let Keep::Possible(limits) = proposal.keep
+        {
+            proposal.kept = Some(limits);
+        }
+        Some(proposal)
+    }
+
+    pub fn plan(&self) -> Option<&Plan> {
+        if let Step::Change(plan) = &self.step { Some(plan) } else { None }
+    }
+
+    /// Returns the plan for the limits that keep the addition.
+    pub fn plan_of_limits(&self) -> Option<Plan> {
+        self.start.cluster.plan_change(&Change::Limit(Some(self.kept?)))?.ok()
+    }
+
+    pub fn added(&self) -> usize {
+        self.plan().map_or(0, |plan| plan.new_names().len())
+    }
+
+    pub fn removed(&self) -> usize {
+        self.plan().map_or(0, |plan| plan.existing().len())
+    }
+
+    pub fn removes(&self, member: &Member) -> bool {
+        let clones = self.plan().map(Plan::existing).unwrap_or_default();
+        clones.iter().any(|clone| clone.droplet == member.droplet.id)
+    }
+
+    pub fn count_after(&self) -> usize {
+        (self.start.count + self.added()).saturating_sub(self.removed())
+    }
+
+    /// Returns the droplets that the number counts before the change.
+    pub fn counted(&self) -> impl Iterator<Item = &Member> {
+        let observation = &self.start.expected.observation;
+        let members = observation.members.iter();
+        members.filter(|member| !member.is_draining() && !observation.is_extra(member))
+    }
+
+    pub fn serving_after(&self) -> usize {
+        let staying = self.counted().filter(|member| member.serves() && !self.removes(member));
+        staying.count() + self.added()
+    }
+
+    /// Returns why the number cannot be reached.
+    pub fn limit(&self) -> Option<&Refusal> {
+        match &self.step {
+            Step::Change(plan) => plan.limit.as_ref(),
+            Step::Refused(refusal) => Some(refusal),
+            Step::Withdraw | Step::Nothing(_) => None,
+        }
+    }
+
+    /// Returns true if another minimum or maximum would help.
+    pub fn exceeds_limits(&self) -> bool {
+        matches!(self.limit(), Some(Refusal::AtMaximum { .. } | Refusal::AtMinimum { min: 2.. }))
+    }
+
+    pub fn consent(&self) -> Consent {
+        match &self.step {
+            Step::Change(plan) if self.obstacle.is_none() => Consent::Change {
+                droplets: plan.droplets.clone(),
+                kept: self.kept.map(|limits| limits.min),
+            },
+            Step::Withdraw => Consent::Withdrawal,
+            _ => Consent::Nothing,
+        }
+    }
+
+    /// Returns the label of the button that confirms.
+    pub fn button(&self) -> Option<&'static str> {
+        match &self.step {
+            Step::Change(plan) if self.obstacle.is_none() => Some(plan.change.kind().button),
+            Step::Withdraw => Some("withdraw"),
+            _ => None,
+        }
+    }
+
+    pub fn resize(&self) -> Option<Resize> {
+        let change = self.plan()?.change.clone();
+        Some(Resize { count: self.count_after(), change, keep: self.kept })
+    }
+
+    fn find_obstacle(&self, context: &Context) -> Option<String> {
+        let plan = self.plan()?;
+        if let Some(refusal) = context.state.refusal() {
+            return Some(refusal.to_string());
+        }
+        if self.start.expected.lacks_id(plan) {
+            let text = "a new clone has no ID yet. You can confirm as soon as DigitalOcean has \
+                        accepted it";
+            return Some(text.to_owned());
+        }
+
+        // Only one waiting change can be shown and withdrawn.
+        let is_queue_taken = context.cluster.queued.is_some() && self.start.waiting.is_none();
+        if is_queue_taken && self.waits_for.is_some() {
+            let text = "another change is waiting already. You can confirm as soon as the running \
+                        operation has finished";
+            return Some(text.to_owned());
+        }
+        None
+    }
+}
+
+fn plan_step(number: usize, choice: &Choice, start: &Start, context: &Context) -> Step {
+    if choice.wanted == Wanted::Typed(0) {
+        return Step::Nothing("Type the number of droplets.".to_owned());
+    }
+
+    if number < start.count
+        && let Some(id) = choice.chosen.first()
+        && !start.has(*id)
+        && let Some(droplet) = context.current_droplet(*id)
+    {
+        return Step::Nothing(format!("{} is already being removed.", droplet.name));
+    }
+
+    let planned = match number.cmp(&start.count) {
+        Ordering::Greater => start.expected.plan_addition(number - start.count),
+        Ordering::Equal if start.waiting.is_some() => return Step::Withdraw,
+        Ordering::Less if choice.may_delete => {
+            start.expected.plan_removal(start.count - number, &choice.removal_order(start))
+        }
+        Ordering::Equal | Ordering::Less => {
+            return Step::Nothing(explain_no_change(choice, start, context));
+        }
+    };
+    match planned {
+        Ok(plan) => Step::Change(Box::new(plan)),
+        Err(refusal) => Step::Refused(refusal),
+    }
+}
+
+fn explain_no_change(choice: &Choice, start: &Start, context: &Context) -> String {
+    let unchanged = format!("The cluster has {} already.", plural(start.count, "droplet"));
+    let key = context.first_key(KeyContext::Page, KeyAction::Operate(KeyOperation::Down));
+    if choice.may_delete || key.is_empty() {
+        return unchanged;
+    }
+    format!("{unchanged} To remove some, close this dialog and press {key}.")
+}
+
+fn operation_before<'a>(is_addition: bool, context: &Context<'a>) -> Option<RunningOperation<'a>> {
+    let is_adding = context.cluster.running().is_some_and(|own| own.kind.id() == Kind::Up);
+    if is_addition && is_adding {
+        return None;
+    }
+    RunningOperation::find(context)
+}

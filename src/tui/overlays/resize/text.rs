@@ -1,0 +1,377 @@
+//! The words of the dialog: first the consequences as a table, then advice and warnings.
+
+use std::iter::repeat_n;
+use std::time::Duration;
+
+use ratatui::style::Stylize;
+use ratatui::text::{Line, Span};
+
+use super::keep::Keep;
+use super::proposal::{Proposal, Step};
+use crate::config::keymap::{KeyAction, KeyContext};
+use crate::control::scaling::{OperationKind, Plan, PlannedDroplets};
+use crate::model::cluster::{Cost, Member, dollars, format_duration, plural, short_list};
+use crate::model::policy::{LoadEstimate, Refusal, ScalingAction, ScalingMode};
+use crate::tui::autoscaling::{Autoscaling, other_scaler};
+use crate::tui::overlays::confirm::{describe_request, warnings};
+use crate::tui::view::Context;
+
+/// More droplets than this are not drawn one by one.
+const MAX_SYMBOLS: usize = 20;
+const MAX_NEW_NAMES: usize = 7;
+
+pub struct Text<'a> {
+    proposal: &'a Proposal<'a>,
+    context: &'a Context<'a>,
+    load: Option<LoadEstimate>,
+}
+
+impl<'a> Text<'a> {
+    pub fn new(proposal: &'a Proposal<'a>, context: &'a Context<'a>) -> Self {
+        let cluster = context.cluster;
+        let load = match (&cluster.observation, proposal.plan()) {
+            (Some(observation), Some(_)) => {
+                LoadEstimate::of(observation, &cluster.policy, proposal.serving_after())
+            }
+            _ => None,
+        };
+        Self { proposal, context, load }
+    }
+
+    pub fn is_dangerous(&self) -> bool {
+        self.proposal.removed() > 0 && self.load.is_some_and(|load| load.is_overloaded())
+    }
+
+    /// Returns the lines up to the names of the droplets.
+    pub fn consequences(&self) -> Vec<Line<'static>> {
+        let mut lines = vec![self.number(), Line::default()];
+        match &self.proposal.step {
+            Step::Change(plan) => {
+                lines.extend(self.expected_load());
+                lines.extend(self.price());
+                lines.extend(self.names(plan));
+            }
+            Step::Withdraw => {
+                let droplets = plural(self.proposal.start.count, "droplet");
+                lines.push(format!("Withdraws the waiting change and keeps {droplets}.").into());
+            }
+            Step::Refused(refusal) => {
+                let reason = self.context.complete(&self.context.cluster.explain(refusal));
+                lines.push(self.context.sentence(&reason).into());
+            }
+            Step::Nothing(reason) => lines.push(reason.clone().into()),
+        }
+        lines
+    }
+
+    pub fn details(&self) -> Vec<Line<'static>> {
+        let mut lines = self.other_work();
+        if self.proposal.plan().is_none() && !lines.is_empty() {
+            lines.insert(0, Line::default());
+        }
+        for paragraph in [self.advice(), self.requests()] {
+            if !paragraph.is_empty() {
+                lines.push(Line::default());
+                lines.extend(paragraph);
+            }
+        }
+        lines
+    }
+
+    fn row(&self, label: &str, mut spans: Vec<Span<'static>>) -> Line<'static> {
+        spans.insert(0, Span::styled(format!("{label:<9} "), self.context.theme().label));
+        Line::from(spans)
+    }
+
+    fn remark(&self, text: &str) -> Span<'static> {
+        Span::styled(format!("  {text}"), self.context.theme().label)
+    }
+
+    fn number(&self) -> Line<'static> {
+        let Proposal { start, number, .. } = self.proposal;
+        let theme = self.context.theme();
+        let mut spans = vec![
+            format!("{} →", start.count).into(),
+            " ".into(),
+            Span::styled(format!(" {number} "), theme.selected).bold(),
+            "   ".into(),
+        ];
+
+        let possible = self.proposal.count_after();
+        if self.proposal.plan().is_some() && possible != *number {
+            spans.push(Span::styled(format!("stops at {possible}"), theme.warning).bold());
+        } else {
+            spans.extend(self.symbols());
+        }
+        self.row("Droplets", spans)
+    }
+
+    /// Returns a symbol for each droplet, and for each free place up to the maximum.
+    fn symbols(&self) -> Vec<Span<'static>> {
+        let theme = self.context.theme();
+        let mut symbols: Vec<Span> =
+            self.proposal.counted().map(|member| self.symbol(member)).collect();
+        symbols.extend(repeat_n(Span::styled(" +", theme.capacity).bold(), self.proposal.added()));
+        if symbols.len() > MAX_SYMBOLS {
+            return Vec::new();
+        }
+
+        let max = self.context.cluster.policy.max;
+        if (symbols.len()..=MAX_SYMBOLS).contains(&max) {
+            symbols.resize(max, Span::styled(" ·", theme.label));
+        }
+        symbols
+    }
+
+    fn symbol(&self, member: &Member) -> Span<'static> {
+        let theme = self.context.theme();
+        if self.proposal.removes(member) {
+            Span::styled(" ✗", theme.error)
+        } else if self.proposal.start.expected.starting.contains(&member.droplet.id) {
+            Span::styled(" ○", theme.capacity)
+        } else if member.serves() {
+            Span::styled(" ●", theme.ok)
+        } else {
+            Span::styled(" !", theme.warning)
+        }
+    }
+
+    fn expected_load(&self) -> Option<Line<'static>> {
+        let load = self.load?;
+        let LoadEstimate { metric, now, after, needed, .. } = load;
+        let theme = self.context.theme();
+        let about = format!("about {}", metric.format(after));
+        let result = if load.is_overloaded() {
+            Span::styled("overloaded", theme.error)
+        } else {
+            Span::styled(about, if load.is_fine() { theme.ok } else { theme.busy })
+        };
+        let remark = match needed {
+            Some(needed) if !load.is_fine() => {
+                format!("this load needs {}", plural(needed, "droplet"))
+            }
+            _ => "at the current load".to_owned(),
+        };
+
+        let before = format!("{} → ", metric.format(now));
+        let label = self.context.sentence(metric.title());
+        Some(self.row(&label, vec![before.into(), result.bold(), self.remark(&remark)]))
+    }
+
+    fn price(&self) -> Option<Line<'static>> {
+        let proposal = self.proposal;
+        let price = |member: &Member| member.droplet.size.price;
+        let of_clone = proposal.start.expected.observation.clone_price(&self.context.cluster.spec);
+        let staying = proposal.counted().filter(|member| !proposal.removes(member));
+
+        let before = Cost::sum(proposal.counted().map(price));
+        let after = Cost::sum(staying.map(price).chain(repeat_n(of_clone, proposal.added())));
+        if before.unknown + after.unknown > 0 {
+            return None;
+        }
+        let before = format!("{} → ", dollars(before.monthly));
+        Some(
+            self.row(
+                "Price",
+                vec![before.into(), dollars(after.monthly).bold(), " a month".into()],
+            ),
+        )
+    }
+
+    fn names(&self, plan: &Plan) -> Vec<Line<'static>> {
+        match &plan.droplets {
+            PlannedDroplets::New { names, size, region, image, .. } => {
+                let list = if names.len() > MAX_NEW_NAMES {
+                    short_list(names, String::clone)
+                } else {
+                    names.join(", ")
+                };
+                let kind = self.remark(&format!("{size} in {region}"));
+                vec![
+                    self.row("Adds", vec![list.into()]),
+                    self.row("Snapshot", vec![image.clone().into(), kind]),
+                ]
+            }
+            PlannedDroplets::Existing { clones } => {
+                let members = &self.proposal.start.expected.observation.members;
+                let removed: Vec<&Member> =
+                    members.iter().filter(|member| self.proposal.removes(member)).collect();
+                let names: Vec<String> = removed.iter().map(|clone| name(clone, members)).collect();
+
+                let disks = if clones.len() == 1 { "with its disk" } else { "with their disks" };
+                let drains = !self.context.cluster.spec.lacks_drain()
+                    && removed.iter().any(|clone| clone.is_in_rotation());
+                let when = if drains { ", after draining" } else { "" };
+                let remark = self.remark(&format!("{disks}{when}"));
+                vec![self.row("Deletes", vec![names.join(", ").bold(), remark])]
+            }
+        }
+    }
+
+    /// Says when the change starts, and what else is running or waiting.
+    fn other_work(&self) -> Vec<Line<'static>> {
+        let start = &self.proposal.start;
+        let mut lines = Vec::from_iter(self.start_time());
+
+        let mut work = Vec::new();
+        if !start.expected.starting.is_empty() {
+            work.push(format!("with {} starting", start.expected.starting.len()));
+        }
+        if !start.expected.leaving.is_empty() {
+            work.push(format!("without {} leaving", start.expected.leaving.len()));
+        }
+        let idle = self.proposal.counted().filter(|member| !member.serves()).count();
+        if idle > 0 {
+            work.push(format!("with {idle} not serving"));
+        }
+        if !work.is_empty() {
+            let droplets = plural(start.count, "droplet");
+            lines.push(self.row("Counts", vec![droplets.into(), self.remark(&work.join(", "))]));
+        }
+
+        if let Some(waiting) = start.waiting {
+            let label = if self.proposal.plan().is_some() { "Replaces" } else { "Waiting" };
+            let change = format!("{} → {waiting}", start.count);
+            lines.push(self.row(label, vec![change.into(), self.remark("confirmed, not started")]));
+        }
+        lines
+    }
+
+    fn start_time(&self) -> Option<Line<'static>> {
+        if self.proposal.plan().is_none() || self.proposal.obstacle.is_some() {
+            return None;
+        }
+        if let Some(running) = &self.proposal.waits_for {
+            let remark = self.remark(&format!("{}, {}", running.title, running.time(self.context)));
+            return Some(self.row("Starts", vec!["after this operation:".into(), remark]));
+        }
+        if self.proposal.added() == 0 {
+            return None;
+        }
+
+        let spec = &self.context.cluster.spec;
+        let observation = &self.proposal.start.expected.observation;
+        let remark = if observation.preparation_tag(spec).is_some() {
+            format!("allow {} for `clone.prepare`", format_duration(observation.preparation_time()))
+        } else {
+            let phases = OperationKind::UP.phases.iter();
+            let usual: Duration = phases.map(|phase| phase.expected(&spec.timing)).sum();
+            format!("takes about {}", format_duration(usual))
+        };
+        Some(self.row("Starts", vec!["now".into(), self.remark(&remark)]))
+    }
+
+    fn advice(&self) -> Vec<Line<'static>> {
+        let mut lines = Vec::new();
+        if let Some(obstacle) = &self.proposal.obstacle {
+            lines.push(warning(self.context.sentence(obstacle), self.context));
+        }
+        lines.extend(self.undoing().map(Line::from));
+        lines.extend(self.keeping());
+
+        if let Some(plan) = self.proposal.plan() {
+            let mut texts = plan.warnings.clone();
+            if let Some(limits) = self.proposal.plan_of_limits() {
+                texts.extend(limits.warnings);
+            }
+            let sentences = warnings(self.context, &texts, plan.change.kind());
+            lines.extend(sentences.into_iter().map(|text| warning(text, self.context)));
+        }
+        if self.proposal.exceeds_limits() {
+            lines.push(format!("To change the limits, {}.", self.way_to_limits()).into());
+        }
+        lines
+    }
+
+    /// Says whether autoscaling, on whichever machine, would undo the change.
+    fn undoing(&self) -> Option<String> {
+        let cluster = self.context.cluster;
+        let plan = self.proposal.plan()?;
+        let who = if cluster.auto && cluster.policy.mode != ScalingMode::Advise {
+            "Autoscaling".to_owned()
+        } else {
+            format!("Autoscaling on {}", other_scaler(cluster)?.host)
+        };
+        let is_paused = matches!(Autoscaling::of(cluster), Autoscaling::Paused { .. });
+        let when = if is_paused { " after its pause" } else { "" };
+
+        let serving = self.proposal.serving_after();
+        let needed = self.load.and_then(|load| load.needed);
+        if plan.change.kind().direction == ScalingAction::Down {
+            let other_minimum = other_scaler(cluster).map_or(0, |other| other.min);
+            return match needed {
+                Some(needed) if needed > serving => {
+                    Some(format!("{who} will add droplets again{when}."))
+                }
+                Some(_) if serving >= other_minimum => None,
+                _ => Some(format!("{who} may add droplets again{when}.")),
+            };
+        }
+
+        let are_needed = needed.is_some_and(|needed| needed >= serving);
+        if are_needed || matches!(self.proposal.keep, Keep::Needless) {
+            return None;
+        }
+        let when =
+            if self.proposal.kept.is_some() && !is_paused { " after the hour" } else { when };
+        Some(format!("{who} will remove what is not needed{when}."))
+    }
+
+    fn keeping(&self) -> Option<Line<'static>> {
+        match &self.proposal.keep {
+            Keep::Needless => None,
+            Keep::Blocked(reason) => {
+                Some(format!("{reason}. To keep this number, {}.", self.way_to_limits()).into())
+            }
+            Keep::Possible(limits) => {
+                let key = self.context.first_key(KeyContext::Number, KeyAction::Keep);
+                if key.is_empty() {
+                    return Some(format!("To keep this number, {}.", self.way_to_limits()).into());
+                }
+                let mark = if self.proposal.kept.is_some() { "[x] " } else { "[ ] " };
+                let text = format!("Keep at least {} for an hour ({key})", limits.min);
+                Some(Line::from(vec![mark.bold(), text.into()]))
+            }
+        }
+    }
+
+    fn way_to_limits(&self) -> String {
+        match self.context.first_key(KeyContext::Number, KeyAction::Limits).as_str() {
+            "" => self.context.complete("run `dropscale limits`"),
+            key => format!("press {key}"),
+        }
+    }
+
+    pub fn lists_requests(&self) -> bool {
+        self.context.state.refusal() == Some(Refusal::DryRun) && self.proposal.plan().is_some()
+    }
+
+    fn requests(&self) -> Vec<Line<'static>> {
+        if !self.lists_requests() {
+            return Vec::new();
+        }
+        let limits = self.proposal.plan_of_limits();
+        let plans = self.proposal.plan().into_iter().chain(&limits);
+
+        let mut lines = vec!["These API requests would be sent:".bold().into()];
+        for request in plans.flat_map(|plan| &plan.requests) {
+            lines.extend(describe_request(request).lines().map(|line| Line::from(line.to_owned())));
+        }
+        lines
+    }
+}
+
+pub fn warning(text: String, context: &Context) -> Line<'static> {
+    Line::from(vec![Span::styled("! ", context.theme().warning), text.into()])
+}
+
+/// Returns the name of a clone, with its ID if another droplet has the same name.
+fn name(clone: &Member, members: &[Member]) -> String {
+    let droplet = &clone.droplet;
+    let namesakes = members.iter().filter(|member| member.droplet.name == droplet.name).count();
+    if namesakes > 1 {
+        format!("{} (id {})", droplet.name, droplet.id)
+    } else {
+        droplet.name.clone()
+    }
+}
