@@ -135,6 +135,27 @@ impl Policy {
         Self { min, max, schedule, ..self.clone() }
     }
 
+    /// Returns a schedule with the same effect that does not depend on `min` and `max`, so that it
+    /// stays true beside the limits in force.
+    pub(crate) fn explicit_schedule(&self) -> Schedule {
+        let mut schedule = self.schedule.clone();
+        let is_weekly =
+            |entry: &ScheduleEntry| matches!(entry.period, SchedulePeriod::Weekly { .. });
+        let has_only_dates =
+            !schedule.entries.is_empty() && !schedule.entries.iter().any(is_weekly);
+        if has_only_dates {
+            // A single weekly entry applies all week.
+            let period = SchedulePeriod::Weekly { days: vec![Weekday::Monday], time: Time::MIN };
+            schedule.entries.push(ScheduleEntry { period, min: None, max: None });
+        }
+
+        for entry in schedule.entries.iter_mut().filter(|entry| is_weekly(entry)) {
+            entry.min.get_or_insert(self.min);
+            entry.max.get_or_insert(self.max);
+        }
+        schedule
+    }
+
     /// Returns the limits that the configuration sets for this time.
     pub fn limits(&self, now: Timestamp) -> Limits {
         self.limits_at(now, None)

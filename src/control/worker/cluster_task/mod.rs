@@ -381,6 +381,8 @@ impl<'a> ClusterTask<'a> {
 
         self.state.observation = Some(Arc::clone(observation));
         self.state.policy = Arc::clone(&evaluation.policy);
+        // The interface also needs the limits that come next.
+        Arc::make_mut(&mut self.state.policy).schedule = controller.policy.explicit_schedule();
         self.state.decision = Some(Arc::clone(&evaluation.decision));
         self.state.findings = Arc::clone(&evaluation.findings);
 
