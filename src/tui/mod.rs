@@ -17,6 +17,7 @@ pub mod fixtures;
 mod format;
 mod frame;
 mod header;
+mod health;
 mod live;
 mod live_feed;
 mod log_feed;

@@ -7,6 +7,8 @@ use ratatui::style::{Style, Stylize};
 use ratatui::text::Span;
 
 use super::Theme;
+use super::autoscaling::Autoscaling;
+use super::health::{error_percent, is_backing_off, outdated_for, release_trouble};
 use super::view::Context;
 use crate::control::scaling::{Kind, Phase};
 use crate::control::worker::{ClusterState, ConnectionState};
@@ -80,17 +82,28 @@ impl Status {
             .iter()
             .filter(|member| member.health == Health::Unhealthy && member.is_in_rotation())
             .count();
-        let are_all_healthy = members.iter().all(|member| member.health == Health::Healthy);
+        let healthy = members.iter().filter(|member| member.health == Health::Healthy).count();
+        // In a configured cluster, the others may be starting or leaving.
+        let is_known_healthy = healthy == members.len() || (healthy > 0 && cluster.group.is_none());
 
         if errors > 0 {
             Self::new(Level::Error, plural(errors + warnings, "problem"))
+        } else if let Some(percent) = error_percent(cluster) {
+            let decimals = if percent < 1.0 { 2 } else { 0 };
+            Self::new(Level::Error, format!("{percent:.decimals$}% errors"))
+        } else if outdated_for(cluster, context.now).is_some() {
+            Self::new(Level::Warning, "outdated")
+        } else if let Some(trouble) = release_trouble(cluster) {
+            Self::new(Level::Warning, trouble)
         } else if unhealthy > 0 {
             Self::new(Level::Warning, format!("{unhealthy} unhealthy"))
         } else if lacks_droplets(cluster) {
             Self::new(Level::Warning, "too few droplets")
         } else if warnings > 0 {
             Self::new(Level::Warning, plural(warnings, "warning"))
-        } else if cluster.group.is_some() && !are_all_healthy {
+        } else if is_backing_off(cluster) {
+            Self::new(Level::Warning, "scaling failed")
+        } else if !is_known_healthy {
             Self::new(Level::Done, "running")
         } else {
             Self::new(Level::Done, "healthy")
@@ -148,7 +161,8 @@ fn lacks_droplets(cluster: &ClusterState) -> bool {
     if mistake(cluster).is_some() {
         return false;
     }
-    let is_stuck = !cluster.auto || decision.blocked_by.iter().any(Refusal::needs_attention);
+    let is_stuck = !Autoscaling::of(cluster).is_on()
+        || decision.blocked_by.iter().any(Refusal::needs_attention);
     decision.wanted == ScalingAction::Up && is_stuck && !cluster.is_operating()
 }
 

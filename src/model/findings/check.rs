@@ -14,7 +14,7 @@ use crate::model::release::Deployment;
 use crate::util::sort::Sort;
 
 /// Fewer server errors are no problem, whatever their share.
-const FEW_ERRORS: f64 = 10.0;
+pub(crate) const FEW_ERRORS: f64 = 10.0;
 
 /// Server errors are reported when this many samples in a row have too many.
 const LASTING_SAMPLES: usize = 3;

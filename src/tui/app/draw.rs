@@ -54,10 +54,12 @@ impl App {
         let last = self.pages.len() - 1;
         let location = self.location();
         let mut hints = self.page_hints();
+        let now = self.server_time();
         let Page { view, filter, .. } = &mut self.pages[last];
         let context = self.shared.context(filter);
 
         let latest = Context {
+            now,
             state: &self.latest,
             cluster: self.latest.cluster(context.settings.cluster),
             ..context

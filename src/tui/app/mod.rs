@@ -26,6 +26,7 @@ use super::Options;
 use super::command::CommandParser;
 use super::demo::Demo;
 use super::frame::Toast;
+use super::health::late_at;
 use super::live::Live;
 use super::live_feed::LiveRequest;
 use super::mouse::Pointer;
@@ -35,7 +36,7 @@ use super::view::{Context, Settings, Targets, Task, View};
 use crate::config::keymap::{KeyAction, PageName};
 use crate::control::scaling::Resize;
 use crate::control::worker::{AppState, ClusterState, Command, Reviews};
-use crate::model::cluster::DropletId;
+use crate::model::cluster::{DropletId, elapsed};
 
 /// What all views see.
 struct AppShared {
@@ -252,10 +253,20 @@ impl App {
 
     fn update_time(&mut self) {
         if !self.shared.is_paused {
-            let local = self.shared.options.clock.now();
-            self.shared.now =
-                local.checked_add(self.latest.clock_offset.unwrap_or_default()).unwrap_or(local);
+            self.shared.now = self.server_time();
         }
+    }
+
+    fn server_time(&self) -> Timestamp {
+        let local = self.shared.options.clock.now();
+        local.checked_add(self.latest.clock_offset.unwrap_or_default()).unwrap_or(local)
+    }
+
+    /// Returns the time until the header calls the data outdated, unless a refresh comes first.
+    fn time_until_late(&self) -> Option<Duration> {
+        let now = self.server_time();
+        let late_at = late_at(self.latest.cluster(self.shared.settings.cluster))?;
+        (late_at > now).then(|| elapsed(now, late_at))
     }
 
     /// Returns the longest time until something on the screen may change by itself.
@@ -265,7 +276,7 @@ impl App {
         let interval = Duration::from_secs(if is_counting { 1 } else { 5 });
         let toasts =
             self.toasts.iter().map(|toast| toast.until.saturating_duration_since(Instant::now()));
-        toasts.min().map_or(interval, |end| end.min(interval))
+        toasts.chain(self.time_until_late()).min().map_or(interval, |end| end.min(interval))
     }
 
     /// Returns what the event loop has to do.

@@ -67,7 +67,12 @@ impl ClusterTask<'_> {
         let now = Instant::now();
         let due = if self.must_refresh { now } else { self.retry_at.unwrap_or(regular) };
         self.next_refresh = due.max(now);
-        self.publish_next_refresh(self.next_refresh - now);
+
+        // The published time stays during a refresh, because it shows that the refresh hangs.
+        let is_refreshing = self.refresh_started > self.last_refresh;
+        if !is_refreshing {
+            self.publish_next_refresh(self.next_refresh - now);
+        }
     }
 
     fn next_regular_refresh(&self) -> Instant {

@@ -1,0 +1,55 @@
+//! Signs of trouble that are no finding yet. A finding sends alerts, so it waits until it is sure.
+//! The header must stop saying "healthy" before that.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::status::stale_for;
+use crate::control::worker::ClusterState;
+use crate::model::cluster::{ReleaseState, elapsed};
+use crate::model::findings::FEW_ERRORS;
+use crate::model::release::{NextStep, Waiting, next_step};
+
+/// A refresh that takes longer is late.
+const USUAL_REFRESH: Duration = Duration::from_secs(5);
+
+/// Returns the percentage of server errors in the newest sample, if it is too high.
+pub fn error_percent(cluster: &ClusterState) -> Option<f64> {
+    let newest = cluster.observation.as_ref()?.recent_responses(&cluster.spec.timing)?.last()?;
+    let percent = newest.error_share() * 100.0;
+    let is_too_high = percent > cluster.policy.warn_errors? && newest.server_errors >= FEW_ERRORS;
+    is_too_high.then_some(percent)
+}
+
+/// Says what is wrong with the running release.
+pub fn release_trouble(cluster: &ClusterState) -> Option<&'static str> {
+    let observation = cluster.observation.as_ref()?;
+    observation.releasing.as_ref()?;
+    if observation.release.as_ref()?.state == ReleaseState::Rejected {
+        return Some("rolling back");
+    }
+
+    let step = next_step(observation, &cluster.spec, &cluster.policy, None);
+    matches!(step, NextStep::Wait(Waiting::Doubt(_))).then_some("release in doubt")
+}
+
+/// Returns true while autoscaling waits after a failed operation of any machine.
+pub fn is_backing_off(cluster: &ClusterState) -> bool {
+    cluster.observation.as_ref().is_some_and(|seen| seen.backoff(&cluster.spec.timing).is_some())
+}
+
+/// Returns the time from which the next refresh is late. An API that stops answering only causes an
+/// error after several timeouts.
+pub fn late_at(cluster: &ClusterState) -> Option<Timestamp> {
+    let allowed = cluster.observation.as_ref()?.refresh_interval(USUAL_REFRESH);
+    cluster.next_refresh?.checked_add(allowed).ok()
+}
+
+/// Returns the age of the data if newer data should have arrived.
+pub fn outdated_for(cluster: &ClusterState, now: Timestamp) -> Option<Duration> {
+    // A watched group has no schedule of its own.
+    let Some(late_at) = late_at(cluster) else { return stale_for(cluster, now) };
+    let age = elapsed(cluster.observation.as_ref()?.at, now);
+    (now >= late_at).then_some(age)
+}
