@@ -6,15 +6,18 @@ use ratatui::layout::Rect;
 use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 
+use super::autoscaling::Autoscaling;
 use super::format::{age, fit, fit_name, monthly};
+use super::health::outdated_for;
 use super::live::Live;
 use super::status::{Status, stale_for};
 use super::tab::Tab;
 use super::view::{Context, Target};
 use super::widgets::live::live_status;
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::control::worker::ConnectionState;
+use crate::control::worker::{ClusterState, ConnectionState};
 use crate::model::cluster::GroupId;
+use crate::model::findings::Level;
 
 /// The columns of a name at most.
 const MAX_NAME: usize = 20;
@@ -39,14 +42,27 @@ enum TabForm {
     Hidden,
 }
 
-/// Draws the header. It always shows the latest state, even if the display is paused. Returns true
+/// How much is said about autoscaling.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ModeForm {
+    Full,
+    Short,
+    /// Without the machine or the end of the pause.
+    Bare,
+}
+
+/// Draws the header. It always shows the latest state, even if the display is frozen. Returns true
 /// if the tabs have their keys.
 pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context, location: &Location) -> bool {
     let is_narrow = area.width < NARROW;
     // Without room for both, the DEMO badge matters more than the name of the cluster.
     let demo_replaces_name = is_narrow && context.state.demo && context.cluster.group.is_none();
-    let cluster = describe_cluster(context, demo_replaces_name);
-    let mut mode = describe_mode(context, is_narrow);
+    let cluster = describe_cluster(context, is_narrow, demo_replaces_name);
+    let mut mode = describe_mode(context, if is_narrow { ModeForm::Short } else { ModeForm::Full });
+    let needed = cluster.width() + total_width(&tab_links(context, location, TabForm::Hidden));
+    if needed + mode.width() > area.width.into() {
+        mode = describe_mode(context, ModeForm::Bare);
+    }
 
     let room = usize::from(area.width).saturating_sub(cluster.width() + mode.width());
     let form = widest_form(context, location, room);
@@ -168,7 +184,7 @@ fn other_tab(context: &Context, tab: Tab, form: TabForm, gap: &str) -> Line<'sta
 }
 
 /// Returns the name of the cluster, its health, and why that may be outdated.
-fn describe_cluster(context: &Context, demo_replaces_name: bool) -> Line<'static> {
+fn describe_cluster(context: &Context, is_narrow: bool, demo_replaces_name: bool) -> Line<'static> {
     let theme = context.theme();
     let cluster = context.cluster;
     let usage = &context.state.usage;
@@ -186,7 +202,8 @@ fn describe_cluster(context: &Context, demo_replaces_name: bool) -> Line<'static
     };
 
     let mut spans = vec![name, " ".into(), Status::of_cluster(context).span(theme)];
-    if let Some(stale) = stale_for(cluster, context.now) {
+    spans.extend(describe_other_clusters(context, is_narrow));
+    if let Some(stale) = stale_for(cluster, context.now).or(outdated_for(cluster, context.now)) {
         spans.push(Span::styled(format!("  data from {} ago", age(stale)), theme.warning).bold());
     }
     let is_below_a_tenth = u64::from(usage.hour_left) * 10 < u64::from(usage.hour_limit);
@@ -196,57 +213,85 @@ fn describe_cluster(context: &Context, demo_replaces_name: bool) -> Line<'static
     spans.into()
 }
 
-fn badge(text: &'static str, style: Style) -> Span<'static> {
-    Span::styled(text, style).bold().reversed()
+/// Names the other clusters that have a serious problem.
+fn describe_other_clusters(context: &Context, is_narrow: bool) -> Option<Span<'static>> {
+    let mut texts = Vec::new();
+    for (index, cluster) in context.state.clusters.iter().enumerate() {
+        let shares_outage = is_disconnected(cluster) && is_disconnected(context.cluster);
+        if index == context.settings.cluster || shares_outage {
+            continue;
+        }
+        let status = Status::of_cluster(&Context { cluster, ..*context });
+        if status.level == Level::Error {
+            let name = fit(&cluster.spec.name, MAX_NAME);
+            texts.push(if is_narrow { name } else { format!("{name}: {}", status.text) });
+        }
+    }
+
+    let text = match &texts[..] {
+        [] => return None,
+        [text] => format!("  ✗ {text}"),
+        _ => format!("  ✗ {} other clusters", texts.len()),
+    };
+    Some(Span::styled(text, context.theme().error).bold())
+}
+
+fn is_disconnected(cluster: &ClusterState) -> bool {
+    matches!(cluster.connection, ConnectionState::Failing { .. })
+}
+
+fn badge(text: &str, style: Style) -> Span<'static> {
+    Span::styled(text.to_owned(), style).bold().reversed()
 }
 
 /// Returns whether the screen stands still, and whether the cluster scales.
-fn describe_mode(context: &Context, is_narrow: bool) -> Line<'static> {
+fn describe_mode(context: &Context, form: ModeForm) -> Line<'static> {
     let theme = context.theme();
     let mut spans = Vec::new();
     if context.is_paused {
         let is_replay = context.live.is_some_and(Live::is_recorded);
         spans.extend(live_status(context));
-        spans.push(badge(if is_replay { " REPLAY " } else { " PAUSED " }, theme.warning));
+        spans.push(badge(if is_replay { " REPLAY " } else { " FROZEN " }, theme.warning));
     }
-    spans.push(describe_autoscaling(context, is_narrow));
 
+    if context.cluster.group.is_none() {
+        if context.state.dry_run {
+            spans.push(badge(" DRY RUN ", theme.warning));
+        } else if context.state.read_only {
+            spans.push(badge(" READ-ONLY ", theme.warning));
+        }
+        spans.push(describe_autoscaling(context, form));
+        return spans.into();
+    }
+
+    spans.push(badge(" WATCHING ", theme.label));
     // The configured clusters go on scaling behind the page of a watched group.
-    if context.cluster.group.is_some()
-        && let Some(scaled) = context.state.clusters.iter().find(|cluster| cluster.auto)
-    {
+    let mut clusters = context.state.clusters.iter();
+    if let Some(scaled) = clusters.find(|cluster| Autoscaling::of(cluster) == Autoscaling::Here) {
         let name = fit(&scaled.spec.name, MAX_NAME);
         spans.push(Span::styled(format!(" {name} autoscales "), theme.ok));
     }
     spans.into()
 }
 
-fn describe_autoscaling(context: &Context, is_narrow: bool) -> Span<'static> {
+fn describe_autoscaling(context: &Context, form: ModeForm) -> Span<'static> {
     let theme = context.theme();
-    let cluster = context.cluster;
-    if cluster.group.is_some() {
-        return badge(" WATCHING ", theme.label);
+    let state = Autoscaling::of(context.cluster);
+    if matches!(state, Autoscaling::Off | Autoscaling::Unknown) {
+        return format!(" auto {}", state.describe(context)).into();
     }
-    if context.state.dry_run {
-        return badge(" DRY RUN ", theme.warning);
-    }
-    if context.state.read_only {
-        return badge(" READ-ONLY ", theme.warning);
-    }
-    if cluster.auto {
-        return match cluster.connection {
-            ConnectionState::Failing { .. } => badge(" AUTO WAITS ", theme.warning),
-            _ => badge(" AUTO ON ", theme.ok),
-        };
+    if state == Autoscaling::Here && is_disconnected(context.cluster) {
+        return badge(" AUTO WAITS ", theme.warning);
     }
 
-    match cluster.observation.as_ref().and_then(|seen| seen.scaled_by()) {
-        Some(scaler) => {
-            Span::styled(format!(" auto on ({})", fit(&scaler.host, MAX_NAME)), theme.ok)
-        }
-        None if is_narrow => " auto off".into(),
-        None => " auto off here".into(),
-    }
+    let subject = if form == ModeForm::Full || state.is_on() { "AUTO " } else { "" };
+    let has_detail = match form {
+        ModeForm::Full => true,
+        ModeForm::Short => state != Autoscaling::Here,
+        ModeForm::Bare => false,
+    };
+    let detail = if has_detail { state.detail(context) } else { String::new() };
+    badge(&format!(" {subject}{}{detail} ", state.word().to_uppercase()), state.style(theme))
 }
 
 /// Returns what is shown if there is room, the most important first.

@@ -8,6 +8,8 @@ pub(crate) enum KeyAction {
     /// Runs an operation, on the selected droplet if it is about one.
     Operate(KeyOperation),
     ToggleAuto,
+    /// Pauses or resumes autoscaling on every machine, in the dialog about it.
+    PauseAuto,
     /// Changes the limits for a while.
     Limits,
     /// Rolls back the last release.
@@ -26,6 +28,7 @@ pub(crate) enum KeyAction {
     PreviousTab,
     ShorterRange,
     LongerRange,
+    /// Freezes the display.
     Pause,
     Refresh,
     Copy,

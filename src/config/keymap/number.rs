@@ -11,7 +11,7 @@ impl Binding {
     }
 
     fn is_borrowed(&self) -> bool {
-        self.contexts.contains(&KeyContext::Dialog)
+        (self.contexts.contains(&KeyContext::Dialog) && self.action != KeyAction::PauseAuto)
             || matches!(
                 self.action,
                 KeyAction::Operate(KeyOperation::Up | KeyOperation::Down) | KeyAction::Limits

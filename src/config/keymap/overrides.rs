@@ -78,6 +78,7 @@ impl Keymap {
         apply_overrides(&mut bindings, overrides);
         restore_fixed_keys(&mut bindings);
         free_confirmation_keys(&mut bindings);
+        free_auto_keys(&mut bindings);
         let conflicts = remove_conflicts(&mut bindings);
         (Self::new(bindings), conflicts)
     }
@@ -125,6 +126,22 @@ fn free_confirmation_keys(bindings: &mut [Binding]) {
     }
 }
 
+/// Takes the user's keys for the dialog about autoscaling away from the default binding that pauses
+/// there. Holding such a key down would pause the cluster.
+fn free_auto_keys(bindings: &mut [Binding]) {
+    let opening_keys: Vec<Key> = bindings
+        .iter()
+        .filter(|binding| binding.action == KeyAction::ToggleAuto)
+        .flat_map(|binding| binding.keys.to_vec())
+        .collect();
+
+    for binding in bindings {
+        if binding.action == KeyAction::PauseAuto && !binding.is_custom {
+            binding.keys.to_mut().retain(|key| !opening_keys.contains(key));
+        }
+    }
+}
+
 fn remove_conflicts(bindings: &mut [Binding]) -> Vec<KeyConflict> {
     let mut conflicts = Vec::new();
     // From the end, so that the first of two custom bindings gets the key.
@@ -148,6 +165,12 @@ fn conflict(bindings: &[Binding], index: usize, key: Key) -> Option<ConflictReas
 
     if binding.action == KeyAction::Accept
         && let Some(other) = others_with_key.clone().find(|other| other.action.needs_confirmation())
+    {
+        return Some(ConflictReason::OpensConfirmationOf(other.name));
+    }
+    if binding.action == KeyAction::PauseAuto
+        && let Some(other) =
+            others_with_key.clone().find(|other| other.action == KeyAction::ToggleAuto)
     {
         return Some(ConflictReason::OpensConfirmationOf(other.name));
     }

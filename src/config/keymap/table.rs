@@ -148,7 +148,7 @@ pub(super) const BINDINGS: &[Binding] = &[
         SCALING,
         "Reboot the droplet by cutting its power",
     ),
-    bind("auto", KeyAction::ToggleAuto, &[ch('a')], SCALING, "Turn autoscaling on or off"),
+    bind("auto", KeyAction::ToggleAuto, &[ch('a')], SCALING, "Start, stop or pause autoscaling"),
     bind(
         "limits",
         KeyAction::Limits,
@@ -187,7 +187,7 @@ pub(super) const BINDINGS: &[Binding] = &[
     ),
     bind("shorter", KeyAction::ShorterRange, &[ch('[')], VIEW, "Show a shorter period"),
     bind("longer", KeyAction::LongerRange, &[ch(']')], VIEW, "Show a longer period"),
-    bind("pause", KeyAction::Pause, &[ch(' ')], VIEW, "Pause the display"),
+    bind("pause", KeyAction::Pause, &[ch(' ')], VIEW, "Freeze the display"),
     bind("ssh", KeyAction::Ssh, &[ch('S')], DATA, "Open an SSH session to the droplet"),
     bind("log_errors", KeyAction::OnlyErrors, &[ch('E')], DATA, "Show only the errors in the logs"),
     bind("log_droplet", KeyAction::LogDroplet, &[ch('O')], DATA, "Show the logs of one droplet"),
@@ -271,6 +271,13 @@ pub(super) const BINDINGS: &[Binding] = &[
     bind("suspend", KeyAction::Suspend, &[ctrl('z')], ALWAYS, "Suspend; `fg` resumes"),
     bind("redraw", KeyAction::Redraw, &[ctrl('l')], ALWAYS, "Redraw the screen"),
     bind("yes", KeyAction::Accept, &[ch('y')], CONFIRMATION, "Confirm"),
+    bind(
+        "pause_auto",
+        KeyAction::PauseAuto,
+        &[ch('p')],
+        CONFIRMATION,
+        "Pause or resume autoscaling",
+    ),
     bind("close", KeyAction::Back, &[ch('n'), ch('q'), ch('?')], CLOSE, "Cancel or close"),
     bind(
         "other_button",

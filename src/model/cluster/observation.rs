@@ -355,16 +355,7 @@ impl Observation {
 
     /// The machine that scales the cluster: of several, the one that was seen last.
     pub fn scaled_by(&self) -> Option<&Presence> {
-        // Only a machine's newest tag counts, because it can stop without deleting the previous
-        // one.
-        let mut hosts = BTreeSet::new();
-        for presence in self.presences.iter().rev() {
-            let is_newest_of_host = hosts.insert(&presence.host);
-            if is_newest_of_host && presence.is_alive(self.at) {
-                return Some(presence);
-            }
-        }
-        None
+        Presence::last_alive(self.presences.iter(), self.at)
     }
 
     /// The locks that have not expired, oldest first.

@@ -109,7 +109,7 @@ impl App {
     pub(super) fn unpause(&mut self) {
         if self.shared.is_paused {
             self.set_paused(false);
-            self.toast(Level::Info, "The display is no longer paused");
+            self.toast(Level::Info, "The display is no longer frozen");
         }
     }
 

@@ -46,8 +46,6 @@ pub enum Question {
     Operate(Change),
     /// Run it although it interrupts jobs? This follows the first question.
     InterruptJobs(Change),
-    /// Turn autoscaling on?
-    Auto,
     /// Quit, although something stops with the program?
     Quit,
 }
@@ -158,7 +156,7 @@ impl Confirm {
         let mut dialog = match &self.question {
             Question::Operate(change) => explain_operation(context, change),
             Question::InterruptJobs(change) => interrupt_jobs(context, change),
-            Question::Auto => turn_on_auto(context),
+
             Question::Quit => return quit(context),
         };
 
@@ -419,32 +417,6 @@ fn interrupt_jobs(context: &Context, change: &Change) -> Dialog {
 
     let effect = ConfirmedEffect { next: None, ..dialog.effect };
     Dialog { title: title.to_owned(), button: Some("interrupt jobs"), effect, ..dialog }
-}
-
-fn turn_on_auto(context: &Context) -> Dialog {
-    let policy = &context.cluster.policy;
-    let text = format!(
-        "Adds and removes droplets without asking, between {} and {}, until you turn it off or \
-         quit dropscale.",
-        policy.min,
-        plural(policy.max, "droplet"),
-    );
-    let mut warnings = Vec::new();
-    if let Some(decision) = &context.cluster.decision
-        && decision.action != ScalingAction::NoChange
-    {
-        warnings.push(format!("It starts immediately: {decision}"));
-    }
-
-    let command = Command::Auto { cluster: context.settings.cluster, on: true };
-    Dialog {
-        title: "Turn autoscaling on?".to_owned(),
-        text,
-        warnings,
-        button: Some("turn on"),
-        effect: ConfirmedEffect { tasks: vec![Task::Send(command)], ..ConfirmedEffect::default() },
-        ..Dialog::default()
-    }
 }
 
 /// Says which confirmed change quitting would drop.

@@ -1,5 +1,6 @@
 //! What is shown in front of a page, one file each.
 
+mod auto;
 mod choices;
 mod confirm;
 mod event;
@@ -13,6 +14,7 @@ mod palette;
 mod release;
 mod resize;
 
+pub use auto::{auto_hint, toggle_auto};
 pub use choices::{choose_columns, choose_copy, choose_export, choose_sorting};
 pub use confirm::{Confirm, Question, confirm};
 pub use event::EventDetails;

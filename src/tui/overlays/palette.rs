@@ -1,16 +1,21 @@
 //! The palette: every action by its name or its words, and the commands of the shell with their
 //! arguments.
 
+use super::auto::{AutoDialog, stops_without_asking};
 use super::choices::sortable;
 use super::confirm::confirm_change;
 use super::list::Typed;
 use super::{List, ListEntry, ResizeDialog};
 use crate::config::keymap::{Binding, KeyAction, KeyContext};
 use crate::control::scaling::{Change, Selection};
+use crate::control::worker::Command;
 use crate::model::cluster::{DropletId, elapsed, format_duration, plural};
+use crate::tui::autoscaling::other_scaler;
 use crate::tui::command::{CommandError, Request, open_ssh};
 use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Effect, LogScope, Settings};
+
+const TURN_OFF: &str = "Turn autoscaling off here";
 
 /// Returns true for actions that can be used here.
 pub fn is_available(binding: &Binding, context: &Context) -> bool {
@@ -26,8 +31,8 @@ pub fn palette(context: &Context) -> List {
     for binding in keymap.listed_bindings().iter().filter(|binding| is_command(binding, context)) {
         let action = binding.action;
         let detail = format!("{}  {}", binding.name, keymap.format_keys(binding));
-        entries
-            .push(ListEntry::new(binding.description, detail, move || vec![Effect::Press(action)]));
+        let label = describe_binding(binding, context);
+        entries.push(ListEntry::new(label, detail, move || vec![Effect::Press(action)]));
     }
     for (name, range) in Settings::RANGES {
         let label = format!("Show the last {name}");
@@ -48,6 +53,14 @@ pub fn palette(context: &Context) -> List {
     List::new("Commands", entries).with_filter().with_parser(parse_typed)
 }
 
+/// An entry that acts without asking must not be found by the words for its opposite.
+fn describe_binding(binding: &Binding, context: &Context) -> &'static str {
+    if binding.action == KeyAction::ToggleAuto && stops_without_asking(context.cluster) {
+        return TURN_OFF;
+    }
+    binding.description
+}
+
 fn is_command(binding: &Binding, context: &Context) -> bool {
     is_available(binding, context)
         && !binding.action.is_navigation()
@@ -55,6 +68,10 @@ fn is_command(binding: &Binding, context: &Context) -> bool {
 }
 
 fn parse_typed(line: &str, context: &Context) -> Typed {
+    if let Some(entry) = auto_entry(line, context) {
+        return Typed::Command(entry);
+    }
+
     match (context.parse_command)(line, context) {
         Ok(request) => match request_entry(request, line, context) {
             Some(entry) => Typed::Command(entry),
@@ -79,6 +96,44 @@ fn request_entry(request: Request, line: &str, context: &Context) -> Option<List
             Some(question_entry(describe(&change, context), move || confirm_change(change.clone())))
         }
     }
+}
+
+/// Returns the entry for `auto on` or `auto off`, which the shell does not have.
+fn auto_entry(line: &str, context: &Context) -> Option<ListEntry> {
+    if context.cluster.group.is_some() {
+        return None;
+    }
+
+    let line = line.to_lowercase();
+    let words: Vec<&str> = line.split_whitespace().collect();
+    match words[..] {
+        ["auto", "on"] => Some(ListEntry::new("Turn autoscaling on here", "asks first", || {
+            let turns_on = true;
+            vec![Effect::Unpause, Effect::overlay(AutoDialog::new(turns_on))]
+        })),
+        ["auto", "off"] => Some(auto_off_entry(context)),
+        _ => None,
+    }
+}
+
+fn auto_off_entry(context: &Context) -> ListEntry {
+    let cluster = context.settings.cluster;
+    let is_on_here = context.cluster.auto;
+    let is_on_elsewhere = other_scaler(context.cluster).is_some();
+    ListEntry::new("Turn autoscaling off", "", move || {
+        let mut effects = vec![Effect::Unpause];
+        if is_on_here {
+            effects.push(Command::Auto { cluster, on: false }.into());
+        }
+        if is_on_elsewhere {
+            // Only a pause stops another machine.
+            let turns_on = false;
+            effects.push(Effect::overlay(AutoDialog::new(turns_on)));
+        } else if !is_on_here {
+            effects.push(Effect::info("Autoscaling is already off"));
+        }
+        effects
+    })
 }
 
 fn key_entry(action: KeyAction, line: &str, context: &Context) -> Option<ListEntry> {

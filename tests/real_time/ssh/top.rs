@@ -171,7 +171,7 @@ fn in_a_terminal_top_opens_the_page_and_does_not_scale() {
     fleet.write("config.toml", &format!("{config}\nauto = true"));
     let mut pty = fleet.in_terminal(&["top"]);
     pty.expect("CPU EACH");
-    pty.expect("auto off here");
+    pty.expect("auto off");
     pty.keys("q");
     assert_eq!(pty.wait_for_end(), 0);
 }

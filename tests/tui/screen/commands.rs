@@ -148,11 +148,11 @@ fn pause_stops_the_display_and_offers_to_pause_autoscaling() {
     let mut screen = typed(Fixture::new(4), "pause");
     screen.expect("Pause autoscaling on every machine for 1h");
     screen.press(KeyCode::Enter);
-    screen.expect("PAUSED");
+    screen.expect("FROZEN");
     screen.keys(":pause");
     screen.press(KeyCode::Down);
     screen.press(KeyCode::Enter);
-    screen.expect_absent("PAUSED");
+    screen.expect_absent("FROZEN");
     let until = fixtures::now() + SignedDuration::from_hours(1);
     assert_eq!(screen.keys("y"), [super::run(Change::Pause(Some(Pause { until })))]);
 }

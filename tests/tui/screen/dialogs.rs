@@ -176,11 +176,11 @@ fn nothing_is_confirmed_on_a_screen_that_is_too_small_to_read_it() {
 fn a_paused_display_continues_before_anything_is_changed() {
     let mut screen = Screen::new(Fixture::new(3));
     screen.keys(" ");
-    screen.expect("PAUSED");
+    screen.expect("FROZEN");
     screen.update(|state| state.clusters[0] = Fixture::new(5).build().clusters.remove(0));
     screen.expect_absent("web004");
     screen.keys("u");
-    screen.expect_absent("PAUSED");
+    screen.expect_absent("FROZEN");
     screen.expect("Add clone web005");
 }
 

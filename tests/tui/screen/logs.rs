@@ -74,7 +74,7 @@ fn a_paused_page_stands_still_and_only_the_newest_lines_are_kept() {
     let mut screen = page();
     screen.keys(" k");
     add_lines(&mut screen, 100..30_000);
-    screen.expect("paused, ≥20000 new lines");
+    screen.expect("frozen, ≥20000 new lines");
     assert!(
         matches!(&screen.keys("y")[..], [Task::Copy(text)] if text.ends_with("web002 Order 98."))
     );

@@ -177,12 +177,12 @@ fn the_status_of_a_droplet_names_its_stage() {
 #[test]
 fn an_operation_of_another_machine_appears_with_its_name_and_steps() {
     let mut screen = Screen::new(Fixture::new(4).manual());
-    screen.expect("auto off here");
+    screen.expect("auto off");
     screen.update_observation(|observation| {
         observation.presences =
             vec![Presence::new(observation.at, true, (1, 5), "bastion-2.example.com")];
     });
-    screen.expect("auto on (bastion-2)");
+    screen.expect("AUTO ON (bastion-2)");
     screen.expect("bastion-2 scales this cluster");
     let at = fixtures::now() - SignedDuration::from_secs(50);
     let lock = Lock::new(at, Nonce::new(7)).with_host("bastion.example.com");

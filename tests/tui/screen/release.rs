@@ -71,6 +71,12 @@ fn versions_are_shown_while_they_differ() {
     });
     screen.expect("VERSION");
     screen.expect("Releasing web-next");
+    for line in [":auto on", ":pause 2h"] {
+        screen.keys(line);
+        screen.press(KeyCode::Enter);
+        screen.expect("A pause also holds the running release and its rollback");
+        screen.press(KeyCode::Esc);
+    }
     screen.keys(":deploy web-next --renew");
     screen.press(KeyCode::Enter);
     screen.expect("Renew the clones when it has ended");

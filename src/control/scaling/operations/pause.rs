@@ -35,13 +35,22 @@ pub fn plan(pause: Option<Pause>, context: &PlanContext<'_>) -> Result<Plan, Ref
         requests.push(ApiRequest::delete_tag(&tag));
     }
 
+    let mut warnings = Vec::new();
+    if pause.is_some() && observation.releasing.is_some() {
+        warnings.push(
+            "a pause also holds the running release and its rollback, so a failing \
+             version keeps serving"
+                .to_owned(),
+        );
+    }
+
     let clones = base.into_iter().map(PlannedDroplet::new).collect();
     Ok(Plan {
         change: Change::Pause(pause),
         text: describe(pause, context),
         droplets: PlannedDroplets::Existing { clones },
         count_after: context.count_staying(),
-        warnings: Vec::new(),
+        warnings,
         requests,
         limit: None,
     })

@@ -18,7 +18,7 @@ const SECTIONS: [Section; 6] = [
         &[
             (&[KeyAction::Operate(KeyOperation::Up)], "Add a droplet"),
             (&[KeyAction::Operate(KeyOperation::Down)], "Remove one"),
-            (&[KeyAction::ToggleAuto], "Autoscaling on, off"),
+            (&[KeyAction::ToggleAuto], "Auto on, off, pause"),
             (&[KeyAction::Limits], "Limits for a while"),
         ],
     ),
@@ -71,7 +71,7 @@ const SECTIONS: [Section; 6] = [
         "dropscale",
         &[
             (&[KeyAction::Palette], "Command"),
-            (&[KeyAction::Pause], "Pause the display"),
+            (&[KeyAction::Pause], "Freeze the display"),
             (&[KeyAction::Refresh], "Refresh"),
             (&[KeyAction::Quit], "Quit"),
         ],

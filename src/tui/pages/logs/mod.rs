@@ -221,7 +221,7 @@ impl LogsPage {
 
         if self.selection.is_some() && gets_new_lines {
             let sign = if waiting == MAX_LINES { "≥" } else { "" };
-            Span::styled(format!(" paused, {sign}{}", plural(waiting, "new line")), theme.warning)
+            Span::styled(format!(" frozen, {sign}{}", plural(waiting, "new line")), theme.warning)
         } else if let Some(pending @ 1..) = self.pending {
             Span::styled(format!(" waiting for {}", plural(pending, "droplet")), theme.label)
         } else if let Some(at) = self.scope.moment {
@@ -296,7 +296,7 @@ impl View for LogsPage {
         let follow = match (self.scope.moment, &self.selection) {
             (Some(_), _) => (KeyAction::Last, "follow"),
             (None, Some(_)) => (KeyAction::Pause, "follow"),
-            (None, None) => (KeyAction::Pause, "pause"),
+            (None, None) => (KeyAction::Pause, "freeze"),
         };
         vec![
             (KeyAction::Filter, "filter"),

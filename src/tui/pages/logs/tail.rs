@@ -48,7 +48,7 @@ impl LogTail {
     pub fn draw(&self, frame: &mut Frame, area: Rect, context: &Context) {
         let theme = context.theme();
         let until = if context.is_paused { context.live.and_then(Live::moment) } else { None };
-        let status = if until.is_some() { "paused" } else { "following" };
+        let status = if until.is_some() { "frozen" } else { "following" };
         let block = panel(theme, "Logs".bold()).title(note(Span::styled(status, theme.label)));
 
         let inner = block.inner(area);

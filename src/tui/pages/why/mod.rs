@@ -19,6 +19,7 @@ use crate::control::worker::{Event, EventKind};
 use crate::model::cluster::plural;
 use crate::model::policy::{Decision, Reason, Rule, ScalingAction};
 use crate::tui::export::Records;
+use crate::tui::overlays::auto_hint;
 use crate::tui::status::{connection_problem, problems};
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{
@@ -210,7 +211,7 @@ impl View for WhyPage {
     fn hints(&self, context: &Context) -> Vec<Hint> {
         vec![
             (KeyAction::Limits, "limits"),
-            (KeyAction::ToggleAuto, if context.cluster.auto { "stop auto" } else { "start auto" }),
+            auto_hint(context.cluster),
             (KeyAction::Down, "scroll"),
             (KeyAction::Left, "cursor"),
             (KeyAction::ShorterRange, ""),

@@ -44,7 +44,7 @@ fn a_clone_is_added_and_removed() {
     // Autoscaling could change the cluster before the confirmation, which then has to be read
     // again.
     pty.keys("a");
-    pty.expect("auto off here");
+    pty.expect("auto off");
     pty.keys("u");
     pty.expect("Add (y)");
     pty.keys("y");

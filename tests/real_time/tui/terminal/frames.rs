@@ -42,7 +42,7 @@ fn a_paused_display_writes_nothing() {
     // Confirmations always show the current state.
     pty.keys("u");
     pty.expect("Cancel");
-    assert!(!pty.text().contains("PAUSED"));
+    assert!(!pty.text().contains("FROZEN"));
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn a_paused_display_reports_an_outage() {
     let bytes = pty.bytes();
     pty.keys("r");
     pty.expect("API failing");
-    assert!(pty.text().contains("PAUSED"), "{}", pty.text());
+    assert!(pty.text().contains("FROZEN"), "{}", pty.text());
     assert!(!pty.text().contains("Next attempt"), "the page is paused: {}", pty.text());
     assert!(
         pty.bytes() < bytes + 600,
@@ -62,12 +62,12 @@ fn a_paused_display_reports_an_outage() {
     );
     pty.keys(" ");
     pty.expect("Next attempt");
-    assert!(!pty.text().contains("PAUSED"), "{}", pty.text());
+    assert!(!pty.text().contains("FROZEN"), "{}", pty.text());
 }
 
 fn pause(pty: &mut Pty) {
     pty.keys(" ");
-    pty.expect("PAUSED");
+    pty.expect("FROZEN");
     pty.repaint();
 }
 

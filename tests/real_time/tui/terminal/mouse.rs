@@ -192,13 +192,13 @@ fn a_click_on_a_paused_display_selects_a_row() {
     let mut pty = Pty::start(command(Role::Drifting, &journal), (120, 36));
     pty.expect_drawn();
     pty.keys(" ");
-    pty.expect("PAUSED");
+    pty.expect("FROZEN");
     pty.click("web002");
     pty.repaint();
-    pty.expect("PAUSED");
+    pty.expect("FROZEN");
     pty.click("u scale up");
     pty.expect("[ Cancel ]");
-    assert!(!pty.text().contains("PAUSED"), "{}", pty.text());
+    assert!(!pty.text().contains("FROZEN"), "{}", pty.text());
     pty.click("[ Cancel ]");
     pty.wait_for("the confirmation to close", |pty| !pty.text().contains("Cancel"));
     assert!(lines(&journal).iter().all(|line| line == "tick"));

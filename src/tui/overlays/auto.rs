@@ -1,0 +1,394 @@
+//! The dialog about autoscaling. It says who scales the cluster, turns autoscaling on or off here,
+//! and pauses or resumes it on every machine. Like any confirmation, it only does what was drawn.
+
+use std::time::{Duration, Instant};
+
+use ratatui::Frame;
+use ratatui::layout::{Constraint, Layout, Rect};
+use ratatui::style::Stylize;
+use ratatui::text::{Line, Span};
+use ratatui::widgets::Padding;
+
+use super::confirm::{FRAME_COLUMNS, FRAME_ROWS, TIME_TO_READ, WIDTH};
+use crate::config::keymap::{KeyAction, KeyContext};
+use crate::control::scaling::{Change, Operation};
+use crate::control::worker::{ClusterState, Command, ConnectionState};
+use crate::model::cluster::{Pause, Presence, elapsed, format_duration, plural};
+use crate::model::policy::{ScalingAction, ScalingMode};
+use crate::tui::autoscaling::{Autoscaling, format_end, other_scaler};
+use crate::tui::format::age;
+use crate::tui::view::{Context, Effect, Hint, Target, View};
+use crate::tui::widgets::{boxed_panel, overlay_area, scrollbar, scrolled_text, wrap};
+use crate::util::text::capitalize;
+
+const PAUSES: [Duration; 4] = [
+    Duration::from_secs(30 * 60),
+    Duration::from_secs(3600),
+    Duration::from_secs(4 * 3600),
+    Duration::from_secs(24 * 3600),
+];
+const USUAL_PAUSE: usize = 1;
+
+/// Returns what the key for autoscaling does.
+pub fn toggle_auto(context: &Context) -> Vec<Effect> {
+    if stops_without_asking(context.cluster) {
+        return vec![Command::Auto { cluster: context.settings.cluster, on: false }.into()];
+    }
+    vec![Effect::overlay(AutoDialog::new(!context.cluster.auto))]
+}
+
+/// Returns the footer's words for that key.
+pub fn auto_hint(cluster: &ClusterState) -> Hint {
+    let label = match Autoscaling::of(cluster) {
+        Autoscaling::Paused { .. } => "resume auto",
+        _ if other_scaler(cluster).is_some() => "pause auto",
+        _ if cluster.auto => "stop auto",
+        _ => "start auto",
+    };
+    (KeyAction::ToggleAuto, label)
+}
+
+/// Returns true if turning autoscaling off here is all that the key can mean.
+pub fn stops_without_asking(cluster: &ClusterState) -> bool {
+    let is_paused = matches!(Autoscaling::of(cluster), Autoscaling::Paused { .. });
+    cluster.auto && !is_paused && other_scaler(cluster).is_none()
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Choice {
+    Pause,
+    Resume,
+    TurnOn,
+    TurnOff,
+}
+
+impl Choice {
+    fn action(self) -> KeyAction {
+        match self {
+            Self::Pause | Self::Resume => KeyAction::PauseAuto,
+            Self::TurnOn | Self::TurnOff => KeyAction::Accept,
+        }
+    }
+
+    fn label(self) -> &'static str {
+        match self {
+            Self::Pause => "pause",
+            Self::Resume => "resume",
+            Self::TurnOn => "start here",
+            Self::TurnOff => "stop here",
+        }
+    }
+}
+
+pub struct AutoDialog {
+    /// Whether confirming turns autoscaling on here, or off. It never becomes the opposite.
+    turns_on: bool,
+    /// An index into [`PAUSES`].
+    pause: usize,
+    /// The selected button, unless that is "Cancel".
+    selected: Option<Choice>,
+    scroll: u16,
+    drawn: Option<Vec<Choice>>,
+    changed_at: Option<Instant>,
+}
+
+impl AutoDialog {
+    pub fn new(turns_on: bool) -> Self {
+        Self {
+            turns_on,
+            pause: USUAL_PAUSE,
+            selected: None,
+            scroll: 0,
+            drawn: None,
+            changed_at: None,
+        }
+    }
+
+    /// Returns what is offered, in the order of the buttons.
+    fn choices(&self, context: &Context) -> Vec<Choice> {
+        let mut choices = Vec::new();
+        if context.state.refusal().is_some() {
+            return choices;
+        }
+        if context.cluster.auto != self.turns_on {
+            choices.push(if self.turns_on { Choice::TurnOn } else { Choice::TurnOff });
+        }
+
+        let state = Autoscaling::of(context.cluster);
+        if matches!(state, Autoscaling::Paused { .. }) {
+            choices.push(Choice::Resume);
+        } else if state.is_on() {
+            choices.push(Choice::Pause);
+        }
+        choices
+    }
+
+    fn drawn_choices(&self) -> &[Choice] {
+        self.drawn.as_deref().unwrap_or_default()
+    }
+
+    fn pause(&self, context: &Context) -> Pause {
+        Pause { until: context.now.checked_add(PAUSES[self.pause]).unwrap_or(context.now) }
+    }
+
+    /// Does what the button of this key says, unless the user cannot have read it.
+    fn press(&self, action: KeyAction, context: &Context) -> Vec<Effect> {
+        let choices = self.choices(context);
+        let had_time_to_read = self.changed_at.is_none_or(|at| at.elapsed() > TIME_TO_READ);
+        if choices != self.drawn_choices() || !had_time_to_read {
+            return Vec::new();
+        }
+        let Some(choice) = choices.into_iter().find(|choice| choice.action() == action) else {
+            return Vec::new();
+        };
+
+        let cluster = context.settings.cluster;
+        let run =
+            |pause| Command::Run { cluster, operation: Operation::requested(Change::Pause(pause)) };
+        let command = match choice {
+            Choice::Pause => run(Some(self.pause(context))),
+            Choice::Resume => run(None),
+            Choice::TurnOn | Choice::TurnOff => Command::Auto { cluster, on: self.turns_on },
+        };
+        vec![Effect::Close, command.into()]
+    }
+
+    fn select_next_button(&mut self) {
+        let choices = self.drawn_choices();
+        let current = choices.iter().position(|choice| Some(*choice) == self.selected);
+        self.selected = choices.get(current.map_or(0, |index| index + 1)).copied();
+    }
+
+    fn lines(&self, context: &Context) -> Vec<Line<'static>> {
+        let mut lines = describe_state(context);
+        if let Some(refusal) = context.state.refusal() {
+            lines.extend([Line::default(), warning(&refusal.to_string(), context)]);
+        }
+        if matches!(context.cluster.connection, ConnectionState::Failing { .. }) {
+            lines.push(warning("the API is failing, so this may be outdated", context));
+        }
+
+        // What changes the whole cluster comes first.
+        for choice in self.drawn_choices().iter().rev() {
+            lines.push(Line::default());
+            match choice {
+                Choice::Pause => lines.extend(self.explain_pause(context)),
+                Choice::Resume => lines.push(explain(*choice, "Ends the pause on every machine.")),
+                Choice::TurnOn => lines.extend(explain_start(context)),
+                Choice::TurnOff => {
+                    lines.push(explain(*choice, "Turns autoscaling off only in this terminal."));
+                }
+            }
+        }
+        lines
+    }
+
+    fn explain_pause(&self, context: &Context) -> Vec<Line<'static>> {
+        let theme = context.theme();
+        let mut durations = Line::from(heading("pause for"));
+        for (index, duration) in PAUSES.into_iter().enumerate() {
+            let text = format_duration(duration);
+            if index == self.pause {
+                durations.push_span(Span::styled(format!("[{text}]"), theme.selected).bold());
+            } else {
+                durations.push_span(format!(" {text} "));
+            }
+        }
+        let pause = self.pause(context);
+        durations
+            .push_span(format!("  until {}, on every machine", format_end(pause.until, context)));
+
+        let mut lines = vec![durations];
+        match context.cluster.plan_change(&Change::Pause(Some(pause))) {
+            Some(Ok(plan)) => lines.extend(plan.warnings.iter().map(|text| warning(text, context))),
+            Some(Err(refusal)) => lines.push(warning(&context.cluster.explain(&refusal), context)),
+            None => {}
+        }
+        let remark = "You can still scale by hand. A running operation finishes.";
+        lines.push(Line::from(vec![heading(""), Span::styled(remark, theme.label)]));
+        lines
+    }
+
+    fn draw_buttons(&self, frame: &mut Frame, area: Rect, context: &Context) {
+        let mut right = area.right();
+        for choice in self.drawn_choices().iter().rev().copied().map(Some).chain([None]) {
+            let label = self.button_label(choice, context);
+            // Brackets show the selected button where colours cannot.
+            let span = if choice == self.selected {
+                Span::styled(format!("[ {label} ]"), context.theme().selected).bold()
+            } else {
+                format!("  {label}  ").bold()
+            };
+
+            let width = u16::try_from(span.width()).unwrap_or(0).min(right - area.x);
+            let place = Rect { x: right - width, width, ..area };
+            frame.render_widget(span, place);
+            context.target(place, Target::Press(choice.map_or(KeyAction::Back, Choice::action)));
+            right = place.x;
+        }
+    }
+
+    fn button_label(&self, choice: Option<Choice>, context: &Context) -> String {
+        let Some(choice) = choice else { return capitalize(self.way_out()) };
+        let label = capitalize(choice.label());
+        let key = context.first_key(KeyContext::Dialog, choice.action());
+        if key.is_empty() { label } else { format!("{label} ({key})") }
+    }
+
+    fn way_out(&self) -> &'static str {
+        if self.drawn_choices().is_empty() { "close" } else { "cancel" }
+    }
+}
+
+impl View for AutoDialog {
+    fn key_context(&self) -> KeyContext {
+        KeyContext::Dialog
+    }
+
+    fn hints(&self, _context: &Context) -> Vec<Hint> {
+        let mut hints = Vec::new();
+        for choice in self.drawn_choices().iter().rev() {
+            hints.push((choice.action(), choice.label()));
+            if *choice == Choice::Pause {
+                hints.extend([(KeyAction::Up, "longer"), (KeyAction::Down, "shorter")]);
+            }
+        }
+        hints.push((KeyAction::Back, self.way_out()));
+        hints
+    }
+
+    fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
+        let offers_pause = self.drawn_choices().contains(&Choice::Pause);
+        match action {
+            KeyAction::Accept | KeyAction::PauseAuto => return Some(self.press(action, context)),
+            KeyAction::Open => {
+                let button = self.selected.map_or(KeyAction::Back, Choice::action);
+                return Some(vec![Effect::Press(button)]);
+            }
+            KeyAction::SwitchButton => self.select_next_button(),
+            KeyAction::Up if offers_pause => self.pause = (self.pause + 1).min(PAUSES.len() - 1),
+            KeyAction::Down if offers_pause => self.pause = self.pause.saturating_sub(1),
+            KeyAction::Up | KeyAction::PageUp => self.scroll = self.scroll.saturating_sub(1),
+            KeyAction::Down | KeyAction::PageDown => self.scroll = self.scroll.saturating_add(1),
+            _ => return None,
+        }
+        Some(Vec::new())
+    }
+
+    fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
+        let choices = self.choices(context);
+        // A button that disappears cannot be pressed by mistake, but a new one can.
+        if let Some(drawn) = &self.drawn
+            && *drawn != choices
+        {
+            if choices.iter().any(|choice| !drawn.contains(choice)) {
+                self.changed_at = Some(Instant::now());
+            }
+            self.selected = None;
+        }
+        self.drawn = Some(choices);
+
+        let lines = self.lines(context);
+        let width = WIDTH.min(area.width.saturating_sub(2));
+        let text_width = width.saturating_sub(FRAME_COLUMNS);
+        let rows: usize = lines.iter().map(|line| wrap(line, text_width).len()).sum();
+        let height = u16::try_from(rows + FRAME_ROWS).unwrap_or(u16::MAX).min(area.height);
+
+        let theme = context.theme();
+        let area = overlay_area(frame, context, area, (width, height));
+        let title = format!("Autoscaling of {}", context.cluster.spec.name);
+        let block = boxed_panel(theme, title.bold()).padding(Padding::new(1, 1, 1, 0));
+        let inner = block.inner(area);
+        frame.render_widget(block, area);
+
+        let [text, _, buttons] =
+            Layout::vertical([Constraint::Fill(1), Constraint::Length(1), Constraint::Length(1)])
+                .areas(inner);
+        let total = scrolled_text(frame, text, &lines, &mut self.scroll);
+        scrollbar(frame, theme, text, self.scroll.into(), text.height.into(), total);
+        self.draw_buttons(frame, buttons, context);
+    }
+}
+
+fn describe_state(context: &Context) -> Vec<Line<'static>> {
+    let theme = context.theme();
+    let state = Autoscaling::of(context.cluster);
+    let text = match state {
+        Autoscaling::Here | Autoscaling::Elsewhere(_) => {
+            format!("This cluster is scaled by {}.", scalers(context.cluster))
+        }
+        Autoscaling::Paused { until } => format!(
+            "Until {}. Then it is scaled by {}.",
+            format_end(until, context),
+            scalers(context.cluster)
+        ),
+        Autoscaling::Advising => "This terminal only recommends changes.".to_owned(),
+        Autoscaling::Off => "No machine scales this cluster.".to_owned(),
+        Autoscaling::Unknown => "The cluster has not been read yet.".to_owned(),
+    };
+    let symbol = if state.is_on() { "●" } else { "○" };
+    let title = heading(&format!("{symbol} {}", capitalize(state.word())));
+    let mut lines = vec![Line::from(vec![title.patch_style(state.style(theme)), text.into()])];
+
+    if let Some(scaler) = other_scaler(context.cluster) {
+        let seen = format!(
+            "{} was last seen {} ago, and reports every {}.",
+            scaler.host,
+            age(elapsed(scaler.at, context.now)),
+            format_duration(Presence::INTERVAL)
+        );
+        lines.push(Line::from(vec![heading(""), Span::styled(seen, theme.label)]));
+    }
+    lines
+}
+
+/// Names those that scale the cluster unless it is paused.
+fn scalers(cluster: &ClusterState) -> String {
+    let scales_here = cluster.auto && cluster.policy.mode != ScalingMode::Advise;
+    match other_scaler(cluster) {
+        Some(other) if scales_here => format!("{} and this terminal", other.host),
+        Some(other) => other.host.clone(),
+        None if scales_here => "this terminal".to_owned(),
+        None => "hand only".to_owned(),
+    }
+}
+
+fn explain_start(context: &Context) -> Vec<Line<'static>> {
+    let cluster = context.cluster;
+    let policy = &cluster.policy;
+    if policy.mode == ScalingMode::Advise {
+        let text = "Only recommends changes, because the configured mode is \"advise\".";
+        return vec![explain(Choice::TurnOn, text)];
+    }
+
+    let verbs = if policy.mode == ScalingMode::UpOnly { "Adds" } else { "Adds and removes" };
+    let text = format!(
+        "{verbs} droplets without asking, between {} and {}, until you turn it off or quit \
+         dropscale.",
+        policy.min,
+        plural(policy.max, "droplet"),
+    );
+    let mut lines = vec![explain(Choice::TurnOn, &text)];
+    if matches!(Autoscaling::of(cluster), Autoscaling::Paused { .. }) {
+        lines.push(warning("it waits for the end of the pause", context));
+    } else if let Some(decision) = &cluster.decision
+        && decision.action != ScalingAction::NoChange
+    {
+        lines.push(warning(&format!("it starts immediately: {decision}"), context));
+    }
+    lines
+}
+
+/// Returns the left column of a line.
+fn heading(text: &str) -> Span<'static> {
+    format!("{:12}", capitalize(text)).bold()
+}
+
+fn explain(choice: Choice, text: &str) -> Line<'static> {
+    Line::from(vec![heading(choice.label()), text.to_owned().into()])
+}
+
+fn warning(text: &str, context: &Context) -> Line<'static> {
+    let symbol = Span::styled(format!("{:>12}", "!  "), context.theme().warning);
+    Line::from(vec![symbol, context.complete(&context.sentence(text)).into()])
+}
