@@ -276,7 +276,7 @@ pub fn ask(
     let plan = change.plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED);
     let mut plan = plan.map_err(|refusal| refuse(refusal, evaluation))?;
     if let Some(warning) = overload_warning(&plan, evaluation) {
-        plan.warnings.insert(0, warning);
+        plan.warnings.push(warning);
     }
     add_command_flags(&mut plan, session);
 
