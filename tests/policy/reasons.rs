@@ -141,6 +141,8 @@ fn any_cluster() -> impl Strategy<Value = (Observation, Policy)> {
 
 static STATISTICS: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"\.[0-9]+ droplet|certain|±|sampled|last sample").unwrap());
+static COMPARED: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new("([0-9]+)%(?: expected)?, target 60%").unwrap());
 static COUNTED: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new("^no change: CPU ([0-9]+)%(?: expected)?, target 60%, needs ([0-9]+) droplets?$")
         .unwrap()
@@ -174,6 +176,16 @@ proptest! {
             let [value, needed] = numbers.map(|number| number.parse::<f64>().unwrap());
             let count = |value: f64| (value * decision.serving as f64 / 60.0).ceil().max(1.0);
             prop_assert!((count(value - 0.5)..=count(value + 0.5)).contains(&needed), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_scale_up_never_quotes_a_value_below_its_target((seen, policy) in any_cluster()) {
+        let decision = decide(&seen, &spec(), &policy);
+        for text in [decision.why(), decision.logged_reason().to_string()] {
+            if decision.wanted == ScalingAction::Up && let Some(found) = COMPARED.captures(&text) {
+                prop_assert!(found[1].parse::<u32>().unwrap() >= 60, "{text}");
+            }
         }
     }
 

@@ -485,7 +485,7 @@ fn refusals_up(
     found
 }
 
-fn refusals_down(
+pub(super) fn refusals_down(
     rules: &[Rule],
     reason: &Reason,
     observation: &Observation,

@@ -319,6 +319,11 @@ impl Decision {
         match &self.reason {
             Reason::Target { need } => {
                 let need = self.named_need(need);
+                // A value below its target would read like a reason against adding droplets.
+                if self.wanted == ScalingAction::Up && need.looks_low(self) {
+                    let word = if need.forecast.is_some() { "forecast" } else { "more-reserve" };
+                    return RecordedReason::word(word);
+                }
                 RecordedReason::Target(
                     need.metric,
                     need.expected(self).unwrap_or(need.value),

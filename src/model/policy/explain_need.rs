@@ -30,6 +30,15 @@ impl Decision {
         of_needs.chain(self.forecast).max_by_key(|forecast| forecast.droplets)
     }
 
+    /// Returns the busiest metric whose load the droplets share, or else any: `CPU 25%, target 60%`.
+    pub(crate) fn quote_load(&self) -> String {
+        let needs = self.rules.iter().filter_map(|rule| rule.need);
+        let Some(need) = needs.max_by_key(|need| (need.is_shared(), need.droplets)) else {
+            return String::new();
+        };
+        format!("{}, target {}", need.measured(self), need.metric.format(need.target))
+    }
+
     /// Formats the value that a rule has decided on.
     pub(crate) fn format_value(&self, rule: &Rule) -> Option<String> {
         Some(match rule.need {
@@ -62,6 +71,11 @@ impl Need {
         }
         let looks_different = metric.format(value) != metric.format(self.value);
         looks_different.then_some(value)
+    }
+
+    /// Returns true if the value that explanations quote is below the target.
+    pub(super) fn looks_low(&self, decision: &Decision) -> bool {
+        self.expected(decision).unwrap_or(self.value) < self.target
     }
 
     /// Returns the droplets for the newest sample alone: without peaks, growth or patience.
@@ -133,6 +147,12 @@ impl Need {
             }
         }
 
+        // During a release, droplets share the load that are about to be removed.
+        if decision.serving > decision.current && self.looks_low(decision) {
+            let lack = format!("the load needs {} without those that leave", self.droplets);
+            return first_fitting([format!("{lack}, {measured}"), lack]);
+        }
+
         let served_before = round_up(self.serving);
         if self.droplets <= served_before {
             let shift =
@@ -148,7 +168,9 @@ impl Need {
             observation.and_then(|observation| Trend::find(self, decision.wanted, observation));
         let remark = self.remark(decision);
         // The forecast plans for more than the target, so the target would confuse its remark.
-        let names_target = self.forecast.is_none() || remark.is_none();
+        let is_confusing = self.forecast.is_some() && remark.is_some();
+        let contradicts = decision.wanted == ScalingAction::Up && self.looks_low(decision);
+        let names_target = !is_confusing && !contradicts;
 
         let load = self.describe_load(decision, trend, names_target);
         match remark {

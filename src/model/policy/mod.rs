@@ -10,6 +10,7 @@ mod explain_need;
 mod forecast;
 mod in_vain;
 mod limits;
+mod quiet;
 mod refusal;
 mod schedule;
 mod stepwise;

@@ -292,6 +292,17 @@ impl Refusal {
         )
     }
 
+    /// Returns true if a person may still make the change.
+    pub(crate) fn holds_only_autoscaling(&self) -> bool {
+        matches!(
+            self,
+            Self::Cooldown { .. }
+                | Self::BackingOff { .. }
+                | Self::Paused { .. }
+                | Self::AdviseOnly
+        )
+    }
+
     /// Returns true if waiting is enough.
     pub(crate) fn is_temporary(&self) -> bool {
         matches!(

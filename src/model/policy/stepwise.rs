@@ -5,8 +5,10 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use jiff::Timestamp;
+
 use super::{Need, Policy};
-use crate::model::cluster::{LoadSample, Metric, OwnKind, elapsed};
+use crate::model::cluster::{Estimate, LoadSample, Metric, OwnKind, elapsed};
 
 /// An added droplet has helped if the metric fell by at least this share.
 const HELPED: f64 = 0.05;
@@ -69,6 +71,18 @@ pub(super) fn need(
     })
 }
 
+/// Returns the last sample that was too high for a droplet to be removed.
+pub(super) fn last_restless_at(history: &[LoadSample], need: &Need) -> Option<Timestamp> {
+    let is_restless = |sample: &&LoadSample| {
+        sample.values.get(&need.metric).is_some_and(|mean| !is_calm(mean, need.target))
+    };
+    history.iter().rfind(is_restless).map(|sample| sample.at)
+}
+
+fn is_calm(mean: &Estimate, target: f64) -> bool {
+    mean.value + mean.margin < target * CALM
+}
+
 /// What the samples of a metric ask for.
 enum Step {
     Add,
@@ -102,9 +116,8 @@ fn choose_step(
         };
     }
 
-    let is_calm = estimates_during(policy.stabilization_down)
-        .all(|mean| mean.value + mean.margin < target * CALM);
-    if is_calm { Step::Remove } else { Step::Keep }
+    let was_calm = estimates_during(policy.stabilization_down).all(|mean| is_calm(mean, target));
+    if was_calm { Step::Remove } else { Step::Keep }
 }
 
 /// The effect of the last added droplets.

@@ -296,6 +296,18 @@ fn shared_need(
     })
 }
 
+/// Returns the last sample in which a shared metric needed at least this many droplets.
+pub(super) fn last_needed_at(
+    observation: &Observation,
+    need: &Need,
+    droplets: usize,
+    policy: &Policy,
+) -> Option<Timestamp> {
+    let past = PastLoad::new(recent_history(observation, policy), need.metric, need.target, policy);
+    let counts = past.counts(Timestamp::MIN, |load| load.high);
+    counts.filter(|(count, _)| *count >= droplets).map(|(_, at)| at).last()
+}
+
 /// Rounds up to at least one droplet. The tolerance only absorbs rounding errors.
 #[expect(
     clippy::cast_possible_truncation,

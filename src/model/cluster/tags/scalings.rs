@@ -44,11 +44,12 @@ pub enum RecordedReason {
 }
 
 /// The fixed words of this version and of earlier ones, and what they mean.
-const WORDS: [(&str, &str); 9] = [
+const WORDS: [(&str, &str); 10] = [
     ("manual", "requested by hand"),
     ("release", "a new version was released"),
     ("calm", "all metrics are beyond their scale-down thresholds"),
     ("forecast", "usually needed at this time"),
+    ("more-reserve", "the load needs more reserve"),
     ("surge", "a sudden rise of the CPU usage"),
     ("minimum", "below the minimum"),
     ("maximum", "above the maximum"),

@@ -1,0 +1,66 @@
+//! Estimates when autoscaling removes a droplet if the load stays as low as it is.
+
+use jiff::Timestamp;
+
+use super::decide::refusals_down;
+use super::stepwise::NO_SAY;
+use super::{Decision, ForecastMode, Need, Policy, Reason, Refusal, ScalingAction};
+use super::{stepwise, target};
+use crate::model::cluster::{ClusterSpec, Observation};
+
+impl Decision {
+    /// Returns the time from which a droplet can be removed, if only time is missing for that. The
+    /// sample that allows it arrives a little later, so the time can be in the past.
+    pub(crate) fn removal_if_quiet(
+        &self,
+        observation: &Observation,
+        spec: &ClusterSpec,
+        policy: &Policy,
+    ) -> Option<Timestamp> {
+        let is_by_targets = matches!(self.reason, Reason::Target { .. });
+        let is_kept_by_forecast = policy.forecast == ForecastMode::On
+            && self.forecast.is_some_and(|forecast| forecast.droplets >= self.current);
+        if self.wanted != ScalingAction::NoChange || !is_by_targets || is_kept_by_forecast {
+            return None;
+        }
+
+        let needs = self.rules.iter().filter_map(|rule| rule.need);
+        let mut last_busy = None;
+        for need in needs.filter(|need| need.recent != NO_SAY && need.recent >= self.current) {
+            let busy_at = self.quiet_since(&need, observation, policy)?;
+            last_busy = last_busy.max(Some(busy_at));
+        }
+
+        // That sample has to leave the period that decisions are based on.
+        let period = policy.stabilization_down + policy.metrics_step;
+        let mut at = last_busy?.checked_add(period).ok()?;
+        for refusal in refusals_down(&self.rules, &self.reason, observation, spec, policy) {
+            match refusal {
+                Refusal::Cooldown { remaining } | Refusal::BackingOff { remaining, .. } => {
+                    at = at.max(self.at.checked_add(remaining).ok()?);
+                }
+                _ => return None,
+            }
+        }
+        Some(at)
+    }
+
+    /// Returns the last sample that needed all droplets, or `None` if they are still needed.
+    fn quiet_since(
+        &self,
+        need: &Need,
+        observation: &Observation,
+        policy: &Policy,
+    ) -> Option<Timestamp> {
+        // The forecast keeps droplets for what may come, so a quiet time promises nothing.
+        if need.forecast.is_some() {
+            return None;
+        }
+        let busy_at = if need.is_shared() {
+            target::last_needed_at(observation, need, self.current, policy)?
+        } else {
+            stepwise::last_restless_at(&observation.history, need)?
+        };
+        (busy_at < need.at).then_some(busy_at)
+    }
+}
