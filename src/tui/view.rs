@@ -48,6 +48,11 @@ pub trait View {
         KeyContext::Page
     }
 
+    /// Returns true if it shows the running operation itself. Otherwise that gets rows below it.
+    fn shows_operation(&self, _context: &Context) -> bool {
+        false
+    }
+
     /// Returns true once if the last key has changed something that the next key may confirm.
     fn take_frame_request(&mut self) -> bool {
         false
@@ -335,7 +340,7 @@ pub enum Effect {
     /// Shows a short message.
     Toast(Level, String),
     /// Does something outside of the screen.
-    Run(Task),
+    Run(Box<Task>),
 }
 
 impl Effect {
@@ -352,13 +357,13 @@ impl Effect {
 
 impl From<Task> for Effect {
     fn from(task: Task) -> Self {
-        Self::Run(task)
+        Self::Run(Box::new(task))
     }
 }
 
 impl From<Command> for Effect {
     fn from(command: Command) -> Self {
-        Self::Run(Task::Send(command))
+        Task::Send(command).into()
     }
 }
 

@@ -211,8 +211,12 @@ impl EventKind {
             }
             Self::AutoscalingRefused(refusal) => format!("Autoscaling stays off: {refusal}"),
             Self::Recommendation { decision, is_autoscaling: true } => decision.to_string(),
-            Self::Recommendation { decision, .. } => {
+            Self::Recommendation { decision, .. } if decision.action == decision.wanted => {
                 format!("Autoscaling is off here. Recommended: {decision}")
+            }
+            Self::Recommendation { decision, .. } => {
+                let advice = decision.wanted;
+                format!("Autoscaling is off here. It would {advice}: {}", decision.why())
             }
             Self::OperationStarted { kind, reason, .. } => {
                 let verb = if kind.id() == Kind::RemoveIdle { "continues" } else { "started" };

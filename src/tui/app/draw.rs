@@ -4,13 +4,18 @@ use std::time::Instant;
 
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
+use ratatui::widgets::Paragraph;
 
 use super::{App, Page};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::tui::frame;
 use crate::tui::header::draw_header;
-use crate::tui::view::{Context, Hint, Target};
+use crate::tui::view::{Context, Hint, Target, View};
+use crate::tui::widgets::{indented, operation_summary, rows_of};
 use crate::util::sort::Sort;
+
+/// The most rows for the running operation, as a part of the page.
+const OPERATION_PART: u16 = 5;
 
 impl App {
     pub fn draw(&mut self, frame: &mut Frame) {
@@ -69,12 +74,12 @@ impl App {
             // The footer has to show these keys instead.
             move_navigation_to_front(&mut hints);
         }
-        view.draw(frame, body, &context);
+        draw_page(frame, body, view.as_mut(), &context);
         let mut keys = KeyContext::Page;
         if let Some(overlay) = &mut self.overlay {
             // Only what is in front can be clicked. A click beside a list closes it.
             context.targets.borrow_mut().clear();
-            if overlay.key_context() != KeyContext::Dialog {
+            if !matches!(overlay.key_context(), KeyContext::Dialog | KeyContext::Number) {
                 context.target(area, Target::Press(KeyAction::Back));
             }
             overlay.draw(frame, body, &context);
@@ -88,6 +93,17 @@ impl App {
         };
         frame::draw_footer(frame, hint_area, &context, keys, &hints);
     }
+}
+
+/// Draws a page, and the running operation below it, so that the page's rows stay in their places.
+fn draw_page(frame: &mut Frame, area: Rect, view: &mut dyn View, context: &Context) {
+    let lines = if view.shows_operation(context) { Vec::new() } else { operation_summary(context) };
+    let height = rows_of(&lines).min(area.height / OPERATION_PART);
+    let [page, operation] =
+        Layout::vertical([Constraint::Fill(1), Constraint::Length(height)]).areas(area);
+
+    view.draw(frame, page, context);
+    frame.render_widget(Paragraph::new(lines), indented(operation));
 }
 
 fn move_navigation_to_front(hints: &mut [(KeyAction, &str)]) {

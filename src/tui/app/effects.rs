@@ -52,7 +52,7 @@ impl App {
                 Effect::Toast(level, text) => self.toast(level, text),
                 Effect::Run(task) => {
                     self.remember_resize(&task);
-                    self.tasks.push(task);
+                    self.tasks.push(*task);
                 }
             }
         }

@@ -1,13 +1,14 @@
 //! The dialog about autoscaling. It says who scales the cluster, turns autoscaling on or off here,
 //! and pauses or resumes it on every machine. Like any confirmation, it only does what was drawn.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Padding;
+use tokio::time::Instant;
 
 use super::confirm::{FRAME_COLUMNS, FRAME_ROWS, TIME_TO_READ, WIDTH};
 use crate::config::keymap::{KeyAction, KeyContext};

@@ -14,10 +14,12 @@ use crate::config::keymap::{KeyAction, KeyOperation, PageName};
 use crate::model::cluster::DropletId;
 use crate::tui::export::Records;
 use crate::tui::live::Live;
+use crate::tui::overlays::auto_hint;
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::live::notices;
 use crate::tui::widgets::{
-    Autoscaler, DropletTable, PanelGrid, draw_program_totals, draw_story, indented, rows_of,
+    Autoscaler, DropletTable, PanelGrid, describe_limits, draw_program_totals, draw_story,
+    indented, rows_of,
 };
 
 /// From this size on, the events are beside the droplets.
@@ -29,6 +31,9 @@ const MIN_ROWS_BESIDE_EVENTS: u16 = 8;
 
 /// The most rows for what the autoscaler is doing, as a part of the page.
 const STATUS_PART: u16 = 4;
+
+/// With fewer rows below the status, there are no charts.
+const MIN_HEIGHT_WITH_CHARTS: u16 = 10;
 
 /// The most rows for what is odd in the live samples.
 const MAX_NOTICES: usize = 2;
@@ -83,7 +88,7 @@ impl Areas {
             28.. => (14, 4),
             23.. => (10, 2),
             15.. => (10, 0),
-            10.. => (6, 0),
+            MIN_HEIGHT_WITH_CHARTS.. => (6, 0),
             _ => (0, 0),
         };
         let min_events = known_events.min(wanted_events);
@@ -155,16 +160,19 @@ impl View for Overview {
         Some(self.enlarged()?.title(context).unwrap_or_else(|| "Droplets".to_owned()))
     }
 
+    fn shows_operation(&self, _context: &Context) -> bool {
+        self.enlarged.is_none()
+    }
+
     fn hints(&self, context: &Context) -> Vec<Hint> {
         if let Some(enlarged) = self.enlarged() {
             return enlarged.hints(context);
         }
 
-        let auto = if context.cluster.auto { "stop auto" } else { "start auto" };
         let hints = [
             (KeyAction::Operate(KeyOperation::Up), "scale up"),
             (KeyAction::Operate(KeyOperation::Down), "scale down"),
-            (KeyAction::ToggleAuto, auto),
+            auto_hint(context.cluster),
             (KeyAction::MoreLoad, ""),
             (KeyAction::LessLoad, "traffic"),
             (KeyAction::CrashDroplet, "crash"),
@@ -233,7 +241,14 @@ impl View for Overview {
         let table = DropletTable::new(context);
         let mut lines = status_lines(&Autoscaler::new(context), indented(area).width);
         lines.extend(notices(context, None, MAX_NOTICES));
-        let height = Constraint::Length(rows_of(&lines).min((area.height / STATUS_PART).max(3)));
+        let max_status_rows = (area.height / STATUS_PART).max(3);
+        // Otherwise the chart of the droplets shows the limits.
+        if area.height < max_status_rows + MIN_HEIGHT_WITH_CHARTS
+            && let Some(limits) = describe_limits(context)
+        {
+            lines.insert(1, Line::styled(format!("  Droplets: {limits}"), context.theme().label));
+        }
+        let height = Constraint::Length(rows_of(&lines).min(max_status_rows));
         let [status, rest] = Layout::vertical([height, Constraint::Fill(1)]).areas(area);
         frame.render_widget(Paragraph::new(lines), indented(status));
 

@@ -2,20 +2,22 @@
 
 use std::time::Duration;
 
+use jiff::Timestamp;
 use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 use unicode_width::UnicodeWidthStr;
 
-use super::progress::{RunningOperation, describe_release};
+use super::outlook::Outlook;
+use super::progress::{RunningOperation, describe_release, waiting_change};
 use super::{account, wrap};
-use crate::control::next::Next;
-use crate::control::scaling::{OperationKind, Outcome};
+use crate::control::scaling::Outcome;
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{Metric, elapsed};
 use crate::model::findings::Level;
-use crate::model::policy::{Decision, Policy, Refusal, ScalingAction};
+use crate::model::policy::{Decision, Policy};
 use crate::model::release::{NextStep, ReleaseProgress};
 use crate::tui::format::clock;
+use crate::tui::live::Live;
 use crate::tui::status::{connection_problem, problems};
 use crate::tui::view::Context;
 
@@ -31,11 +33,13 @@ pub struct Autoscaler {
     pub reason: String,
     /// The steps of the running operation, or else the targets.
     pub lines: Vec<Line<'static>>,
+    /// A confirmed number of droplets that has not started.
+    pub waiting: Option<Line<'static>>,
     /// The last failure and all problems, the most important first.
     pub problems: Vec<Line<'static>>,
     /// How long the running operation has taken: `8s of about 14s`.
     pub time: Option<String>,
-    /// Whether autoscaling is on here and wants no change.
+    /// Whether the number of droplets is expected to stay.
     pub is_steady: bool,
     /// Whether `lines` only has the targets.
     pub shows_limits: bool,
@@ -46,6 +50,7 @@ impl Autoscaler {
     pub fn new(context: &Context) -> Self {
         let mut summary = Self::summarize(context);
         let theme = context.theme();
+        summary.waiting = waiting_change(context);
         summary.problems.extend(last_failure(context));
         if let Some(name) = context.cluster.awaited_snapshot() {
             let text = format!("Taking snapshot {name}, which is then released");
@@ -97,7 +102,7 @@ impl Autoscaler {
         } else {
             [&self.problems, &self.lines]
         };
-        let lines = reason.iter().chain(first).chain(second);
+        let lines = reason.iter().chain(&self.waiting).chain(first).chain(second);
         lines.flat_map(|line| wrap(line, width.saturating_sub(2))).collect()
     }
 
@@ -139,11 +144,7 @@ impl Autoscaler {
                 lines: vec!["Reading the cluster …".into()],
                 ..Self::titled("Connecting", theme.label)
             },
-            Some(decision) if !cluster.auto => Self::turned_off(decision, context),
-            Some(decision) if decision.action != decision.wanted => {
-                Self::blocked(decision, context)
-            }
-            Some(decision) => Self::following(decision, context),
+            Some(decision) => Self::expecting(decision, context),
         }
     }
 
@@ -175,51 +176,21 @@ impl Autoscaler {
         })
     }
 
-    fn turned_off(decision: &Decision, context: &Context) -> Self {
-        let mut summary = Self::titled("Autoscaling is off here", context.theme().label);
-        if let Some(observation) = &context.cluster.observation {
-            summary.reason = format!("Recommended: {}", decision.describe(observation));
-            if let Some(scaler) = observation.scaled_by() {
-                summary.title = format!("{} scales this cluster", scaler.host);
-            }
+    fn expecting(decision: &Decision, context: &Context) -> Self {
+        let Outlook { title, style, mut reason, cause, is_steady } =
+            Outlook::new(decision, context);
+        // The charts show live values then, which are newer than those of the decision.
+        if context.live.is_some_and(Live::has_samples)
+            && let Some(at) = measured_at(decision)
+            && cause.is_none()
+        {
+            reason = format!("{reason} (at {})", clock(at, &context.options.zone));
         }
-        summary.with_news_or_limits(context)
-    }
 
-    fn blocked(decision: &Decision, context: &Context) -> Self {
-        let cluster = context.cluster;
-        let theme = context.theme();
-        let refusals: Vec<String> =
-            decision.blocked_by.iter().map(|refusal| cluster.explain(refusal)).collect();
-        let wanted = format!("Would {}: {}", decision.wanted, cluster.why(decision));
-
-        let titled = match decision.blocked_by.first() {
-            // A quiet night at the minimum needs no attention.
-            Some(Refusal::AtMinimum { .. }) => Self::titled("No change", theme.label),
-            _ => Self::titled("Waiting", theme.warning),
-        };
-        Self {
-            reason: context.sentence(&refusals.join("; ")),
-            lines: vec![Line::styled(wanted, theme.label)],
-            ..titled
-        }
-    }
-
-    fn following(decision: &Decision, context: &Context) -> Self {
-        let cluster = context.cluster;
-        let is_waiting = matches!(cluster.outlook(), Some(Next::Wait(_) | Next::Blocked(_)));
-        let title = match decision.action {
-            ScalingAction::Up | ScalingAction::Down if is_waiting => "Waiting",
-            ScalingAction::Up => OperationKind::UP.activity,
-            ScalingAction::Down => OperationKind::DOWN.activity,
-            ScalingAction::NoChange => "No change",
-        };
-
-        let is_steady = decision.action == ScalingAction::NoChange;
-        let style = if is_steady { context.theme().label } else { context.theme().capacity };
-        let reason =
-            context.sentence(&decision.explain(cluster.observation.as_deref()).to_string());
-        Self { reason, is_steady, ..Self::titled(title, style) }.with_news_or_limits(context)
+        let mut summary = Self { title, style, reason, is_steady, ..Self::default() };
+        let Some(cause) = cause else { return summary.with_news_or_limits(context) };
+        summary.lines.push(Line::styled(cause, context.theme().label));
+        summary
     }
 
     fn with_news_or_limits(mut self, context: &Context) -> Self {
@@ -233,6 +204,11 @@ impl Autoscaler {
         }
         self
     }
+}
+
+/// Returns the time of the newest sample that a decision is based on.
+fn measured_at(decision: &Decision) -> Option<Timestamp> {
+    decision.rules.iter().filter_map(|rule| rule.need.map(|need| need.at).or(rule.at)).max()
 }
 
 /// Says what a running release does. A blocked one is among the problems.

@@ -87,13 +87,21 @@ impl<'a> Chart<'a> {
         self.graph.draw(frame.buffer_mut(), curve);
     }
 
+    /// Returns true if this note has room beside a heading.
+    pub fn fits(&self, heading: &Heading, note: &Span) -> bool {
+        heading.name.len() + note.width() + 3 <= self.room_beside_value(heading)
+    }
+
+    fn room_beside_value(&self, heading: &Heading) -> usize {
+        usize::from(self.area.width).saturating_sub(AROUND_TITLE + heading.value.width() + 1)
+    }
+
     fn draw_border(&self, frame: &mut Frame, heading: Heading) {
-        let room =
-            usize::from(self.area.width).saturating_sub(AROUND_TITLE + heading.value.width() + 1);
-        let mut title = vec![fit(heading.name, room).bold(), " ".into()];
+        let note_fits = self.fits(&heading, &heading.note);
+        let mut title =
+            vec![fit(heading.name, self.room_beside_value(&heading)).bold(), " ".into()];
         title.extend(heading.value.spans);
 
-        let note_fits = heading.name.len() + heading.note.width() + 3 <= room;
         let note = note(if note_fits { heading.note } else { Span::default() });
         frame.render_widget(panel(self.theme, title).title(note), self.area);
     }

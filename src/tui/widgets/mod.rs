@@ -10,6 +10,7 @@ mod graph;
 mod lanes;
 pub mod live;
 mod moment;
+mod outlook;
 mod period;
 mod programs;
 mod progress;
@@ -21,7 +22,7 @@ pub mod value;
 
 pub use autoscaler::Autoscaler;
 pub use chart::{Chart, Heading};
-pub use charts::{ChartSubject, Charts, needed_droplets};
+pub use charts::{ChartSubject, Charts, describe_limits, needed_droplets};
 pub use cursor::TimeCursor;
 pub use droplets::{
     ColumnSet, DropletTable, PanelGrid, droplet_metrics, droplet_records, public_address,
@@ -31,7 +32,7 @@ pub use lanes::lanes_within;
 pub use moment::{draw_moment, final_log_lines, sample_near};
 pub use period::{Period, end_with};
 pub use programs::{draw_program_totals, draw_programs};
-pub use progress::RunningOperation;
+pub use progress::{RunningOperation, operation_summary};
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Margin, Rect};
 use ratatui::style::{Color, Modifier, Style, Stylize};

@@ -8,11 +8,14 @@ use jiff::Timestamp;
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 
-use crate::control::scaling::{CloneProgress, OperationKind, OperationState, Phase, PhaseState};
+use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
+use crate::control::scaling::{
+    Change, CloneProgress, OperationKind, OperationState, Phase, PhaseState, Selection,
+};
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{
-    DropletStatus, Lock, Member, Observation, OperationTag, ReleaseState, Stage, elapsed,
-    format_duration,
+    Droplet, DropletStatus, Lock, Member, Observation, OperationTag, ReleaseState, Stage, elapsed,
+    format_duration, plural, short_list,
 };
 use crate::model::policy::ScalingAction;
 use crate::tui::Theme;
@@ -71,13 +74,23 @@ impl<'a> RunningOperation<'a> {
         }
     }
 
-    /// Returns a line for each droplet with its steps. The last one ends with what the operation is
+    /// Returns a line for the droplets at each step. The last one ends with what the operation is
     /// waiting for.
     pub fn steps(&self, context: &Context) -> Vec<Line<'static>> {
         let theme = context.theme();
         let operation = &*self.state;
-        let steps = |clone: &CloneProgress| clone_steps(theme, operation, clone);
-        let mut lines: Vec<Line> = operation.clones.iter().map(steps).collect();
+
+        let mut groups: Vec<SameStep> = Vec::new();
+        for clone in &operation.clones {
+            let name = clone.name.clone().unwrap_or_else(|| "Preparing".to_owned());
+            let steps = clone_steps(theme, operation, clone);
+            match groups.iter_mut().find(|group| group.steps == steps) {
+                Some(group) if group.names.contains(&name) => {}
+                Some(group) => group.names.push(name),
+                None => groups.push(SameStep { names: vec![name], steps }),
+            }
+        }
+        let mut lines: Vec<Line> = groups.into_iter().map(SameStep::into_line).collect();
 
         // An outage of the API is a problem of its own.
         let is_live = matches!(context.cluster.connection, ConnectionState::Live);
@@ -104,6 +117,63 @@ impl<'a> RunningOperation<'a> {
         };
         format!("{}{of_expected}", format_duration(passed))
     }
+}
+
+/// Droplets that are equally far in an operation.
+struct SameStep {
+    names: Vec<String>,
+    steps: Vec<Span<'static>>,
+}
+
+impl SameStep {
+    fn into_line(mut self) -> Line<'static> {
+        self.steps.insert(0, short_list(&self.names, String::clone).bold());
+        Line::from(self.steps)
+    }
+}
+
+/// Returns what is running and what is waiting, for pages that are about something else.
+pub fn operation_summary(context: &Context) -> Vec<Line<'static>> {
+    let mut lines = Vec::new();
+    if let Some(running) = RunningOperation::find(context) {
+        let title = Span::styled(running.title.clone(), context.theme().capacity).bold();
+        lines.push(Line::from(vec![title, format!("  {}", running.time(context)).into()]));
+        for mut steps in running.steps(context) {
+            steps.spans.insert(0, "  ".into());
+            lines.push(steps);
+        }
+    }
+    if let Some(waiting) = waiting_change(context) {
+        // It comes before the steps, which a small terminal may cut off.
+        lines.insert(lines.len().min(1), waiting);
+    }
+    lines
+}
+
+/// Describes the confirmed number of droplets that has not started, and how to change it.
+pub fn waiting_change(context: &Context) -> Option<Line<'static>> {
+    let (text, operation) = match context.cluster.waiting_resize()? {
+        Change::Up(clones) => (format!("add {}", plural(clones, "droplet")), KeyOperation::Up),
+        Change::Down(Selection::Droplets(ids)) => {
+            let droplets: Vec<&Droplet> =
+                ids.iter().filter_map(|id| context.current_droplet(*id)).collect();
+            let names = if droplets.len() == ids.len() {
+                short_list(&droplets, |droplet| droplet.name.clone())
+            } else {
+                plural(ids.len(), "droplet")
+            };
+            (format!("delete {names}"), KeyOperation::Down)
+        }
+        _ => return None,
+    };
+
+    let theme = context.theme();
+    let mut line = Line::from(vec![Span::styled("Next: ", theme.warning).bold(), text.into()]);
+    let key = context.first_key(KeyContext::Page, KeyAction::Operate(operation));
+    if !key.is_empty() {
+        line.push_span(Span::styled(format!("  {key} changes or withdraws it"), theme.label));
+    }
+    Some(line)
 }
 
 /// Says which version a running release brings into service.
@@ -200,9 +270,13 @@ fn clone_progress(kind: &OperationKind, member: &Member, started_at: Timestamp) 
     CloneProgress { droplet, name, phases, outcome: None }
 }
 
-fn clone_steps(theme: &Theme, operation: &OperationState, clone: &CloneProgress) -> Line<'static> {
+fn clone_steps(
+    theme: &Theme,
+    operation: &OperationState,
+    clone: &CloneProgress,
+) -> Vec<Span<'static>> {
     let kind = operation.kind;
-    let mut spans = vec![clone.name.clone().unwrap_or_else(|| "Preparing".to_owned()).bold()];
+    let mut spans = Vec::new();
     let current = clone.current().map(|phase| phase.phase);
 
     let steps = kind.phases.iter().filter_map(|phase| Some((phase, phase.words()?)));
@@ -225,5 +299,5 @@ fn clone_steps(theme: &Theme, operation: &OperationState, clone: &CloneProgress)
     {
         spans.push(format!("  ● {}", operation.describe(phase)).bold());
     }
-    Line::from(spans)
+    spans
 }

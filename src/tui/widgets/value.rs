@@ -26,9 +26,13 @@ pub struct Value {
 impl Value {
     /// Returns the value for the cluster, or for one of its droplets.
     pub fn new(context: &Context, metric: Metric, member: Option<&Member>) -> Self {
+        let mut number = recent_value(context.cluster, metric, member);
+        if number.is_some() {
+            number = decisive_value(context.cluster, metric, member).or(number);
+        }
         Self {
             metric,
-            number: recent_value(context.cluster, metric, member),
+            number,
             is_current: stale_for(context.cluster, context.now).is_none(),
             is_live: false,
         }
@@ -48,6 +52,17 @@ impl Value {
             Err(Silence::Gap) => Self { number: None, ..from_api() },
             Err(_) => Self { is_current: false, ..from_api() },
         }
+    }
+
+    /// Returns the mean of the live values of the serving droplets, while there are any.
+    pub fn live_mean(context: &Context, metric: Metric) -> Option<Self> {
+        // The chart of disks shows the fullest one.
+        if metric == Metric::Disk {
+            return None;
+        }
+        let timeline = &context.live?.timeline;
+        let mean = mean_of(timeline.serving(Gauge::of(metric)?, timeline.second))?;
+        Some(Self { metric, number: Some(mean), is_current: true, is_live: true })
     }
 
     pub fn get(&self) -> Option<f64> {
@@ -140,6 +155,17 @@ pub fn mean_of(values: impl Iterator<Item = f64>) -> Option<f64> {
         count += 1;
     }
     (count > 0).then(|| sum / f64::from(count))
+}
+
+/// Returns the value in the sample that a target has decided on. Readings are means over several
+/// samples, so they would contradict the headline, which quotes this one.
+fn decisive_value(cluster: &ClusterState, metric: Metric, member: Option<&Member>) -> Option<f64> {
+    let mut needs = cluster.decision.as_ref()?.rules.iter().filter_map(|rule| rule.need);
+    let need = needs.find(|need| need.metric == metric)?;
+    if member.is_none() {
+        return Some(need.value);
+    }
+    series(cluster, metric, member)?.at(need.at)
 }
 
 /// Returns the current reading, or else the last sample of the history, unless it is too old.

@@ -7,7 +7,6 @@ mod proposal;
 mod text;
 
 use std::mem;
-use std::time::Instant;
 
 use choice::{Choice, Start, Wanted};
 use keep::Keep;
@@ -18,6 +17,7 @@ use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 use ratatui::widgets::{Block, Padding};
 use text::{Text, warning};
+use tokio::time::Instant;
 
 use super::LimitsDialog;
 use super::confirm::{

@@ -59,6 +59,10 @@ fn draw_selected(frame: &mut Frame, area: Rect, page: Rect, cluster: &Context) {
 }
 
 impl View for ClustersPage {
+    fn shows_operation(&self, _context: &Context) -> bool {
+        true
+    }
+
     fn hints(&self, _context: &Context) -> Vec<Hint> {
         vec![
             (KeyAction::Open, "open"),

@@ -25,7 +25,8 @@ use crate::tui::format::{UNKNOWN, clock, fit, fit_name};
 use crate::tui::overlays::describe_snapshots;
 use crate::tui::view::{Context, Effect, Hint, View};
 use crate::tui::widgets::{
-    ChartSubject, Charts, final_log_lines, indented, note, panel, rows_of, value, wrap,
+    ChartSubject, Charts, RunningOperation, final_log_lines, indented, note, panel, rows_of, value,
+    wrap,
 };
 
 const VERSION_WIDTH: usize = 18;
@@ -447,6 +448,12 @@ fn draw_responses(
 }
 
 impl View for ReleasePage {
+    fn shows_operation(&self, context: &Context) -> bool {
+        let running = RunningOperation::find(context);
+        let is_of_release = running.is_some_and(|running| running.state.kind.id().is_of_release());
+        is_of_release && context.cluster.waiting_resize().is_none()
+    }
+
     fn hints(&self, context: &Context) -> Vec<Hint> {
         let mut hints = vec![(KeyAction::NewRelease, "new release")];
         let rollback = context.cluster.observation.as_deref().and_then(Deployment::undo);

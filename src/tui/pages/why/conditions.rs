@@ -6,7 +6,7 @@ use unicode_width::UnicodeWidthStr;
 
 use super::Panel;
 use crate::model::cluster::{Busy, format_duration};
-use crate::model::policy::{Decision, Need, Refusal, Rule, ScalingAction, ScalingMode, Vote};
+use crate::model::policy::{Decision, Need, Rule, ScalingAction, ScalingMode, Vote};
 use crate::tui::view::Context;
 
 const MAX_EXTRAPOLATION: f64 = 4.0;
@@ -139,11 +139,10 @@ pub fn panel(context: &Context, decision: &Decision, width: u16) -> Panel {
     let mut lines = direction(context, decision, ScalingAction::Up, width);
     lines.extend(direction(context, decision, ScalingAction::Down, width));
 
-    // With autoscaling on, the headline has the refusals. During an operation, only that operation
-    // is in the way.
-    if !cluster.auto && !cluster.is_operating() {
-        let refusal = |refusal: &Refusal| item(context.complete(&cluster.explain(refusal)));
-        lines.extend(decision.blocked_by.iter().map(refusal));
+    // The headline has the other refusals. During an operation, only that operation is in the way.
+    if !cluster.is_operating() {
+        let waits = decision.blocked_by.iter().filter(|refusal| refusal.holds_only_autoscaling());
+        lines.extend(waits.map(|refusal| item(context.complete(&cluster.explain(refusal)))));
     }
     if let Some(observation) = &cluster.observation
         && let Some((at, limits)) = cluster.policy.next_limits(observation)

@@ -82,8 +82,6 @@ fn headline(context: &Context, width: u16) -> Vec<Line<'static>> {
     autoscaler.problems.clear();
     if autoscaler.shows_limits {
         autoscaler.lines.clear();
-    } else {
-        autoscaler.lines.truncate(1);
     }
     [autoscaler.headline(width)].into_iter().chain(autoscaler.body(width)).collect()
 }
@@ -208,6 +206,10 @@ impl WhyPage {
 }
 
 impl View for WhyPage {
+    fn shows_operation(&self, _context: &Context) -> bool {
+        true
+    }
+
     fn hints(&self, context: &Context) -> Vec<Hint> {
         vec![
             (KeyAction::Limits, "limits"),

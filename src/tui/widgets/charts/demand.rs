@@ -90,7 +90,7 @@ impl Charts<'_> {
         let curve = Curve { values: &demand.serving, top, style: &|_, _| theme.capacity };
         let has_maximum = cluster.policy.max > 0;
         let guides = if has_maximum { vec![cluster.policy.max as f64] } else { Vec::new() };
-        self.finish(frame, &chart, self.demand_heading(count), &curve, &guides);
+        self.finish(frame, &chart, self.demand_heading(&chart, count), &curve, &guides);
         if demand.serving.iter().any(Option::is_some) {
             self.draw_demand_lines(frame, &chart, &demand, top);
             self.draw_legend(frame, &chart, &demand);
@@ -109,14 +109,14 @@ impl Charts<'_> {
         chart.graph.draw_line(frame.buffer_mut(), &forecast);
     }
 
-    fn demand_heading(&self, count: Option<f64>) -> Heading<'static> {
+    fn demand_heading(&self, chart: &Chart, count: Option<f64>) -> Heading<'static> {
         let shown = match self.cursor {
             Some(at) => value::serving_at(self.context.cluster, at),
             None => count,
         };
         let text = shown.map_or(UNKNOWN.to_owned(), |count| format!("{count:.0}"));
         let value = self.at_cursor(Span::styled(text, self.context.theme().capacity).bold());
-        Heading { name: "Droplets", value, note: self.describe_allowed_counts() }
+        self.count_heading(chart, value, None)
     }
 
     fn draw_legend(&self, frame: &mut Frame, chart: &Chart, demand: &Demand) {

@@ -15,6 +15,7 @@ use super::{Period, RunningOperation, Value, end_with, value};
 use crate::model::cluster::{Busy, Member, Metric, Sample, Scope, Series, format_duration};
 use crate::model::policy::ScalingAction;
 use crate::model::policy::target::droplets_at_target;
+use crate::tui::autoscaling::format_end;
 use crate::tui::format::UNKNOWN;
 use crate::tui::status::stale_for;
 use crate::tui::theme::MetricLimits;
@@ -134,11 +135,6 @@ impl<'a> Charts<'a> {
         let mut note = self.note;
 
         if member.is_none() {
-            // The heading shows the value that the autoscaler quotes above the chart, so that the
-            // two agree.
-            if let Some(value) = self.decisive_value(metric) {
-                current = current.replace(Some(value));
-            }
             // The API forgets the metrics of deleted droplets, but the recording keeps them.
             if let Some(past) = context.recorded
                 && let Some(recorded) = past.replay.means.get(&metric)
@@ -147,6 +143,13 @@ impl<'a> Charts<'a> {
             }
             if metric.scope() == Scope::Droplet && self.has_unrecorded_removal(chart.capacity()) {
                 note = "without deleted droplets";
+            }
+            // The rows of the droplets show live values then.
+            if self.ends_now
+                && let Some(live) = Value::live_mean(context, metric)
+            {
+                current = live;
+                note = "live";
             }
         }
 
@@ -160,13 +163,6 @@ impl<'a> Charts<'a> {
             None => Vec::new(),
         };
         self.draw_metric(frame, &chart, metric, heading, &end_with(values, current.get()));
-    }
-
-    /// Returns the value of a metric on which the last decision was based.
-    fn decisive_value(&self, metric: Metric) -> Option<f64> {
-        let decision = self.context.cluster.decision.as_ref()?;
-        let mut needs = decision.rules.iter().filter_map(|rule| rule.need);
-        needs.find(|need| need.metric == metric).map(|need| need.value)
     }
 
     fn has_unrecorded_removal(&self, columns: usize) -> bool {
@@ -252,12 +248,8 @@ impl<'a> Charts<'a> {
         let serving = end_with(history, count.map(|count| count as f64));
         let values = &self.with_shortage(&serving);
 
-        let shortage = self.describe_shortage(values, &serving);
-        let heading = Heading {
-            name: "Droplets",
-            value: self.at_cursor(Span::styled(self.describe_count(count), theme.capacity).bold()),
-            note: shortage.unwrap_or_else(|| self.describe_allowed_counts()),
-        };
+        let value = self.at_cursor(Span::styled(self.describe_count(count), theme.capacity).bold());
+        let heading = self.count_heading(chart, value, self.describe_shortage(values, &serving));
 
         let style = &|index: usize, height| {
             let is_missing = serving[index].is_none_or(|count| height > count);
@@ -284,15 +276,32 @@ impl<'a> Charts<'a> {
         }
     }
 
-    fn describe_allowed_counts(&self) -> Span<'static> {
+    /// Returns the heading of a number of droplets. The limits matter more than the shortage, and
+    /// their numbers more than their words.
+    fn count_heading(
+        &self,
+        chart: &Chart,
+        value: Line<'static>,
+        shortage: Option<Span<'static>>,
+    ) -> Heading<'static> {
         let policy = &self.context.cluster.policy;
-        if policy.max == 0 {
-            return Span::default();
+        let label = self.context.theme().label;
+        let heading = Heading { name: "Droplets", value, note: Span::default() };
+        let Some(limits) = describe_limits(self.context) else {
+            return Heading { note: shortage.unwrap_or_default(), ..heading };
+        };
+        let numbers = format!("{} to {}", policy.min, policy.max);
+
+        let mut notes = Vec::new();
+        if let Some(shortage) = shortage {
+            for limits in [&limits, &numbers] {
+                notes.push(Span::styled(format!("{shortage} · {limits}"), shortage.style));
+            }
         }
-        Span::styled(
-            format!("{} to {} allowed", policy.min, policy.max),
-            self.context.theme().label,
-        )
+        notes.extend([Span::styled(limits, label), Span::styled(numbers, label)]);
+        let shortest = Span::styled(format!("{}-{}", policy.min, policy.max), label);
+        let note = notes.into_iter().find(|note| chart.fits(&heading, note)).unwrap_or(shortest);
+        Heading { note, ..heading }
     }
 
     /// Explains the part of the chart above the serving droplets. That is only a warning while
@@ -440,6 +449,20 @@ impl<'a> Charts<'a> {
                 chart.draw_time(frame, index, &self.time(at), label);
             }
         }
+    }
+}
+
+/// Returns the limits of the number of droplets, and their end if they are temporary. A watched
+/// group may have none.
+pub fn describe_limits(context: &Context) -> Option<String> {
+    let cluster = context.cluster;
+    if cluster.policy.max == 0 {
+        return None;
+    }
+    let range = format!("{} to {}", cluster.policy.min, cluster.policy.max);
+    match cluster.observation.as_ref().and_then(|seen| seen.temporary_limits()) {
+        Some(limits) => Some(format!("{range} until {}", format_end(limits.until, context))),
+        None => Some(format!("{range} allowed")),
     }
 }
 
