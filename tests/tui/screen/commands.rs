@@ -17,11 +17,13 @@ fn typed(fixture: Fixture, line: &str) -> Screen {
 #[test]
 fn a_command_with_arguments_asks_before_it_changes_anything() {
     let (at, until) = (fixtures::now(), fixtures::now() + SignedDuration::from_hours(2));
-    let cases = [
-        ("scale 8", Change::Up(4)),
-        ("dropscale scale +2", Change::Up(2)),
-        ("scale 2", Change::Down(Selection::Droplets(vec![clone(3), clone(2)]))),
-        ("down web001", Change::Down(Selection::Droplets(vec![clone(1)]))),
+    let numbers = [
+        ("scale 8", resize(8, Change::Up(4))),
+        ("dropscale scale +2", resize(6, Change::Up(2))),
+        ("scale 2", down_to(2, &[clone(3), clone(2)])),
+        ("down web001", down_to(3, &[clone(1)])),
+    ];
+    let others = [
         ("detach 1002", Change::Detach(clone(2))),
         (
             "limits --max 12 --min 3 --until 2h",
@@ -39,11 +41,12 @@ fn a_command_with_arguments_asks_before_it_changes_anything() {
             Change::Limit(Some(TemporaryLimits { at, until, min: 0, max: 12 })),
         ),
     ];
-    for (line, change) in cases {
+    for (line, task) in numbers.into_iter().chain(others.map(|(line, change)| (line, run(change))))
+    {
         let mut screen = typed(Fixture::new(4), line);
         assert_eq!(screen.press(KeyCode::Enter), [], "{line}");
         screen.expect("[ Cancel ]");
-        assert_eq!(screen.keys("y"), [run(change)], "{line}");
+        assert_eq!(screen.keys("y"), [task], "{line}");
     }
 }
 
@@ -77,7 +80,7 @@ fn wrong_arguments_are_explained_and_choose_nothing() {
         ("rollback --extra", "There is no release to roll back"),
         ("up --yes", "The interface always asks first. Leave out --yes"),
         ("pause 2h -y", "The interface always asks first"),
-        ("reboot web001 --interrupt-jobs", "Leave out --interrupt-jobs"),
+        ("reboot web001 --interrupt-jobs", "always asks first. Leave out"),
         ("scale 5 --dry-run", "--dry-run is a global option"),
         ("--cluster other down web001", "--cluster is a global option"),
         ("doctor --fix", "`dropscale doctor` only works in a shell"),
@@ -104,7 +107,7 @@ fn the_names_of_commands_lead_to_their_pages() {
         ("deploy", "Take a new snapshot of web-base"),
         ("rollback", "There is no release to roll back"),
         ("limits", "Other limits for a while"),
-        ("scale up", "Scale up?"),
+        ("scale up", "Scale web"),
         ("scale 4", "has 4 droplets already"),
         ("resume", "is not paused"),
         ("chart", "Overview › Chart"),
@@ -198,7 +201,7 @@ fn a_number_of_droplets_counts_from_the_present_even_if_the_display_was_paused()
     screen.update_observation(|observation| observation.members.truncate(4));
     screen.keys(":scale 3");
     screen.press(KeyCode::Enter);
-    assert_eq!(screen.keys("y"), [down(clone(3))]);
+    assert_eq!(screen.keys("y"), [down_to(3, &[clone(3)])]);
 }
 
 #[test]
@@ -213,7 +216,7 @@ fn scale_moves_towards_the_maximum_from_above() {
     let mut screen = Screen::new(Fixture::new(4).max(2));
     screen.keys(":scale -1");
     screen.press(KeyCode::Enter);
-    assert_eq!(screen.keys("y"), [run(Change::Down(Selection::Droplets(vec![clone(3)])))]);
+    assert_eq!(screen.keys("y"), [down_to(3, &[clone(3)])]);
 }
 
 #[test]

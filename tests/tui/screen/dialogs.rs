@@ -5,7 +5,7 @@ use dropscale::control::worker::Command;
 use dropscale::tui::fixtures::Fixture;
 use dropscale::tui::task::Task;
 
-use super::{Screen, clone, down, up};
+use super::{Screen, clone, down_to, up_to};
 
 #[test]
 fn enter_cancels_every_confirmation() {
@@ -26,11 +26,11 @@ fn enter_cancels_every_confirmation() {
 #[test]
 fn y_confirms_and_so_does_the_other_button() {
     let mut screen = Screen::new(Fixture::new(3));
-    assert_eq!(screen.keys("uy"), [up()]);
+    assert_eq!(screen.keys("uy"), [up_to(4)]);
     screen.keys("u");
     screen.press(KeyCode::Tab);
     screen.expect("[ Add (y) ]");
-    assert_eq!(screen.press(KeyCode::Enter), [up()]);
+    assert_eq!(screen.press(KeyCode::Enter), [up_to(4)]);
 }
 
 #[test]
@@ -49,26 +49,26 @@ fn keys_typed_before_a_confirmation_is_drawn_do_not_confirm_it() {
 fn a_removal_names_its_droplet_and_removes_no_other() {
     let mut screen = Screen::new(Fixture::new(3));
     screen.keys("d");
-    screen.expect("Remove clone web002 (id 1002");
+    screen.expect("Deletes   web002 ");
     // Another clone has become the newest meanwhile.
     screen.update(|state| {
         state.clusters[0].observation = Fixture::new(4).build().clusters[0].observation.clone();
     });
-    screen.expect("Remove clone web002 (id 1002");
-    assert_eq!(screen.keys("y"), [down(clone(2))]);
+    screen.expect("Deletes   web002 ");
+    assert_eq!(screen.keys("y"), [down_to(3, &[clone(2)])]);
 }
 
 #[test]
 fn a_plan_that_has_changed_must_be_read_again() {
     let mut screen = Screen::new(Fixture::new(3));
     screen.keys("u");
-    screen.expect("Add clone web003");
+    screen.expect("Adds      web003");
     screen.update(|state| {
         state.clusters[0].observation = Fixture::new(4).build().clusters[0].observation.clone();
     });
-    screen.expect("Add clone web004");
+    screen.expect("Adds      web004");
     assert!(screen.keys("y").is_empty());
-    screen.expect("Add clone web004");
+    screen.expect("Adds      web004");
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn a_refusal_explains_itself_and_cannot_be_confirmed() {
 
 #[test]
 fn a_confirmation_waits_for_the_running_operation() {
-    for (key, text) in [("u", "Add clone web003"), ("d", "Remove clone web002")] {
+    for (key, text) in [("jD", "Take web001"), ("jb", "Reboot web001")] {
         let mut screen = Screen::new(Fixture::new(3).scaling_up());
         screen.keys(key);
         screen.expect("An operation is running (");
@@ -107,8 +107,8 @@ fn a_droplets_page_removes_that_droplet() {
     screen.keys("j");
     screen.press(KeyCode::Enter);
     screen.keys("d");
-    screen.expect("Remove clone web001");
-    assert_eq!(screen.keys("y"), [down(clone(1))]);
+    screen.expect("Deletes   web001 ");
+    assert_eq!(screen.keys("y"), [down_to(3, &[clone(1)])]);
     let mut screen = Screen::new(Fixture::new(4));
     screen.press(KeyCode::Enter);
     screen.keys("d");
@@ -166,7 +166,7 @@ fn nothing_is_confirmed_on_a_screen_that_is_too_small_to_read_it() {
     screen.resize(40, 10);
     assert!(screen.keys("y").is_empty());
     screen.resize(120, 36);
-    assert_eq!(screen.keys("y"), [up()]);
+    assert_eq!(screen.keys("y"), [up_to(4)]);
     screen.resize(40, 10);
     assert!(screen.keys("uyq").is_empty());
     assert_eq!(screen.press_early(KeyCode::Char('c'), KeyModifiers::CONTROL), [Task::Quit]);
@@ -181,7 +181,7 @@ fn a_paused_display_continues_before_anything_is_changed() {
     screen.expect_absent("web004");
     screen.keys("u");
     screen.expect_absent("FROZEN");
-    screen.expect("Add clone web005");
+    screen.expect("Adds      web005");
 }
 
 #[test]
@@ -202,5 +202,7 @@ fn the_page_of_a_removed_droplet_closes() {
     });
     screen.expect("The droplet no longer exists");
     screen.expect("NAME");
-    assert!(screen.keys("y").iter().all(|task| !matches!(task, Task::Send(Command::Run { .. }))));
+    assert!(
+        screen.keys("y").iter().all(|task| !matches!(task, Task::Send(Command::Resize { .. })))
+    );
 }

@@ -6,7 +6,7 @@ use dropscale::tui::Options;
 use dropscale::tui::fixtures::{self, Fixture};
 use dropscale::tui::task::Task;
 
-use super::{Screen, clone, two_clusters, up};
+use super::{Screen, clone, two_clusters, up_to};
 
 fn with_mouse(fixture: Fixture) -> Screen {
     Screen::with(fixture.build(), Options { mouse: true, ..fixtures::options() }, (120, 36))
@@ -56,7 +56,7 @@ fn commands_are_found_by_their_words_and_do_what_their_keys_do() {
     screen.expect("Add a droplet");
     assert!(screen.press(KeyCode::Enter).is_empty());
     screen.expect("[ Cancel ]");
-    assert_eq!(screen.keys("y"), [up()]);
+    assert_eq!(screen.keys("y"), [up_to(4)]);
     screen.keys(":range 12h");
     let tasks = screen.press(KeyCode::Enter);
     assert!(matches!(tasks[..], [Task::Send(Command::Range { cluster: 0, .. })]), "{tasks:?}");

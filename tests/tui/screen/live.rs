@@ -391,7 +391,7 @@ fn the_usual_keys_work_on_the_selected_droplet() {
     screen.keys("l");
     assert!(matches!(&screen.keys("S")[..], [Task::Ssh(droplet)] if droplet.name == "web002"));
     screen.keys("d");
-    assert_eq!(screen.keys("y"), [down(clone(2))]);
+    assert_eq!(screen.keys("y"), [down_to(5, &[clone(2)])]);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use crossterm::event::{
     Event, KeyCode, KeyEvent, KeyModifiers, MouseButton, MouseEvent, MouseEventKind,
 };
 use dropscale::cluster::{DropletId, Observation};
-use dropscale::control::scaling::{Change, Operation, Selection};
+use dropscale::control::scaling::{Change, Operation, Resize, Selection};
 use dropscale::control::worker::{AppState, Command, EventKind};
 use dropscale::policy::Refusal;
 use dropscale::tui::fixtures::{self, BASE, Fixture};
@@ -20,9 +20,12 @@ use ratatui::style::Color;
 
 use crate::sample::{pairs, sample};
 
+mod autoscaling;
 mod commands;
 mod dialogs;
+mod headline;
 mod input;
+mod layout;
 pub mod live;
 mod logs;
 mod nights;
@@ -30,6 +33,7 @@ mod pages;
 mod reboot;
 mod recording;
 mod release;
+mod resize;
 mod tabs;
 mod why;
 
@@ -146,12 +150,18 @@ pub fn run(change: Change) -> Task {
     Task::Send(Command::Run { cluster: 0, operation: Operation::requested(change) })
 }
 
-pub fn up() -> Task {
-    run(Change::Up(1))
+/// What confirming this number of droplets does.
+pub fn resize(count: usize, change: Change) -> Task {
+    Task::Send(Command::Resize { cluster: 0, resize: Some(Resize { count, change, keep: None }) })
 }
 
-pub fn down(droplet: DropletId) -> Task {
-    run(Change::Down(Selection::Droplets(vec![droplet])))
+/// Adds one droplet, to have this many.
+pub fn up_to(count: usize) -> Task {
+    resize(count, Change::Up(1))
+}
+
+pub fn down_to(count: usize, droplets: &[DropletId]) -> Task {
+    resize(count, Change::Down(Selection::Droplets(droplets.to_vec())))
 }
 
 pub fn two_clusters() -> AppState {

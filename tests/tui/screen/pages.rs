@@ -183,7 +183,6 @@ fn an_operation_of_another_machine_appears_with_its_name_and_steps() {
             vec![Presence::new(observation.at, true, (1, 5), "bastion-2.example.com")];
     });
     screen.expect("AUTO ON (bastion-2)");
-    screen.expect("bastion-2 scales this cluster");
     let at = fixtures::now() - SignedDuration::from_secs(50);
     let lock = Lock::new(at, Nonce::new(7)).with_host("bastion.example.com");
     screen.update_observation(|observation| observation.locks = vec![lock.clone()]);
@@ -282,7 +281,7 @@ fn the_odd_droplets_are_at_the_top_of_the_list() {
 
 #[test]
 fn a_problem_stands_once_on_the_overview() {
-    let mut screen = Screen::new(Fixture::new(3).findings());
+    let mut screen = Screen::new(Fixture::new(9).findings());
     screen.resize(200, 40);
     let count = |screen: &Screen| screen.text().matches("web001 has sent no metrics").count();
     assert_eq!(count(&screen), 1);
@@ -335,5 +334,5 @@ fn a_failed_droplet_is_named_as_the_cause() {
         cluster.decision =
             Some(Arc::new(dropscale::policy::decide(seen, &cluster.spec, &cluster.policy)));
     });
-    screen.expect("3 → 4: web002 failed, and the minimum is 3");
+    screen.expect("Needs another droplet: press u  web002 failed, and the minimum is 3");
 }

@@ -55,7 +55,7 @@ fn a_clone_is_added_and_removed() {
             && !text.contains("Scaling up")
     });
     pty.keys("d");
-    pty.expect("Remove clone web002");
+    pty.expect("Deletes   web002");
     pty.keys("y");
     pty.expect("web002 was removed");
     pty.keys("q");

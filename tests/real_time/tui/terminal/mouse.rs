@@ -163,14 +163,14 @@ fn a_click_selects_a_row_and_one_more_opens_it() {
 fn a_click_opens_a_confirmation_and_another_one_confirms_it() {
     let (mut pty, journal) = start((80, 24));
     pty.click("u scale up");
-    pty.expect("Add clone web004");
+    pty.expect("Adds      web004");
     pty.click("[ Cancel ]");
     pty.wait_for("the confirmation to close", |pty| !pty.text().contains("Cancel"));
     // A slow connection delivers several clicks at once. None of them confirms what was not drawn
     // yet.
     let place = "\x1b[<0;2;24M\x1b[<0;2;24m";
     pty.keys(&place.repeat(5));
-    pty.expect("Add clone web004");
+    pty.expect("Adds      web004");
     pty.repaint();
     assert!(lines(&journal).is_empty());
     let click = pty.click_on("Add (y)");

@@ -199,16 +199,16 @@ fn ctrl_z_does_nothing_without_a_shell() {
 fn confirmed_changes_reach_the_worker() {
     let (mut pty, journal) = start(Role::Calm);
     pty.keys("u");
-    pty.expect("Add clone web004");
+    pty.expect("Adds      web004");
     pty.keys("\r");
-    pty.wait_for("the cancellation", |pty| !pty.text().contains("Add clone web004"));
+    pty.wait_for("the cancellation", |pty| !pty.text().contains("Adds      web004"));
     pty.keys("u");
-    pty.expect("Add clone web004");
+    pty.expect("Adds      web004");
     assert!(lines(&journal).is_empty());
     pty.keys("y");
     pty.wait_for("the command", |_| lines(&journal).contains(&UP.to_owned()));
     pty.keys("d");
-    pty.expect("Remove clone web003");
+    pty.expect("Deletes   web003");
     pty.keys("\t\r");
     pty.wait_for("the command", |_| lines(&journal).len() == 2);
     assert!(

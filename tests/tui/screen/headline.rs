@@ -1,0 +1,169 @@
+//! The first two rows say how the cluster is and what happens next, and other rows agree.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use dropscale::cluster::{Estimate, LoadSample, Marker, Metric, Responses, Sample, Series};
+use dropscale::policy::{Policy, decide};
+use jiff::SignedDuration;
+
+use super::live::{batches, incident};
+use super::resize::{let_wait, removal_of};
+use super::*;
+
+const SMALL: (u16, u16) = (80, 24);
+
+fn row(screen: &Screen, index: usize) -> String {
+    screen.text().lines().nth(index).unwrap().trim().to_owned()
+}
+
+fn small(fixture: Fixture) -> Screen {
+    Screen::with(fixture.build(), fixtures::options(), SMALL)
+}
+
+/// A cluster with targets, after samples with this CPU usage and response time, two minutes apart.
+fn with_targets(fixture: Fixture, samples: &[(f64, f64)]) -> AppState {
+    let mut state = fixture.build();
+    let cluster = &mut state.clusters[0];
+    let targets = BTreeMap::from([(Metric::Cpu, 60.0), (Metric::ResponseTime, 250.0)]);
+    cluster.policy = Arc::new(Policy { targets, ..(*cluster.policy).clone() });
+
+    let observation = Arc::make_mut(cluster.observation.as_mut().unwrap());
+    let reporting = observation.serving().count();
+    let mut at = fixtures::now() - SignedDuration::from_secs(90);
+    for (cpu, response_ms) in samples.iter().rev() {
+        let values = [(Metric::Cpu, *cpu), (Metric::ResponseTime, *response_ms)];
+        let values = values.map(|(metric, value)| (metric, Estimate::exact(value))).into();
+        let serving = reporting as f64;
+        observation.history.insert(0, LoadSample { at, serving, reporting, missing: 0, values });
+        at -= SignedDuration::from_mins(2);
+    }
+    cluster.decision = Some(Arc::new(decide(observation, &cluster.spec, &cluster.policy)));
+    state
+}
+
+#[test]
+fn a_cluster_that_needs_a_droplet_says_when_it_comes_or_which_key_adds_it() {
+    let busy = || Fixture::new(3).load(0.9);
+    let cases = [
+        (busy().manual().cooldown(), "Needs another droplet: press u"),
+        (busy().read_only(), "Needs another droplet  "),
+        (busy().cooldown(), "Scaling up in 2m  "),
+        (busy().max(3), "Needs more droplets  The maximum of 3"),
+        (Fixture::new(3).load(0.1).manual(), "Can spare 1 droplet: press d"),
+        (Fixture::new(3).load(0.1).cooldown(), "Scaling down in 2m if it stays quiet"),
+    ];
+    for (fixture, start) in cases {
+        let screen = Screen::with(fixture.build(), fixtures::options(), (160, 36));
+        assert!(row(&screen, 1).starts_with(start), "{start}:\n{}", screen.text());
+    }
+}
+
+#[test]
+fn a_quiet_cluster_counts_down_to_the_sample_that_allows_a_removal() {
+    let with_quiet = |count: usize, fixture: Fixture| {
+        let mut samples = vec![(25.0, 200.0); 8];
+        samples.extend(vec![(25.0, 97.0); count]);
+        with_targets(fixture, &samples)
+    };
+    let headline = |state| row(&Screen::with(state, fixtures::options(), SMALL), 1);
+
+    let expected = "Scaling down in 30s if it stays quiet  CPU 25%, target 60%";
+    assert_eq!(headline(with_quiet(5, Fixture::new(4))), expected);
+    assert!(headline(with_quiet(6, Fixture::new(4))).starts_with("Scaling down  "));
+    assert!(headline(with_quiet(2, Fixture::new(4))).starts_with("Scaling down in 7m"));
+
+    // Nothing will be removed in these.
+    for state in [with_quiet(0, Fixture::new(4)), with_quiet(5, Fixture::new(4).manual())] {
+        assert!(headline(state).starts_with("No change"));
+    }
+    let mut at_minimum = with_quiet(5, Fixture::new(4));
+    Arc::make_mut(&mut at_minimum.clusters[0].policy).min = 4;
+    assert!(headline(at_minimum).starts_with("No change"));
+
+    let mut cooling = with_quiet(5, Fixture::new(4));
+    let seen = Arc::make_mut(cooling.clusters[0].observation.as_mut().unwrap());
+    seen.markers.push(Marker { at: seen.at });
+    assert!(headline(cooling).starts_with("Scaling down in 2m"));
+}
+
+#[test]
+fn headline_chart_and_row_show_one_cpu_value() {
+    let mut state = with_targets(Fixture::new(1), &[(58.0, 150.0); 8]);
+    let cluster = &mut state.clusters[0];
+    let at = cluster.observation.as_ref().unwrap().history.last().unwrap().at;
+    let metrics = Arc::make_mut(&mut cluster.history).droplets.get_mut(&BASE).unwrap();
+    metrics.insert(Metric::Cpu, Series::new([Sample { at, value: 58.0 }]));
+
+    let screen = Screen::with(state, fixtures::options(), SMALL);
+    assert!(row(&screen, 1).contains("CPU 58%"), "{}", screen.text());
+    screen.expect("╭ CPU 58%");
+    screen.expect("healthy      58%");
+}
+
+#[test]
+fn with_live_values_the_chart_follows_the_rows() {
+    let mut screen = Screen::new(Fixture::new(1));
+    screen.keys("p");
+    screen.app.add_live(batches(&screen.state, -60..1, incident));
+    screen.press(KeyCode::Esc);
+
+    let text = screen.text();
+    let percent_after = |label: &str| {
+        let rest = text.rsplit_once(label).unwrap().1;
+        rest.split_once('%').unwrap().0.trim().to_owned()
+    };
+    assert_eq!(percent_after("╭ CPU"), percent_after("● healthy"), "{text}");
+    assert!(row(&screen, 1).contains("(at 11:5"), "{text}");
+}
+
+#[test]
+fn the_limits_are_visible_at_every_size_even_if_droplets_are_missing() {
+    for size in [(50, 12), (60, 14), SMALL, (120, 36), (200, 60)] {
+        let state = with_targets(Fixture::new(4).max(9).load(0.95), &[(90.0, 150.0); 8]);
+        let text = Screen::with(state, fixtures::options(), size).text();
+        assert!(text.contains("1 to 9") || text.contains("1-9"), "{text}");
+    }
+}
+
+#[test]
+fn one_sample_with_errors_ends_healthy() {
+    let mut screen = small(Fixture::new(3));
+    screen.update_observation(|seen| {
+        let failing =
+            Responses { at: seen.at, all: 1000.0, server_errors: 417.0, ..Responses::default() };
+        seen.responses = Some(vec![failing]);
+    });
+    assert!(row(&screen, 0).contains("✗ 42% errors"), "{}", screen.text());
+}
+
+#[test]
+fn a_refresh_that_does_not_return_ends_healthy() {
+    let mut screen = small(Fixture::new(3));
+    let overdue = fixtures::now() - Duration::from_secs(6);
+    screen.update(|state| state.clusters[0].next_refresh = Some(overdue));
+    assert!(row(&screen, 0).contains("! outdated"), "{}", screen.text());
+}
+
+#[test]
+fn the_outage_of_another_cluster_is_in_the_header() {
+    let mut screen = Screen::with(two_clusters(), fixtures::options(), (120, 36));
+    screen.update(|state| {
+        let seen = Arc::make_mut(state.clusters[1].observation.as_mut().unwrap());
+        for member in &mut seen.members {
+            member.health = dropscale::cluster::Health::Unhealthy;
+        }
+    });
+    assert!(row(&screen, 0).contains("✗ jobs: down"), "{}", screen.text());
+}
+
+#[test]
+fn every_tab_shows_the_steps_and_what_is_waiting() {
+    for keys in ["", "p", "T", "e", "R", "w", "c", "f", "o"] {
+        let mut screen = small(Fixture::new(3).scaling_up());
+        let_wait(&mut screen, removal_of(1));
+        screen.keys(keys);
+        screen.expect("web003  ✓ created  ● booting");
+        screen.expect("Next: delete web001  d changes or withdraws it");
+    }
+}

@@ -1,0 +1,175 @@
+//! The dialog for the number of droplets.
+
+use dropscale::cluster::{Presence, TemporaryLimits};
+use jiff::SignedDuration;
+
+use super::*;
+
+fn cluster(droplets: usize) -> Fixture {
+    Fixture::new(droplets).max(9)
+}
+
+/// Publishes a confirmed change as waiting, as the control loop does.
+pub fn let_wait(screen: &mut Screen, change: dropscale::scaling::Change) {
+    let operation = dropscale::scaling::Operation::requested(change);
+    screen.update(|state| state.clusters[0].queued = Some(operation));
+}
+
+pub fn removal_of(number: u64) -> dropscale::scaling::Change {
+    dropscale::scaling::Change::Down(Selection::Droplets(vec![clone(number)]))
+}
+
+#[test]
+fn presses_and_digits_change_the_number_without_a_request() {
+    let cases = [
+        ("uuu", resize(7, Change::Up(3))),
+        ("uuud", resize(6, Change::Up(2))),
+        ("u8", resize(8, Change::Up(4))),
+        ("dd", down_to(2, &[clone(3), clone(2)])),
+        ("jdd", down_to(2, &[clone(1), clone(3)])),
+        ("duu", up_to(5)),
+    ];
+    for (keys, task) in cases {
+        let mut screen = Screen::new(cluster(4));
+        for key in keys.chars() {
+            assert_eq!(screen.press(KeyCode::Char(key)), [], "{keys}");
+        }
+        assert_eq!(screen.keys("y"), [task], "{keys}");
+    }
+}
+
+#[test]
+fn a_dialog_that_adds_never_deletes() {
+    for keys in ["udd", "uddd", "u2", "u1u"] {
+        let mut screen = Screen::new(cluster(4));
+        screen.keys(keys);
+        screen.expect_absent("Deletes");
+        assert_eq!(screen.keys("y"), [], "{keys}");
+    }
+}
+
+#[test]
+fn a_number_beyond_a_limit_names_it_and_leads_to_the_limits() {
+    let mut screen = Screen::new(cluster(8));
+    screen.keys("uuuu");
+    screen.expect("stops at 9");
+    screen.expect("To change the limits, press L");
+    screen.keys("L");
+    screen.expect("Other limits for a while");
+}
+
+#[test]
+fn a_removal_shows_the_overload_and_that_autoscaling_undoes_it() {
+    let mut screen = Screen::with(cluster(6).load(0.54).build(), fixtures::options(), (80, 24));
+    screen.keys(":scale 2");
+    screen.press(KeyCode::Enter);
+    screen.expect("→ overloaded");
+    screen.expect("Autoscaling will add droplets again");
+    snapshot("resize-overload", &screen);
+}
+
+#[test]
+fn a_load_that_is_unknown_is_left_out() {
+    let mut screen = Screen::with(cluster(4).build_with(false), fixtures::options(), (80, 24));
+    screen.keys("u");
+    screen.expect("Price ");
+    screen.expect_absent("about 0");
+    screen.expect_absent("at the current load");
+}
+
+#[test]
+fn one_key_keeps_an_addition_for_an_hour() {
+    let mut screen = Screen::new(cluster(4));
+    screen.keys("uu");
+    screen.expect("Autoscaling will remove what is not needed");
+    screen.keys(" ");
+    screen.expect("[x] Keep at least 6 for an hour");
+
+    let at = fixtures::now();
+    let keep = TemporaryLimits { at, until: at + SignedDuration::from_hours(1), min: 6, max: 9 };
+    let resize = Some(Resize { count: 6, change: Change::Up(2), keep: Some(keep) });
+    assert_eq!(screen.keys("y"), [Task::Send(Command::Resize { cluster: 0, resize })]);
+}
+
+#[test]
+fn keeping_never_replaces_other_limits() {
+    let at = fixtures::now();
+    let in_use = TemporaryLimits { at, until: at + SignedDuration::from_hours(5), min: 2, max: 9 };
+    let mut screen = Screen::new(cluster(4));
+    screen.update_observation(|seen| seen.limits = vec![in_use]);
+    screen.keys("u ");
+    screen.expect("Temporary limits are in use. To keep this number, press L");
+    assert_eq!(screen.keys("y"), [up_to(5)]);
+
+    let mut screen = Screen::new(cluster(4).manual());
+    screen.update_observation(|seen| seen.presences = vec![Presence::new(at, true, (1, 4), "vm")]);
+    screen.keys("u ");
+    screen.expect("Autoscaling on vm will remove");
+    screen.expect("The limits on vm differ");
+    assert_eq!(screen.keys("y"), [up_to(5)]);
+}
+
+#[test]
+fn during_an_operation_it_counts_what_is_starting_or_leaving() {
+    let mut screen = Screen::with(cluster(3).scaling_up().build(), fixtures::options(), (80, 24));
+    screen.keys("uu");
+    screen.expect("with 1 starting");
+    screen.expect("Starts    now");
+    snapshot("resize-while-starting", &screen);
+    assert_eq!(screen.keys("y"), [resize(6, Change::Up(2))]);
+
+    let mut screen = Screen::new(cluster(4).scaling_down());
+    screen.keys("d");
+    screen.expect("without 1 leaving");
+    screen.expect("after this operation");
+    assert_eq!(screen.keys("y"), [down_to(2, &[clone(2)])]);
+}
+
+#[test]
+fn a_waiting_change_can_be_changed_or_withdrawn() {
+    let withdrawal = || Task::Send(Command::Resize { cluster: 0, resize: None });
+    let cases = [
+        ("dy", down_to(3, &[clone(1), clone(4)])),
+        ("dw", withdrawal()),
+        ("uy", withdrawal()),
+        ("uuy", up_to(6)),
+    ];
+    for (keys, task) in cases {
+        let mut screen = Screen::new(cluster(4).scaling_up());
+        let_wait(&mut screen, removal_of(1));
+        assert_eq!(screen.keys(keys), [task], "{keys}");
+    }
+}
+
+#[test]
+fn quitting_says_what_was_not_started() {
+    let mut screen = Screen::new(cluster(4).manual().scaling_up());
+    let_wait(&mut screen, removal_of(1));
+    screen.keys("q");
+    screen.expect("Removing 1 droplet from web has not started");
+}
+
+#[test]
+fn a_removal_that_was_dropped_is_asked_again() {
+    let mut screen = Screen::new(cluster(4));
+    assert_eq!(screen.keys("dy"), [down_to(3, &[clone(3)])]);
+    screen.update(|state| {
+        state.clusters[0].observation = cluster(5).build().clusters[0].observation.clone();
+        let events = Arc::make_mut(&mut state.clusters[0].events);
+        let kind = EventKind::OperationDropped(dropscale::scaling::OperationKind::DOWN);
+        let id = events.last().unwrap().id + 1;
+        events.push(dropscale::worker::Event { id, at: fixtures::now(), kind, count: 1 });
+    });
+    screen.expect("Scaling down to 3 droplets was not started: the cluster has changed");
+    screen.expect("Deletes   web003, web004");
+    assert_eq!(screen.keys("y"), [], "the question is new, so it must be read first");
+}
+
+#[test]
+fn keys_that_arrive_at_once_delete_nothing_that_was_not_drawn() {
+    let mut screen = Screen::new(cluster(4));
+    screen.keys("d");
+    for key in ['d', 'y'] {
+        assert_eq!(screen.press_early(KeyCode::Char(key), KeyModifiers::NONE), []);
+    }
+}
