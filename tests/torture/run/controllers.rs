@@ -94,6 +94,7 @@ impl Living {
         }
         match self.actor.kind {
             ActorKind::Terminal => self.terminal().await,
+            ActorKind::Keys => Box::pin(self.press_keys()).await,
             ActorKind::Watch => self.watch().await,
             ActorKind::Timer => self.timer().await,
             ActorKind::Hand => self.hand().await,
@@ -107,10 +108,13 @@ impl Living {
         lock(&self.run.chaos).is_over()
     }
 
+    /// Returns the clock of this machine, which may be wrong.
+    pub(super) fn clock(&self) -> impl Clock + use<> {
+        Skewed { clock: self.run.clock, by: SignedDuration::from_secs(self.actor.skew_s) }
+    }
+
     pub(super) fn cloud(&self) -> Arc<SimulatedCloud> {
-        let clock =
-            Skewed { clock: self.run.clock, by: SignedDuration::from_secs(self.actor.skew_s) };
-        let cloud = SimulatedCloud::new(self.run.world.clone(), Arc::new(clock));
+        let cloud = SimulatedCloud::new(self.run.world.clone(), Arc::new(self.clock()));
         Arc::new(cloud.with_caller(self.caller).with_hooks(self.run.hooks(self.caller)))
     }
 

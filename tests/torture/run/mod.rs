@@ -3,13 +3,14 @@
 //! `people` makes manual changes, `releases` asks for versions and `reboots` for reboots, and
 //! `checker` checks each step and the end. Every fifth seed has `workers` instead of a load
 //! balancer, and `jobs` keeps them busy. Some have `hooks` that run over SSH. `snapshots` gives old
-//! ones other uses.
+//! ones other uses. In every fourth seed, a person presses `keys` in the interface.
 
 mod chaos;
 mod checker;
 mod controllers;
 pub mod hooks;
 mod jobs;
+mod keys;
 mod old;
 mod people;
 mod plan;
@@ -31,6 +32,7 @@ pub use plan::LATE_SEEDS;
 use plan::{Actor, ActorKind, Plan};
 use queue_workers::{Queue, Workers};
 use tokio::runtime::Builder;
+use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{Instant, sleep};
 
 /// When each run starts, in seconds since 1970.
@@ -76,6 +78,10 @@ pub struct Tally {
     pub deaths: u64,
     /// Manual changes.
     pub by_hand: u64,
+    /// Numbers of droplets that were confirmed or withdrawn with keys.
+    pub confirmed: u64,
+    /// Removals that those started.
+    pub removed_by_key: u64,
     /// Droplets that dropscale created.
     pub created: u64,
     /// Droplets that dropscale deleted.
@@ -125,6 +131,8 @@ impl Tally {
             faults: self.faults + other.faults,
             deaths: self.deaths + other.deaths,
             by_hand: self.by_hand + other.by_hand,
+            confirmed: self.confirmed + other.confirmed,
+            removed_by_key: self.removed_by_key + other.removed_by_key,
             created: self.created + other.created,
             deleted: self.deleted + other.deleted,
             drained: self.drained + other.drained,
@@ -170,7 +178,8 @@ fn follow(
     let (seed, plan) = (plan.seed, Arc::new(plan));
     let checker = Arc::new(Mutex::new(Checker::of(&plan, verbose)));
     let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
-    let ended = runtime.block_on(async {
+    // The interface cannot move between threads.
+    let ended = LocalSet::new().block_on(&runtime, async {
         let run = RandomRun::begin(plan, Arc::clone(&checker));
         let ended = script(run.clone()).await;
         run.record();
@@ -255,7 +264,7 @@ impl RandomRun {
             self.release_first().await;
         }
         for index in 0..self.plan.actors.len() {
-            tokio::spawn(self.clone().act(index));
+            spawn_local(self.clone().act(index));
         }
         tokio::spawn(self.clone().meddle());
         tokio::spawn(self.clone().break_health_check());
@@ -272,7 +281,7 @@ impl RandomRun {
             world.stop_faults();
             world.scale_load(0.05);
         });
-        tokio::spawn(self.clone().come_next());
+        spawn_local(self.clone().come_next());
         tokio::spawn(self.clone().follow_advice());
         if self.plan.has_jobs() {
             tokio::spawn(self.clone().end_stuck_removals());

@@ -24,6 +24,8 @@ pub const LATE_SEEDS: u64 = 100_000;
 pub enum ActorKind {
     /// The terminal with autoscaling on, and some manual operations.
     Terminal,
+    /// A person who presses keys in the terminal interface.
+    Keys,
     /// `auto --watch`.
     Watch,
     /// `auto`, from a timer.
@@ -133,6 +135,7 @@ impl Plan {
         };
         let plan = if rng.bool() { plan.with_releases(&mut rng) } else { plan };
         let plan = if seed / LATE_SEEDS % 2 == 1 { plan.with_lag(&mut rng) } else { plan };
+        let plan = if plan.has_keys() { plan.with_keys(&mut rng) } else { plan };
         let plan = if seed % 5 == 4 { plan.with_jobs() } else { plan };
         if plan.has_remote_hooks() { plan.with_remote_hooks() } else { plan }
     }

@@ -51,7 +51,7 @@ impl Checker {
     /// its removal.
     pub(super) fn follow_confirmed_removals(&mut self, call: &Call, before: &BTreeMap<u64, Seen>) {
         let kind = usize::try_from(call.caller / 1000).ok().and_then(|actor| self.kinds.get(actor));
-        if matches!(kind, Some(ActorKind::Terminal))
+        if matches!(kind, Some(ActorKind::Terminal | ActorKind::Keys))
             && call.path.starts_with("/v2/tags/dropscale:draining:")
         {
             let is_taken_out =

@@ -6,6 +6,7 @@ mod bounds;
 mod health;
 mod hooks;
 mod jobs;
+mod keys;
 mod locks;
 mod ownership;
 mod reboots;
@@ -33,6 +34,8 @@ use super::plan::{ActorKind, BALANCER_TAG, Plan};
 pub struct Checker {
     /// The droplets that a person has asked a controller to change.
     pub requested: BTreeSet<u64>,
+    /// The droplets that a dialog has named, by the nonce of the operation that it started.
+    pub named: BTreeMap<String, BTreeSet<u64>>,
     spec: ClusterSpec,
     pub(super) configured: Policy,
     /// With the limits that apply now.
@@ -104,6 +107,7 @@ impl Checker {
             health_changed: Timestamp::UNIX_EPOCH,
             kinds: plan.actors.iter().map(|actor| actor.kind).collect(),
             requested: BTreeSet::new(),
+            named: BTreeMap::new(),
             touched: BTreeMap::new(),
             disturbed: Timestamp::UNIX_EPOCH,
             others: BTreeMap::new(),
@@ -235,6 +239,7 @@ impl Checker {
                 faults.extend(self.check_changed(*id, was, seen));
             }
         }
+        faults.extend(self.check_named(before));
         faults.extend(self.check_minimum(call, before, now));
         faults.extend(self.check_mass_failure(call, before, now));
         faults.extend(self.check_shutdown(call, before, now));

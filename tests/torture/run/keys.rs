@@ -1,0 +1,139 @@
+//! A person who presses keys in the real interface, beside the service. The checker learns only
+//! from the screen which droplets that person has agreed to delete.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crossterm::event::{Event, KeyCode};
+use dropscale::cloud::Cloud;
+use dropscale::control::worker::{ClusterSetup, Command, Handle, Setup, start};
+use dropscale::tui::task::Task;
+use dropscale::tui::{App, Options, fixtures};
+use fastrand::Rng;
+use ratatui::Terminal;
+use ratatui::backend::TestBackend;
+use ratatui::buffer::Cell;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::controllers::Living;
+use super::lock;
+use super::plan::{Actor, ActorKind, Plan};
+
+/// The keys, as often as they are meant to be pressed. `!` stands for Escape.
+const KEYS: &str = "uuuudddddayyyyyy!!jw3";
+
+const WIDTH: u16 = 80;
+const HEIGHT: u16 = 24;
+
+impl Plan {
+    pub(super) fn has_keys(&self) -> bool {
+        self.seed % 4 == 1
+    }
+
+    /// Adds the person, and a service unless there is one.
+    pub(super) fn with_keys(mut self, rng: &mut Rng) -> Self {
+        let like_first = self.actors[0];
+        if self.actors.iter().all(|actor| actor.kind != ActorKind::Watch) {
+            self.actors.push(Actor { kind: ActorKind::Watch, ..like_first });
+        }
+        let fuse = rng.bool().then(|| rng.u64(50..=1500));
+        self.actors.push(Actor { kind: ActorKind::Keys, fuse, ..like_first });
+        self
+    }
+}
+
+struct Interface {
+    app: App,
+    terminal: Terminal<TestBackend>,
+    control_loop: Handle,
+    /// What the last two confirmations named. The earlier one may have started meanwhile.
+    named: [BTreeSet<u64>; 2],
+}
+
+impl Interface {
+    /// Draws the latest state, and returns the droplets that the screen says it deletes.
+    fn draw(&mut self) -> Vec<String> {
+        self.app.set_state(Arc::clone(&self.control_loop.state.borrow()));
+        let Ok(frame) = self.terminal.draw(|frame| self.app.draw(frame));
+        let text: String = frame.buffer.content.iter().map(Cell::symbol).collect();
+
+        let Some((_, rest)) = text.split_once("│ Deletes ") else { return Vec::new() };
+        let names = rest.split_once("with").map_or(rest, |(names, _)| names);
+        names.split([' ', ',', '│']).map(str::to_owned).collect()
+    }
+}
+
+impl Living {
+    pub(super) async fn press_keys(&mut self) {
+        let mut interface = self.open_interface();
+        while !self.is_over() {
+            for _ in 0..self.rng.u8(1..=6) {
+                self.press_key(&mut interface).await;
+            }
+            let rest = self.actor.every.mul_f64(self.rng.f64() * 2.0);
+            self.follow_operations(&mut interface, rest).await;
+        }
+        // The terminal stays open.
+        loop {
+            self.follow_operations(&mut interface, self.actor.every).await;
+        }
+    }
+
+    fn open_interface(&self) -> Interface {
+        let cloud = self.cloud();
+        let cluster = ClusterSetup { spec: self.spec(), policy: self.policy(), auto: false };
+        let setup = Setup { range: Duration::ZERO, ..Setup::new(vec![cluster], self.nonces()) };
+        let control_loop = start(Arc::clone(&cloud), cloud.hooks(), setup);
+
+        let options = Options { clock: Arc::new(self.clock()), ..fixtures::options() };
+        let app = App::new(Arc::clone(&control_loop.state.borrow()), options);
+        let Ok(terminal) = Terminal::new(TestBackend::new(WIDTH, HEIGHT));
+        Interface { app, terminal, control_loop, named: Default::default() }
+    }
+
+    /// Reads the screen, and presses a key a moment later, when the cluster may have changed.
+    async fn press_key(&mut self, interface: &mut Interface) {
+        let names = interface.draw();
+        let named: BTreeSet<u64> = self.run.world.with(|world| {
+            let droplets = world.droplets().filter(|droplet| names.contains(&droplet.name));
+            droplets.map(|droplet| droplet.id).collect()
+        });
+        let reaction = Duration::from_millis(self.rng.u64(50..2000));
+        self.follow_operations(interface, reaction).await;
+        interface.app.set_state(Arc::clone(&interface.control_loop.state.borrow()));
+
+        let key = match self.rng.choice(KEYS.bytes()).map(char::from) {
+            Some('!') | None => KeyCode::Esc,
+            Some(character) => KeyCode::Char(character),
+        };
+        for task in interface.app.handle_input(&Event::Key(key.into())) {
+            let Task::Send(command) = task else { continue };
+            if let Command::Resize { resize, .. } = &command {
+                let what = format!("{} confirms {resize:?}, having read {named:?}", self.caller);
+                lock(&self.run.checker).confirms(&self.run.clock, &what);
+                interface.named.swap(0, 1);
+                interface.named[1].clone_from(&named);
+            }
+            interface.control_loop.commands.send(command).await.unwrap();
+        }
+    }
+
+    /// Waits, and meanwhile tells the checker what each operation of a key may delete.
+    async fn follow_operations(&self, interface: &mut Interface, how_long: Duration) {
+        let end = Instant::now() + how_long;
+        let state = &mut interface.control_loop.state;
+        while timeout_at(end, state.changed()).await.is_ok_and(|changed| changed.is_ok()) {
+            if let Some(operation) = state.borrow().clusters[0].running()
+                && operation.reason == "requested by hand"
+            {
+                let named = || &interface.named[0] | &interface.named[1];
+                lock(&self.run.checker)
+                    .named
+                    .entry(operation.nonce.to_string())
+                    .or_insert_with(named);
+            }
+        }
+        sleep(end.saturating_duration_since(Instant::now())).await;
+    }
+}
