@@ -15,7 +15,7 @@ use crate::model::cluster::{DropletId, Sample, ScalingRecord, elapsed, format_du
 use crate::model::findings::Level;
 use crate::model::policy::{Decision, Refusal};
 use crate::util::sort::Sort;
-use crate::util::text::clean;
+use crate::util::text::{capitalize, clean};
 
 /// Older events are dropped.
 const MAX_EVENTS: usize = 1000;
@@ -211,12 +211,8 @@ impl EventKind {
             }
             Self::AutoscalingRefused(refusal) => format!("Autoscaling stays off: {refusal}"),
             Self::Recommendation { decision, is_autoscaling: true } => decision.to_string(),
-            Self::Recommendation { decision, .. } if decision.action == decision.wanted => {
-                format!("Autoscaling is off here. Recommended: {decision}")
-            }
             Self::Recommendation { decision, .. } => {
-                let advice = decision.wanted;
-                format!("Autoscaling is off here. It would {advice}: {}", decision.why())
+                format!("Autoscaling is off here. {}", describe_advice(decision))
             }
             Self::OperationStarted { kind, reason, .. } => {
                 let verb = if kind.id() == Kind::RemoveIdle { "continues" } else { "started" };
@@ -292,6 +288,17 @@ fn is_worth_logging(refusal: &Refusal) -> bool {
         Refusal::AdviseOnly => true,
         _ => refusal.needs_attention(),
     }
+}
+
+/// Says what autoscaling would do. Its cooldown or pause does not hold a person back.
+fn describe_advice(decision: &Decision) -> String {
+    if decision.action == decision.wanted {
+        return format!("Recommended: {decision}");
+    }
+    if decision.blocked_by.iter().all(Refusal::holds_only_autoscaling) {
+        return format!("It would {}: {}", decision.wanted, decision.why());
+    }
+    capitalize(&decision.to_string())
 }
 
 fn describe_outcome(kind: &'static OperationKind, outcome: &Outcome) -> String {

@@ -337,15 +337,18 @@ fn plan(context: &Context, change: &Change) -> Result<Plan, String> {
     }
 }
 
-pub(super) fn warnings(context: &Context, plan: &[String], kind: &OperationKind) -> Vec<String> {
-    let cluster = context.cluster;
-    let mut warnings = Vec::new();
-    if let Some(decision) = &cluster.decision
-        && are_opposite(decision.wanted, kind.direction)
-    {
-        warnings.push(format!("the metrics recommend the opposite: {}", decision.why()));
+/// Returns the warning for a change that the metrics speak against.
+pub(super) fn opposite_advice(context: &Context, kind: &OperationKind) -> Option<String> {
+    let decision = context.cluster.decision.as_ref()?;
+    if !are_opposite(decision.wanted, kind.direction) {
+        return None;
     }
-    warnings.extend_from_slice(plan);
+    Some(format!("the metrics recommend the opposite: {}", decision.why()))
+}
+
+/// Returns the warnings of a plan as sentences, and one more if the API is failing.
+pub(super) fn warnings(context: &Context, mut warnings: Vec<String>) -> Vec<String> {
+    let cluster = context.cluster;
     if matches!(cluster.connection, ConnectionState::Failing { .. }) {
         warnings.push("the API is failing, so this may be outdated and may not work".to_owned());
     }
@@ -397,7 +400,10 @@ fn explain_operation(context: &Context, change: &Change) -> Dialog {
         title: format!("{}?", change.title()),
         text: context.complete(text),
         remarks: add_flags(remarks, &context.command_flags()),
-        warnings: warnings(context, &plan.warnings, kind),
+        warnings: warnings(
+            context,
+            [Vec::from_iter(opposite_advice(context, kind)), plan.warnings].concat(),
+        ),
         requests: plan.requests.iter().map(describe_request).collect(),
         button: Some(kind.button),
         effect: ConfirmedEffect {

@@ -13,7 +13,7 @@ use crate::control::scaling::{OperationKind, Plan, PlannedDroplets};
 use crate::model::cluster::{Cost, Member, dollars, format_duration, plural, short_list};
 use crate::model::policy::{LoadEstimate, Refusal, ScalingAction, ScalingMode};
 use crate::tui::autoscaling::{Autoscaling, other_scaler};
-use crate::tui::overlays::confirm::{describe_request, warnings};
+use crate::tui::overlays::confirm::{describe_request, opposite_advice, warnings};
 use crate::tui::view::Context;
 
 /// More droplets than this are not drawn one by one.
@@ -270,11 +270,16 @@ impl<'a> Text<'a> {
         lines.extend(self.keeping());
 
         if let Some(plan) = self.proposal.plan() {
-            let mut texts = plan.warnings.clone();
+            let mut texts = Vec::new();
+            // The expected load shows already that an addition is not needed.
+            if self.load.is_none() || self.proposal.removed() > 0 {
+                texts.extend(opposite_advice(self.context, plan.change.kind()));
+            }
+            texts.extend_from_slice(&plan.warnings);
             if let Some(limits) = self.proposal.plan_of_limits() {
                 texts.extend(limits.warnings);
             }
-            let sentences = warnings(self.context, &texts, plan.change.kind());
+            let sentences = warnings(self.context, texts);
             lines.extend(sentences.into_iter().map(|text| warning(text, self.context)));
         }
         if self.proposal.exceeds_limits() {
