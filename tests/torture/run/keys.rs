@@ -94,9 +94,9 @@ impl Living {
 
     /// Reads the screen, and presses a key a moment later, when the cluster may have changed.
     async fn press_key(&mut self, interface: &mut Interface) {
-        let names = interface.draw();
+        let on_screen = interface.draw();
         let named: BTreeSet<u64> = self.run.world.with(|world| {
-            let droplets = world.droplets().filter(|droplet| names.contains(&droplet.name));
+            let droplets = world.droplets().filter(|droplet| on_screen.contains(&droplet.name));
             droplets.map(|droplet| droplet.id).collect()
         });
         let reaction = Duration::from_millis(self.rng.u64(50..2000));

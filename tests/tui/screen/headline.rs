@@ -45,7 +45,7 @@ fn with_targets(fixture: Fixture, samples: &[(f64, f64)]) -> AppState {
 #[test]
 fn a_cluster_that_needs_a_droplet_says_when_it_comes_or_which_key_adds_it() {
     let busy = || Fixture::new(3).load(0.9);
-    let cases = [
+    let cases = vec![
         (busy().manual().cooldown(), "Needs another droplet: press u"),
         (busy().read_only(), "Needs another droplet  "),
         (busy().cooldown(), "Scaling up in 2m  "),

@@ -272,3 +272,29 @@ fn operations_of_the_interface_are_in_the_journal_and_in_the_log() {
     let evaluation = journal.iter().find(|record| record["event"] == "evaluation").unwrap();
     assert!(evaluation["decision"]["rules"][0]["value"].as_f64().unwrap() > 0.8, "{evaluation:#?}");
 }
+
+#[test]
+#[ignore = "three minutes of real time: cargo test -- --ignored --nocapture impatient"]
+fn an_impatient_operator_gets_five_droplets_at_the_speed_of_the_real_cloud() {
+    let scenario =
+        Scenario::parse("description = 'real timings'\nworkload = { base = 60.0 }", "real")
+            .unwrap();
+    let cloud = Cloud { api: Api::of(&scenario), ..Cloud::new("2m") };
+    let (limits, _) = CONFIG.split_once("[clusters.web.timing]").unwrap();
+    let config = limits.replace("INTERVAL", "2m").replace("max = 6", "max = 9");
+    std::fs::write(cloud.home.path().join("config.toml"), config).unwrap();
+    let mut pty = cloud.start();
+    pty.expect("web001");
+
+    for (presses, total) in [("uuu", 5), ("uu", 7)] {
+        pty.keys(presses);
+        pty.expect(&format!("→  {total} "));
+        pty.keys("y");
+        let confirmed_at = Instant::now();
+        pty.wait_for("the requests", |_| cloud.api.droplets().len() == total);
+        println!("{total} droplets exist after {:.1?}", confirmed_at.elapsed());
+        assert!(!pty.text().contains("is serving"), "it has waited for the first ones");
+        pty.let_pass(Duration::from_secs(20).saturating_sub(confirmed_at.elapsed()));
+    }
+    pty.expect("7 of 7 serve");
+}

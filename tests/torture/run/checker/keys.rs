@@ -27,8 +27,9 @@ impl Checker {
             for tag in is.tags.difference(&was.tags) {
                 let starts_removal =
                     OperationTag::parse_draining(tag).is_some() || is_finishing_tag(tag);
-                let nonce = tag.rsplit(':').next().unwrap_or_default();
-                if starts_removal && let Some(named) = self.named.get(nonce) {
+                // The nonce of a clone starts with that of its operation.
+                let of_key = self.named.iter().find(|(nonce, _)| tag.contains(nonce.as_str()));
+                if starts_removal && let Some((_, named)) = of_key {
                     self.tally.removed_by_key += 1;
                     if !named.contains(id) {
                         return Some(format!("a key removes {}, but named {named:?}", is.name));
