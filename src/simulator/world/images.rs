@@ -70,7 +70,7 @@ impl World {
             droplet: id,
             min_disk_gib,
             region,
-            flaw: Flaw::None,
+            flaw: self.installed.get(&id).copied().unwrap_or_default(),
         };
 
         self.unfinished_images.push((self.now_ms + duration_ms, image));

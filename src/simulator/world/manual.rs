@@ -123,6 +123,25 @@ impl World {
         }
     }
 
+    /// Installs a version on a droplet, so that its later snapshots have the same flaw.
+    #[doc(hidden)]
+    pub fn install(&mut self, id: u64, flaw: Flaw) {
+        self.installed.insert(id, flaw);
+        self.set_errors(id, flaw == Flaw::Errors);
+        self.set_unhealthy(id, flaw == Flaw::Dead);
+    }
+
+    /// Rebuilds a droplet from a snapshot at once. It keeps its id and its tags.
+    #[doc(hidden)]
+    pub fn rebuild(&mut self, id: u64, image: u64) {
+        let flaw = self.images.iter().find(|known| known.id == image).map(|image| image.flaw);
+        if let Some(droplet) = self.droplets.get_mut(&id) {
+            droplet.image = image;
+        }
+        self.install(id, flaw.unwrap_or_default());
+        self.add_action(id, "rebuild", Some(0));
+    }
+
     /// Makes a droplet fail all requests, or ends that.
     pub fn set_unhealthy(&mut self, id: u64, unhealthy: bool) {
         if let Some(droplet) = self.droplets.get_mut(&id) {

@@ -100,6 +100,8 @@ pub struct World {
     images: Vec<Image>,
     /// Snapshots that are being taken, with the time of their completion.
     unfinished_images: Vec<(i64, Image)>,
+    /// What is wrong with the version that was installed on a droplet by hand.
+    installed: BTreeMap<u64, Flaw>,
     /// The cluster's load balancer is the last one.
     balancers: Vec<Balancer>,
     tls: certificates::Tls,

@@ -59,6 +59,7 @@ impl World {
             tags: BTreeMap::new(),
             images: Vec::new(),
             unfinished_images: Vec::new(),
+            installed: BTreeMap::new(),
             balancers: Vec::new(),
             tls: Tls::default(),
             actions: Vec::new(),
