@@ -180,6 +180,12 @@ impl ClusterObserver {
         observation.history = self.calculate_load(observation);
         self.fill_in_custom_metrics(observation);
 
+        // Requests from a cache or from before a change of the rules must not feed the forecast.
+        if observation.load_balancer.as_ref().is_some_and(|balancer| !balancer.forwards_http) {
+            self.requests = Arc::default();
+            return;
+        }
+
         // Without a forecast, the requests only tell the cause of a scaling.
         if self.selection.has_forecast || observation.requests.is_empty() {
             self.update_requests(observation.at);

@@ -53,6 +53,9 @@ pub async fn read_traffic(
     let Ok(balancer) = observation.require_load_balancer(spec) else {
         return Ok(PastTraffic::default());
     };
+    if !balancer.forwards_http {
+        return Ok(PastTraffic::default());
+    }
     let windows = windows(observation.at, range, spec.timing.metrics_step);
     let Some(&newest) = windows.last() else { return Ok(PastTraffic::default()) };
     let whole = Window { start: windows[0].start, end: newest.end };

@@ -401,9 +401,13 @@ impl FetchSchedule {
     ) -> Vec<DueJob> {
         let Some(balancer) = &observation.load_balancer else { return Vec::new() };
 
-        let mut jobs = self.balancer_metric_jobs(balancer, selection, due);
-        if selection.has_forecast {
-            jobs.extend(self.forecast_jobs(balancer, due));
+        let mut jobs = Vec::new();
+        // Whatever else a load balancer counts says nothing about the visitors.
+        if balancer.forwards_http {
+            jobs.extend(self.balancer_metric_jobs(balancer, selection, due));
+            if selection.has_forecast {
+                jobs.extend(self.forecast_jobs(balancer, due));
+            }
         }
         let health_due = Due { range: selection.health_range, ..*due };
         jobs.extend(self.health_jobs(balancer, observation, &health_due));
@@ -417,7 +421,7 @@ impl FetchSchedule {
         due: &Due<'_>,
     ) -> Vec<DueJob> {
         let mut jobs: Vec<DueJob> = Vec::new();
-        for metric in wanted_metrics(balancer, selection) {
+        for metric in wanted_metrics(selection) {
             let Source::LoadBalancer(&[series, ..]) = metric.source() else { continue };
             for span in Span::ALL {
                 let fetched_at =
@@ -482,21 +486,20 @@ impl FetchSchedule {
     }
 }
 
-/// Returns the metrics to read with this load balancer, the essential ones first.
-fn wanted_metrics(balancer: &LoadBalancer, selection: &MetricSelection) -> Vec<Metric> {
+/// Returns the metrics to read with a load balancer, the essential ones first.
+fn wanted_metrics(selection: &MetricSelection) -> Vec<Metric> {
     let mut metrics = selection.essential.clone();
 
     // Without requests there is no response time. They also tell how to read a CPU sample during
     // which droplets joined or left.
     let needs_requests = selection.has_forecast
         || selection.essential.contains(&Metric::ResponseTime)
-        || (selection.essential.contains(&Metric::Cpu) && balancer.forwards_http);
+        || selection.essential.contains(&Metric::Cpu);
     if needs_requests {
         metrics.push(Metric::Requests);
     }
 
-    let is_measurable = |metric: &Metric| *metric != Metric::Errors || balancer.forwards_http;
-    metrics.extend(selection.shown.iter().copied().filter(is_measurable));
+    metrics.extend(&selection.shown);
     metrics
 }
 

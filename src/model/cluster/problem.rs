@@ -110,7 +110,8 @@ impl Problem {
                 format!("{count} snapshots are named {name:?}")
             }
             Self::NoHttpMetrics { name, metrics } => format!(
-                "the load balancer {name:?} only forwards TCP or UDP, so scaling by {} cannot work",
+                "the load balancer {name:?} only forwards TCP, UDP or encrypted requests, so \
+                 scaling by {} cannot work",
                 short_list(metrics, |metric| metric.key())
             ),
             Self::UnknownTag { tag } if parse_preparation(tag).is_some() => {

@@ -351,7 +351,18 @@ async fn sizes_that_are_no_longer_sold_are_left_out() {
 #[tokio::test]
 async fn only_a_load_balancer_that_reads_http_can_measure_it() {
     let rule = |protocol: &str, passes: bool| json!([{ "entry_protocol": protocol, "tls_passthrough": passes }]);
+    let beside_redirects = |protocol: &str, port: u16, passes: bool| {
+        json!([
+            { "entry_protocol": "http", "entry_port": 80 },
+            { "entry_protocol": protocol, "entry_port": port, "tls_passthrough": passes },
+        ])
+    };
     for (kind, rules, forwards_http) in [
+        (json!("REGIONAL"), beside_redirects("https", 443, true), false),
+        (json!("REGIONAL"), beside_redirects("http2", 443, true), false),
+        (json!("REGIONAL"), beside_redirects("tcp", 443, false), false),
+        (json!("REGIONAL"), beside_redirects("https", 443, false), true),
+        (json!("REGIONAL"), beside_redirects("tcp", 22, false), true),
         (json!("REGIONAL"), rule("http", false), true),
         (json!("REGIONAL"), rule("https", false), true),
         (json!("REGIONAL"), rule("https", true), false),

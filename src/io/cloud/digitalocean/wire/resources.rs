@@ -53,9 +53,25 @@ pub struct LoadBalancer {
 struct ForwardingRule {
     entry_protocol: String,
     #[serde(default, deserialize_with = "optional")]
+    entry_port: Option<u16>,
+    #[serde(default, deserialize_with = "optional")]
     tls_passthrough: bool,
     #[serde(default, deserialize_with = "optional")]
     certificate_id: String,
+}
+
+impl ForwardingRule {
+    fn reads_http(&self) -> bool {
+        self.entry_protocol.starts_with("http") && !self.tls_passthrough
+    }
+
+    fn ends_tls(&self) -> bool {
+        self.reads_http() && self.entry_protocol != "http"
+    }
+
+    fn hides_https(&self) -> bool {
+        self.tls_passthrough || (self.entry_port == Some(443) && !self.reads_http())
+    }
 }
 
 #[derive(Deserialize)]
@@ -82,12 +98,18 @@ impl LoadBalancer {
         }
     }
 
+    /// Returns true if its HTTP metrics count the requests of visitors. If those pass through
+    /// encrypted, it only counts the redirects of port 80.
     fn forwards_http(&self) -> bool {
-        let is_http = |rule: &ForwardingRule| {
-            rule.entry_protocol.starts_with("http") && !rule.tls_passthrough
-        };
-        !self.is_network()
-            && (self.forwarding_rules.is_empty() || self.forwarding_rules.iter().any(is_http))
+        let rules = &self.forwarding_rules;
+        if self.is_network() {
+            return false;
+        }
+        if rules.iter().any(ForwardingRule::hides_https) {
+            let is_main_rule = |rule: &ForwardingRule| rule.entry_port == Some(443);
+            return rules.iter().any(|rule| rule.ends_tls() && is_main_rule(rule));
+        }
+        rules.is_empty() || rules.iter().any(ForwardingRule::reads_http)
     }
 }
 
