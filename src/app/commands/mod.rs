@@ -8,6 +8,7 @@ mod completions;
 mod cost;
 mod demo;
 mod deploy;
+mod detach;
 mod doctor;
 mod find;
 pub mod help;
@@ -156,7 +157,9 @@ impl Invocation<'_> {
             }
             C::Up(args) => operate(Kind::Up, None, args.yes),
             C::Down(args) => operate(Kind::Down, args.name.as_deref(), args.yes),
-            C::Detach(args) => operate(Kind::Detach, Some(&args.name), args.yes),
+            C::Detach(args) => {
+                self.change(async |session| detach::run(args, session, console).await)
+            }
             C::Attach(args) if args.all => {
                 self.change(async |session| scale::attach_all(args.yes, session, console).await)
             }

@@ -214,7 +214,7 @@ pub async fn set_count(
 }
 
 /// The warning about overload needs the CPU usage, even if the policy does not.
-fn read_cpu(controller: &mut ClusterController) {
+pub(super) fn read_cpu(controller: &mut ClusterController) {
     controller.show(&[Metric::Cpu], Duration::ZERO);
 }
 
@@ -247,7 +247,7 @@ fn report_no_change(
 }
 
 /// Shows what a change would do, asks for confirmation, and makes it.
-async fn scale(
+pub(super) async fn scale(
     change: &Change,
     yes: bool,
     evaluation: &Evaluation,
@@ -328,6 +328,16 @@ pub async fn execute(
     let mut state = operator.scale(operation, evaluation).await?;
 
     state.outcome = state.outcome.map(|outcome| outcome.short_of(shortfall.as_deref()));
+    conclude(state, &operator, session, console)
+}
+
+/// Shows the result of a command's last operation, and returns the exit code.
+pub(super) fn conclude(
+    mut state: OperationState,
+    operator: &Operator<'_>,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
     if let Some(Outcome::Done(text) | Outcome::Refused(text) | Outcome::Failed(text)) =
         &mut state.outcome
     {

@@ -32,6 +32,7 @@ pub use kind::OperationKind;
 pub(crate) use operation::ConfirmedRelease;
 pub use operation::Operation;
 pub(crate) use operations::deploy::SNAPSHOT_TIME;
+pub(crate) use operations::detach::Shortage;
 pub(crate) use operations::first_tags;
 pub use operations::{
     Change, RollingTask, Selection, change_to_count, has_unfinished, new_droplet, removal_requests,

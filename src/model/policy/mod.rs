@@ -21,7 +21,7 @@ mod trend;
 
 pub use decide::decide;
 pub use decision::{Decision, Need, Projected, Reason, Rule, ScalingAction, Vote};
-pub(crate) use estimate::LoadEstimate;
+pub(crate) use estimate::{LoadEstimate, LoadLevel};
 pub(crate) use explain::Explanation;
 pub(crate) use forecast::capped_cpu_targets;
 pub use forecast::{FORECAST_RANGE, Forecast, forecast};

@@ -7,9 +7,12 @@ use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, Plan};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
-    DETACHED_TAG, DropletId, LoadBalancer, Member, Membership, Observation, PROTECT_TAG, Role,
+    DETACHED_TAG, Droplet, DropletId, LoadBalancer, Member, Membership, Observation, PROTECT_TAG,
+    Role, plural,
 };
-use crate::model::policy::{NotChanged, Refusal};
+use crate::model::policy::{LoadEstimate, LoadLevel, NotChanged, Policy, Refusal};
+
+const RELEASE_AND_RETURN: &str = "dropscale deploy --retire-base";
 
 /// Plans to take this droplet out of the load balancer.
 pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
@@ -35,7 +38,53 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     requests.push(request(balancer, id));
 
     let text = describe(member, balancer, observation);
-    Ok(context.plan_one(Change::Detach(id), member, text, requests))
+    let mut plan = context.plan_one(Change::Detach(id), member, text, requests);
+    if let Some(shortage) = Shortage::without(member, observation, policy) {
+        plan.warnings.push(format!("{}. {}", shortage.reason, shortage.advice()));
+    }
+    Ok(plan)
+}
+
+/// What a cluster would lack without one of its droplets.
+pub struct Shortage {
+    /// A sentence without its capital letter and full stop.
+    pub reason: String,
+    /// How many clones make up for the droplet.
+    pub clones: usize,
+}
+
+impl Shortage {
+    /// Returns `None` if neither the minimum nor the load is known to need the droplet.
+    pub fn without(member: &Member, observation: &Observation, policy: &Policy) -> Option<Self> {
+        let Droplet { id, name, .. } = &member.droplet;
+        let others = observation.serving().filter(|other| other.droplet.id != *id).count();
+
+        if check_minimum(*id, observation, policy.min).is_err() {
+            let min = policy.min.max(1);
+            let reason = format!("the minimum of {} needs {name}", plural(min, "healthy droplet"));
+            return Some(Self { reason, clones: min.saturating_sub(others).max(1) });
+        }
+        if !member.serves() {
+            return None;
+        }
+
+        let load = LoadEstimate::of(observation, policy, others)?;
+        let consequence = match load.level {
+            LoadLevel::Fine => return None,
+            LoadLevel::AboveTarget => format!("it would be {}", load.metric.format(load.after)),
+            LoadLevel::Overloaded => "the others would be overloaded".to_owned(),
+        };
+        let now = format!("{} is {}", load.metric.title(), load.metric.format(load.now));
+        let reason = format!("the load needs {name}: {now} now, and {consequence}");
+        Some(Self { reason, clones: 1 })
+    }
+
+    pub fn advice(&self) -> String {
+        match self.clones {
+            1 => "To add a clone first, run `dropscale up`".to_owned(),
+            count => format!("To add clones first, run `dropscale scale +{count}`"),
+        }
+    }
 }
 
 fn describe(member: &Member, balancer: &LoadBalancer, observation: &Observation) -> String {
@@ -47,9 +96,14 @@ fn describe(member: &Member, balancer: &LoadBalancer, observation: &Observation)
     if member.role == Role::Clone {
         sentences.push("dropscale does not remove it meanwhile.".to_owned());
     }
+    if member.role == Role::Base {
+        sentences
+            .push(format!("After an update, `{RELEASE_AND_RETURN}` releases it and puts it back."));
+    }
     if !observation.may_run_rejected(member) {
         let attach = observation.command_for("attach", droplet);
-        sentences.push(format!("To put it back, run `{attach}`."));
+        let how = if member.role == Role::Base { " unchanged" } else { "" };
+        sentences.push(format!("To put it back{how}, run `{attach}`."));
     }
     sentences.join(" ")
 }

@@ -4,7 +4,7 @@
 
 mod attach;
 pub(super) mod deploy;
-mod detach;
+pub(super) mod detach;
 mod down;
 mod limit;
 mod more_clones;
