@@ -388,8 +388,14 @@ impl Deployment {
         let has_extra = running.release.has_extra || self.release.has_extra;
         let retires_base = self.retires_base.unwrap_or(running.record.retires_base);
         let release = Release { has_extra, ..running.release.clone() };
+        let has_new_retirement = retires_base && !running.record.retires_base;
+        let returns_base = running.record.returns_base
+            || (has_new_retirement
+                && running.is_trial()
+                && self.returns_base(retires_base, running.observation));
         let record = ReleaseRecord {
             retires_base,
+            returns_base,
             is_strict: running.record.is_strict || self.is_strict,
             ..running.record.clone()
         };
@@ -422,8 +428,6 @@ impl Deployment {
             last.and_then(|last| last.previous)
         };
 
-        let base = observation.require_base(spec)?;
-        let is_base_retired = !base.attached && (retires_base || base.droplet.has_tag(RETIRED_TAG));
         let base_image = if self.is_newest_of_base(kind, observation) {
             Some(self.version().image)
         } else {
@@ -437,10 +441,19 @@ impl Deployment {
             base_image,
             retires_base,
             is_strict: self.is_strict,
-            returns_base: self.is_fresh && is_base_retired,
+            returns_base: kind == ReleaseKind::Release
+                && self.returns_base(retires_base, observation),
             ..ReleaseRecord::implied(&release, observation.at)
         };
         Ok((release, record))
+    }
+
+    /// Returns true if the base droplet waits outside the load balancer for the verdict on this
+    /// snapshot.
+    fn returns_base(&self, retires_base: bool, observation: &Observation) -> bool {
+        let Some(base) = observation.base_member() else { return false };
+        let is_retired = !base.attached && (retires_base || base.droplet.has_tag(RETIRED_TAG));
+        is_retired && (self.is_fresh || observation.is_update_of_base(self.version().image))
     }
 
     /// Returns true if its snapshot is the newest one that shows what the base droplet runs.

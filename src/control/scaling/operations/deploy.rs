@@ -266,6 +266,7 @@ fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
     {
         warnings.push(warn_of_outdated_base(base, rollout));
     }
+    warnings.extend(warn_of_detached_base(deployment, rollout));
 
     if let Some(remaining) = observation.pause() {
         warnings.push(format!("{}, and the release waits for that", Refusal::Paused { remaining }));
@@ -274,6 +275,28 @@ fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
         warnings.push("this starts when the running operation has finished".to_owned());
     }
     warnings
+}
+
+/// Warns if a base droplet that was taken out for an update stays out, or returns with more than
+/// its snapshot shows.
+fn warn_of_detached_base(deployment: &Deployment, rollout: &Rollout<'_>) -> Option<String> {
+    let base = rollout.observation.base_member()?;
+    let name = &base.droplet.name;
+    if !base.stage().is_detached() {
+        return None;
+    }
+
+    match (deployment.is_fresh, rollout.record.returns_base) {
+        (true, false) => Some(format!(
+            "{name} stays outside the load balancer. With --retire-base, it returns if the version \
+             works"
+        )),
+        (false, true) => Some(format!(
+            "{name} returns as it is now. If you have changed it since that snapshot, run \
+             `dropscale deploy --retire-base` instead"
+        )),
+        _ => None,
+    }
 }
 
 fn warn_of_unreplaced(rollout: &Rollout<'_>) -> Option<String> {

@@ -128,6 +128,27 @@ impl Observation {
         image.droplet.is_some() && image.droplet == self.base
     }
 
+    /// Returns true if a snapshot is the last that was taken from the base droplet, and users have
+    /// never had it. After any other, the base droplet may have been updated again.
+    pub(crate) fn is_update_of_base(&self, id: u64) -> bool {
+        let Some(image) = self.image(id) else { return false };
+        let is_newer = |other: &Image| (other.created_at, other.id) > (image.created_at, image.id);
+        let is_last = self.is_of_base(image)
+            && !self.snapshots.iter().any(|other| self.is_of_base(other) && is_newer(other));
+
+        let was_accepted = self.release_records.iter().any(|record| {
+            record.version.image == id && record.verdict.is_some() && !record.has_failed()
+        });
+        let is_behind_clones = self.snapshot.as_ref().is_some_and(is_newer);
+        is_last && !was_accepted && !is_behind_clones && !self.is_released(id)
+    }
+
+    /// Returns true if a snapshot is in use, or was before the version that is.
+    fn is_released(&self, id: u64) -> bool {
+        let in_use = self.release.as_ref().map(|release| release.in_use.clone());
+        [in_use, self.previous_version()].into_iter().flatten().any(|version| version.image == id)
+    }
+
     /// The snapshot whose version the base droplet runs. People change it in place, so this is the
     /// newest one that was either taken from it and released, or that it was built from.
     pub(crate) fn base_image(&self) -> Option<u64> {
