@@ -11,9 +11,9 @@ use std::thread;
 fn main() {
     let runs: u64 = std::env::args().nth(1).map_or(1000, |runs| runs.parse().unwrap());
     let threads = thread::available_parallelism().map_or(2, usize::from);
-    println!("| right, of {runs} | 2 droplets | 4 | 20 |\n|---|---|---|---|");
+    println!("| right, of {runs} | 2 droplets | 4 | 10 | 20 |\n|---|---|---|---|---|");
     for case in cases::CASES {
-        let [two, four, twenty] = [2, 4, 20].map(|droplets| {
+        let [two, four, ten, twenty] = [2, 4, 10, 20].map(|droplets| {
             let count = move |first| {
                 (0..runs)
                     .skip(first)
@@ -25,6 +25,6 @@ fn main() {
                 (0..threads).map(|first| thread::spawn(move || count(first))).collect();
             parts.into_iter().map(|part| part.join().unwrap()).sum::<usize>()
         });
-        println!("| {case:?} | {two} | {four} | {twenty} |");
+        println!("| {case:?} | {two} | {four} | {ten} | {twenty} |");
     }
 }

@@ -69,7 +69,7 @@ async fn undo_takes_five_minutes_at_most_and_seconds_if_the_others_can_carry_the
 #[tokio::test(start_paused = true)]
 async fn a_version_that_starts_to_fail_is_taken_back_and_no_good_droplet_is_blamed() {
     let bench = real_cluster(4, 5);
-    let fails_at = bench.world.with(|world| world.now_ms()) + 17 * 60_000;
+    let fails_at = bench.world.with(|world| world.now_ms()) + 11 * 60_000;
     answer(&bench, 40.0, move |image, world| {
         f64::from(image == "new" && world.now_ms() > fails_at)
     });
@@ -77,7 +77,7 @@ async fn a_version_that_starts_to_fail_is_taken_back_and_no_good_droplet_is_blam
     let said = bench.deploy("new").await.fails().said;
     let going_back = said.split_once("is rejected").unwrap().1;
     assert!(
-        going_back.contains("Starting 2 droplets")
+        going_back.contains("Starting 1 droplet")
             && !going_back.contains("web-snapshot was removed"),
         "{said}"
     );

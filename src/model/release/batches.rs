@@ -1,30 +1,54 @@
 //! How many clones a release replaces at a time: one for the trial, then a twentieth, and then a
-//! fifth.
+//! fifth. Each batch waits for a whole trial, so small clusters get larger parts.
 
 use std::time::Duration;
 
 use crate::model::cluster::Timing;
 
+/// The first batch is small, because it shows what one canary among many droplets cannot.
+const FIRST_BATCH: BatchSize = BatchSize { part: 20, least: 3 };
+const LATER_BATCHES: BatchSize = BatchSize { part: 5, least: 6 };
+
+struct BatchSize {
+    /// The number of clones is divided by this.
+    part: usize,
+    least: usize,
+}
+
+impl BatchSize {
+    fn of(&self, clones: usize) -> usize {
+        clones.div_ceil(self.part).max(self.least)
+    }
+}
+
 /// Returns how many of this many clones each step of a release replaces, beginning with the trial.
 pub fn release_batches(clones: usize) -> Vec<usize> {
+    batches_within(clones, usize::MAX)
+}
+
+/// Like [`release_batches`], with room for only so many additional droplets.
+pub(super) fn batches_within(clones: usize, room: usize) -> Vec<usize> {
     let mut batches = vec![1];
     let mut replaced = 1;
     while replaced < clones {
-        let batch = next_batch(clones, replaced);
+        let batch = next_batch(clones, replaced).min(room.max(1));
         batches.push(batch);
         replaced += batch;
     }
     batches
 }
 
-/// Returns about how long a step of a release takes.
+/// Returns about how long a step of a release takes. Droplets start and stop in a fraction of their
+/// timeouts, and the first of the three samples ends half a step after they serve, on average.
 pub fn release_step_duration(timing: &Timing) -> Duration {
-    timing.boot / 6 + timing.metrics_step * 5 + timing.drain + timing.shutdown
+    let trial = timing.metrics_step * 7 / 2;
+    timing.boot / 6 + trial + timing.drain + timing.shutdown / 6
 }
 
 /// Returns how many clones to replace next, if there are this many and some have been replaced
 /// already.
 pub fn next_batch(clones: usize, replaced: usize) -> usize {
-    let part = if replaced * 20 < clones { 20 } else { 5 };
-    clones.div_ceil(part).min(clones - replaced)
+    let first = FIRST_BATCH.of(clones);
+    let size = if replaced < first { first } else { LATER_BATCHES.of(clones) };
+    size.min(clones - replaced)
 }

@@ -3,12 +3,15 @@
 //!
 //! `request` checks what a person asks for, before anything is written. `step` is the state
 //! machine, `rollout` knows which droplets it has to replace, and `verdict` judges the new ones
-//! against a `baseline`, or holds a `suspicion`. `going_back` hurries after a failure. `blockage`
+//! against a `baseline`, or holds a `suspicion`. `rollback` hurries after a failure, and `effort`
+//! estimates the time. `blockage`
 //! finds the way out where it cannot go on, and `progress` has the words.
 
 mod baseline;
 pub(crate) mod batches;
+mod blame;
 mod blockage;
+mod effort;
 mod progress;
 mod renewal;
 mod request;
@@ -19,13 +22,16 @@ mod step;
 mod suspicion;
 pub(crate) mod verdict;
 
-pub(crate) use batches::{release_batches, release_step_duration};
+pub(crate) use blame::{Aftermath, RejectingErrors, find_rise, remark_on_share};
 pub use blockage::Blockage;
 pub(crate) use blockage::{command_to_retire_base, deploy_command};
+pub(crate) use effort::Effort;
 pub use progress::ReleaseProgress;
-pub(crate) use progress::{PastRelease, describe_end, droplet_names};
+pub(crate) use progress::{
+    PastRelease, describe_end, describe_end_briefly, describe_verdict, droplet_names,
+};
 pub use request::Deployment;
-pub(crate) use request::ReleaseStart;
+pub(crate) use request::{NOT_TAKEN, ReleaseStart};
 pub(crate) use rollout::{Rollout, is_replaceable};
 #[doc(hidden)]
 pub use snapshots::SnapshotRetention;

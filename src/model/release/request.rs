@@ -43,7 +43,7 @@ pub(crate) enum ReleaseStart {
 }
 
 /// The ID of a snapshot that does not exist yet.
-const NOT_TAKEN: u64 = 0;
+pub(crate) const NOT_TAKEN: u64 = 0;
 
 /// What a request does to the release that is running.
 #[derive(PartialEq)]

@@ -1,8 +1,6 @@
 //! Starts a release, or rolls it back: writes the release to the base droplet. `replace` does the
 //! rest, step by step.
 
-use std::time::Duration;
-
 use crate::control::scaling::plan::{PlanContext, UPGRADE_OTHERS, format_price};
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run};
@@ -10,13 +8,13 @@ use crate::control::scaling::{Change, Phase, Plan, host_name, release_tags};
 use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{
     Droplet, Member, Observation, Release, ReleaseKind, Role, SnapshotProof, Verdict,
-    deploying_tag, format_duration, plural, renewing_tag, short_list,
+    deploying_tag, format_duration, renewing_tag, short_list,
 };
 use crate::model::policy::{NotReleased, Refusal};
 use crate::model::release::{
-    Deployment, ReleaseStart, Rollout, deploy_command, is_replaceable, release_batches,
-    release_step_duration,
+    Deployment, Effort, NOT_TAKEN, ReleaseStart, Rollout, deploy_command, is_replaceable,
 };
+use crate::util::text::capitalize;
 
 impl Deployment {
     /// Returns the title of its confirmation.
@@ -54,10 +52,13 @@ pub fn plan(deployment: &Deployment, context: &PlanContext<'_>) -> Result<Plan, 
         return Ok(context.plan_one(change, base, CONTINUE.to_owned(), requests));
     }
 
-    let text = describe(&rollout, base, observation);
+    let text = describe(&rollout, base);
     let mut plan = context.plan_one(change, base, text, requests);
     plan.warnings.extend(warn_of_rejection(deployment, observation));
     plan.warnings.extend(warnings(deployment, &rollout));
+    if observation.release.is_none() {
+        plan.text += &format!("\n{} create the old version.", capitalize(UPGRADE_OTHERS));
+    }
 
     if deployment.lacks_snapshot() {
         let name = &deployment.snapshot;
@@ -84,9 +85,9 @@ fn requests(rollout: &Rollout<'_>, base: &Droplet) -> Vec<ApiRequest> {
     requests
 }
 
-fn describe(rollout: &Rollout<'_>, base: &Member, before: &Observation) -> String {
+fn describe(rollout: &Rollout<'_>, base: &Member) -> String {
     let goal = describe_goal(rollout) + &describe_base(rollout, base);
-    let remarks = remarks(rollout, before);
+    let remarks = remarks(rollout);
     match describe_effort(rollout) {
         Some(effort) => format!("{goal}\n{effort}\n\n{remarks}"),
         None => format!("{goal}\n\n{remarks}"),
@@ -109,7 +110,7 @@ fn running_tag(rollout: &Rollout<'_>) -> String {
 fn describe_goal(rollout: &Rollout<'_>) -> String {
     let target = rollout.target();
     let version =
-        format!("snapshot {} ({})", rollout.observation.image_name(target.image), target.size);
+        format!("snapshot {} ({})", rollout.observation.image_label(target.image), target.size);
 
     let count = rollout.outdated().len();
     let has_room = rollout.observation.count() < rollout.policy.max;
@@ -166,65 +167,49 @@ fn describe_base(rollout: &Rollout<'_>, base: &Member) -> String {
 }
 
 /// Returns what is good to know. It comes last, as a paragraph of its own.
-fn remarks(rollout: &Rollout<'_>, before: &Observation) -> String {
+fn remarks(rollout: &Rollout<'_>) -> String {
     let continuation = format!("If dropscale stops here, {}.", rollout.continuation());
-    if before.release.is_some() {
+    if rollout.is_renewal() || !rollout.is_trial() {
         return continuation;
     }
-    let older = "stop scaling during a release, and may create the old version after it";
-    format!("{continuation} This is the cluster's first release, so {UPGRADE_OTHERS} {older}.")
+    let work = if rollout.spec.has_load_balancer() { "requests" } else { "jobs" };
+    format!("Meanwhile both versions get {work}. {continuation}")
 }
 
-/// Says how long it takes and what it costs, unless there is nothing to do.
+/// Says what it costs and how long it takes, unless there is nothing to do.
 fn describe_effort(rollout: &Rollout<'_>) -> Option<String> {
-    let mut count = rollout.outdated().len();
-    if rollout.needs_lasting_clone() {
-        count += 1;
-    }
-    if count == 0 && !rollout.is_trial() {
+    if rollout.successors_needed() == 0 && !rollout.is_trial() {
         return None;
     }
-
-    let is_lasting = false;
-    let Ok(room) = rollout.room(is_lasting) else {
-        return Some(
-            "There is no room for more droplets, so each clone is removed before its successor \
-             starts."
-                .to_owned(),
-        );
+    let Some(effort) = rollout.effort() else {
+        let text = "There is no room for more droplets, so each clone is removed before its \
+                    successor starts.";
+        return Some(text.to_owned());
     };
-
-    let batches = if rollout.is_rolling_back() { vec![count] } else { release_batches(count) };
-    let steps: usize = batches.iter().map(|batch| batch.div_ceil(room)).sum();
-    let largest_step = batches.into_iter().max().unwrap_or(1).min(room);
-    let mut sentences = vec![format!(
-        "This takes about {}, with up to {} more at a time ({} each).",
-        format_duration(estimate_duration(steps, rollout)),
-        plural(largest_step, "droplet"),
-        format_price(rollout.price())
-    )];
-
-    if !rollout.is_renewal() {
-        let work = if rollout.spec.has_load_balancer() { "requests" } else { "jobs" };
-        sentences.push(format!("Meanwhile both versions get {work}."));
-    }
-    if let Some((_, total)) = rollout.monthly_costs() {
-        sentences.push(format!("Afterwards the cluster costs ${total:.2}/mo."));
-    }
-    Some(sentences.join(" "))
+    Some(format!("{}\n{}", describe_price(effort, rollout), describe_time(effort, rollout)))
 }
 
-fn estimate_duration(steps: usize, rollout: &Rollout<'_>) -> Duration {
-    /// Droplets that are not judged need only one sample, and save this many.
-    const SAMPLES_FOR_VERDICT: u32 = 4;
-
-    let timing = &rollout.spec.timing;
-    let mut step = release_step_duration(timing);
-    if !rollout.is_judged() {
-        step = step.saturating_sub(timing.metrics_step * SAMPLES_FOR_VERDICT);
+fn describe_price(effort: Effort, rollout: &Rollout<'_>) -> String {
+    let most = rollout.observation.count() + effort.additional;
+    let price = format_price(rollout.price());
+    let peak = format!("At most {most} droplets run at once, {} more than now", effort.additional);
+    match rollout.monthly_costs() {
+        Some((_, total)) => {
+            format!("{peak} ({price} each). Afterwards the cluster costs ${total:.2}/mo.")
+        }
+        None => format!("{peak} ({price} each)."),
     }
-    step += rollout.observation.preparation_time();
-    step.saturating_mul(u32::try_from(steps).unwrap_or(u32::MAX))
+}
+
+fn describe_time(effort: Effort, rollout: &Rollout<'_>) -> String {
+    let after = if rollout.target().image == NOT_TAKEN { " after the snapshot" } else { "" };
+    let time = format!("This takes about {}{after}", format_duration(effort.duration));
+    match rollout.faster_maximum() {
+        Some((max, faster)) => {
+            format!("{time}, or {} with `max = {max}`.", format_duration(faster.duration))
+        }
+        None => format!("{time}. A higher `max` would not be faster."),
+    }
 }
 
 /// Warns if the version was rejected or rolled back. A new snapshot of an unchanged base droplet

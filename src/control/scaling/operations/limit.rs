@@ -95,7 +95,7 @@ fn warnings(limits: TemporaryLimits, context: &PlanContext<'_>) -> Vec<String> {
     }
 
     if observation.limits.is_empty() {
-        warnings.push(format!("{UPGRADE_OTHERS} may stop scaling under these limits"));
+        warnings.push(format!("{UPGRADE_OTHERS} stop scaling"));
     }
     warnings
 }

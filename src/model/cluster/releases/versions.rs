@@ -41,6 +41,36 @@ impl Observation {
         image.map_or_else(|| format!("image {id}"), |image| image.name.clone())
     }
 
+    /// Names an image for people, with its id if another snapshot has the same name.
+    pub(crate) fn image_label(&self, id: u64) -> String {
+        let name = self.image_name(id);
+        let is_shared = self.snapshots.iter().any(|other| other.name == name && other.id != id);
+        if is_shared { format!("{name} (ID {id})") } else { name }
+    }
+
+    /// Returns the snapshots that have the name of the one in use, which includes that one.
+    fn namesakes(&self) -> impl Iterator<Item = &Image> {
+        let name = self.snapshot.as_ref().map(|snapshot| &snapshot.name);
+        self.snapshot.iter().chain(&*self.snapshots).filter(move |image| Some(&image.name) == name)
+    }
+
+    /// Before the first release, scaling takes the newest snapshot with the configured name. If no
+    /// droplet has run that one yet, this returns the one that it has taken the place of.
+    pub(crate) fn superseded_image(&self) -> Option<u64> {
+        let newest = self.snapshot.as_ref()?;
+        let is_served = self.serving().any(|member| self.image_of(member) == Some(newest.id));
+        if self.release.is_some() || is_served || self.base_image() == Some(newest.id) {
+            return None;
+        }
+
+        let older = || self.namesakes().filter(|image| image.id != newest.id);
+        let is_run = |image: &&Image| {
+            self.members.iter().any(|member| self.image_of(member) == Some(image.id))
+        };
+        let last = older().max_by_key(|image| (image.created_at, image.id));
+        older().find(is_run).or(last).map(|image| image.id)
+    }
+
     /// Returns what new clones are created from.
     pub fn version_in_use(&self, spec: &ClusterSpec) -> Result<Version, Problem> {
         if let Some(release) = &self.release {
@@ -66,7 +96,7 @@ impl Observation {
 
     /// Names a version, with its size if the last release changes that.
     pub(crate) fn version_name(&self, version: &Version) -> String {
-        let name = self.image_name(version.image);
+        let name = self.image_label(version.image);
         if self.is_resized() { format!("{name} ({})", version.size) } else { name }
     }
 

@@ -11,8 +11,7 @@ use crate::model::cluster::{
     Health, Member, ReleaseFailure, ReleaseKind, ReleaseState, Verdict, format_duration, plural,
 };
 use crate::model::release::{
-    NextStep, ReleaseProgress, Waiting, command_to_retire_base, is_replaceable, release_batches,
-    release_step_duration,
+    NextStep, ReleaseProgress, Rollout, Waiting, command_to_retire_base, is_replaceable,
 };
 use crate::tui::Theme;
 use crate::tui::widgets::RunningOperation;
@@ -195,15 +194,15 @@ impl Comparison<'_> {
     /// Returns the steps, and how long the release has taken or will take.
     pub fn steps(&self) -> Line<'static> {
         let theme = self.context.theme();
-        let (mut steps, batches_left) = if self.record.kind == ReleaseKind::Repair {
-            (vec![self.last_step("outdated clones replaced")], 0)
+        let (mut steps, time_left) = if self.record.kind == ReleaseKind::Repair {
+            (vec![self.last_step("outdated clones replaced")], Duration::ZERO)
         } else if self.release.state == ReleaseState::Rejected {
-            (self.rollback_steps(), 0)
+            (self.rollback_steps(), Duration::ZERO)
         } else {
-            (self.forward_steps(), self.batches_left())
+            (self.forward_steps(), self.time_left())
         };
 
-        if let Some(time) = self.describe_time(batches_left) {
+        if let Some(time) = self.describe_time(time_left) {
             steps.push(Span::styled(time, theme.label));
         }
         steps.into()
@@ -224,12 +223,15 @@ impl Comparison<'_> {
         steps
     }
 
-    fn describe_time(&self, batches_left: u32) -> Option<String> {
-        if batches_left > 0 {
-            let per_batch = release_step_duration(&self.context.cluster.spec.timing)
-                + self.observation.preparation_time();
-            let left = format_duration(per_batch.saturating_mul(batches_left));
-            return Some(format!("about {left} left"));
+    fn time_left(&self) -> Duration {
+        let cluster = self.context.cluster;
+        let rollout = Rollout::running(self.observation, &cluster.spec, &cluster.policy);
+        rollout.map_or(Duration::ZERO, |rollout| rollout.time_left())
+    }
+
+    fn describe_time(&self, time_left: Duration) -> Option<String> {
+        if !time_left.is_zero() {
+            return Some(format!("about {} left", format_duration(time_left)));
         }
 
         let total = match self.record.minutes? {
@@ -282,27 +284,6 @@ impl Comparison<'_> {
             steps.push(step(theme, progress, "all"));
         }
         steps
-    }
-
-    fn batches_left(&self) -> u32 {
-        if !self.is_running() {
-            return 0;
-        }
-        let is_accepted = self.release.state == ReleaseState::Accepted;
-        let outdated = self.count_replaceable(&self.old.clones);
-        let replaced = self.count_replaceable(&self.new.clones);
-
-        let mut left = 0;
-        let mut replaced_after_batch = 0;
-        for size in release_batches(outdated + replaced) {
-            replaced_after_batch += size;
-            // Even the first batch, the canary, is only done once the version is accepted.
-            let is_done = is_accepted && (outdated == 0 || replaced >= replaced_after_batch);
-            if !is_done {
-                left += 1;
-            }
-        }
-        left
     }
 
     fn count_replaceable(&self, clones: &[&Member]) -> usize {

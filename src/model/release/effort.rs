@@ -1,0 +1,103 @@
+//! How long the rest of a release takes, and how many droplets it needs at once.
+
+use std::time::Duration;
+
+use super::Rollout;
+use super::batches::{batches_within, release_step_duration};
+use super::rollout::TEMPORARY;
+use crate::model::cluster::Role;
+use crate::model::policy::Policy;
+
+/// Droplets that are not judged only wait for their health check, which saves this many samples.
+const SAMPLES_FOR_VERDICT: u32 = 2;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Effort {
+    pub duration: Duration,
+    /// The most droplets that run beside those that the cluster has now.
+    pub additional: usize,
+}
+
+impl Rollout<'_> {
+    /// Estimates a release that starts now. `None` if there is no room for another droplet.
+    pub fn effort(&self) -> Option<Effort> {
+        let room = self.room(TEMPORARY).ok()?;
+        let batches = self.batches(self.successors_needed(), room);
+        Some(Effort {
+            duration: self.duration_of(batches.len()),
+            additional: batches.into_iter().max().unwrap_or(1),
+        })
+    }
+
+    /// Returns the lowest `max` at which the release is fastest, unless the present one is.
+    pub fn faster_maximum(&self) -> Option<(usize, Effort)> {
+        let mut fastest = (self.policy.max, self.effort()?);
+        let largest_batch = self.batches(self.successors_needed(), usize::MAX).into_iter().max()?;
+
+        for max in self.policy.max + 1..=self.observation.count() + largest_batch {
+            let policy = Policy { max, ..self.policy.clone() };
+            let effort =
+                Rollout { policy: &policy, record: self.record.clone(), ..*self }.effort()?;
+            if effort.duration < fastest.1.duration {
+                fastest = (max, effort);
+            }
+        }
+        (fastest.0 > self.policy.max).then_some(fastest)
+    }
+
+    /// Estimates the time until the end. A batch that is under way counts in full.
+    pub fn time_left(&self) -> Duration {
+        let members = &self.observation.members;
+        let under_way = self.observation.replacements().count();
+        let room = self.room(TEMPORARY).unwrap_or(0) + under_way;
+        let replaced = members
+            .iter()
+            .filter(|member| member.role == Role::Clone && member.replaces.is_none())
+            .filter(|clone| self.has_target(clone))
+            .count();
+        let remaining = self.successors_needed();
+        if remaining == 0 && !self.is_trial() {
+            return Duration::ZERO;
+        }
+
+        let mut finished = 0;
+        let mut left = 0;
+        for batch in self.batches(replaced + remaining, room) {
+            finished += batch;
+            if self.is_trial() || finished > replaced {
+                left += 1;
+            }
+        }
+        self.duration_of(if self.is_rolling_back() { left.min(1) } else { left })
+    }
+
+    /// The number of new droplets that have yet to take another one's place.
+    pub fn successors_needed(&self) -> usize {
+        self.outdated().len() + usize::from(self.needs_lasting_clone())
+    }
+
+    fn batches(&self, successors: usize, room: usize) -> Vec<usize> {
+        let room = room.max(1);
+        if self.is_rolling_back() {
+            return (0..successors).step_by(room).map(|done| room.min(successors - done)).collect();
+        }
+
+        // The clone that takes the base droplet's place follows the others, in a round of its own.
+        let has_last_round = self.needs_lasting_clone() && successors > 1;
+        let mut batches = batches_within(successors - usize::from(has_last_round), room);
+        if has_last_round {
+            batches.push(1);
+        }
+        batches
+    }
+
+    fn duration_of(&self, rounds: usize) -> Duration {
+        let timing = &self.spec.timing;
+        let mut round = release_step_duration(timing);
+        if !self.is_judged() {
+            round = round.saturating_sub(timing.metrics_step * SAMPLES_FOR_VERDICT);
+        }
+        round += self.observation.preparation_time();
+        round.saturating_mul(u32::try_from(rounds).unwrap_or(u32::MAX))
+    }
+}
