@@ -4,7 +4,7 @@ use super::load_balancer::foreign_tag;
 use super::{Diagnosis, Facts, Fix, Topic, missing};
 use crate::model::cluster::{Problem, Stage};
 use crate::model::findings::{
-    Finding, FindingGroup, FindingKind, ReleaseFinding, SetupMistake, group_findings,
+    Finding, FindingGroup, FindingKind, MistakeKind, ReleaseFinding, SetupMistake, group_findings,
 };
 use crate::model::policy::decide;
 use crate::util::text::capitalize;
@@ -26,15 +26,13 @@ fn explain_mistake(facts: &Facts<'_>) -> Option<Diagnosis> {
     let mistake = SetupMistake::find(facts.observation, &decision, &policy)?;
 
     let solution = capitalize(&mistake.solution);
+    let topic = match mistake.kind {
+        MistakeKind::HealthCheck | MistakeKind::BusyBase => Topic::LoadBalancer,
+        MistakeKind::UntriedSnapshot => Topic::Snapshot,
+    };
     Some(Diagnosis {
         droplets: mistake.droplet.into_iter().collect(),
-        ..Diagnosis::new(
-            SetupMistake::LEVEL,
-            Topic::LoadBalancer,
-            mistake.what,
-            mistake.consequence,
-            solution,
-        )
+        ..Diagnosis::new(SetupMistake::LEVEL, topic, mistake.what, mistake.consequence, solution)
     })
 }
 

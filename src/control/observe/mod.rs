@@ -33,6 +33,7 @@ mod own_check;
 mod past;
 mod preparation;
 mod read;
+mod rebuild;
 mod resolve;
 mod samples;
 mod sampling;
@@ -60,6 +61,7 @@ use other_droplets::OtherDroplets;
 use own_check::OwnChecks;
 pub(crate) use past::read_traffic;
 pub use past::{Capacity, PastTraffic};
+use rebuild::RebuildCheck;
 use resolve::NameCache;
 pub use resolve::find_image;
 pub use samples::Samples;
@@ -104,6 +106,7 @@ pub(crate) struct ClusterObserver {
     next_legacy_search: Option<Timestamp>,
     other_droplets: Option<OtherDroplets>,
     creation_time: CreationTime,
+    rebuild: RebuildCheck,
     schedule: FetchSchedule,
     samples: Samples,
     /// The requests per second of the last two weeks, for the forecast.
@@ -143,6 +146,7 @@ impl ClusterObserver {
             next_legacy_search: None,
             other_droplets: None,
             creation_time: CreationTime::default(),
+            rebuild: RebuildCheck::default(),
             health: BTreeMap::new(),
             own_checks: OwnChecks::default(),
             missing_preparation_tag: None,
@@ -172,6 +176,8 @@ impl ClusterObserver {
             next_legacy_search: self.next_legacy_search,
             other_droplets: None,
             creation_time: self.creation_time,
+            // An operation must not act on an old answer.
+            rebuild: RebuildCheck::default(),
             health: self.health.clone(),
             own_checks: self.own_checks.fork(),
             missing_preparation_tag: None,

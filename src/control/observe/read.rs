@@ -46,6 +46,7 @@ impl ClusterObserver {
             self.compare_preparation(&mut observation);
             Box::pin(self.names.resolve_version(&*self.cloud, &self.spec, &mut observation))
                 .await?;
+            Box::pin(self.rebuild.correct(&*self.cloud, &mut observation)).await;
             self.fill_in_health(&mut observation);
             Ok(observation)
         })

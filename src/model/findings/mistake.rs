@@ -1,9 +1,9 @@
-//! Mistakes in the setup that only metrics reveal. [`super::FindingKind`] is released, so they
-//! have a type of their own.
+//! Mistakes in the setup. [`super::FindingKind`] is released, so they have a type of their own.
 
 use super::Level;
-use crate::model::cluster::{DropletId, Observation};
+use crate::model::cluster::{DropletId, Observation, Role};
 use crate::model::policy::{BusyBase, Decision, Policy};
+use crate::model::release::deploy_command;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MistakeKind {
@@ -11,6 +11,8 @@ pub(crate) enum MistakeKind {
     HealthCheck,
     /// Work reaches the base droplet without the load balancer.
     BusyBase,
+    /// Scaling would add a version that no release has tried.
+    UntriedSnapshot,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,7 +31,36 @@ impl SetupMistake {
         if decision.is_held_by_health_check() {
             return Some(Self::health_check());
         }
-        Self::busy_base(observation, policy)
+        Self::busy_base(observation, policy).or_else(|| Self::untried_snapshot(observation))
+    }
+
+    /// Finds a newer snapshot with the configured name than the one that droplets run.
+    pub fn untried_snapshot(observation: &Observation) -> Option<Self> {
+        let newest = observation.snapshot.as_ref()?;
+        if observation.release.is_some() {
+            return None;
+        }
+
+        let clones = observation.serving().filter(|member| member.role == Role::Clone);
+        let is_namesake = |id: &u64| *id != newest.id && observation.image_name(*id) == newest.name;
+        let of_clones = clones.filter_map(|clone| observation.image_of(clone)).find(is_namesake);
+        let older = of_clones.or_else(|| observation.superseded_image())?;
+        let who = if of_clones.is_some() { "the clones run" } else { "the cluster has used" };
+
+        Some(Self {
+            kind: MistakeKind::UntriedSnapshot,
+            droplet: None,
+            what: format!(
+                "new clones get the newest snapshot {:?} (ID {}), but {who} an older one \
+                 (ID {older})",
+                newest.name, newest.id
+            ),
+            consequence: "Scaling gives users that version without a canary.",
+            solution: format!(
+                "try it on a canary with `{}`, or set `snapshot = \"{older}\"`",
+                deploy_command(newest.id, observation)
+            ),
+        })
     }
 
     fn health_check() -> Self {
@@ -83,7 +114,6 @@ pub(crate) mod tests {
     use super::*;
     use crate::model::cluster::{
         Droplet, Estimate, Health, LoadBalancer, LoadSample, Member, Membership, Metric, Reading,
-        Role,
     };
 
     pub fn policy() -> Policy {

@@ -499,8 +499,10 @@ impl Deployment {
             return Ok((ReleaseKind::Release, Release { in_use, ..requested }));
         }
 
-        // The configuration names the new snapshot already, so only the clones know the old one.
-        match version_of_clones(&in_use, observation, spec) {
+        // The configuration names the new snapshot already, so the old one has to be found.
+        let superseded =
+            observation.superseded_image().map(|image| Version { image, ..in_use.clone() });
+        match version_of_clones(&in_use, observation, spec).or(superseded) {
             Some(old) => Ok((ReleaseKind::Release, Release { in_use: old, ..requested })),
             None => Ok((ReleaseKind::Repair, Release { in_use, ..requested.rejected() })),
         }

@@ -324,6 +324,10 @@ impl Changes {
                 self.mistake = None;
                 None
             }
+            MistakeKind::UntriedSnapshot => {
+                self.mistake = None;
+                None
+            }
             MistakeKind::BusyBase if BusyBase::has_ended(observation, policy) => {
                 self.mistake = None;
                 let text = "the base droplet is no longer busy beside idle clones".to_owned();
@@ -338,7 +342,8 @@ impl Changes {
         let was_held = self.is_held_by_base;
         self.is_held_by_base = is_held_by_base(decision, situation);
         let is_newly_held = self.is_held_by_base && !was_held;
-        if !is_newly_held || self.mistake.is_some() {
+        let is_explained = self.mistake.is_some_and(|kind| kind != MistakeKind::UntriedSnapshot);
+        if !is_newly_held || is_explained {
             return None;
         }
 

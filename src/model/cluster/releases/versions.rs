@@ -203,8 +203,8 @@ impl Observation {
             let is_base_replaced = base.created_at.as_second() > record.at.as_second();
             return if is_base_replaced { None } else { record.base_image };
         }
-        let snapshot = self.snapshot.as_ref()?;
-        self.is_of_base(snapshot).then_some(snapshot.id)
+        let of_base = self.namesakes().filter(|image| self.is_of_base(image));
+        of_base.max_by_key(|image| (image.created_at, image.id)).map(|image| image.id)
     }
 
     /// The snapshot whose version a droplet runs, if known.
