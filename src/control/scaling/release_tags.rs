@@ -4,8 +4,8 @@ use super::result::OperationError;
 use super::run::{DropletWork, Run};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
-    Backoff, DropletId, Observation, Release, ReleaseRecord, SnapshotProof, Tag, TagValue, elapsed,
-    parse_releasing, parse_replaces,
+    Backoff, DropletId, Observation, Release, ReleaseRecord, SnapshotProof, SnapshotRequest, Tag,
+    TagValue, elapsed, parse_releasing, parse_replaces,
 };
 use crate::model::policy::Refusal;
 use crate::util::sort::Sort;
@@ -38,7 +38,25 @@ pub async fn write_release(
         observation.version_in_use(spec).is_ok_and(|in_use| in_use != release.in_use);
     delete_superseded(work.run, &tags, changes_version).await;
     archive_records(work.run, &tags, record, observation, base).await;
+    prove_snapshots(work.run, &tags, observation).await;
     Ok(number)
+}
+
+/// Replaces the requests of snapshots that are finished by their proofs, which last.
+async fn prove_snapshots(run: &Run, tags: &[AccountTag], observation: &Observation) {
+    let prefix = &run.spec.clone_prefix;
+    for tag in tags {
+        if let Some(request) = SnapshotRequest::parse(prefix, &tag.name)
+            && Some(request.base) == observation.base
+            && let Some(proof) = request.proof(&observation.snapshots)
+        {
+            let proof_tag = proof.tag(prefix);
+            let is_written = tags.iter().any(|other| other.name == proof_tag);
+            if is_written || run.cloud.create_tag(&proof_tag).await.is_ok() {
+                run.attempt(run.cloud.delete_tag(&tag.name)).await;
+            }
+        }
+    }
 }
 
 fn next_number(tags: &[AccountTag], observation: &Observation, prefix: &str) -> u32 {

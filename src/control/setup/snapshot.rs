@@ -9,7 +9,8 @@ use tokio_util::sync::CancellationToken;
 use super::builder::{ClusterBuilder, Delays, SetupError, search};
 use crate::io::cloud::{ActionId, ActionStatus, CloudError, DropletAction, DynCloud};
 use crate::model::cluster::{
-    Droplet, DropletId, DropletStatus, Image, elapsed, format_duration, power_on_tag,
+    ClusterSpec, Droplet, DropletId, DropletStatus, Image, SnapshotRequest, elapsed,
+    format_duration, power_on_tag,
 };
 
 /// How long DigitalOcean takes for a snapshot.
@@ -17,6 +18,9 @@ pub const SNAPSHOT_TIME: &str = crate::control::scaling::SNAPSHOT_TIME;
 
 /// How long a droplet may take to shut down. After that, its power is cut.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// How long Linux can keep written data in memory: 30 seconds, and 5 until it next looks.
+const WRITE_BACK_TIME: Duration = Duration::from_secs(35);
 
 /// How long a snapshot waits for another action on the droplet.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(300);
@@ -28,17 +32,17 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 pub(crate) struct SnapshotTaker<'a, R: ?Sized> {
     pub cloud: &'a dyn DynCloud,
     pub report: &'a R,
+    /// The cluster that releases the snapshot. Without one, a snapshot that is being taken, or an
+    /// existing one with the same name, is good enough.
+    pub released_by: Option<&'a ClusterSpec>,
 }
 
 impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
-    /// Takes a snapshot of the droplet as it is now. With `may_reuse`, a snapshot that is being
-    /// taken, or an existing one with this name, is returned instead.
-    pub async fn take(
-        &self,
-        droplet: &Droplet,
-        name: &str,
-        may_reuse: bool,
-    ) -> Result<Image, SetupError> {
+    /// Takes a snapshot of the droplet as it is now.
+    pub async fn take(&self, droplet: &Droplet, name: &str) -> Result<Image, SetupError> {
+        let may_reuse = self.released_by.is_none();
+        self.wait_for_writes(droplet).await;
+
         let mut busy_since = self.cloud.clock().now();
         let mut delays = Delays::default();
         loop {
@@ -69,6 +73,42 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
         }
     }
 
+    /// A snapshot only has what is on the disk, so it would lack an update that was just installed.
+    async fn wait_for_writes(&self, droplet: &Droplet) {
+        let Some(spec) = self.released_by else { return };
+        if droplet.status == DropletStatus::Off {
+            return;
+        }
+
+        let wait = WRITE_BACK_TIME.min(spec.timing.metrics_step);
+        (self.report)(&format!(
+            "Waiting {} for {} to write its latest changes to disk",
+            format_duration(wait),
+            droplet.name
+        ));
+        tokio::time::sleep(wait).await;
+    }
+
+    /// Records the request, so that the snapshot is known to be ours if this process dies. Without
+    /// that tag, it is never deleted.
+    async fn announce(&self, droplet: DropletId, name: &str) -> Option<String> {
+        let request = SnapshotRequest::new(droplet, self.cloud.clock().now(), name);
+        let tag = request.tag(&self.released_by?.clone_prefix);
+        if let Err(error) = self.cloud.create_tag(&tag).await {
+            tracing::info!(%error, "cannot record the request for a snapshot");
+        }
+        Some(tag)
+    }
+
+    /// Takes the record of a failed request back, so that it cannot claim another snapshot.
+    async fn retract(&self, announcement: Option<String>) {
+        if let Some(tag) = announcement
+            && let Err(error) = self.cloud.delete_tag(&tag).await
+        {
+            tracing::info!(%error, "cannot delete the request for a snapshot");
+        }
+    }
+
     async fn wait_for_other_snapshot(
         &self,
         droplet: &Droplet,
@@ -89,6 +129,7 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
         known_actions: &[DropletAction],
         busy_since: Timestamp,
     ) -> Result<Option<ActionId>, CloudError> {
+        let announcement = self.announce(droplet, name).await;
         let error = match self.cloud.take_snapshot(droplet, name).await {
             Ok(action) => return Ok(Some(action)),
             Err(error) => error,
@@ -99,6 +140,8 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
             let action = search(self.cloud, self.report, &error, find).await?;
             return Ok(Some(action));
         }
+        self.retract(announcement).await;
+
         // A droplet can be off before its shutdown has ended, and refuses other actions until then.
         if error.is_transient() && elapsed(busy_since, self.cloud.clock().now()) < BUSY_TIMEOUT {
             return Ok(None);
@@ -210,9 +253,8 @@ impl SetupError {
 impl ClusterBuilder<'_> {
     /// Takes a snapshot of a droplet, or waits for the one that is being taken.
     pub async fn take_snapshot(&self, droplet: &Droplet, name: &str) -> Result<Image, SetupError> {
-        let taker = SnapshotTaker { cloud: self.cloud, report: self.report };
-        let may_reuse = true;
-        taker.take(droplet, name, may_reuse).await
+        let taker = SnapshotTaker { cloud: self.cloud, report: self.report, released_by: None };
+        taker.take(droplet, name).await
     }
 
     /// Shuts a droplet down and takes a snapshot. Powers the droplet on again, whatever fails, and

@@ -39,12 +39,12 @@ pub use metrics::outliers::{Oddity, Outliers, Symptom};
 pub(crate) use metrics::own_metric::ServerAccess;
 pub use metrics::own_metric::{MetricOrigin, OwnKind, OwnMetric};
 pub use metrics::responses::Responses;
-pub(crate) use metrics::responses::{last, quantile};
+pub(crate) use metrics::responses::{FEW_ERRORS, last, quantile};
 pub use metrics::series::{LabelledSeries, Sample, Series};
 pub use name::{PrefixError, check_prefix, clone_number, free_clone_names};
 pub use observation::{MAX_NEW_DROPLETS, Observation};
 pub use problem::Problem;
-pub(crate) use releases::proof::SnapshotProof;
+pub(crate) use releases::proof::{SnapshotProof, SnapshotRequest};
 pub use releases::record::{ReleaseKind, ReleaseRecord};
 pub use releases::release::{
     Release, ReleaseState, Trial, Version, parse_releasing, parse_replaces, releasing_tag,

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Deployment, ReleaseStart, is_replaceable};
 use crate::model::cluster::{
     ClusterSpec, DropletId, Image, Observation, ReleaseKind, ReleaseRecord, ReleaseState,
-    SnapshotProof, Tag, TagValue, plural,
+    SnapshotProof, SnapshotRequest, Tag, TagValue, plural,
 };
 use crate::model::policy::Policy;
 use crate::util::sort::Sort;
@@ -120,9 +120,12 @@ impl SnapshotUses {
         observation: &Observation,
         spec: &ClusterSpec,
     ) -> BTreeMap<u64, SnapshotProof> {
-        self.tags
-            .iter()
-            .filter_map(|tag| SnapshotProof::parse(&spec.clone_prefix, tag))
+        let prefix = &spec.clone_prefix;
+        let requests = self.tags.iter().filter_map(|tag| SnapshotRequest::parse(prefix, tag));
+        let finished = self.tags.iter().filter_map(|tag| SnapshotProof::parse(prefix, tag));
+        requests
+            .filter_map(|request| request.proof(&self.snapshots))
+            .chain(finished)
             .filter(|proof| Some(proof.base) == observation.base)
             .map(|proof| (proof.image, proof))
             .collect()

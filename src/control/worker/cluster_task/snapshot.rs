@@ -49,10 +49,11 @@ impl ClusterTask<'_> {
 
         let cloud =
             ConsistentCloud::new(Arc::clone(&self.shared.cloud), &self.state.spec.timing).strict();
+        let spec = Arc::clone(&self.state.spec);
         self.jobs.spawn(async move {
-            let taker = SnapshotTaker { cloud: &cloud, report: &|_: &str| {} };
-            let may_reuse = false;
-            let result = taker.take(&base, &name, may_reuse).await;
+            let report = &|_: &str| {};
+            let taker = SnapshotTaker { cloud: &cloud, report, released_by: Some(&spec) };
+            let result = taker.take(&base, &name).await;
             ClusterJob::TookSnapshot(name, result)
         });
     }

@@ -3,11 +3,16 @@
 //!
 //! `dropscale-snapshot:<prefix>:<base droplet>:<image>:<checksum of the name>`
 //!
-//! A second tag says that the confirmed plan of one release has named the snapshot for deletion:
+//! A snapshot has no ID until it is finished, so its request is recorded first:
+//!
+//! `dropscale-taking:<prefix>:<base droplet>:<time>:<checksum of the name>`
+//!
+//! A third tag says that the confirmed plan of one release has named the snapshot for deletion:
 //!
 //! `dropscale-prune:<prefix>:<release>:<its start>:<the fields of the proof>`
 
 use std::hash::Hasher;
+use std::ops::RangeInclusive;
 
 use jiff::Timestamp;
 
@@ -24,9 +29,7 @@ pub(crate) struct SnapshotProof {
 
 impl SnapshotProof {
     pub fn new(base: DropletId, image: u64, name: &str) -> Self {
-        let mut hasher = fnv::FnvHasher::default();
-        hasher.write(name.as_bytes());
-        Self { base, image, name_checksum: hasher.finish() }
+        Self { base, image, name_checksum: checksum(name) }
     }
 
     /// Returns the proof that a snapshot would need.
@@ -76,4 +79,65 @@ pub(crate) fn approval_from_fields(fields: &str) -> Option<TagValue<'_>> {
     let started_at = parse_unix_seconds(parts.next()?)?;
     let proof = SnapshotProof::from_fields(parts.next()?)?;
     Some(TagValue::ApprovedDeletion { release, started_at, proof })
+}
+
+fn checksum(name: &str) -> u64 {
+    let mut hasher = fnv::FnvHasher::default();
+    hasher.write(name.as_bytes());
+    hasher.finish()
+}
+
+/// How many seconds after its request a snapshot can start. Two clocks can differ a little.
+const START_DELAY_S: RangeInclusive<i64> = -5..=120;
+
+/// Says that `deploy` was about to request a snapshot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct SnapshotRequest {
+    pub base: DropletId,
+    pub at: Timestamp,
+    name_checksum: u64,
+}
+
+impl SnapshotRequest {
+    pub fn new(base: DropletId, at: Timestamp, name: &str) -> Self {
+        Self { base, at, name_checksum: checksum(name) }
+    }
+
+    /// Parses a tag that belongs to this clone prefix.
+    pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
+        if let TagValue::SnapshotRequest(request) = Tag::of(prefix, tag)?.value {
+            Some(request)
+        } else {
+            None
+        }
+    }
+
+    pub fn from_fields(fields: &str) -> Option<Self> {
+        let [base, at, checksum] = fields.split(':').collect::<Vec<_>>()[..] else { return None };
+        Some(Self {
+            base: DropletId(base.parse().ok()?),
+            at: parse_unix_seconds(at)?,
+            name_checksum: u64::from_str_radix(checksum, 16).ok()?,
+        })
+    }
+
+    pub fn tag(&self, prefix: &str) -> String {
+        let Self { base, at, name_checksum } = self;
+        format!("dropscale-taking:{prefix}:{base}:{}:{name_checksum:016x}", at.as_second())
+    }
+
+    /// Returns the proof for the snapshot that this request has started. Its droplet, its name and
+    /// its time must all agree, and those of no other snapshot.
+    pub fn proof(&self, snapshots: &[Image]) -> Option<SnapshotProof> {
+        let mut started = snapshots.iter().filter(|image| self.may_have_started(image));
+        let only = started.next()?;
+        if started.next().is_some() { None } else { SnapshotProof::of(only) }
+    }
+
+    fn may_have_started(&self, image: &Image) -> bool {
+        let Some(created_at) = image.created_at else { return false };
+        image.droplet == Some(self.base)
+            && checksum(&image.name) == self.name_checksum
+            && START_DELAY_S.contains(&(created_at.as_second() - self.at.as_second()))
+    }
 }

@@ -11,7 +11,7 @@ use crate::model::cluster::releases::proof::approval_from_fields;
 use crate::model::cluster::releases::release::{replaces_from_fields, running_from_fields};
 use crate::model::cluster::{
     Backoff, Lock, Marker, OperationTag, Pause, Presence, Release, ReleaseRecord, ScalingRecord,
-    SnapshotProof, TemporaryLimits,
+    SnapshotProof, SnapshotRequest, TemporaryLimits,
 };
 
 /// The start of the tag by which a load balancer from `init` selects droplets. The cluster's tag
@@ -464,6 +464,17 @@ const RECORDS: &[TagKind] = &[
         end: "after 20 newer ones",
         removers: &[Remover::Undo],
         signs: &[Sign::Managed, Sign::Lasting],
+    },
+    TagKind {
+        start: "dropscale-taking:",
+        scope: TagScope::Prefix,
+        fields: "<droplet ID>:<time>:<checksum of its name>",
+        read: |fields| SnapshotRequest::from_fields(fields).map(TagValue::SnapshotRequest),
+        carrier: Carrier::None,
+        meaning: "`deploy` requested this snapshot",
+        end: "with the next release, or after 30 days",
+        removers: &[Remover::Person, Remover::CleanUp, Remover::Undo],
+        signs: &[],
     },
     TagKind {
         start: "dropscale-snapshot:",

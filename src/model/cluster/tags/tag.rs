@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use super::kind::{Remover, Sign, TagKind, TagScope};
 use crate::model::cluster::{
     Backoff, ClusterSpec, DropletId, Lock, Marker, OperationTag, Pause, Presence, Release,
-    ReleaseRecord, ScalingRecord, SnapshotProof, TemporaryLimits,
+    ReleaseRecord, ScalingRecord, SnapshotProof, SnapshotRequest, TemporaryLimits,
 };
 
 /// The start of the tags that stop a version that cannot read them.
@@ -16,8 +16,9 @@ pub(super) const BINDING: &str = "dropscale:";
 /// Follows the clone prefix in the backoff of a release.
 pub(super) const OF_RELEASE: &str = "_release";
 
-/// The end of a release deletes its approvals, unless an earlier version has made the last step.
-const APPROVAL_LIFETIME: Duration = Duration::from_secs(30 * 24 * 3600);
+/// A release deletes the approvals and requests of snapshots, but none may follow, or an earlier
+/// version may make its steps.
+const SNAPSHOT_TAG_LIFETIME: Duration = Duration::from_secs(30 * 24 * 3600);
 
 /// A tag that this version can read.
 #[derive(Debug)]
@@ -59,6 +60,7 @@ pub(crate) enum TagValue<'a> {
     Replaces(DropletId, Timestamp),
     ScalingRecord(ScalingRecord),
     ReleaseRecord(ReleaseRecord),
+    SnapshotRequest(SnapshotRequest),
     SnapshotProof(SnapshotProof),
     /// The confirmed plan of this release has named the snapshot.
     ApprovedDeletion {
@@ -133,9 +135,10 @@ impl TagValue<'_> {
             | Self::Limits(TemporaryLimits { until, .. })
             | Self::Backoff(Backoff { until, .. })
             | Self::ReleaseBackoff(Backoff { until, .. }) => Some(TagTime::Until(*until)),
-            Self::ApprovedDeletion { started_at, .. } => Some(TagTime::Until(
-                started_at.checked_add(APPROVAL_LIFETIME).unwrap_or(*started_at),
-            )),
+            Self::ApprovedDeletion { started_at: at, .. }
+            | Self::SnapshotRequest(SnapshotRequest { at, .. }) => {
+                Some(TagTime::Until(at.checked_add(SNAPSHOT_TAG_LIFETIME).unwrap_or(*at)))
+            }
             Self::Flag
             | Self::Ownership { .. }
             | Self::Leaving

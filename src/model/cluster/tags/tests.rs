@@ -144,6 +144,7 @@ fn examples(prefix: &str) -> Vec<String> {
         Presence::new(at, true, (2, 12), "bastion").tag(prefix),
         ScalingRecord::new(at, (3, 6), RecordedReason::word("manual"), "bastion").tag(prefix),
         ReleaseRecord::implied(&release, at).tag(prefix),
+        SnapshotRequest::new(DropletId(7), at, "web-1").tag(prefix),
         SnapshotProof::new(DropletId(7), 2, "web-1").tag(prefix),
     ]
 }
@@ -191,6 +192,7 @@ fn what_is_written_for_each_row_is_valid_and_is_read_back() {
             TagValue::ApprovedDeletion { release, started_at, proof } => {
                 proof.approval_tag(prefix, release, started_at)
             }
+            TagValue::SnapshotRequest(request) => request.tag(prefix),
             TagValue::SnapshotProof(proof) => proof.tag(prefix),
         };
         assert_eq!(&written, text);
