@@ -7,8 +7,8 @@ use jiff::Timestamp;
 
 use super::status::stale_for;
 use crate::control::worker::ClusterState;
+use crate::model::cluster::FEW_ERRORS;
 use crate::model::cluster::{ReleaseState, elapsed};
-use crate::model::findings::FEW_ERRORS;
 use crate::model::release::{NextStep, Waiting, next_step};
 
 /// A refresh that takes longer is late.

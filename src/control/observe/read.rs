@@ -12,8 +12,8 @@ use super::trial::Unread;
 use super::{ClusterObserver, creation, health, resolve, trial};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
-    ClusterSpec, Droplet, DropletId, Health, LostTags, Member, Observation, Role, Stage, elapsed,
-    legacy,
+    ClusterSpec, Droplet, DropletId, Health, LostTags, Member, Observation, Responses, Role, Stage,
+    elapsed, legacy,
 };
 
 /// How often clones are searched for that only a tag of version `2f7c62e` leads to.
@@ -110,11 +110,8 @@ impl ClusterObserver {
                 future::join3(cloud.sizes(), cloud.private_images(), cloud.all_droplets()).await;
 
             // Only the plan needs the responses, so a rollback works without them.
-            let step = self.spec.timing.metrics_step;
-            let window =
-                Window { start: observation.at - step * PLAN_RESPONSE_STEPS, end: observation.at };
             observation.responses =
-                trial::read_responses(cloud, &observation, window, step).await.ok();
+                self.read_responses(&observation, PLAN_RESPONSE_STEPS).await.ok();
 
             observation.clone_sizes = resolve::or_none(sizes)?;
             let images = resolve::or_none(images)?;
@@ -126,6 +123,18 @@ impl ClusterObserver {
                 Some(droplets.iter().filter(|droplet| !members.contains(&droplet.id)).count());
             Ok(observation)
         })
+    }
+
+    /// Reads the responses of the last steps. There are none unless the load balancer reads HTTP.
+    pub async fn read_responses(
+        &self,
+        observation: &Observation,
+        steps: u32,
+    ) -> Result<Vec<Responses>, CloudError> {
+        let step = self.spec.timing.metrics_step;
+        let now = self.cloud.clock().now();
+        let window = Window { start: now - step * steps, end: now };
+        trial::read_responses(&*self.cloud, observation, window, step).await
     }
 
     /// Like [`Self::read`], with current health checks, for removals. If the token may not read

@@ -16,6 +16,7 @@ mod detail;
 mod detail_schedule;
 mod drains;
 mod driver;
+mod error_watch;
 mod event;
 mod expected;
 mod operation;

@@ -7,14 +7,11 @@ use std::time::Duration;
 use super::droplet::{check_disk, check_droplet, check_metrics, check_serving, power_on_command};
 use super::{Finding, FindingKind, release};
 use crate::model::cluster::{
-    ClusterSpec, DropletId, Member, Observation, ReleaseKind, Responses, elapsed,
+    ClusterSpec, DropletId, FEW_ERRORS, Member, Observation, ReleaseKind, Responses, elapsed,
 };
 use crate::model::policy::{Limits, Policy};
 use crate::model::release::Deployment;
 use crate::util::sort::Sort;
-
-/// Fewer server errors are no problem, whatever their share.
-pub(crate) const FEW_ERRORS: f64 = 10.0;
 
 /// Server errors are reported when this many samples in a row have too many.
 const LASTING_SAMPLES: usize = 3;

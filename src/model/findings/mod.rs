@@ -14,8 +14,8 @@ mod release;
 mod text;
 
 pub(crate) use certificate::CertificateProblem;
-pub(crate) use check::{FEW_ERRORS, firewall_gaps, watched_findings};
 pub use check::{findings, other_limits};
+pub(crate) use check::{firewall_gaps, watched_findings};
 pub(crate) use droplet::{attach_command, power_on_command};
 pub use finding::{Finding, FindingKey, Level};
 pub use kind::FindingKind;

@@ -148,6 +148,17 @@ fn chance(share: f64, requests: f64) -> f64 {
     (share * (1.0 - share) * requests).max(1.0).sqrt() / requests
 }
 
+/// Returns the usual share of server errors, if the sample clearly has more than the earlier ones.
+pub(super) fn usual_errors_below(sample: &Responses, earlier: &[Responses]) -> Option<f64> {
+    let shares: Vec<f64> = earlier.iter().map(Responses::error_share).collect();
+    let level = quantile(last(&shares, LEVEL_SAMPLES).to_vec(), 50)?;
+    let by_chance = chance(level, sample.all);
+    let variation = variation_beyond_chance(&shares, level, by_chance);
+
+    let usual_rise = DEVIATIONS * by_chance + (DEVIATIONS * variation).min(MOST_USUAL_RISE);
+    (sample.error_share() - level > usual_rise).then_some(level)
+}
+
 /// What responses are compared with.
 pub(super) struct Baseline<'a> {
     limits: &'a ReleasePolicy,

@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::verdict::{CHECKS, passed_checks, remark_on_times};
-use super::{Deployment, NextStep, StepAction, Waiting, command_to_retire_base, next_step};
+use super::{
+    Deployment, NextStep, StepAction, Waiting, command_to_retire_base, next_step, remark_on_share,
+};
 use crate::model::cluster::{
     ClusterSpec, DropletId, Observation, ReleaseFailure, ReleaseKind, ReleaseRecord, ReleaseState,
     Role, Verdict, Version, format_time_left, plural, short_list,
 };
-use crate::model::policy::Policy;
+use crate::model::policy::{NotReleased, Policy};
 
 /// Where the last release stands.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -54,7 +56,7 @@ impl ReleaseProgress {
 
         let mut parts = Vec::new();
         for version in &self.versions {
-            let name = version.snapshot.as_deref().unwrap_or("an unknown version");
+            let name = self.name_of(version);
             let size =
                 if has_several_sizes { format!(" as {}", version.size) } else { String::new() };
             let count = plural(version.serving, "droplet");
@@ -62,6 +64,19 @@ impl ReleaseProgress {
             parts.push(format!("{name}{size} on {count} ({droplets})"));
         }
         format!("Serving: {}", parts.join(", "))
+    }
+
+    fn name_of(&self, version: &ServedVersion) -> String {
+        let (Some(name), Some(id)) = (&version.snapshot, version.image) else {
+            return "an unknown version".to_owned();
+        };
+        let is_namesake =
+            |other: &ServedVersion| other.snapshot == version.snapshot && other.image != Some(id);
+        if self.versions.iter().any(is_namesake) {
+            format!("{name} (ID {id})")
+        } else {
+            name.clone()
+        }
     }
 }
 
@@ -255,6 +270,30 @@ fn describe_health_checks(observation: &Observation) -> String {
     format!("{names}: {passed} of {CHECKS} health checks passed{}", remark_on_times(observation))
 }
 
+/// Announces the verdict of a record, if it has one.
+pub(crate) fn describe_verdict(
+    record: &ReleaseRecord,
+    observation: &Observation,
+) -> Option<String> {
+    let version = observation.version_name(&record.version);
+    let times = remark_on_times(observation);
+    let text = match record.verdict.as_ref()? {
+        Verdict::Fails(why) if observation.renewal().is_some() => {
+            format!("the renewal has stopped, and {version} stays in use: {why}{times}")
+        }
+        Verdict::Fails(why) => {
+            let why = format!("{why}{}{times}", remark_on_share(record, observation));
+            NotReleased::Rejected { version, why }.to_string()
+        }
+        // The plan and the end of the release say why the version was not checked.
+        Verdict::NotChecked(_) => {
+            format!("{version} passes the health check, and is in use now{times}")
+        }
+        works @ Verdict::Works { .. } => format!("{version} is in use now, and {works}{times}"),
+    };
+    Some(text)
+}
+
 /// Says how the last release has ended.
 pub(crate) fn describe_end(observation: &Observation, spec: &ClusterSpec) -> String {
     let (Some(release), Some(record)) = (&observation.release, observation.release_record()) else {
@@ -265,13 +304,31 @@ pub(crate) fn describe_end(observation: &Observation, spec: &ClusterSpec) -> Str
     if let Some(unchecked @ Verdict::NotChecked(_)) = &record.verdict {
         text = format!("{text}, but is {unchecked}");
     }
+    text + &remark_on_base(observation, spec)
+}
 
-    let Some(base) = observation.outdated_base() else { return text };
+/// Like [`describe_end`], for a list of events in which the verdict stands already.
+pub(crate) fn describe_end_briefly(observation: &Observation, spec: &ClusterSpec) -> String {
+    if let (Some(release), Some(record)) = (&observation.release, observation.release_record())
+        && record.has_failed()
+        && observation.renewal().is_none()
+    {
+        let in_use = observation.version_name(&release.in_use);
+        let failed = observation.version_name(&record.version);
+        let base = remark_on_base(observation, spec);
+        return format!("{in_use} is in use again, instead of {failed}{base}");
+    }
+    describe_end(observation, spec)
+}
+
+/// Says in further sentences which other version the base droplet serves. Otherwise it is empty.
+fn remark_on_base(observation: &Observation, spec: &ClusterSpec) -> String {
+    let Some(base) = observation.outdated_base() else { return String::new() };
     let served = match observation.base_image() {
-        Some(image) => observation.image_name(image),
+        Some(image) => observation.image_label(image),
         None => "its own version".to_owned(),
     };
-    text = format!("{text}. The base droplet {} still serves {served}", base.droplet.name);
+    let mut text = format!(". The base droplet {} still serves {served}", base.droplet.name);
     if observation.runs_rejected(base)
         && let Some(command) = command_to_retire_base(observation, spec)
     {
@@ -308,7 +365,8 @@ fn describe_result(
         (Some(Verdict::Fails(why)), _) => {
             let failed = observation.version_name(&record.version);
             format!(
-                "the new version does not work, so {name} is in use again. With {failed}, {why}"
+                "{failed} was rejected, so {name} is in use again: {why}{}",
+                remark_on_share(record, observation)
             )
         }
         (_, ReleaseKind::Cancel | ReleaseKind::Undo) => format!("{name} is in use again"),

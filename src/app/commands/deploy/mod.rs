@@ -3,10 +3,12 @@
 
 mod final_logs;
 mod old_snapshots;
+mod snapshot;
 
 use clap::Args;
 use serde_json::{Value, json};
 
+use self::final_logs::SuspectLogs;
 use super::scale::{CONFIRMED, Preview, add_command_flags, reporter};
 use crate::app::program::Stream;
 use crate::app::program::console::{Console, safe};
@@ -15,12 +17,12 @@ use crate::app::program::session::Session;
 use crate::app::program::signals::Signals;
 use crate::control::observe::find_image;
 use crate::control::scaling::{Change, ConfirmedRelease, Plan, PlannedDroplets};
-use crate::control::setup::{SetupError, SnapshotTaker};
 use crate::control::worker::{ClusterController, ReleaseEnd, ReleaseError, cancelled_by};
-use crate::model::cluster::{ClusterSpec, Droplet, Image, Observation};
+use crate::model::cluster::{ClusterSpec, Image, Observation};
 use crate::model::policy::{NotReleased, Refusal};
 use crate::model::release::{
-    Deployment, ReleaseProgress, Rollout, UnneededSnapshot, describe_end, has_ended_well,
+    Aftermath, Deployment, RejectingErrors, ReleaseProgress, Rollout, UnneededSnapshot,
+    describe_end, has_ended_well, remark_on_share,
 };
 use crate::util::text::capitalize;
 
@@ -176,7 +178,7 @@ impl DeployCommand<'_> {
         let observation = controller.read_for_release().await?;
         let requested = self.read_request(&observation).await?;
         let mut deployment = self.offer_retirement(requested, &observation);
-        let base = observation.require_base(session.spec()).map_err(Refusal::from)?;
+        observation.require_base(session.spec()).map_err(Refusal::from)?;
 
         let mut plan = match self.plan(&deployment, &observation) {
             Ok(plan) => plan,
@@ -200,14 +202,20 @@ impl DeployCommand<'_> {
             None => Signals::listen()?,
         };
         if deployment.lacks_snapshot() {
-            let snapshot = self.take_snapshot(&base.droplet, &deployment, &mut signals).await?;
+            let snapshot =
+                self.take_snapshot(&deployment, &observation, controller, &mut signals).await?;
             deployment.release.other.image = snapshot.id;
         }
         let end = self.roll_out(controller, &deployment, &deleted, &mut signals).await;
-        tokio::select! {
-            () = self.report_snapshots(&end, &deleted, renews_later) => {}
-            () = signals.receive() => {}
-        }
+        let follow_up = async {
+            let aftermath = self.check_aftermath(&end, controller).await;
+            self.report_snapshots(&end, &deleted, renews_later).await;
+            aftermath
+        };
+        let aftermath = tokio::select! {
+            aftermath = follow_up => aftermath,
+            () = signals.receive() => Aftermath::Unknown,
+        };
         self.signals = Some(signals);
 
         if renews_later {
@@ -219,7 +227,7 @@ impl DeployCommand<'_> {
             }
             console.warn("no clone was renewed. Run the command again");
         }
-        self.conclude(end, &deployment).map(AfterRelease::Exit)
+        self.conclude(end, aftermath, &deployment).map(AfterRelease::Exit)
     }
 
     /// Adds to the plan what `--renew` does about a running release. Returns true if that release
@@ -385,35 +393,31 @@ impl DeployCommand<'_> {
         preview
     }
 
-    async fn take_snapshot(
-        &self,
-        base: &Droplet,
-        deployment: &Deployment,
-        signals: &mut Signals,
-    ) -> Result<Image, Failure> {
-        let Self { session, console, .. } = *self;
-        let say = |text: &str| print_note(text, session, console);
-        let cloud = self.session.cloud.strict();
-        let taker = SnapshotTaker { cloud: &cloud, report: &say };
-        let power_off = false;
-        let result = tokio::select! {
-            result = taker.take(base, &deployment.snapshot, power_off) => result,
-            () = signals.receive() => Err(SetupError::Stopped),
+    /// After a rejection for errors, finds out whether those have ended with the rollback.
+    async fn check_aftermath(&self, end: &ReleaseEnd, controller: &ClusterController) -> Aftermath {
+        let (Err(ReleaseError::NotInUse), Some(observation)) = (&end.result, &end.observation)
+        else {
+            return Aftermath::Unknown;
         };
+        let Some(record) = observation.release_record() else { return Aftermath::Unknown };
+        let Some(errors) = RejectingErrors::of(&record) else { return Aftermath::Unknown };
 
-        result.map_err(|error| match error {
-            SetupError::Cloud(error) if !error.is_transient() => error.into(),
-            error => Failure::new(
-                Exit::Failed,
-                error.explain_for_release(&deployment.command(self.args.size.as_deref())),
-            ),
-        })
+        let image = Some(record.version.image);
+        let is_still_served =
+            observation.serving().any(|member| observation.image_of(member) == image);
+        let is_doubted = !remark_on_share(&record, observation).is_empty();
+        if is_still_served || is_doubted {
+            return Aftermath::Unknown;
+        }
+        self.console.note("Checking that the errors have ended");
+        controller.read_aftermath(errors, observation).await
     }
 
     /// Shows how the release has ended, or where it was left.
     fn conclude(
         &self,
         ReleaseEnd { result, observation }: ReleaseEnd,
+        aftermath: Aftermath,
         deployment: &Deployment,
     ) -> Result<Exit, Failure> {
         let spec = self.session.spec();
@@ -422,11 +426,8 @@ impl DeployCommand<'_> {
                 return self.report(Exit::Done, &describe_end(observation, spec), observation);
             }
             (Err(ReleaseError::NotInUse), Some(observation)) => {
-                return self.report(
-                    Exit::Failed,
-                    &deployment.describe_failure(observation, spec),
-                    observation,
-                );
+                let text = deployment.describe_failure(observation, spec) + &aftermath.remark();
+                return self.report(Exit::Failed, &text, observation);
             }
             (Err(ReleaseError::Refused(refusal)), _) => return Err(refusal.into()),
             (Err(ReleaseError::Blocked(why)), _) => (Exit::Failed, format!("giving up: {why}")),

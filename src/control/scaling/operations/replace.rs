@@ -20,7 +20,8 @@ use crate::model::cluster::{
 };
 use crate::model::policy::{NotReleased, Refusal};
 use crate::model::release::{
-    NextStep, Rollout, StepAction, Waiting, describe_end, droplet_names, next_step, remark_on_times,
+    NextStep, Rollout, StepAction, Waiting, describe_end_briefly, describe_verdict, droplet_names,
+    next_step,
 };
 use crate::util::text::capitalize;
 
@@ -204,7 +205,7 @@ impl Run {
             });
         }
 
-        let end = describe_end(observation, &self.spec);
+        let end = describe_end_briefly(observation, &self.spec);
         Ok(Done::sentence(format!("Release finished: {end}")).and(snapshot_report))
     }
 
@@ -302,26 +303,12 @@ impl Run {
         };
         release_tags::write_release(&self.start(), &release, &record, rollout.observation).await?;
         self.set_release_result(StepResult::MadeProgress);
+        self.has_judged.store(true, Ordering::Relaxed);
 
-        let version = rollout.observation.version_name(rollout.target());
-        let remark = remark_on_times(rollout.observation);
+        let text = describe_verdict(&record, rollout.observation).unwrap_or_default();
         if record.has_failed() {
-            let why = verdict.reason() + &remark;
-            let text = if rollout.is_renewal() {
-                format!("the renewal has stopped, and {version} stays in use: {why}")
-            } else {
-                NotReleased::Rejected { version, why }.to_string()
-            };
             return Err(OperationError::failed(FailureClass::Health, text));
         }
-
-        let text = match verdict {
-            // The plan and the end of the release say why the version was not checked.
-            Verdict::NotChecked(_) => {
-                format!("{version} passes the health check, and is in use now{remark}")
-            }
-            _ => format!("{version} is in use now, and {verdict}{remark}"),
-        };
         Ok(Done::sentence(text))
     }
 

@@ -8,6 +8,9 @@ use jiff::Timestamp;
 use crate::model::cluster::LabelledSeries;
 use crate::util::sort::Sort;
 
+/// Fewer server errors are no problem, whatever their share.
+pub(crate) const FEW_ERRORS: f64 = 10.0;
+
 /// The responses in one step of the API.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct Responses {

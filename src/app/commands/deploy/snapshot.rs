@@ -1,0 +1,69 @@
+//! Takes the snapshot of a release, and watches the update that users may already get meanwhile.
+
+use std::convert::Infallible;
+use std::future::pending;
+
+use super::{DeployCommand, print_note};
+use crate::app::program::console::safe;
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::signals::Signals;
+use crate::control::setup::{SetupError, SnapshotTaker};
+use crate::control::worker::ClusterController;
+use crate::model::cluster::{Image, Member, Observation};
+use crate::model::policy::Refusal;
+use crate::model::release::Deployment;
+
+impl DeployCommand<'_> {
+    pub(super) async fn take_snapshot(
+        &self,
+        deployment: &Deployment,
+        observation: &Observation,
+        controller: &ClusterController,
+        signals: &mut Signals,
+    ) -> Result<Image, Failure> {
+        let Self { session, console, .. } = *self;
+        let base = observation.require_base(session.spec()).map_err(Refusal::from)?;
+        let say = |text: &str| print_note(text, session, console);
+        let cloud = session.cloud.strict();
+        let taker =
+            SnapshotTaker { cloud: &cloud, report: &say, released_by: Some(session.spec()) };
+
+        let result = tokio::select! {
+            result = taker.take(&base.droplet, &deployment.snapshot) => result,
+            () = signals.receive() => Err(SetupError::Stopped),
+            never = self.warn_of_errors(base, observation, controller) => match never {},
+        };
+
+        result.map_err(|error| match error {
+            SetupError::Cloud(error) if !error.is_transient() => error.into(),
+            error => Failure::new(
+                Exit::Failed,
+                error.explain_for_release(&deployment.command(self.args.size.as_deref())),
+            ),
+        })
+    }
+
+    /// Warns once if errors rise while the base droplet serves. The release goes on, because it may
+    /// be their fix.
+    async fn warn_of_errors(
+        &self,
+        base: &Member,
+        observation: &Observation,
+        controller: &ClusterController,
+    ) -> Infallible {
+        let Self { session, console, .. } = *self;
+        if !base.is_in_rotation() || observation.load_balancer.is_none() {
+            return pending().await;
+        }
+
+        let rise = controller.wait_for_errors(observation).await;
+        let remedy = if observation.leaves_by_tag(session.spec()) {
+            "undo it there, because the load balancer selects the cluster's tag".to_owned()
+        } else {
+            format!("take it out with `{}`", observation.command_for("detach", &base.droplet))
+        };
+        let text = format!("{rise}. If the update on {} is the cause, {remedy}", base.droplet.name);
+        console.warn(&safe(&session.command_flags.complete(&text), console.style));
+        pending().await
+    }
+}
