@@ -9,6 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::launcher;
+use crate::poll;
 use crate::simulated_api::scenario;
 use crate::ssh::fleet::{Fleet, LATER};
 
@@ -271,4 +272,36 @@ fn keep_logs_says_why_nothing_was_kept() {
     fleet.spawn(&["auto", "--watch", "--every", "1s"]).expect("Release finished");
     signal(Signal::CONT);
     deploy.expect("no log lines were kept");
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn a_command_keeps_the_logs_of_a_canary_that_the_service_removes() {
+    let fleet = Fleet::start(1);
+    let settings = format!(
+        "logs.command = 'echo ERROR no such column; echo >> ~/reads'\nscale_up = {{ load = 90.0 }}\n\
+         mode = 'up-only'\nclone.check = ['test', '-e', '{}']",
+        fleet.path("ready").display()
+    );
+    configure(&fleet, "logs.files = ['~/*.log']", &settings);
+    fleet.api.world.with(|world| world.add_snapshot("next", Flaw::Errors));
+
+    let mut service = fleet.spawn(&["auto", "--watch", "--every", "1s"]);
+    let mut deploy = fleet.spawn(&["deploy", "next", "--yes", "--keep-logs"]);
+
+    // A pause keeps the canary until the command has read it.
+    poll::until("the canary", || fleet.api.droplets().len() == 3);
+    assert_eq!(fleet.run(&["pause", "10m"]).0, 0);
+    fleet.write("ready", "");
+    deploy.expect("Waiting for the pause");
+    let reads = || fs::read_to_string(fleet.path(&format!("{LATER}/reads"))).unwrap_or_default();
+    poll::until("a finished read", || reads().len() >= 2);
+
+    let signal = |signal| kill_process(Pid::from_child(&deploy.child), signal).unwrap();
+    signal(Signal::STOP);
+    assert_eq!(fleet.run(&["resume"]).0, 0);
+    service.expect("Release finished");
+    signal(Signal::CONT);
+    deploy.expect("next was rejected");
+    deploy.expect("ERROR no such column");
 }

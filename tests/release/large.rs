@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use crossterm::event::KeyCode;
 use dropscale::cloud::Cloud;
@@ -86,6 +87,25 @@ async fn a_step_that_the_service_makes_first_is_not_reported_as_refused() {
     );
 }
 
+#[tokio::test(start_paused = true)]
+async fn beside_the_service_the_command_announces_each_verdict_once() {
+    for (version, verdict) in [("a", "is in use now"), ("bad", "is rejected")] {
+        for delay_s in [0, 7, 19] {
+            let bench = cluster(1, "");
+            let service = worker(&bench, true);
+            sleep(Duration::from_secs(60 + delay_s)).await;
+
+            let said = bench.deploy(version).await.said;
+            assert_eq!(said.matches(verdict).count(), 1, "{said}");
+
+            sleep(MINUTE).await;
+            let events = Arc::clone(&service.state.borrow().clusters[0].events);
+            let rejections = events.iter().filter(|event| event.text().contains("rejected"));
+            assert!(rejections.count() <= 1, "{events:#?}");
+        }
+    }
+}
+
 /// Releases a version with the command, while the service reacts to a quarter more traffic. Returns
 /// a row for a table.
 async fn release_beside_the_service(clones: u32, lag_s: u32) -> String {
@@ -143,7 +163,7 @@ async fn release_beside_the_service(clones: u32, lag_s: u32) -> String {
 #[ignore = "slow: .ci/run runs it"]
 async fn a_release_fits_the_request_limits_while_scaling_goes_on() {
     println!("| clones | lag | time | requests | busiest minute | busiest hour |");
-    for clones in sample(2, [10, 100]) {
+    for clones in sample(2, [3, 10, 100]) {
         println!("{}", release_beside_the_service(clones, 0).await);
     }
 }

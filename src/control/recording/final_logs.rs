@@ -44,6 +44,28 @@ impl FinalLogsHooks {
     pub fn take(&self) -> Vec<FinalLogs> {
         lock(&self.collected).take().unwrap_or_default()
     }
+
+    /// Reads the logs of a clone that another machine may be about to remove.
+    pub async fn read(&self, spec: &ClusterSpec, clone: &FailedClone) -> FinalLogs {
+        let lines =
+            fetch_final_logs(&self.hooks.ssh(), &clone.droplet, &spec.logs, READING_TIME).await;
+        FinalLogs::new(clone, lines)
+    }
+
+    /// Keeps what [`Self::read`] has returned, unless this process has read the clone at its
+    /// removal.
+    pub fn keep(&self, spec: &ClusterSpec, clone: &FailedClone, final_logs: FinalLogs) {
+        let mut collected = lock(&self.collected);
+        let Some(collected) = collected.as_mut() else { return };
+        if collected.iter().any(|earlier| earlier.droplet == final_logs.droplet) {
+            return;
+        }
+
+        if let Some(recorder) = &self.recorder {
+            recorder.keep_final_logs(&spec.name, clone, &final_logs, None);
+        }
+        collected.push(final_logs);
+    }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -184,6 +184,8 @@ pub(crate) struct OperationEnd {
     /// Set if it has failed because the token is invalid or may not make a request.
     pub denial: Option<CloudError>,
     pub errors: Vec<OperationError>,
+    /// Whether its outcome announces the verdict of a release.
+    pub has_judged: bool,
 }
 
 impl OperationEnd {

@@ -1,6 +1,7 @@
 //! Runs operations from start to end. Whatever happens, the lock is released, the marker is kept
 //! only if something was changed, and a failure writes a backoff.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use futures::future::BoxFuture;
@@ -138,6 +139,7 @@ impl ClusterScaler {
             record_tag: OnceLock::new(),
             needs_clones: OnceLock::new(),
             release_result: OnceLock::new(),
+            has_judged: AtomicBool::new(false),
             leftovers: Mutex::default(),
             state: Mutex::new(state),
             report,
@@ -167,6 +169,7 @@ impl ClusterScaler {
             lease.release().await;
         }
         OperationEnd {
+            has_judged: run.has_judged.load(Ordering::Relaxed),
             state: run.end(summarize(&results)),
             denial: find_denial(&results),
             errors: results.into_iter().filter_map(Result::err).collect(),

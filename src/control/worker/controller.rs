@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use jiff::Timestamp;
+use tokio::sync::watch;
 
 use super::drains::Drains;
 use super::operation::OperationRunner;
@@ -61,6 +62,8 @@ pub(crate) struct ClusterController {
     pub(super) drains: Drains,
     /// What the fast path has measured, for the next evaluation.
     pub(super) live: Option<LiveLoad>,
+    /// The cluster as a driver has last read it.
+    pub(super) observed: watch::Sender<Option<Arc<Observation>>>,
     nonces: Nonces,
     journal: Journal,
     next_tag_search: Option<Timestamp>,
@@ -103,6 +106,7 @@ impl ClusterController {
             journal,
             drains: Drains::default(),
             live: None,
+            observed: watch::Sender::new(None),
             next_tag_search: None,
             save_cache: None,
             must_upgrade: false,
@@ -149,6 +153,11 @@ impl ClusterController {
         let others = metrics.iter().filter(|metric| !essential.contains(metric));
         self.observer.set_shown(others.copied().collect());
         self.observer.set_range(range);
+    }
+
+    /// Follows what drivers read, also while one of them has the controller.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Option<Arc<Observation>>> {
+        self.observed.subscribe()
     }
 
     /// Looks up the ids of load balancer and snapshot again in the next evaluation.

@@ -54,11 +54,12 @@ impl<'a> RunningOperation<'a> {
 
         let machine = lock.host.clone().unwrap_or_else(|| "Another machine".to_owned());
         let state = reconstruct(lock, &observation.members);
-        let title = match state.kind.direction {
-            ScalingAction::NoChange => format!("{machine} is working on this cluster"),
-            _ => format!("{machine} is {}", state.kind.activity.to_lowercase()),
+        let activity = match (release_activity(&state, observation), state.kind.direction) {
+            (Some(activity), _) => activity,
+            (None, ScalingAction::NoChange) => "working on this cluster".to_owned(),
+            (None, _) => state.kind.activity.to_lowercase(),
         };
-        Some(Self { state: Cow::Owned(state), title })
+        Some(Self { state: Cow::Owned(state), title: format!("{machine} is {activity}") })
     }
 
     /// Returns why it was started. The values in that are older than those on the screen, so this
@@ -189,6 +190,27 @@ pub fn describe_release(observation: &Observation) -> Option<String> {
         _ => "Releasing",
     };
     Some(format!("{verb} {}", observation.version_name(release.target())))
+}
+
+/// Describes an operation of another machine that is a step of a release, and not scaling.
+fn release_activity(operation: &OperationState, observation: &Observation) -> Option<String> {
+    observation.releasing?;
+    let release = observation.release.as_ref()?;
+    let is_of_release = |member: &Member| {
+        let is_other_version = observation.image_of(member) != Some(release.target().image);
+        let is_replaced =
+            observation.replacements().any(|new| new.replaces == Some(member.droplet.id));
+        member.replaces.is_some() || is_replaced || (member.is_draining() && is_other_version)
+    };
+    if !operation.droplets().filter_map(|id| observation.member(id)).any(is_of_release) {
+        return None;
+    }
+
+    let version = observation.version_name(release.target());
+    Some(match release.state {
+        ReleaseState::Rejected => format!("rolling back to {version}"),
+        ReleaseState::Trial | ReleaseState::Accepted => format!("releasing {version}"),
+    })
 }
 
 /// Reconstructs an operation of another machine from its lock and the state of its droplets.

@@ -286,10 +286,19 @@ impl DeployCommand<'_> {
             console.note("Stopping");
         };
 
-        let end = cancelled_by(interruption, |stop| {
+        let observed = controller.subscribe();
+        let release = cancelled_by(interruption, |stop| {
             controller.release(&confirmed, &say, reporter(console), stop)
-        })
-        .await;
+        });
+
+        let mut suspects = SuspectLogs::default();
+        let end = tokio::select! {
+            end = release => end,
+            never = suspects.follow(observed, session), if self.args.keep_logs => match never {},
+        };
+        if let Some(observation) = &end.observation {
+            suspects.keep_removed(observation, session);
+        }
         session.flush_journal(console);
         end
     }

@@ -10,7 +10,7 @@ use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{Observation, Problem, ReleaseKind, ReleaseState, Verdict};
 use crate::model::findings::{CertificateProblem, Finding, FindingKind};
 use crate::model::policy::{Decision, Reason, Refusal};
-use crate::model::release::remark_on_times;
+use crate::model::release::{remark_on_share, remark_on_times};
 
 #[derive(Default)]
 pub(super) struct CurrentAlerts {
@@ -18,10 +18,12 @@ pub(super) struct CurrentAlerts {
 }
 
 impl CurrentAlerts {
-    /// Returns the text of each event.
+    /// Returns the text of each event. `known_release` is the number of the last release as of the
+    /// previous call, or 0 if there was none.
     pub fn find(
         cluster: &ClusterState,
         certificates: &[CertificateProblem],
+        known_release: Option<u32>,
     ) -> BTreeMap<AlertKey, String> {
         let mut alerts = Self::default();
         match &cluster.connection {
@@ -35,7 +37,7 @@ impl CurrentAlerts {
                     if is_refused { AlertEvent::TokenRefused } else { AlertEvent::CannotScale };
                 alerts.add(event, None, error.clone());
             }
-            ConnectionState::Live => alerts.add_evaluation(cluster),
+            ConnectionState::Live => alerts.add_evaluation(cluster, known_release),
         }
 
         if !certificates.is_empty() {
@@ -50,12 +52,12 @@ impl CurrentAlerts {
         self.texts.entry(AlertKey { event, subject }).or_insert(text);
     }
 
-    fn add_evaluation(&mut self, cluster: &ClusterState) {
+    fn add_evaluation(&mut self, cluster: &ClusterState, known_release: Option<u32>) {
         for finding in cluster.findings.iter() {
             self.add_finding(finding);
         }
         if let Some(observation) = &cluster.observation {
-            self.add_verdict(observation);
+            self.add_verdict(observation, known_release);
         }
         if let Some(decision) = &cluster.decision {
             self.add_decision(decision, cluster);
@@ -83,19 +85,21 @@ impl CurrentAlerts {
         self.add(event, subject, finding.text());
     }
 
-    /// Adds the verdict about a release that is in progress.
-    fn add_verdict(&mut self, observation: &Observation) {
-        if observation.releasing.is_none() {
+    /// Adds the verdict about a release that is in progress, or that another machine has judged and
+    /// ended between two refreshes.
+    fn add_verdict(&mut self, observation: &Observation, known_release: Option<u32>) {
+        let Some(release) = &observation.release else { return };
+        let is_new = known_release.is_some_and(|known| release.number > known);
+        if observation.releasing.is_none() && !is_new {
             return;
         }
-        let Some(release) = &observation.release else { return };
         let Some(record) = observation.release_record() else { return };
         if record.kind == ReleaseKind::Repair {
             return;
         }
 
         let number = Some(record.id.into());
-        let in_use = observation.image_name(release.in_use.image);
+        let in_use = observation.image_label(release.in_use.image);
         let why = match &record.verdict {
             Some(verdict) => format!(" ({})", verdict.reason()),
             None => String::new(),
@@ -116,7 +120,9 @@ impl CurrentAlerts {
             }
             ReleaseState::Rejected => {
                 let rejected = observation.version_name(&release.other);
-                let text = format!("{rejected} was rolled back, and {in_use} is in use again{why}");
+                let doubt = remark_on_share(&record, observation);
+                let text =
+                    format!("{rejected} was rolled back, and {in_use} is in use again{why}{doubt}");
                 self.add(AlertEvent::ReleaseRejected, number, text);
             }
         }

@@ -105,6 +105,8 @@ pub struct Alerts {
     /// Since when some problem of an incident has been open.
     incident_since: Option<Timestamp>,
     certificates: Vec<CertificateProblem>,
+    /// The highest number of a release so far, or 0. `None` until the cluster has been read.
+    known_release: Option<u32>,
 }
 
 impl Alerts {
@@ -132,8 +134,14 @@ impl Alerts {
     pub fn update(&mut self, cluster: &ClusterState, now: Timestamp) -> Vec<Notification> {
         self.prolong_undecided(cluster, now);
         self.reopen_for_reminder(now);
-        for (key, text) in CurrentAlerts::find(cluster, &self.certificates) {
+        for (key, text) in CurrentAlerts::find(cluster, &self.certificates, self.known_release) {
             self.mark_seen(key, text, now);
+        }
+        if cluster.connection == ConnectionState::Live
+            && let Some(observation) = &cluster.observation
+        {
+            let number = observation.release.as_ref().map_or(0, |release| release.number);
+            self.known_release = self.known_release.max(Some(number));
         }
 
         let mut notifications = self.open_due(cluster, now);

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::io::cloud::CloudErrorKind;
-use crate::model::cluster::Droplet;
+use crate::model::cluster::{Droplet, Release, ReleaseState, Version};
 use crate::model::findings::{Finding, FindingKind};
 use crate::tui::fixtures::{Fixture, now};
 
@@ -211,4 +211,24 @@ fn a_certificate_is_reported_each_week_then_each_day_and_once_when_it_is_replace
     let mut expected = [0, 7, 13, 14, 15].map(|day| (day, "certificate_expiring")).to_vec();
     expected.push((15, "recovered"));
     assert_eq!(days, expected);
+}
+
+#[test]
+fn a_release_that_is_rejected_and_ends_between_two_refreshes_is_reported() {
+    let state = |has_release: bool| {
+        let mut state = cluster(Fixture::new(3));
+        let version = |image| Version { image, size: "s-1vcpu-1gb".to_owned() };
+        let release = Release {
+            number: 2,
+            state: ReleaseState::Rejected,
+            in_use: version(1),
+            other: version(2),
+            has_extra: false,
+        };
+        let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
+        observation.release = has_release.then_some(release);
+        state
+    };
+    assert_eq!(sent(|minute| state(minute >= 10)), [(10, "release_rejected")]);
+    assert_eq!(sent(|_| state(true)), [], "it had ended before the service started");
 }

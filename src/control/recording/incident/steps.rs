@@ -6,6 +6,7 @@ use super::episode::{Ending, Episode, EpisodeKind};
 use super::phrase::{self, percent};
 use super::{Evidence, Group, IncidentStep};
 use crate::control::recording::entry::{LaneState, ReleaseResult, time};
+use crate::control::scaling::Kind;
 use crate::model::cluster::{DropletId, Metric};
 use crate::model::findings::Level;
 use crate::util::sort::Sort;
@@ -76,11 +77,24 @@ fn end_of_harm_or_release(evidence: &Evidence, episode: &Episode) -> Option<Inci
             (Level::Done, "Responses were faster again".to_owned())
         }
         EpisodeKind::Release(release) if release.result == ReleaseResult::Rejected => {
+            if has_recorded_verdict(evidence, episode) {
+                return None;
+            }
             (Level::Error, format!("{} was rejected", release.version))
         }
         _ => return None,
     };
     Some(step(episode.end, level, &[], &text))
+}
+
+/// Returns true if a recording process has rejected the release itself. Its event says more.
+fn has_recorded_verdict(evidence: &Evidence, release: &Episode) -> bool {
+    evidence.events.iter().any(|event| {
+        let is_step =
+            event.ended.as_ref().is_some_and(|(key, _)| Kind::from_key(key).is_release_step());
+        let is_during_release = (release.start..=release.end + evidence.step_s).contains(&event.at);
+        is_step && event.level == Level::Error && is_during_release
+    })
 }
 
 /// Returns one step for episodes of one kind that started together.

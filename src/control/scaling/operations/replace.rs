@@ -1,6 +1,7 @@
 //! Carries out the step that `release` has chosen.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use futures::future;
 
@@ -295,7 +296,7 @@ impl Run {
     }
 
     async fn store_verdict(&self, verdict: Verdict, rollout: &Rollout<'_>) -> DropletResult {
-        let record = ReleaseRecord { verdict: Some(verdict.clone()), ..rollout.record.clone() };
+        let record = ReleaseRecord { verdict: Some(verdict), ..rollout.record.clone() };
         let release = if record.has_failed() {
             rollout.release.rejected()
         } else {

@@ -11,6 +11,7 @@ mod start;
 mod work;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -91,6 +92,8 @@ pub struct Run {
     pub needs_clones: OnceLock<Refusal>,
     /// Set if a release has made progress, or has lost a droplet.
     pub release_result: OnceLock<StepResult>,
+    /// Whether it has stored a verdict.
+    pub has_judged: AtomicBool,
     /// By the position of the clone.
     pub leftovers: Mutex<BTreeMap<usize, Leftover>>,
     pub state: Mutex<OperationState>,

@@ -27,7 +27,7 @@ use crate::control::scaling::{OperationEnd, OperationState, Outcome, Reporter};
 use crate::io::cloud::CloudError;
 use crate::model::cluster::{Nonce, Observation};
 use crate::model::policy::Refusal;
-use crate::model::release::{StepAction, Waiting};
+use crate::model::release::{StepAction, Waiting, describe_verdict};
 
 /// How long errors or obstacles may keep a goal from making progress.
 const PATIENCE: Duration = Duration::from_secs(600);
@@ -84,6 +84,14 @@ pub(crate) struct Driver<'a> {
     /// Why the last step of a release was refused. It is only reported if that step stays due.
     refused_step: Option<String>,
     newest_release: Option<NewestRelease>,
+    known_verdict: Option<KnownVerdict>,
+}
+
+/// The verdict that was announced last.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct KnownVerdict {
+    release: u32,
+    has_failed: bool,
 }
 
 struct Message {
@@ -121,6 +129,7 @@ impl<'a> Driver<'a> {
             refusal: None,
             refused_step: None,
             newest_release: None,
+            known_verdict: None,
         }
     }
 
@@ -194,7 +203,27 @@ impl<'a> Driver<'a> {
             }
         };
         let read = unless_stopped(&self.stop, Box::pin(request)).await?;
-        self.accept(read).await
+        let observation = self.accept(read).await?;
+        if let (Goal::Release(_), Some(observation)) = (goal, &observation) {
+            self.announce_verdict(observation);
+        }
+        Ok(observation)
+    }
+
+    /// Says what another machine has decided about the version.
+    fn announce_verdict(&mut self, observation: &Observation) {
+        let Some(record) = observation.release_record() else { return };
+        let Some(text) = describe_verdict(&record, observation) else { return };
+
+        let verdict = KnownVerdict { release: record.id, has_failed: record.has_failed() };
+        // A late response can still show the acceptance that a rejection has followed.
+        let is_known = self.known_verdict.is_some_and(|known| {
+            known.release == verdict.release && (known.has_failed || !verdict.has_failed)
+        });
+        if !is_known {
+            self.known_verdict = Some(verdict);
+            self.report_once(&text, &text);
+        }
     }
 
     /// Like [`Self::read`], for only the droplets and their tags.
@@ -225,6 +254,7 @@ impl<'a> Driver<'a> {
 
         let is_locked = observation.lock().is_some();
         self.observation = Some(Arc::new(observation));
+        self.controller.observed.send_replace(self.observation.clone());
 
         // If the last operation was refused, a lock means that another machine was only faster.
         // Without a lock, the refusal counts as a lack of progress.
@@ -277,8 +307,13 @@ impl<'a> Driver<'a> {
         }
         unless_stopped(&self.stop.clone(), Box::pin(self.prepare(goal, due, observation))).await?;
 
-        let OperationEnd { state, denial, .. } = self.run_unless_abandoned(due).await?;
+        let OperationEnd { state, denial, has_judged, .. } = self.run_unless_abandoned(due).await?;
         self.denial = denial;
+        if has_judged && let Some(record) = observation.release_record() {
+            // The outcome announces it.
+            let has_failed = !state.outcome.as_ref().is_some_and(Outcome::is_done);
+            self.known_verdict = Some(KnownVerdict { release: record.id, has_failed });
+        }
         let ends_goal = goal.is_ended_by(&due.operation, &state);
         let outcome = state.outcome.clone();
         self.own_lock = Some(state.nonce.clone());
