@@ -4,7 +4,7 @@ use std::future::pending;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use dropscale::cluster::{Metric, Observation};
+use dropscale::cluster::{Image, Metric, Observation};
 use dropscale::findings::group_findings;
 use dropscale::policy::Policy;
 use dropscale::scaling::{Change, Deployment, OperationState};
@@ -72,7 +72,8 @@ impl Bench {
     pub async fn request(&self, line: &str) -> Deployment {
         let (seen, words) = (self.look().await, line.split(' ').collect::<Vec<_>>());
         let size = words.iter().find_map(|word| word.strip_prefix("--size="));
-        let deployment = match seen.snapshots.iter().find(|image| image.name == words[0]) {
+        let is_named = |image: &&Image| image.name == words[0] || image.id.to_string() == words[0];
+        let deployment = match seen.snapshots.iter().find(is_named) {
             Some(image) => Deployment::of(image, size, &seen, &self.spec).unwrap(),
             None => Deployment::undo(&seen).filter(|_| words[0] == "--undo").unwrap(),
         };

@@ -12,4 +12,5 @@ mod rollback;
 mod rolling;
 mod survival;
 mod unread;
+mod update;
 mod verdict;

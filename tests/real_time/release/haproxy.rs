@@ -20,7 +20,7 @@ use dropscale::simulator::{SharedWorld, Traffic, World};
 use jiff::Timestamp;
 
 const HAPROXY: &str = env!("DROPSCALE_PATH_haproxy");
-const SERVERS: usize = 6;
+const SERVERS: usize = 9;
 const MOST_REQUESTS: usize = 20_000;
 
 /// How long the servers work on the request of each client, in milliseconds. The slow ones are
@@ -58,6 +58,7 @@ struct Backend {
     image: String,
     is_on: bool,
     is_member: bool,
+    is_broken: bool,
 }
 
 struct Shared {
@@ -76,7 +77,7 @@ pub struct Proxy {
 
 impl Proxy {
     /// A server cuts its requests while its droplet is off, or has a file `down` in its subfolder.
-    /// With the snapshot `faulty`, every fifth response is an error.
+    /// With the snapshot `faulty`, every fifth response is an error, and with a flaw, every one.
     pub fn start(world: &SharedWorld, clock: &Arc<TrafficClock>, folder: &Path) -> Self {
         let shared = Arc::new(Shared {
             folder: folder.to_owned(),
@@ -121,6 +122,13 @@ impl Proxy {
             })
         }));
         proxy
+    }
+
+    /// Returns how many requests have succeeded so far, and how many have got a server error.
+    pub fn responses(&self) -> (f64, f64) {
+        let [good, _, server_errors] = self.shared.counters();
+        // The first request has checked that the proxy runs, without a server.
+        (good, server_errors - 1.0)
     }
 
     /// Stops the clients, and returns how many requests they made, and how many of them failed.
@@ -178,7 +186,8 @@ impl Shared {
         let backend = backend.filter(|backend| {
             backend.is_on && !self.folder.join(&backend.name).join("down").exists()
         })?;
-        let status = if backend.image == "faulty" && number.is_multiple_of(5) { 500 } else { 200 };
+        let fails = backend.is_broken || (backend.image == "faulty" && number.is_multiple_of(5));
+        let status = if fails { 500 } else { 200 };
         stream
             .write_all(format!("HTTP/1.0 {status} -\r\nContent-Length: 0\r\n\r\n").as_bytes())
             .ok()
@@ -227,6 +236,7 @@ impl Shared {
         for (position, (id, backend)) in backends.iter_mut().enumerate() {
             backend.is_on =
                 world.droplet(*id).is_ok_and(|droplet| droplet.is_ready(world.now_ms()));
+            backend.is_broken = world.droplet(*id).is_ok_and(|droplet| droplet.answers_errors);
             let is_member =
                 world.balancers()[0].members.get(id).is_some_and(|member| member.healthy);
             if std::mem::replace(&mut backend.is_member, is_member) != is_member {

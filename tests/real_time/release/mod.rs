@@ -7,3 +7,4 @@ mod real_requests;
 pub mod site;
 mod snapshots;
 mod unread;
+mod update;

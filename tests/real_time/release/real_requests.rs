@@ -1,9 +1,13 @@
 //! The program, while clients send real requests.
 
+use std::time::Duration;
+
 use dropscale::simulator::{Flaw, SharedWorld};
 
 use super::haproxy::{Proxy, TrafficClock};
 use super::site::TIMING;
+use crate::poll;
+use crate::sample::sample;
 use crate::simulated_api::{Api, scenario};
 use crate::ssh::fleet::Fleet;
 
@@ -13,6 +17,7 @@ fn start(clones: u32) -> (Fleet, Proxy) {
     let mut account = scenario(clones, 0.4);
     // All traffic that the API knows is real.
     account.workload.base = 0.0;
+    account.snapshot.time = Duration::ZERO;
     let clock = TrafficClock::new();
     let fleet = Fleet::serving(Api::serve(SharedWorld::new(&account, 1, clock.clone()).unwrap()));
     let config = std::fs::read_to_string(fleet.path("config.toml")).unwrap();
@@ -85,4 +90,51 @@ fn a_rolling_command_keeps_the_minimum_and_stops_at_the_first_failure() {
     run(&fleet, &["run", "--rolling", "--", "touch ~/down; false"], 1, "base, web001: not run");
     assert_eq!(fleet.api.members(), ["base", "web001"]);
     assert_eq!(proxy.count().1, 0);
+}
+
+/// Follows the guide with a good version, and then with a broken one.
+fn update_the_base_droplet(clones: u32, has_service: bool) {
+    let (fleet, proxy) = start(clones);
+    let config = std::fs::read_to_string(fleet.path("config.toml")).unwrap();
+    fleet.write(
+        "config.toml",
+        &config.replace("max = 30", "max = 30\nmode = 'up-only'\nscale_up = { load = 90.0 }"),
+    );
+    let _service = has_service.then(|| fleet.spawn(&["auto", "--watch", "--every", "1s"]));
+    let install = |flaw| {
+        let base = fleet.api.id("base");
+        fleet.api.world.with(|world| world.install(base, flaw));
+    };
+    let is_base_serving = || fleet.api.members().contains(&"base".to_owned());
+
+    if clones == 0 {
+        run(&fleet, &["detach", "base", "--yes"], 3, "To add a clone first, run `dropscale up");
+        run(&fleet, &["up", "--yes"], 0, "is serving");
+    }
+    run(&fleet, &["detach", "base", "--yes"], 0, "no longer gets requests");
+    install(Flaw::None);
+    run(&fleet, &["deploy", "--retire-base", "--yes"], 0, "runs on all clones");
+    assert!(is_base_serving());
+    let (answered, lost) = proxy.responses();
+    println!("good version: {lost} of {answered} requests failed");
+    assert!(answered > 500.0 && lost == 0.0);
+
+    run(&fleet, &["detach", "base", "--yes"], 0, "no longer gets requests");
+    install(Flaw::Errors);
+    run(&fleet, &["deploy", "--retire-base", "--yes"], 1, "is rejected and rolled back");
+    assert!(!is_base_serving());
+    let (answered, lost_to_canary) = proxy.responses();
+    poll::until("further requests", || proxy.responses().0 > answered + 500.0);
+    let (_, lost) = proxy.count();
+    println!("bad version: {lost_to_canary} failed on the canary, {lost} in all");
+    assert_eq!(lost.to_string(), lost_to_canary.to_string());
+}
+
+#[test]
+#[cfg_attr(not(all(has_sshd, has_haproxy)), ignore = "needs Linux, sshd and haproxy")]
+fn an_update_of_the_base_droplet_only_reaches_users_through_the_canary() {
+    let cases = [(0, false), (0, true), (3, false), (3, true)];
+    for (clones, has_service) in sample(4, cases) {
+        update_the_base_droplet(clones, has_service);
+    }
 }

@@ -149,6 +149,9 @@ impl Living {
                 return run(machine, Change::Limit(Some(limits))).await;
             }
             4..=6 => "--undo".to_owned(),
+            8 if seen.load_balancer.is_some() => {
+                return Box::pin(self.update_base(seen, machine)).await;
+            }
             7 | 8 => String::new(),
             9 => snapshot.unwrap_or_default().to_string(),
             10 => seen.release.as_ref().map_or(0, |release| release.in_use.image).to_string(),
@@ -171,6 +174,21 @@ impl Living {
             .collect();
         self.command(&format!("dropscale deploy {what} {}", options.join(" ")), seen, machine)
             .await;
+    }
+
+    /// Does what the guide teaches. The snapshot is sometimes released by its name, as after an
+    /// interruption.
+    async fn update_base(&mut self, seen: &Observation, machine: &mut Machine) {
+        let Some(base) = seen.base else { return };
+        self.command(&format!("dropscale detach {base}"), seen, machine).await;
+
+        let Ok(seen) = machine.read_for_release().await else { return };
+        let mut name = String::new();
+        if self.rng.bool() {
+            let flaw = if self.rng.bool() { Flaw::None } else { Flaw::Errors };
+            name = self.run.world.with(|world| world.add_snapshot("next", flaw)).to_string();
+        }
+        self.command(&format!("dropscale deploy {name} --retire-base"), &seen, machine).await;
     }
 
     /// Undoes a release in a cluster that has no room for another worker. If there is none, it
@@ -254,6 +272,7 @@ impl Living {
                 return self.deploy(&args, seen, machine).await.unwrap_or_default();
             }
             CliCommand::Attach(args) => Change::Attach(find(args.name)),
+            CliCommand::Detach(args) => Change::Detach(find(Some(args.name))),
             CliCommand::Down(args) => Change::Down(Selection::Droplets(vec![find(args.name)])),
             CliCommand::Limits(args) => {
                 let (min, until) = (

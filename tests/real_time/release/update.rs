@@ -1,0 +1,155 @@
+//! What the commands say and do around the snapshot of an updated base droplet.
+
+use std::time::Duration;
+
+use dropscale::simulator::{ApiError, ApiFault, Flaw, Traffic};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
+
+use super::site::{NAMES, Site, TIMING};
+use crate::poll;
+use crate::rewritten_api::rewritten;
+use crate::simulated_api::scenario;
+
+impl Site {
+    fn with_snapshot_time(seconds: u64) -> Self {
+        let mut account = scenario(1, 0.4);
+        account.snapshot.time = Duration::from_secs(seconds);
+        Self::of(account, "")
+    }
+
+    fn tags_starting_with(&self, start: &str) -> Vec<String> {
+        self.api.world.with(|world| {
+            let names = world.tags().into_iter().map(|(name, _)| name.to_owned());
+            names.filter(|name| name.starts_with(start)).collect()
+        })
+    }
+
+    fn newest_snapshot(&self) -> (u64, String) {
+        let image = self.api.world.with(|world| world.images().last().unwrap().clone());
+        (image.id, image.name)
+    }
+}
+
+#[test]
+fn detach_offers_a_clone_if_the_minimum_needs_the_droplet() {
+    let site = Site::new(0, "");
+    site.run("detach base --yes", 3).says("the minimum of 1 healthy droplet needs base");
+
+    let declined = site.in_terminal("detach base", "n\n");
+    assert!(declined.contains("Add 1 clone first, and then take base out?"), "{declined}");
+    assert!(site.api.is_unchanged());
+
+    let accepted = site.in_terminal("detach base", "y\n");
+    assert_eq!(site.api.members(), ["web001"], "{accepted}");
+}
+
+#[test]
+fn detach_names_the_limit_that_leaves_no_room_for_a_clone() {
+    Site::new(0, "max = 1\n")
+        .run("detach base --yes", 3)
+        .says("`dropscale limits --max 3 --until 6h`");
+}
+
+#[test]
+fn errors_during_the_snapshot_are_reported_with_the_command_that_ends_them() {
+    let site = Site::with_snapshot_time(600);
+    let base = site.api.id("base");
+    site.api.world.with(|world| world.install(base, Flaw::Errors));
+
+    let mut deploy = site.start("deploy --yes");
+    deploy.wait_for("Waiting 1s for base to write its latest changes to disk");
+    deploy.wait_for("If the update on base is the cause, take it out with `dropscale detach base`");
+    site.run("detach base --yes", 0);
+}
+
+#[test]
+fn the_snapshot_of_a_killed_command_is_ours_if_its_request_was_recorded() {
+    let site = Site::with_snapshot_time(2);
+    let mut deploy = site.start("deploy --yes");
+    deploy.wait_for("Taking a snapshot");
+    kill_process(Pid::from_child(&deploy.child), Signal::KILL).unwrap();
+    poll::until("the snapshot", || site.newest_snapshot().1.starts_with("web-20"));
+    let (id, name) = site.newest_snapshot();
+
+    site.run(&format!("deploy {name} --yes"), 0);
+    let proofs = site.tags_starting_with("dropscale-snapshot:");
+    assert!(matches!(&proofs[..], [only] if only.contains(&format!(":{id}:"))), "{proofs:?}");
+    assert_eq!(site.tags_starting_with("dropscale-taking:"), [""; 0]);
+}
+
+#[test]
+fn a_snapshot_with_the_name_of_a_refused_request_is_not_ours() {
+    let site = Site::with_snapshot_time(0);
+    site.api.world.with(|world| {
+        world.inject(|call| {
+            if call.method == "POST" && call.path.ends_with("/actions") {
+                ApiFault::Error(ApiError::new(400, "no snapshots today"))
+            } else {
+                ApiFault::None
+            }
+        });
+    });
+    let plan = site.run("deploy --dry-run", 0).document;
+    let name = plan["plan"]["version"]["snapshot"].as_str().unwrap();
+    site.run("deploy --yes", 1).says("no snapshots today");
+
+    site.api.world.with(|world| {
+        world.inject(|_| ApiFault::None);
+        world.add_snapshot(name, Flaw::None);
+    });
+    site.run(&format!("deploy {name} --yes"), 0);
+    assert_eq!(site.tags_starting_with("dropscale-snapshot:"), [""; 0]);
+}
+
+#[test]
+fn errors_that_outlast_the_canary_may_have_another_cause() {
+    for outlasts in [true, false] {
+        let site = Site::new(1, "");
+        site.api.world.with(|world| {
+            world.add_built_image("new", Flaw::None);
+            let mut has_begun = false;
+            world.measure_traffic(move |world| {
+                let has_canary = world.balancers()[0].members.len() > 2;
+                has_begun |= has_canary;
+                let fails = has_canary || (has_begun && outlasts);
+                let responses_per_second = if fails { 160.0 } else { 200.0 };
+                Traffic { requests_per_second: 200.0, responses_per_second, ..Traffic::default() }
+            });
+        });
+
+        let text = site.run("deploy new --yes", 1).says("new was rejected").text.clone();
+        let doubt = "may be innocent: 20.0% of all responses are still server errors without it";
+        assert_eq!(text.contains(doubt), outlasts, "{text}");
+    }
+}
+
+#[test]
+fn the_redirects_beside_passed_through_tls_are_not_trusted() {
+    let site = Site::unconfigured(scenario(1, 0.4));
+    let targets = "target = { requests = 50 }\nforecast = 'full'";
+    site.configure(&(NAMES.replace("scale_up = { load = 90.0 }", targets) + TIMING));
+    site.api.world.with(|world| world.add_snapshot("a", Flaw::None));
+    let server = rewritten(&site.api, |_, body| {
+        let rules = json!([
+            { "entry_protocol": "http", "entry_port": 80 },
+            { "entry_protocol": "https", "entry_port": 443, "tls_passthrough": true },
+        ]);
+        for pointer in ["/load_balancer", "/load_balancers/0"] {
+            if let Some(balancer) = body.pointer_mut(pointer) {
+                balancer["forwarding_rules"] = rules.clone();
+            }
+        }
+    });
+    let run = |line: &str| {
+        let output =
+            site.command(line).env("DIGITALOCEAN_API_URL", &server.address).output().unwrap();
+        String::from_utf8([output.stderr, output.stdout].concat()).unwrap()
+    };
+
+    assert!(run("status").contains("so scaling by requests cannot work"));
+    assert!(run("deploy a --yes --strict").contains("could not be checked"));
+    assert!(run("deploy a --yes").contains("is not checked"));
+    let requests = site.api.requests();
+    assert!(!requests.iter().any(|request| request.contains("_http_")), "{requests:?}");
+}

@@ -1,0 +1,201 @@
+//! The guide's way to release: take the base droplet out, update it, and release its snapshot.
+
+use std::sync::atomic::Ordering;
+
+use dropscale::cluster::Metric;
+use dropscale::scaling::{Change, PlanOptions};
+use dropscale::simulator::{Flaw, World};
+use tokio::time::sleep;
+
+use super::driver::{MINUTE, OLD, cluster};
+use super::faults::watch;
+use super::verdict::answer;
+use crate::scaling::bench::Bench;
+
+impl Bench {
+    /// Takes the base droplet out, installs a version there, and takes a snapshot of it.
+    async fn update_base(&self, name: &str, flaw: Flaw) {
+        let base = self.look().await.members.remove(0);
+        if base.attached {
+            let outcome = self.run(Change::Detach(base.droplet.id)).await.outcome.unwrap();
+            assert!(outcome.is_done(), "{outcome:?}");
+        }
+        sleep(MINUTE).await;
+        self.by_hand("web-base", |world, id| world.install(id, flaw));
+        self.world.with(|world| world.add_snapshot(name, flaw));
+    }
+
+    async fn is_base_serving(&self) -> bool {
+        self.look().await.members[0].attached
+    }
+
+    async fn plan_of(&self, change: Change) -> String {
+        let mut controller = self.controller();
+        controller.show(&[Metric::Cpu], std::time::Duration::ZERO);
+        let mut seen = (*controller.evaluate().await.unwrap().observation).clone();
+        seen.clone_sizes = controller.read_for_release().await.unwrap().clone_sizes;
+        let options = PlanOptions { own: None, force: true };
+        let plan = change.plan(&seen, &self.spec, &self.policy, options).unwrap();
+        format!("{}\n{}", plan.text, plan.warnings.join("\n"))
+    }
+
+    async fn plan_of_release(&self, line: &str) -> String {
+        self.plan_of(Change::Deploy(self.request(line).await)).await
+    }
+}
+
+#[track_caller]
+fn check(text: &str, part: &str) {
+    assert!(text.contains(part), "no {part:?} in {text}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_base_droplet_returns_when_its_snapshot_is_accepted_and_not_before() {
+    for freshness in [" --fresh", ""] {
+        let bench = cluster(2, "");
+        let extremes = watch(&bench);
+
+        bench.update_base("broken", Flaw::Errors).await;
+        bench.deploy(&format!("broken --retire-base{freshness}")).await.fails();
+        assert!(!bench.is_base_serving().await, "{freshness}");
+        assert_eq!(bench.versions(), [OLD; 2]);
+
+        bench.update_base("fixed", Flaw::None).await;
+        bench.deploy(&format!("fixed --retire-base{freshness}")).await.succeeds();
+        assert!(bench.is_base_serving().await, "{freshness}");
+        assert_eq!(bench.versions(), ["fixed"; 2]);
+        assert_eq!(extremes.0.load(Ordering::Relaxed), 2);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_flag_can_be_added_when_the_release_is_continued() {
+    let bench = cluster(1, "");
+    bench.update_base("next", Flaw::None).await;
+    check(&bench.plan_of_release("next --fresh").await, "web-base stays outside");
+    bench.start("next --fresh").await;
+    bench.deploy("next --retire-base").await.succeeds();
+    assert!(bench.is_base_serving().await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_earlier_snapshot_never_brings_a_later_update_back() {
+    let bench = cluster(1, "");
+    bench.update_base("first", Flaw::None).await;
+    bench.deploy("first --retire-base").await.succeeds();
+    bench.deploy("--undo --retire-base").await.succeeds();
+
+    bench.by_hand("web-base", |world, id| world.install(id, Flaw::Errors));
+    for earlier in ["first", "a"] {
+        bench.deploy(&format!("{earlier} --retire-base")).await.succeeds();
+        assert!(!bench.is_base_serving().await, "{earlier}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_plan_of_detach_says_when_the_load_needs_the_droplet() {
+    let mut bench = cluster(1, "");
+    bench.configure().targets = [(Metric::Cpu, 60.0)].into();
+    let detach = Change::Detach(bench.look().await.base.unwrap());
+    assert!(!bench.plan_of(detach.clone()).await.contains("needs"));
+
+    bench.world.with(|world| world.scale_load(1.8));
+    sleep(MINUTE * 5).await;
+    let plan = bench.plan_of(detach).await;
+    check(&plan, "the load needs web-base: CPU is");
+    check(&plan, "run `dropscale up`");
+}
+
+#[tokio::test(start_paused = true)]
+async fn small_clusters_take_few_rounds_and_the_plan_says_what_would_be_faster() {
+    for (clones, max, rounds, peak, speed) in [
+        (3, 6, 2, 6, "would not be faster"),
+        (3, 5, 3, 5, "with `max = 6`"),
+        (10, 20, 3, 17, "would not be faster"),
+        (10, 14, 4, 14, "with `max = 17`"),
+    ] {
+        let mut bench = cluster(clones, "account.droplet_limit = 50\nload_balancer.tag = 'web'");
+        bench.configure().max = max;
+        let plan = bench.plan_of_release("a").await;
+        check(&plan, &format!("At most {peak} droplets run at once"));
+        check(&plan, speed);
+
+        let extremes = watch(&bench);
+        let said = bench.deploy("a").await.succeeds().said;
+        assert_eq!(said.matches("Starting").count(), rounds, "{said}");
+        assert_eq!(extremes.1.load(Ordering::Relaxed), peak);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_errors_far_beyond_the_share_of_the_canary_may_have_another_cause() {
+    for (errors_of_others, is_doubted) in [(0.0, false), (0.8, true)] {
+        let mut bench = cluster(3, "");
+        bench.configure().max = 5;
+        answer(&bench, 40.0, move |image, world| {
+            let has_canary =
+                world.balancers()[0].members.values().filter(|it| it.healthy).count() > 4;
+            if image == "built" { 1.0 } else { f64::from(has_canary) * errors_of_others }
+        });
+        sleep(MINUTE * 3).await;
+
+        let said = bench.deploy("built").await.fails().said;
+        let doubt = "may be innocent, because it only got about 20% of the requests";
+        assert_eq!(said.contains(doubt), is_doubted, "{said}");
+        assert_eq!(bench.versions(), [OLD; 3]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_snapshot_with_the_configured_name_gets_a_canary_and_a_way_back() {
+    for flaw in [Flaw::Errors, Flaw::None] {
+        let bench = cluster(0, "");
+        let first = bench.image(OLD);
+        let second = bench.world.with(|world| world.add_built_image(OLD, flaw));
+        check(&bench.plan_of(Change::Up(1)).await, &format!("`dropscale deploy {second}`"));
+
+        let line = format!("{second} --retire-base");
+        check(&bench.plan_of_release(&line).await, "the canary, goes first");
+        let story = bench.deploy(&line).await;
+        if flaw == Flaw::None {
+            story.succeeds();
+            assert!(!bench.is_base_serving().await);
+            bench.deploy("--undo").await.succeeds();
+        } else {
+            story.fails().says(&format!("web-snapshot (ID {second}) is rejected"));
+            assert!(bench.is_base_serving().await && bench.versions().is_empty());
+        }
+        assert_eq!(bench.look().await.snapshot.unwrap().id, first);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn scaling_takes_the_newest_snapshot_and_warns_while_clones_run_another() {
+    let bench = cluster(1, "");
+    assert!(!bench.plan_of(Change::Up(1)).await.contains("canary"));
+
+    let second = bench.world.with(|world| world.add_built_image(OLD, Flaw::None));
+    check(&bench.plan_of(Change::Up(1)).await, "but the clones run an older one");
+    bench.up().await;
+    assert_eq!(bench.by_hand("web002", |world, id| world.droplet(id).unwrap().image), second);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_base_droplet_runs_what_was_done_to_it_last() {
+    const BLAME: &str = "web-base still serves broken";
+
+    let bench = cluster(1, "");
+    let good = bench.image(OLD);
+    let rebuild = |world: &mut World, id| world.rebuild(id, good);
+    bench.by_hand("web-base", rebuild);
+    sleep(MINUTE).await;
+
+    bench.world.with(|world| world.add_snapshot("broken", Flaw::Errors));
+    bench.deploy("broken --fresh").await.fails();
+    bench.reports(BLAME).await;
+
+    bench.by_hand("web-base", rebuild);
+    sleep(MINUTE).await;
+    let findings = bench.findings().await;
+    assert!(!findings.contains(BLAME), "{findings}");
+}
