@@ -286,9 +286,74 @@ fn requests_in_an_access_log_are_counted() {
     let text_of_json: String = ["10:00:01", "10:00:59", "10:03:00", "10:02:07"].map(json).concat();
     assert_eq!(read(&text_of_json), Ok(trace));
 
-    // A part of the log is missing.
-    let trace = read(&format!("{text}half a line\n{}", line("11:00:00"))).unwrap();
-    assert_eq!(trace.samples.len(), 5);
+    let quiet_hour = read(&format!("{text}half a line\n{}", line("11:00:00"))).unwrap();
+    assert_eq!(rates(&quiet_hour)[4..60], [0.0; 56]);
+
+    let next_year = line("11:00:00").replace("2026", "2027");
+    assert_eq!(read(&format!("{text}{next_year}")).unwrap().samples.len(), 5, "a part is missing");
+}
+
+/// Returns twelve hours of a table, with these cells after each time.
+fn hours(titles: &str, cells: &[&str]) -> String {
+    let rows = (0..12).flat_map(|hour| {
+        cells.iter().map(move |cells| format!("2026-03-02 {hour:02}:00,{cells}\n"))
+    });
+    format!("time,{titles}\n{}", rows.collect::<String>())
+}
+
+#[test]
+fn only_series_of_one_kind_are_added_up() {
+    for (titles, cells, names) in [
+        ("sessions,bounce_rate", &["3600,0.41"][..], r#""sessions" and "bounce_rate""#),
+        ("Sessions,Bounce rate (mean)", &["3600,41"], r#""Sessions" and "Bounce rate (mean)""#),
+        ("users,sessions", &["900,3600"], r#""users" and "sessions""#),
+        ("hits,views", &["3600,900"], r#""hits" and "views""#),
+        ("requests,total", &["3600,3600"], r#""requests" and "total""#),
+        ("web,humidity", &["3600,41.5"], r#""web" and "humidity""#),
+        ("metric,value", &["sessions,3600", "bounce_rate,0.4"], r#""bounce_rate" and "sessions""#),
+        ("metric,value", &["requests,3600", "cpu,40"], r#""cpu" and "requests""#),
+    ] {
+        let refusal = refusal(&hours(titles, cells));
+        assert!(refusal.contains(&format!("{names} measure different things")), "{refusal}");
+    }
+    assert!(refusal(&hours("bounce_rate", &["0.41"])).starts_with("no column counts requests"));
+
+    for (titles, cells) in [
+        ("web-1,web-2", &["1800,1800"][..]),
+        ("eu,us,spare", &["2700,900,0"]),
+        ("sessions_eu,sessions_us", &["1800,1800"]),
+        ("users requests,orders requests", &["1800,1800"]),
+        ("requests,bounce_rate", &["3600,0.41"]),
+        ("series,value", &["/users,1800", "/orders,1800"]),
+    ] {
+        assert_eq!(rates(&read(&hours(titles, cells)).unwrap()), [1.0; 12], "{titles}");
+    }
+}
+
+#[test]
+fn a_file_whose_step_is_unknown_is_refused() {
+    for text in [
+        "requests\n120\n240\n180\n",
+        "120\n240\n180\n",
+        "requests per second\n2\n4\n3\n",
+        ",requests\n0,120\n1,240\n2,180\n",
+        "week,requests\n1,120\n2,240\n3,180\n",
+        "users,requests\n100,120\n150,240\n220,180\n",
+    ] {
+        assert!(refusal(text).starts_with("the time between two rows is unknown"), "{text}");
+    }
+    let irregular = "time,requests\n0,5\n20,5\n80,5\n200,5\n500,5\n1400,5\n";
+    assert!(refusal(irregular).starts_with("the rows have no regular step"));
+
+    for (text, step_s) in [
+        ("requests per minute\n120\n120\n", 60),
+        ("requests per hour\n7200\n7200\n", 3600),
+        (",rpm\n0,120\n1,120\n", 60),
+        ("minute,requests\n1,120\n2,120\n", 60),
+    ] {
+        let trace = read(text).unwrap();
+        assert_eq!((rates(&trace), trace.step.as_secs()), (vec![2.0; 2], step_s), "{text}");
+    }
 }
 
 #[test]

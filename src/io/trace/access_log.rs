@@ -12,8 +12,11 @@ use crate::model::cluster::Sample;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// After a longer silence, a part of the log is missing. Missing data is not zero.
-const MAX_SILENT_MINUTES: i64 = 10;
+/// After more than a week of silence, a part of the log is missing, or a line has a wrong date.
+const MAX_SILENT_MINUTES: i64 = 7 * 24 * 60;
+
+/// Ten years.
+const MAX_MINUTES: usize = 5_000_000;
 
 /// Returns true for a log with a line for each request, which can be a JSON object.
 pub fn is_access_log(head: &str) -> bool {
@@ -53,7 +56,7 @@ pub fn read(reader: impl Read) -> Result<Trace, TraceError> {
     }
 
     Ok(Trace {
-        samples: to_samples(requests),
+        samples: to_samples(requests)?,
         step: MINUTE,
         unit: TraceUnit::Per(MINUTE),
         is_unit_assumed: false,
@@ -62,8 +65,8 @@ pub fn read(reader: impl Read) -> Result<Trace, TraceError> {
     })
 }
 
-/// Converts the counts by minute to rates, and fills short silences with zeros.
-fn to_samples(requests: BTreeMap<i64, u32>) -> Vec<Sample> {
+/// Converts the counts by minute to rates. A minute without lines has no requests.
+fn to_samples(requests: BTreeMap<i64, u32>) -> Result<Vec<Sample>, TraceError> {
     let mut samples = Vec::new();
     let mut expected_minute = None;
     for (minute, count) in requests {
@@ -74,8 +77,12 @@ fn to_samples(requests: BTreeMap<i64, u32>) -> Vec<Sample> {
         }
         samples.push(sample(minute, count));
         expected_minute = Some(minute + 1);
+
+        if samples.len() > MAX_MINUTES {
+            return Err(TraceError::new("the log covers more than 5 million minutes"));
+        }
     }
-    samples
+    Ok(samples)
 }
 
 fn sample(minute: i64, requests: u32) -> Sample {

@@ -1,12 +1,13 @@
 //! Reads recorded traffic from the files that monitoring tools, spreadsheets and web servers write.
 //!
 //! `report` converts JSON to CSV. `table` finds the columns of a CSV file with the help of
-//! `title`, `number`, `date` and `time`, and `rows` converts the rows to requests per second.
+//! `title`, `number`, `date` and `time`, `kinds` says which may be added up, and `rows` converts the rows to requests per second.
 //! `access_log` counts the lines of access logs. What remains ambiguous is an error that names the
 //! option to pass.
 
 mod access_log;
 mod date;
+mod kinds;
 mod number;
 mod options;
 mod report;

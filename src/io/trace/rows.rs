@@ -16,7 +16,7 @@ use super::table::{Columns, Separators, TraceRow, TraceTable};
 use super::time::ClockFormat;
 use super::title::Meaning;
 use super::{Trace, TraceUnit, TraceZone, time_to_period_end, usual_step};
-use crate::model::cluster::Sample;
+use crate::model::cluster::{Sample, elapsed};
 
 /// How many rows show how a file is written. This many minutes are two weeks, so that dates have
 /// days after the 12th.
@@ -103,6 +103,13 @@ fn to_trace(
         None => return Err(TraceError::new("there are fewer than two rows with requests")),
     };
 
+    let is_step_assumed = format.unit == TraceUnit::PerRow && options.unit.is_none();
+    if is_step_assumed && !options.rows_are_minutes && !is_regular(&samples, step) {
+        let problem =
+            "the rows have no regular step, so it is unknown what time each number covers";
+        return Err(TraceError::new(problem).or(UNIT));
+    }
+
     let file_names_unit = matches!(format.columns.meaning, Meaning::Rate(_));
     Ok(Trace {
         samples: convert(samples, format.unit, step),
@@ -112,6 +119,13 @@ fn to_trace(
         columns: format.columns.values.len(),
         zone,
     })
+}
+
+/// Returns true if at least half of the rows follow each other at about this step.
+fn is_regular(samples: &[Sample], step: Duration) -> bool {
+    let steps = samples.windows(2).map(|pair| elapsed(pair[0].at, pair[1].at));
+    let regular = steps.filter(|other| other.abs_diff(step) <= step / 10).count();
+    regular * 2 + 1 >= samples.len()
 }
 
 /// The requests of a row.
@@ -259,7 +273,11 @@ fn detect_clock(
 
     let title = columns.time.first().map(|column| table.title(*column)).unwrap_or_default();
     let has_series = !columns.labels.is_empty();
-    ClockFormat::detect(&times, &title, has_series, options)
+    let period = match (options.unit.map(TraceUnit::from), columns.meaning) {
+        (Some(TraceUnit::Per(period)), _) | (None, Meaning::Rate(period)) => Some(period),
+        _ => None,
+    };
+    ClockFormat::detect(&times, &title, has_series, period, options)
 }
 
 /// Guesses the decimal mark from a cell that can be read both ways, such as `7.200`.

@@ -9,7 +9,7 @@ use super::date::{is_date, is_midnight};
 use super::number::{is_missing, is_number};
 use super::options::TraceError;
 use super::time::is_time;
-use super::title::{Meaning, is_general};
+use super::title::{Meaning, is_general, names_no_traffic};
 
 /// How many cells show what a column contains.
 const SAMPLE_CELLS: usize = 50;
@@ -203,6 +203,11 @@ impl<'a> TraceTable<'a> {
 
         let meaning =
             if droplets.is_some() { Meaning::PER_SECOND } else { self.meaning(&values, &labels)? };
+        self.check_columns(&values)?;
+        self.check_series(&labels)?;
+        if meaning == Meaning::Unknown && names_no_traffic(&self.title(values[0])) {
+            return Err(no_requests());
+        }
         Ok(Columns { time, values, droplets, labels, meaning })
     }
 

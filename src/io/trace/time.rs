@@ -12,7 +12,8 @@ use super::date::{is_date, parse_date};
 use super::number::parse_any;
 use super::options::DateOrder::{self, DayFirst, MonthFirst};
 use super::options::{DATE_ORDER, TraceError, TraceOptions};
-use super::title::time_in;
+use super::title::{may_be_time, time_in};
+use crate::model::cluster::quantile;
 
 /// The years 2000 to 2099 in spreadsheets, which count days.
 const SERIAL_DAYS: std::ops::Range<f64> = 36_526.0..73_051.0;
@@ -21,6 +22,9 @@ const SERIAL_DAYS: std::ops::Range<f64> = 36_526.0..73_051.0;
 const SERIAL_1970: f64 = 25_569.0;
 
 const MINUTE_MS: f64 = 60_000.0;
+
+/// Untitled numbers that rise by less may as well count rows or minutes.
+const LEAST_SECONDS: f64 = 10.0;
 
 /// The year 3000. Later times leave no room for calculations.
 const END_MS: i64 = 32_503_680_000_000;
@@ -50,8 +54,8 @@ enum TimeFormat {
     Serial,
     /// Steps of this many milliseconds.
     Steps(f64),
-    /// None: each row is a minute.
-    Minutes,
+    /// None: each row is this many milliseconds after the previous one.
+    Rows(f64),
 }
 
 /// Converts the times of a column to milliseconds since 1970.
@@ -70,15 +74,17 @@ pub struct ClockFormat {
 }
 
 impl ClockFormat {
-    /// Finds out how these times are written, with the numbers of their lines.
+    /// Finds out how these times are written, with the numbers of their lines. `period` is the time
+    /// in which the numbers count requests, if that is stated.
     pub fn detect(
         cells: &[(u64, &str)],
         title: &str,
         has_series: bool,
+        period: Option<Duration>,
         options: &TraceOptions,
     ) -> Result<Self, TraceError> {
         let mut clock = Self {
-            format: detect_format(cells, title, options)?,
+            format: detect_format(cells, title, period, options)?,
             zone: options.time_zone.clone().unwrap_or(TimeZone::UTC),
             is_descending: false,
             has_series,
@@ -97,7 +103,7 @@ impl ClockFormat {
 
     /// Returns true if only the time since the start of the file is known.
     pub fn has_no_dates(&self) -> bool {
-        matches!(self.format, TimeFormat::Steps(_) | TimeFormat::Minutes)
+        matches!(self.format, TimeFormat::Steps(_) | TimeFormat::Rows(_))
     }
 
     /// Converts the next time.
@@ -119,8 +125,7 @@ impl ClockFormat {
                 let steps = parse_any(cell)?;
                 round(steps * step_ms)
             }
-            // Without times, each row is a minute after the previous one.
-            TimeFormat::Minutes => self.previous_ms.unwrap_or_default() + round(MINUTE_MS),
+            TimeFormat::Rows(step_ms) => self.previous_ms.unwrap_or_default() + round(step_ms),
         };
 
         self.previous_ms = Some(ms);
@@ -152,6 +157,7 @@ impl ClockFormat {
 fn detect_format(
     cells: &[(u64, &str)],
     title: &str,
+    period: Option<Duration>,
     options: &TraceOptions,
 ) -> Result<TimeFormat, TraceError> {
     let are_mostly_dates = cells.iter().filter(|(_, cell)| is_date(cell)).count() * 2 > cells.len();
@@ -163,10 +169,14 @@ fn detect_format(
         return Ok(TimeFormat::Date(order));
     }
 
-    match number_format(cells, title) {
-        TimeFormat::Steps(_) if options.rows_are_minutes => Ok(TimeFormat::Minutes),
-        format => Ok(format),
+    let numbers: Vec<f64> = cells.iter().filter_map(|(_, cell)| parse_any(cell)).collect();
+    if let Some(format) = absolute_format(&numbers) {
+        return Ok(format);
     }
+    if options.rows_are_minutes {
+        return Ok(TimeFormat::Rows(MINUTE_MS));
+    }
+    relative_format(&numbers, title, period)
 }
 
 /// Finds out whether dates such as 01/02/2026 start with the day or the month.
@@ -210,26 +220,47 @@ fn days_spanned(dates: &[Date]) -> i32 {
     }
 }
 
-/// Returns the format of numbers. Small ones count the unit in the title, or seconds.
-fn number_format(cells: &[(u64, &str)], title: &str) -> TimeFormat {
-    let numbers: Vec<f64> = cells.iter().filter_map(|(_, cell)| parse_any(cell)).collect();
-    if numbers.is_empty() {
-        return TimeFormat::Minutes;
-    }
+/// Returns the format of numbers that stand for dates.
+fn absolute_format(numbers: &[f64]) -> Option<TimeFormat> {
     if numbers.iter().take(2).any(|number| unix_ms(*number).is_some()) {
-        return TimeFormat::Unix;
+        return Some(TimeFormat::Unix);
     }
 
     let counts_days =
         numbers.len() > 1 && numbers.windows(2).all(|pair| (pair[1] - pair[0]).abs() <= 1.0);
     let has_fractions = numbers.iter().any(|number| number.fract() != 0.0);
     let are_spreadsheet_days = numbers.iter().all(|number| SERIAL_DAYS.contains(number));
-    if are_spreadsheet_days && (has_fractions || counts_days) {
-        return TimeFormat::Serial;
+    (are_spreadsheet_days && (has_fractions || counts_days)).then_some(TimeFormat::Serial)
+}
+
+/// Returns the format of small numbers, or of none. They count the unit in their title, or seconds.
+fn relative_format(
+    numbers: &[f64],
+    title: &str,
+    period: Option<Duration>,
+) -> Result<TimeFormat, TraceError> {
+    let to_ms = |step: Duration| step.as_secs_f64() * 1e3;
+    if let Some(unit) = time_in(title) {
+        return Ok(TimeFormat::Steps(to_ms(unit)));
     }
 
-    let step = time_in(title).unwrap_or(Duration::from_secs(1));
-    TimeFormat::Steps(step.as_secs_f64() * 1e3)
+    let differences = numbers.windows(2).map(|pair| (pair[1] - pair[0]).abs());
+    let step = quantile(differences.filter(|difference| *difference > 0.0), 50);
+    let may_be_seconds = step.is_none_or(|step| step >= LEAST_SECONDS);
+    if !numbers.is_empty() && may_be_seconds && may_be_time(title) {
+        return Ok(TimeFormat::Steps(1e3));
+    }
+
+    // Requests per minute or hour have a row for each, but those per second can have any step.
+    let period = period.filter(|period| to_ms(*period) >= MINUTE_MS);
+    match period {
+        Some(period) if numbers.is_empty() => Ok(TimeFormat::Rows(to_ms(period))),
+        Some(period) if step == Some(1.0) => Ok(TimeFormat::Steps(to_ms(period))),
+        _ => Err(TraceError::new(
+            "the time between two rows is unknown. Add a column with dates, or one with a title \
+             such as \"minute\" that counts them",
+        )),
+    }
 }
 
 #[expect(
@@ -253,7 +284,7 @@ mod tests {
             ..TraceOptions::default()
         };
         let cells: Vec<(u64, &str)> = (1..).zip(cells.iter().copied()).collect();
-        let mut clock = ClockFormat::detect(&cells, "time", false, &options).unwrap();
+        let mut clock = ClockFormat::detect(&cells, "time", false, None, &options).unwrap();
         let times: Vec<i64> = cells.iter().map(|(_, cell)| clock.read(cell).unwrap()).collect();
         times.iter().map(|ms| (ms - times[0]) / 60_000).collect()
     }
@@ -295,7 +326,7 @@ mod tests {
         fn any_text_is_a_date_or_not(text in "\\PC{0,20}", digits in "[0-9 :.,/T+-]{0,24}") {
             for text in [text, digits] {
                 let mut clock =
-                    ClockFormat::detect(&[(1, &text)], "", false, &TraceOptions::default()).ok();
+                    ClockFormat::detect(&[(1, &text)], "", false, None, &TraceOptions::default()).ok();
                 let ms = clock.as_mut().and_then(|clock| clock.read(&text));
                 prop_assert!(ms.is_none_or(|ms| ms >= 0), "{}", text);
             }

@@ -1,5 +1,6 @@
 //! Finds out from titles, names of series and units what numbers count.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// What numbers with a title count.
@@ -27,6 +28,15 @@ const OTHER: &str = "duration latency time ms zeit dauer antwortzeit size bytes 
                      bandwidth error errors fehler percent % ratio status code cpu memory disk \
                      load temperature droplets";
 
+/// What reports count beside requests, in the singular. Such columns are no servers.
+const MEASURES: &str = "request req hit view pageview call session user visitor visit besucher \
+                        besuch sitzung nutzer click event impression connection query order signup \
+                        purchase transaction download rate avg average min max total sum";
+
+/// What is never traffic, even if a file has nothing else.
+const NO_TRAFFIC: &str = "bounce conversion engagement churn ctr revenue price cost score pct \
+                          percentage share absprungrate umsatz";
+
 /// Phrases with such a word that say nothing about the numbers.
 const IGNORED: [&str; 5] =
     ["over time", "over_time", "load balancer", "load_balancer", "duration_seconds_count"];
@@ -51,7 +61,7 @@ impl Meaning {
         }
 
         // A rate in Prometheus is per second, unless the query scales it.
-        let is_query = title.contains([':', '(']);
+        let is_query = title.contains("rate(") || title.contains(":rate");
         let is_rate = has_any(&words, "rate irate") && (is_query || names_requests(&words));
         if is_rate && !is_calculated(&words) {
             return Self::PER_SECOND;
@@ -75,6 +85,32 @@ impl Meaning {
         }
         if title.contains("_total") { Self::Total } else { Self::Count }
     }
+}
+
+/// Returns the words of a title that say what is measured. Series of one kind have the same.
+pub fn measures(title: &str) -> BTreeSet<String> {
+    let singular = |word: String| match word.strip_suffix("ies") {
+        Some(stem) => format!("{stem}y"),
+        None => word.trim_end_matches('s').to_owned(),
+    };
+    let mut found: BTreeSet<String> =
+        words(&without_labels(title)).into_iter().map(singular).collect();
+    found.retain(|word| is_in(word, MEASURES) || is_in(word, NO_TRAFFIC));
+
+    // In `users requests`, the first word names a service.
+    if found.contains("request") {
+        found.retain(|word| is_in(word, "request total sum"));
+    }
+    found
+}
+
+pub fn names_no_traffic(title: &str) -> bool {
+    measures(title).iter().any(|word| is_in(word, NO_TRAFFIC))
+}
+
+/// Returns true if plain numbers below this title may be a time.
+pub fn may_be_time(title: &str) -> bool {
+    title.is_empty() || has_any(&words(title), "time t ts timestamp elapsed offset at zeit x")
 }
 
 /// Returns true if one of the words is in a list that is separated by spaces.
