@@ -2,6 +2,7 @@
 //! else is proposed.
 
 use std::fmt::Display;
+use std::path::Path;
 
 use jiff::Timestamp;
 
@@ -18,6 +19,31 @@ use crate::model::cluster::{Image, owning_cluster, plural};
 use crate::model::policy::Policy;
 use crate::util::suggest::nearest;
 
+/// The variables of `scale.go` that name the parts of a cluster.
+const CLUSTER_VARIABLES: [&str; 5] =
+    ["BASE_DROPLET", "SNAPSHOT", "CLUSTER_TAG", "CLONE_PREFIX", "LOAD_BALANCER"];
+
+/// Returns the cluster that an `.env` file configures. Each mistake names the file.
+fn load_cluster(variables: &Environment, path: &Path) -> Result<Option<ClusterConfig>, Failure> {
+    let errors = match config::load_ignoring_hooks(&Flags::default(), variables) {
+        Ok(mut config) => return Ok(config.clusters.pop()),
+        Err(errors) => errors,
+    };
+
+    let mut empty = CLUSTER_VARIABLES.to_vec();
+    empty.retain(|name| variables.variable(name).is_none());
+    let text = if empty.is_empty() {
+        format!("{}: {errors}", path.display())
+    } else {
+        format!(
+            "{} has no value for {}. Fill that in, or run `dropscale init` without --from-env",
+            path.display(),
+            empty.join(", ")
+        )
+    };
+    Err(Failure::new(Exit::Usage, text))
+}
+
 /// The choices so far.
 pub struct Choices {
     args: InitArgs,
@@ -32,12 +58,9 @@ impl Choices {
     /// Returns the choices of the command line. Flags override the `.env` file.
     pub fn new(args: &InitArgs, global: &Global) -> Result<Self, Failure> {
         let env_file = Self::read_env_file(args)?;
-        let from_env = match &env_file {
-            Some(variables) => {
-                let mut config = config::load_ignoring_hooks(&Flags::default(), variables)?;
-                config.clusters.pop()
-            }
-            None => None,
+        let from_env = match (&env_file, &args.from_env) {
+            (Some(variables), Some(path)) => load_cluster(variables, path)?,
+            _ => None,
         };
 
         let spec = from_env.as_ref().map(|cluster| &cluster.spec);
