@@ -1,6 +1,7 @@
 //! `completions`: prints a script that lets a shell ask this program for completions. Clusters come
-//! from the configuration, droplets from the API if it responds at once.
+//! from the configuration, droplets and snapshots from the API if it responds at once.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::FromArgMatches;
@@ -14,9 +15,10 @@ use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::block_on;
 use crate::config::{self, Environment, Flags};
-use crate::io::cloud::DynCloud;
 use crate::io::cloud::digitalocean::{Client, ClientOptions};
-use crate::model::cluster::Role;
+use crate::io::cloud::{CloudError, DynCloud};
+use crate::model::cluster::{ClusterSpec, Role};
+use crate::simulator::Scenario;
 
 /// The environment variable that makes the program complete a command line instead of running it.
 const VARIABLE: &str = "DROPSCALE_COMPLETE";
@@ -52,7 +54,7 @@ pub fn complete() {
     CompleteEnv::with_factory(command_with_candidates).var(VARIABLE).complete();
 }
 
-/// Returns the command line, with completions for the arguments that name clusters or droplets.
+/// Returns the command line, with completions for the arguments that name something.
 fn command_with_candidates() -> clap::Command {
     let clones = || droplets(|role| role == Role::Clone);
     let guests = || droplets(|role| role == Role::Guest);
@@ -63,6 +65,12 @@ fn command_with_candidates() -> clap::Command {
         .mut_subcommand("adopt", |adopt| offer(adopt, "names", guests))
         .mut_subcommand("ssh", |ssh| offer(ssh, "name", all_droplets))
         .mut_subcommand("reboot", |reboot| offer(reboot, "name", managed))
+        .mut_subcommand("detach", |detach| offer(detach, "name", managed))
+        .mut_subcommand("attach", |attach| offer(attach, "name", managed))
+        .mut_subcommand("power-on", |power_on| offer(power_on, "name", managed))
+        .mut_subcommand("deploy", |deploy| offer(deploy, "snapshot", snapshots))
+        .mut_subcommand("demo", |demo| offer(demo, "scenario", scenarios))
+        .mut_subcommand("simulate", |simulate| offer(simulate, "scenario", scenarios))
         .mut_subcommand("run", |run| offer(run, "on", droplets_or_unhealthy))
         .mut_subcommand("logs", |logs| offer(logs, "on", droplets_or_unhealthy))
 }
@@ -100,23 +108,48 @@ fn clusters() -> Vec<CompletionCandidate> {
     config.clusters.iter().map(|cluster| CompletionCandidate::new(&cluster.spec.name)).collect()
 }
 
-/// Returns the droplets of the selected cluster that have certain roles. Nothing if that is unknown
-/// or takes too long.
+fn scenarios() -> Vec<CompletionCandidate> {
+    let candidate =
+        |(name, text): (&str, &'static str)| CompletionCandidate::new(name).help(Some(text.into()));
+    Scenario::descriptions().map(candidate).collect()
+}
+
+/// Returns the droplets of the selected cluster that have certain roles.
 fn droplets(is_wanted: fn(Role) -> bool) -> Vec<CompletionCandidate> {
+    ask_api(async |client, spec| {
+        let droplets = client.droplets(&spec.tag).await?;
+        let wanted = droplets.into_iter().filter(|droplet| is_wanted(droplet.role(spec, None)));
+        Ok(wanted.map(|droplet| droplet.name).collect())
+    })
+}
+
+fn snapshots() -> Vec<CompletionCandidate> {
+    ask_api(async |client, _| {
+        let names: BTreeSet<String> =
+            client.snapshots().await?.into_iter().map(|image| image.name).collect();
+        Ok(names.into_iter().collect())
+    })
+}
+
+/// Returns the names that `read` finds. Nothing if that fails or takes too long.
+fn ask_api(
+    read: impl AsyncFnOnce(&Client, &ClusterSpec) -> Result<Vec<String>, CloudError>,
+) -> Vec<CompletionCandidate> {
     let flags = flags();
     let environment = Environment::current();
-    let read = async {
+    let names = block_on(async {
         let config = config::load_ignoring_hooks(&flags, &environment)?;
         let token = config::token(&flags, &environment)?;
         let client = Client::new(ClientOptions::new(config.api_url.clone(), token.secret))?;
 
-        let spec = &config.cluster().spec;
-        let droplets = match timeout(API_TIMEOUT, client.droplets(&spec.tag)).await {
-            Ok(response) => response?,
-            Err(_elapsed) => Vec::new(),
-        };
-        let wanted = droplets.iter().filter(|droplet| is_wanted(droplet.role(spec, None)));
-        Ok(wanted.map(|droplet| CompletionCandidate::new(&droplet.name)).collect())
-    };
-    block_on(read).unwrap_or_default()
+        match timeout(API_TIMEOUT, read(&client, &config.cluster().spec)).await {
+            Ok(names) => Ok(names?),
+            Err(_elapsed) => Ok(Vec::new()),
+        }
+    });
+
+    // A shell may insert a candidate as it is, and a snapshot can have any name.
+    let is_plain =
+        |name: &String| name.chars().all(|c| c.is_alphanumeric() || "-_.:+@".contains(c));
+    names.unwrap_or_default().into_iter().filter(is_plain).map(CompletionCandidate::new).collect()
 }

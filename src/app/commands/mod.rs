@@ -11,6 +11,7 @@ mod deploy;
 mod detach;
 mod doctor;
 mod find;
+mod habits;
 pub mod help;
 mod history;
 mod hosts;
@@ -34,10 +35,14 @@ mod simulate;
 mod ssh;
 mod status;
 mod stdin;
+mod steps;
 mod survey;
 mod text;
 mod top;
 mod unlock;
+
+use std::env;
+use std::ffi::OsString;
 
 pub use adopt::AdoptArgs;
 pub use backtest::{BacktestArgs, percent, positive};
@@ -82,7 +87,7 @@ use crate::control::scaling::Kind;
 
 /// Runs the command line of this process.
 pub fn run_process() -> Exit {
-    let mut cli = Cli::parse();
+    let mut cli = parse_arguments();
     if matches!(cli.command, Some(CliCommand::Hosts(_))) && cli.global.output.is_none() {
         // Its output is for scripts, which would take a document with an error for addresses.
         cli.global.output = Some(Output::Text);
@@ -90,14 +95,32 @@ pub fn run_process() -> Exit {
     run(&cli)
 }
 
+/// Parses the command line of this process, or exits with its help or its mistake.
+fn parse_arguments() -> Cli {
+    let words: Result<Vec<String>, _> = env::args_os().map(OsString::into_string).collect();
+    // A path need not be text.
+    let Some((program, words)) = words.as_deref().ok().and_then(<[String]>::split_first) else {
+        return Cli::parse();
+    };
+
+    let words = habits::join_times(words.to_vec());
+    Cli::try_parse_from([program].into_iter().chain(&words))
+        .unwrap_or_else(|error| habits::add_tip(error, &words).exit())
+}
+
 pub fn run(cli: &Cli) -> Exit {
     open_files::raise_limit();
     let global = &cli.global;
     let environment = &Environment::current();
-    let mut console = Console::new(global, environment);
-    if matches!(&cli.command, Some(CliCommand::Auto(args)) if args.watch) {
-        console = console.non_blocking();
-    }
+    let console = Console::new(global, environment);
+    let console = match &cli.command {
+        Some(CliCommand::Auto(args)) if args.watch => console.non_blocking(),
+        // These hand the terminal to the interface or to another program.
+        None | Some(CliCommand::Top(_) | CliCommand::Demo(_) | CliCommand::Ssh(_)) => {
+            console.with_screen(false, environment)
+        }
+        Some(_) => console.with_screen(true, environment),
+    };
 
     let invocation = Invocation { global, environment, console };
     let exit = match invocation.run_logged(cli.command.as_ref()) {

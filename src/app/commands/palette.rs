@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches};
 
-use super::{CliCommand, DeployArgs, DropletCount, LimitsArgs, LogsArgs, command_line};
+use super::{CliCommand, DeployArgs, DropletCount, LimitsArgs, LogsArgs, command_line, habits};
 use crate::config::keymap::{KeyAction, KeyOperation};
 use crate::config::{TimeUse, When};
 use crate::control::scaling::{Change, Selection};
@@ -102,17 +102,8 @@ fn expand_shortcuts(words: Vec<String>) -> Vec<String> {
             expanded
         }
         "pause" if arguments.is_empty() => vec!["pause".to_owned(), "1h".to_owned()],
-        // A time of several words needs no quotes.
-        "pause" if !arguments.iter().any(|word| is_flag(word)) => {
-            vec!["pause".to_owned(), arguments.join(" ")]
-        }
-        _ => words,
+        _ => habits::join_times(words),
     }
-}
-
-/// The offset of a time zone, such as -08:00, is no flag.
-fn is_flag(word: &str) -> bool {
-    word.strip_prefix('-').is_some_and(|rest| !rest.starts_with(|c: char| c.is_ascii_digit()))
 }
 
 fn parse_words(words: &[String], parser: &mut clap::Command) -> Parsed<CliCommand> {
@@ -122,7 +113,13 @@ fn parse_words(words: &[String], parser: &mut clap::Command) -> Parsed<CliComman
         return Err(only_in_shell(&format!("`dropscale {}`", command.get_name())));
     }
 
-    let usage = |error: clap::Error| CommandError::Unusable(error.to_string());
+    let usage = |error: clap::Error| match habits::find_meant(&error, words) {
+        // Global options do not work here.
+        Some(meant) if !meant.iter().any(|word| word.starts_with("--")) => {
+            CommandError::Unusable(format!("You probably mean `{}`", shell_words::join(meant)))
+        }
+        _ => CommandError::Unusable(error.to_string()),
+    };
     let matches = parser.try_get_matches_from_mut(words).map_err(usage)?;
     check_usable(parser, &matches)?;
     CliCommand::from_arg_matches(&matches).map_err(usage)

@@ -165,13 +165,30 @@ pub async fn run(
     let evaluation = controller.evaluate().await?;
 
     let droplet = match name {
-        Some(name) => Some(find_member(&evaluation.observation, name, Role::Clone)?.droplet.id),
+        Some(name) => Some(find_droplet(kind, name, &evaluation.observation)?),
         None => None,
     };
     let Some(change) = Change::of_key(kind, droplet) else {
         return Err(Failure::new(Exit::Usage, "name a droplet"));
     };
     scale(&change, yes, &evaluation, controller, session, console).await
+}
+
+fn find_droplet(kind: Kind, name: &str, observation: &Observation) -> Result<DropletId, Failure> {
+    let failure = match find_member(observation, name, Role::Clone) {
+        Ok(member) => return Ok(member.droplet.id),
+        Err(failure) => failure,
+    };
+    match name.parse() {
+        Ok(count) if kind == Kind::Down && (1..=observation.count()).contains(&count) => {
+            let clones = plural(count, "clone");
+            let text = format!(
+                "no droplet is named {name:?}. To remove {clones}, run `dropscale scale -{count}`"
+            );
+            Err(Failure::new(failure.exit, text))
+        }
+        _ => Err(failure),
+    }
 }
 
 /// Puts all clones back that were not taken out on purpose.

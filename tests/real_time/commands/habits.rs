@@ -7,12 +7,13 @@ use std::path::Path;
 use std::process::Stdio;
 
 use dropscale::cluster::{Lock, Nonce};
-use dropscale::simulator::ApiFault;
+use dropscale::simulator::{ApiFault, Flaw};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use crate::commands::{program, quick_config, run};
 use crate::launcher;
+use crate::release::site::Site;
 use crate::simulated_api::Api;
 
 /// Returns what a shell offers for the last word.
@@ -35,6 +36,9 @@ fn clusters_and_droplets_are_completed() {
     );
     assert_eq!(complete(home.path(), &cloud.url, &["down", "web"]), ["web001", "web002"]);
     assert_eq!(complete(home.path(), &cloud.url, &["unl"]), ["unlock"]);
+    cloud.world.with(|world| world.add_snapshot("snap $(reboot)", Flaw::None));
+    assert_eq!(complete(home.path(), &cloud.url, &["deploy", "sn"]), ["snap"]);
+    assert_eq!(complete(home.path(), &cloud.url, &["simulate", "--scenario", "gu"]), ["guide"]);
     cloud.world.with(|world| world.inject(|_| ApiFault::Hangs));
     assert_eq!(
         complete(home.path(), &cloud.url, &["down", "web"]),
@@ -171,4 +175,40 @@ fn a_locale_without_utf8_gets_ascii() {
         output.stdout.is_ascii()
     };
     assert_eq!(["C", "de_DE.ISO-8859-1", "C.UTF-8", ""].map(is_ascii), [true, true, false, false]);
+}
+
+#[test]
+fn habits_get_an_answer_and_change_nothing() {
+    let site = Site::new(2, "");
+    for (typed, meant) in [
+        ("up 2", "`dropscale scale +2`"),
+        ("down 2", "`dropscale scale -2`"),
+        ("status web", "`dropscale status --cluster web`"),
+        ("ls", "`dropscale status`"),
+        ("status --json", "`dropscale status --output json`"),
+    ] {
+        let ended = site.start(typed).end();
+        assert_ne!(ended.says(meant).code, Some(0));
+    }
+    assert!(site.api.is_unchanged());
+
+    site.run("pause 2 hours", 0).says("paused for 2h");
+    site.run("limits --until tomorrow 6pm --min 2 --yes", 0).says("18:00");
+}
+
+#[test]
+fn an_env_file_with_empty_values_is_named_with_its_variables() {
+    let site = Site::new(0, "");
+    let path = site.home.path().join("scale.env");
+    for (text, missing) in [
+        ("API_TOKEN=\nCLUSTER_TAG=\nSNAPSHOT=\"\"\n", "BASE_DROPLET, SNAPSHOT, CLUSTER_TAG, CLONE"),
+        (
+            "BASE_DROPLET=base\nCLUSTER_TAG=web\nSNAPSHOT=\nCLONE_PREFIX=web\nLOAD_BALANCER=lb",
+            "SNAPSHOT.",
+        ),
+    ] {
+        fs::write(&path, text).unwrap();
+        let ended = site.run(&format!("init --from-env {}", path.display()), 2);
+        ended.says(&format!("scale.env has no value for {missing}"));
+    }
 }
