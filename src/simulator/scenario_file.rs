@@ -22,7 +22,7 @@ pub enum ScenarioError {
 }
 
 /// The names and files of the built-in scenarios.
-const EMBEDDED: [(&str, &str); 13] = [
+const EMBEDDED: [(&str, &str); 14] = [
     ("demo", include_str!("../../assets/scenarios/demo.toml")),
     ("shop", include_str!("../../assets/scenarios/shop.toml")),
     ("account", include_str!("../../assets/scenarios/account.toml")),
@@ -35,6 +35,7 @@ const EMBEDDED: [(&str, &str); 13] = [
     ("empty-metrics", include_str!("../../assets/scenarios/empty-metrics.toml")),
     ("pages", include_str!("../../assets/scenarios/pages.toml")),
     ("plain", include_str!("../../assets/scenarios/plain.toml")),
+    ("guide", include_str!("../../assets/scenarios/guide.toml")),
     ("tutorial", include_str!("../../assets/scenarios/tutorial.toml")),
 ];
 

@@ -7,6 +7,7 @@ use clap::Args;
 use serde_json::json;
 use tokio::net::TcpListener;
 
+use super::help::STYLES;
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::signals::Signals;
@@ -14,6 +15,7 @@ use crate::io::cloud::SystemClock;
 use crate::simulator::{Scenario, ScenarioError, SharedWorld, http};
 
 #[derive(Debug, Clone, Args)]
+#[command(after_help = scenario_list(|_| true))]
 pub struct SimulateArgs {
     /// Port on 127.0.0.1 [default: any free port]
     #[arg(long, value_name = "NUMBER", default_value_t = 0, hide_default_value = true)]
@@ -24,6 +26,17 @@ pub struct SimulateArgs {
     /// Random seed. The same seed repeats the same run
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     pub seed: u64,
+}
+
+/// Lists built-in scenarios for the help.
+pub(super) fn scenario_list(is_listed: fn(&str) -> bool) -> String {
+    let header = STYLES.get_header();
+    let literal = STYLES.get_literal();
+    let lines: Vec<String> = Scenario::descriptions()
+        .filter(|(name, _)| is_listed(name))
+        .map(|(name, text)| format!("  {literal}{name:14}{literal:#}{text}"))
+        .collect();
+    format!("{header}Scenarios:{header:#}\n{}", lines.join("\n"))
 }
 
 impl From<ScenarioError> for Failure {

@@ -11,7 +11,6 @@ use secrecy::SecretString;
 use tokio::sync::{mpsc, watch};
 
 use self::prologue::{DemoHooks, DemoRecording, NIGHT, SHOP};
-use super::help::STYLES;
 use super::{interface, simulate};
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
@@ -29,7 +28,7 @@ use crate::simulator::{self, Flaw, Scenario, SharedWorld, World, http};
 use crate::tui::{DemoVersions, Options};
 
 #[derive(Debug, Clone, Args)]
-#[command(after_help = scenario_list())]
+#[command(after_help = simulate::scenario_list(|name| WORTH_WATCHING.contains(&name)))]
 pub struct DemoArgs {
     /// Name of a scenario, or a scenario file
     #[arg(long, value_name = "NAME|FILE", default_value = DEFAULT_SCENARIO)]
@@ -41,6 +40,10 @@ pub struct DemoArgs {
 
 const DEFAULT_SCENARIO: &str = "shop";
 const NIGHT_SCENARIO: &str = "night";
+
+/// The other scenarios are for `simulate`: nothing happens in them for a long time.
+const WORTH_WATCHING: [&str; 6] =
+    [DEFAULT_SCENARIO, "demo", NIGHT_SCENARIO, "account", "flaky", "large"];
 
 /// The history that is shown of a cloud that boots in seconds, and of the others.
 const FAST_RANGE: Duration = Duration::from_secs(5 * 60);
@@ -114,14 +117,6 @@ fn connect(scenario: &Scenario, port: u16) -> Result<Client, Failure> {
     let is_unlimited = scenario.limits.minute == 0;
     options.minute_limit = if is_unlimited { u32::MAX } else { scenario.limits.minute };
     Ok(Client::new(options)?)
-}
-
-fn scenario_list() -> String {
-    let header = STYLES.get_header();
-    let literal = STYLES.get_literal();
-    let lines = Scenario::descriptions()
-        .map(|(name, text)| format!("  {literal}{name:14}{literal:#}{text}"));
-    format!("{header}Scenarios:{header:#}\n{}", lines.collect::<Vec<_>>().join("\n"))
 }
 
 /// Returns the recording, and the world at the moment at which the demo opens.
