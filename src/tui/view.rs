@@ -22,10 +22,9 @@ use crate::control::recording::FinalLogs;
 use crate::control::worker::{AppState, ClusterState, Command, cluster_flag};
 use crate::control::worker::{Review, Reviews};
 use crate::io::logs::LogBatch;
-use crate::model::cluster::{Droplet, DropletId, Member, Metric};
+use crate::model::cluster::{Droplet, DropletId, Member, Metric, start_sentence};
 use crate::model::findings::CertificateProblem;
 use crate::model::findings::Level;
-use crate::util::text::capitalize;
 
 /// A page or an overlay.
 pub trait View {
@@ -214,16 +213,7 @@ impl<'a> Context<'a> {
 
     /// Starts a sentence. A name at its beginning stays as it is.
     pub fn sentence(&self, text: &str) -> String {
-        let first = text.split([' ', ',', ':']).next().unwrap_or_default();
-        let is_named = self.cluster.observation.as_deref().is_some_and(|seen| {
-            seen.members.iter().any(|member| member.droplet.name == first)
-                || seen.snapshots.iter().any(|image| image.name == first)
-                || seen.load_balancer.as_ref().is_some_and(|balancer| balancer.name == first)
-        });
-        // A clone may be gone by now, but its name ends with a number.
-        let looks_like_clone = first.ends_with(|c: char| c.is_ascii_digit());
-
-        if is_named || looks_like_clone { text.to_owned() } else { capitalize(text) }
+        start_sentence(text, self.cluster.observation.as_deref())
     }
 
     /// Returns the flags that a command in the shell needs to reach this cluster.

@@ -22,6 +22,7 @@ mod resize;
 mod result;
 mod run;
 mod scaler;
+mod steps;
 
 pub use adopt::{AdoptError, adopt, check_adoptable, operation_tags};
 pub(crate) use droplet::jobs::{DrainAnswer, ask_if_idle};
@@ -49,6 +50,7 @@ pub(crate) use run::lease::Lease;
 pub use run::lease::{USABLE_FOR as LOCK_USABLE_FOR, host_name};
 pub(crate) use scaler::ClusterScaler;
 pub use scaler::Nonces;
+pub(crate) use steps::{DropletStep, StepState, reconstruct};
 
 pub use crate::model::policy::{NotRemovable, Refusal};
 pub use crate::model::release::Deployment;

@@ -3,6 +3,9 @@
 use std::fmt;
 use std::time::Duration;
 
+use super::Observation;
+use crate::util::text::capitalize;
+
 use crate::util::sort::Sort;
 
 /// Formats a count with its noun: `1 droplet`, `3 droplets`.
@@ -47,6 +50,26 @@ pub fn format_duration(duration: Duration) -> String {
         return format!("{count}{unit} {}{next_unit}", rest / next_length);
     }
     format!("{count}{unit}")
+}
+
+/// Rounds an estimate up, so that it does not seem exact.
+pub(crate) fn round_estimate(duration: Duration) -> Duration {
+    let unit_s = if duration.as_secs() >= 60 { 60 } else { 5 };
+    Duration::from_secs(duration.as_secs().div_ceil(unit_s).max(1) * unit_s)
+}
+
+/// Capitalises a text, unless it starts with the name of something in the cluster.
+pub(crate) fn start_sentence(text: &str, observation: Option<&Observation>) -> String {
+    let first = text.split([' ', ',', ':']).next().unwrap_or_default();
+    let is_named = observation.is_some_and(|seen| {
+        seen.members.iter().any(|member| member.droplet.name == first)
+            || seen.snapshots.iter().any(|image| image.name == first)
+            || seen.load_balancer.as_ref().is_some_and(|balancer| balancer.name == first)
+    });
+    // A clone may be gone by now, but its name ends with a number.
+    let looks_like_clone = first.ends_with(|c: char| c.is_ascii_digit());
+
+    if is_named || looks_like_clone { text.to_owned() } else { capitalize(text) }
 }
 
 /// The seconds left of a wait, rounded up: a wait that is not over has at least one.

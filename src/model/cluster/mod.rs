@@ -29,6 +29,7 @@ pub use billing::bill::{Bill, BillPart, INVOICE_INTERVAL, InvoiceItem};
 pub use billing::cost::{Cost, Price};
 pub use finishing::StuckDrain;
 pub use format::{dollars, format_duration, format_time_left, plural, seconds_left, short_list};
+pub(crate) use format::{round_estimate, start_sentence};
 pub use intake::Intake;
 pub use member::{MassFailure, Member};
 pub use metrics::load::{Estimate, LiveCpu, LiveLoad, LoadSample};

@@ -4,18 +4,16 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use jiff::Timestamp;
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{
-    Change, CloneProgress, OperationKind, OperationState, Phase, PhaseState, Selection,
+    Change, DropletStep, OperationState, Selection, StepState, reconstruct,
 };
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{
-    Droplet, DropletStatus, Lock, Member, Observation, OperationTag, ReleaseState, Stage, elapsed,
-    format_duration, plural, short_list,
+    Droplet, Member, Observation, ReleaseState, elapsed, format_duration, plural, short_list,
 };
 use crate::model::policy::ScalingAction;
 use crate::tui::Theme;
@@ -84,7 +82,8 @@ impl<'a> RunningOperation<'a> {
         let mut groups: Vec<SameStep> = Vec::new();
         for clone in &operation.clones {
             let name = clone.name.clone().unwrap_or_else(|| "Preparing".to_owned());
-            let steps = clone_steps(theme, operation, clone);
+            let steps: Vec<Span> =
+                operation.steps_of(clone).into_iter().map(|step| step_span(theme, step)).collect();
             match groups.iter_mut().find(|group| group.steps == steps) {
                 Some(group) if group.names.contains(&name) => {}
                 Some(group) => group.names.push(name),
@@ -109,7 +108,7 @@ impl<'a> RunningOperation<'a> {
     pub fn time(&self, context: &Context) -> String {
         let kind = self.state.kind;
         let timing = &context.cluster.spec.timing;
-        let expected: Duration = kind.phases.iter().map(|phase| phase.expected(timing)).sum();
+        let expected = kind.expected_duration(timing);
         let passed = Duration::from_secs(elapsed(self.state.started_at, context.now).as_secs());
         let of_expected = if expected.is_zero() {
             String::new()
@@ -213,113 +212,11 @@ fn release_activity(operation: &OperationState, observation: &Observation) -> Op
     })
 }
 
-/// Reconstructs an operation of another machine from its lock and the state of its droplets.
-fn reconstruct(lock: &Lock, members: &[Member]) -> OperationState {
-    let mut added = Vec::new();
-    let mut removed = Vec::new();
-    for member in members {
-        match member.stage() {
-            Stage::Creating | Stage::Joining => {
-                if !is_left_to_cloud(member) {
-                    added.push(member);
-                }
-            }
-            Stage::Abandoned => {
-                if is_left_to_cloud(member) {
-                    removed.push(member);
-                } else {
-                    added.push(member);
-                }
-            }
-            Stage::Leaving => removed.push(member),
-            Stage::InService | Stage::Out(_) | Stage::Off | Stage::Finishing => {}
-        }
+fn step_span(theme: &Theme, DropletStep { state, word }: DropletStep) -> Span<'static> {
+    match state {
+        StepState::Running => format!("  ● {word}").bold(),
+        StepState::Done => Span::styled(format!("  ✓ {word}"), theme.ok),
+        StepState::Failed => Span::styled(format!("  ✗ {word}"), theme.error),
+        StepState::Pending => Span::styled(format!("  ○ {word}"), theme.label),
     }
-
-    let (kind, affected) = if !added.is_empty() {
-        (OperationKind::UP, added)
-    } else if !removed.is_empty() {
-        (OperationKind::DOWN, removed)
-    } else {
-        (OperationKind::RECOVER, Vec::new())
-    };
-    let tags = affected
-        .iter()
-        .filter_map(|member| member.droplet.pending().or_else(|| member.droplet.draining()));
-    let started_at = tags.map(|tag| tag.at).min().unwrap_or(lock.at);
-
-    let mut clones: Vec<CloneProgress> =
-        affected.iter().map(|member| clone_progress(kind, member, started_at)).collect();
-    if clones.is_empty() {
-        clones.push(CloneProgress::default());
-    }
-    let nonce = lock.nonce.clone();
-    let reason = String::new();
-    OperationState { nonce, kind, reason, started_at, clones, outcome: None, ended_at: None }
-}
-
-/// Returns true for a clone that was left to DigitalOcean, so that no machine works on it.
-fn is_left_to_cloud(member: &Member) -> bool {
-    member.droplet.tags.iter().any(|tag| OperationTag::parse_adding(tag).is_some())
-}
-
-fn clone_progress(kind: &OperationKind, member: &Member, started_at: Timestamp) -> CloneProgress {
-    let status = member.droplet.status;
-    let current = if kind.direction == ScalingAction::Down {
-        if member.attached {
-            Phase::Detach
-        } else if status == DropletStatus::Active {
-            Phase::Drain
-        } else {
-            Phase::Delete
-        }
-    } else if status == DropletStatus::New {
-        Phase::Boot
-    } else if member.attached {
-        Phase::Health
-    } else {
-        Phase::Attach
-    };
-
-    let state = |phase, ended_at| PhaseState { phase, started_at, ended_at, note: None };
-    let completed = kind.phases.iter().take_while(|phase| **phase != current);
-    let phases = completed
-        .map(|phase| state(*phase, Some(started_at)))
-        .chain([state(current, None)])
-        .collect();
-    let droplet = Some(member.droplet.id);
-    let name = Some(member.droplet.name.clone());
-    CloneProgress { droplet, name, phases, outcome: None }
-}
-
-fn clone_steps(
-    theme: &Theme,
-    operation: &OperationState,
-    clone: &CloneProgress,
-) -> Vec<Span<'static>> {
-    let kind = operation.kind;
-    let mut spans = Vec::new();
-    let current = clone.current().map(|phase| phase.phase);
-
-    let steps = kind.phases.iter().filter_map(|phase| Some((phase, phase.words()?)));
-    for (phase, (completed, running)) in steps {
-        let is_completed =
-            clone.phases.iter().any(|state| state.phase == *phase && state.ended_at.is_some());
-        spans.push(if current == Some(*phase) {
-            format!("  ● {running}").bold()
-        } else if is_completed {
-            Span::styled(format!("  ✓ {completed}"), theme.ok)
-        } else {
-            Span::styled(format!("  ○ {completed}"), theme.label)
-        });
-    }
-
-    // A phase outside of the plan cleans up after a failed step, or belongs to a recovery.
-    if let Some(phase) = current
-        && phase != Phase::Lock
-        && !kind.phases.contains(&phase)
-    {
-        spans.push(format!("  ● {}", operation.describe(phase)).bold());
-    }
-    spans
 }
