@@ -96,10 +96,36 @@ fn take_columns(characters: impl Iterator<Item = char>, width: usize) -> String 
 
 /// Breaks a text between words. A word that is longer than a line stays whole.
 pub fn wrap_words(text: &str, width: usize) -> Vec<String> {
+    fill_lines(text.split(' '), width)
+}
+
+/// Like [`wrap_words`], but a command in backticks stays whole, so that it can be copied.
+pub fn wrap_prose(text: &str, width: usize) -> Vec<String> {
+    // A single backtick is part of a name.
+    let has_commands = text.matches('`').count().is_multiple_of(2);
+    let mut is_in_command = false;
+    let words = text.split(|character| {
+        if character == '`' && has_commands {
+            is_in_command = !is_in_command;
+        }
+        character == ' ' && !is_in_command
+    });
+    fill_lines(words, width)
+}
+
+/// Returns the columns that a text takes. Its colours take none.
+pub fn visible_width(text: &str) -> usize {
+    let mut parts = text.split('\x1b');
+    let before_colors = parts.next().unwrap_or_default().width();
+    let after_code = |part: &str| part.split_once('m').map_or(0, |(_, rest)| rest.width());
+    before_colors + parts.map(after_code).sum::<usize>()
+}
+
+fn fill_lines<'a>(words: impl Iterator<Item = &'a str>, width: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     let mut line_width = 0;
-    for word in text.split(' ') {
-        let width_with_word = line_width + 1 + word.width();
+    for word in words {
+        let width_with_word = line_width + 1 + visible_width(word);
         if width_with_word <= width
             && let Some(line) = lines.last_mut()
         {
@@ -108,7 +134,7 @@ pub fn wrap_words(text: &str, width: usize) -> Vec<String> {
             line_width = width_with_word;
         } else {
             lines.push(word.to_owned());
-            line_width = word.width();
+            line_width = visible_width(word);
         }
     }
     lines

@@ -3,6 +3,7 @@
 
 use std::future::pending;
 use std::io::{self, BufRead, IsTerminal};
+use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::ser::{PrettyFormatter, Serializer};
@@ -11,10 +12,12 @@ use tracing::Level;
 
 use super::exit::{Exit, Failure};
 use super::printer::{Printer, Stream};
+use super::screen::{Activity, Board, PendingRequest, Screen, StepEnd};
+use super::signals;
 use super::yaml::to_yaml;
 use crate::app::program::options::{ColorChoice, Global, Output, OutputFormat};
 use crate::config::Environment;
-use crate::util::text::{clean, is_utf8, to_ascii};
+use crate::util::text::{clean, is_utf8, to_ascii, visible_width, wrap_prose};
 
 /// The standard streams and their settings.
 #[derive(Debug, Clone, Copy)]
@@ -27,8 +30,11 @@ pub struct Console {
     pub can_ask: bool,
     messages: Messages,
     out_is_terminal: bool,
+    err_is_terminal: bool,
     /// Writes on another thread, so that a blocked output does not stop scaling.
     printer: Option<&'static Printer>,
+    /// Takes the output to a terminal, and shows long work below it.
+    screen: Option<&'static Screen>,
 }
 
 /// The messages that are printed to standard error.
@@ -67,6 +73,8 @@ pub enum Ink {
     Warning,
     /// An error.
     Bad,
+    /// Something that moves.
+    Accent,
 }
 
 impl Style {
@@ -99,8 +107,28 @@ impl Style {
             Ink::Good => "32",
             Ink::Warning => "33",
             Ink::Bad => "31",
+            Ink::Accent => "36",
         };
         format!("\x1b[{code}m{text}\x1b[0m")
+    }
+
+    /// Breaks the lines of a text between words, if it goes to a terminal. Each line keeps its
+    /// indentation, and that of its bullet.
+    pub(crate) fn wrap(self, text: &str) -> String {
+        let wrap_line = |line: &str| {
+            let content = line.trim_start_matches(' ');
+            let content = content.strip_prefix("- ").unwrap_or(content);
+            self.wrap_after(&line[..line.len() - content.len()], content)
+        };
+        text.split('\n').map(wrap_line).collect::<Vec<_>>().join("\n")
+    }
+
+    /// Like [`Self::wrap`], for one line that goes on below the end of its label.
+    pub(crate) fn wrap_after(self, label: &str, line: &str) -> String {
+        let Some(width) = self.width else { return format!("{label}{line}") };
+        let indent = visible_width(label);
+        let parts = wrap_prose(line, width.saturating_sub(indent));
+        format!("{label}{}", parts.join(&format!("\n{}", " ".repeat(indent))))
     }
 }
 
@@ -158,8 +186,117 @@ impl Console {
             can_ask: format == OutputFormat::Text && io::stdin().is_terminal() && err_is_terminal,
             messages,
             out_is_terminal,
+            err_is_terminal,
             printer: None,
+            screen: None,
         }
+    }
+
+    /// Says when the API is slow, and keeps a frozen terminal from blocking an operation. If
+    /// `may_draw` is set and a person watches, progress is changed in place.
+    #[must_use]
+    pub(crate) fn with_screen(self, may_draw: bool, environment: &Environment) -> Self {
+        // Some CI systems give jobs a terminal, and keep every frame in their logs.
+        let is_for_person =
+            environment.variable("CI").is_none() && environment.variable("TERM") != Some("dumb");
+        let is_live = may_draw
+            && is_for_person
+            && self.is_interactive()
+            && self.messages == Messages::Progress;
+        Self { screen: Some(Screen::new(self.style, is_live)), ..self }
+    }
+
+    fn live_screen(self) -> Option<&'static Screen> {
+        self.screen.filter(|screen| screen.is_live)
+    }
+
+    /// Returns true if progress is changed in place, instead of being printed line by line.
+    pub(crate) fn is_live(self) -> bool {
+        self.live_screen().is_some()
+    }
+
+    /// From now on, printing to a terminal never waits.
+    pub(crate) fn stop_blocking(self) {
+        if let Some(screen) = self.screen {
+            screen.detach();
+        }
+    }
+
+    /// Shows or changes the steps of the command, if progress is changed in place.
+    pub(crate) fn board(self, change: impl FnOnce(&mut Board)) {
+        if let Some(screen) = self.live_screen() {
+            screen.update_board(change);
+        }
+    }
+
+    pub(crate) fn has_board(self) -> bool {
+        self.screen.is_some_and(Screen::has_board)
+    }
+
+    /// Replaces the steps by their record. One that is still running ends in this way.
+    pub(crate) fn close_board(self, end: StepEnd) {
+        if let Some(screen) = self.screen {
+            screen.close_board(end);
+        }
+    }
+
+    /// Shows a line until the result is dropped, if progress is changed in place.
+    pub(crate) fn activity(self, text: &str, expected: Option<Duration>) -> Activity {
+        match self.live_screen() {
+            Some(screen) => screen.start_activity(text, expected),
+            None => Activity::hidden(),
+        }
+    }
+
+    /// Like [`Self::activity`], but otherwise prints the text as progress.
+    pub(crate) fn working_on(self, text: &str, expected: Option<Duration>) -> Activity {
+        if !self.is_live() {
+            self.progress(text);
+        }
+        self.activity(text, expected)
+    }
+
+    /// Like [`Self::activity`], but otherwise prints the text as a note, which logs get too.
+    pub(crate) fn announce_wait(self, text: &str) -> Activity {
+        if !self.is_live() {
+            self.note(text);
+        }
+        self.activity(text, None)
+    }
+
+    /// Tells the screen about a request to the API, until the result is dropped.
+    pub(crate) fn track_request(self) -> Option<PendingRequest> {
+        if self.messages == Messages::Errors {
+            return None;
+        }
+        Some(self.screen?.start_request())
+    }
+
+    /// Says what the command does right now: beside its running step, or as a note.
+    pub(crate) fn status(self, text: &str) {
+        if self.has_board() {
+            self.board(|board| board.set_status(text));
+        } else {
+            self.note(text);
+        }
+    }
+
+    /// Ends the record of the steps with the result. Its first sentence stands out.
+    pub(crate) fn conclude(self, end: StepEnd, text: &str) -> Result<(), Failure> {
+        self.close_board(end);
+        let ink = match end {
+            StepEnd::Done => Ink::Good,
+            StepEnd::Incomplete => Ink::Warning,
+            StepEnd::Failed => Ink::Bad,
+        };
+
+        let mut lines = text.lines().map(|line| safe(line, self.style) + ".");
+        let first_line = lines.next().unwrap_or_default();
+        let (headline, rest) =
+            first_line.split_at(first_line.find(". ").map_or(first_line.len(), |dot| dot + 1));
+        let headline = self.style.paint(Ink::Strong, &self.style.paint(ink, headline));
+        let further: String = lines.map(|line| line + "\n").collect();
+        self.print(&self.style.wrap(&format!("{headline}{rest}\n{further}")))
     }
 
     /// Returns true if the terminal interface can take the place of the output.
@@ -186,18 +323,26 @@ impl Console {
         }
     }
 
-    /// Waits until everything is written, but only briefly.
+    /// Waits until everything is written. For a service, that wait is brief.
     pub fn drain(self) {
         if let Some(printer) = self.printer {
             printer.drain();
+        }
+        if let Some(written) = self.screen.and_then(Screen::finish) {
+            signals::wait_unless_stopped(written);
         }
     }
 
     pub fn output(self, stream: Stream, text: &str) -> io::Result<()> {
         let text = if self.style.ascii { text_to_ascii(text) } else { text.to_owned() };
-        match self.printer {
-            Some(printer) => printer.print(stream, text),
-            None => stream.write(&text)?,
+        let is_terminal = match stream {
+            Stream::Out => self.out_is_terminal,
+            Stream::Err => self.err_is_terminal,
+        };
+        match (self.printer, self.screen) {
+            (Some(printer), _) => printer.print(stream, text),
+            (None, Some(screen)) if is_terminal => screen.print(stream, text)?,
+            (None, _) => stream.write(&text)?,
         }
         Ok(())
     }
@@ -259,8 +404,12 @@ impl Console {
 
     /// Prints a message to standard error, also if the program should be quiet.
     pub fn error(self, text: &str) {
+        let mut text = format!("{text}\n");
+        if self.is_live() {
+            text = self.style.wrap(&text);
+        }
         // A closed standard error must not end the command.
-        let _ = self.output(Stream::Err, &format!("{text}\n"));
+        let _ = self.output(Stream::Err, &text);
     }
 
     /// Prints a message to standard error, unless the program should be quiet.
@@ -273,16 +422,38 @@ impl Console {
     /// Prints progress, if standard error is a terminal.
     pub fn progress(self, text: &str) {
         if self.messages == Messages::Progress {
-            self.note(text);
+            self.status(text);
         }
     }
 
     pub fn warn(self, text: &str) {
-        self.note(&format!("{}warning: {text}", Stream::Err.priority(Level::WARN)));
+        self.note(&self.labelled(Level::WARN, text));
+    }
+
+    /// Starts a message with the word for its level.
+    fn labelled(self, level: Level, text: &str) -> String {
+        let (word, ink) =
+            if level == Level::ERROR { ("error", Ink::Bad) } else { ("warning", Ink::Warning) };
+        if !self.is_live() {
+            // The journal needs the priority on each line.
+            let priority = Stream::Err.priority(level);
+            return format!("{priority}{word}: {}", text.replace('\n', &format!("\n{priority}")));
+        }
+
+        let label = format!("{}: ", self.style.paint(ink, word));
+        match text.split_once('\n') {
+            Some((first, rest)) => format!("{}\n{rest}", self.style.wrap_after(&label, first)),
+            None => self.style.wrap_after(&label, text),
+        }
     }
 
     /// Prints a failure, in JSON also to standard output. Returns its exit code.
     pub fn fail(self, failure: &Failure) -> Exit {
+        self.close_board(if signals::is_stopping() {
+            StepEnd::Incomplete
+        } else {
+            StepEnd::Failed
+        });
         let Some(message) = &failure.message else { return failure.exit };
         if self.format == OutputFormat::Json {
             let printed = self.document_line(&json!({ "error": message }));
@@ -292,19 +463,18 @@ impl Console {
             }
         }
 
-        // The journal needs the priority on each line.
-        let priority = Stream::Err.priority(Level::ERROR);
-        self.error(&format!(
-            "{priority}error: {}",
-            message.replace('\n', &format!("\n{priority}"))
-        ));
+        self.error(&self.labelled(Level::ERROR, message));
         failure.exit
+    }
+
+    fn prompt(self, text: &str) -> io::Result<()> {
+        self.output(Stream::Err, &format!("{} ", self.style.wrap(text)))
     }
 
     /// Asks a question. Anything but yes is a no.
     pub fn confirm(self, question: &str) -> Result<(), Failure> {
         let mut answer = String::new();
-        let asked = self.output(Stream::Err, &format!("{question} [y/N] "));
+        let asked = self.prompt(&format!("{question} [y/N]"));
         let read = asked.and_then(|()| io::stdin().lock().read_line(&mut answer));
         match (read, answer.trim().to_lowercase().as_str()) {
             (Ok(_), "y" | "yes") => Ok(()),
@@ -314,7 +484,7 @@ impl Console {
 
     /// Asks for a value. An empty answer means the default.
     pub fn ask(self, question: &str, default: &str) -> Result<String, Failure> {
-        self.output(Stream::Err, &format!("{question} [{default}]: "))?;
+        self.prompt(&format!("{question} [{default}]:"))?;
         let mut answer = String::new();
         if io::stdin().lock().read_line(&mut answer)? == 0 {
             return Err(Failure::new(Exit::Refused, "not confirmed, so nothing was changed"));

@@ -1,5 +1,5 @@
 //! What all commands and the service need: the global options, the configured cluster (`session`)
-//! and changes of its file, the standard streams (`console`), exit codes, signals, the program's
+//! and changes of its file, the standard streams (`console`), progress (`screen`), exit codes, signals, the program's
 //! own log (`diagnostics`), and the documents for other programs (`json`).
 
 pub mod auto;
@@ -15,6 +15,7 @@ pub mod open_files;
 pub mod options;
 mod printer;
 mod request_cache;
+pub mod screen;
 pub mod session;
 pub mod settle;
 pub mod signals;

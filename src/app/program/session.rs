@@ -19,7 +19,7 @@ use crate::control::recording::{FinalLogsHooks, Recorder, RecordingLimits};
 use crate::control::scaling::Nonces;
 use crate::control::worker::ClusterController;
 use crate::io::cloud::ConsistentCloud;
-use crate::io::cloud::digitalocean::{Client, ClientOptions, TokenSource};
+use crate::io::cloud::digitalocean::{Client, ClientOptions, TokenSource, WaitListener};
 use crate::io::hook::Hooks;
 use crate::io::ssh::ConfiguredHooks;
 use crate::model::cluster::{ClusterSpec, Metric, Nonce, Observation, seconds_left};
@@ -264,10 +264,18 @@ pub(super) fn connect(
 /// Returns a client that waits if other programs have used up this minute's requests.
 pub fn patient_client(options: ClientOptions, console: Console) -> Result<Client, Failure> {
     let client = Client::new(options)?;
-    client.wait_for_limits(Arc::new(move |wait| {
-        console.warn(&format!("the token's requests are used up. Waiting {}s", seconds_left(wait)));
-    }));
+    client.wait_for_limits(Arc::new(console));
     Ok(client)
+}
+
+impl WaitListener for Console {
+    fn wait_for_limit(&self, wait: Duration) {
+        self.warn(&format!("the token's requests are used up. Waiting {}s", seconds_left(wait)));
+    }
+
+    fn start_request(&self) -> Box<dyn Send> {
+        Box::new(self.track_request())
+    }
 }
 
 fn author(environment: &Environment) -> Author {

@@ -24,7 +24,7 @@ pub async fn settling<T>(
     session: &Session,
     console: Console,
 ) -> T {
-    let result = noting_delay(command, &session.cloud, LATE, console).await;
+    let result = noting_delay(command, &session.cloud, || console.status(LATE)).await;
     settle(&session.cloud, session.spec(), console).await;
     result
 }
@@ -39,9 +39,10 @@ pub async fn settle(cloud: &ConsistentCloud, spec: &ClusterSpec, console: Consol
     }
     let Ok(mut signals) = Signals::listen() else { return };
 
+    let announce = || console.announce_wait(SETTLING);
     let problem = tokio::select! {
         () = signals.receive() => "stopped before the change was visible".to_owned(),
-        missing = noting_delay(cloud.settle(spec), cloud, SETTLING, console) => match missing {
+        missing = noting_delay(cloud.settle(spec), cloud, announce) => match missing {
             Ok(missing) if missing.is_empty() => return,
             Ok(missing) => format!("written, but not visible yet: {}", missing.join("; ")),
             Err(error) => format!("cannot check whether the change is visible: {error}"),
@@ -50,19 +51,19 @@ pub async fn settle(cloud: &ConsistentCloud, spec: &ClusterSpec, console: Consol
     console.warn(&safe(&format!("{problem}. The next command may not see it"), console.style));
 }
 
-/// Prints a note once if `work` has to wait for a late response.
-async fn noting_delay<T>(
+/// Calls `announce` once if `work` has to wait for a late response, and keeps its result until the
+/// end.
+async fn noting_delay<T, Announcement>(
     work: impl Future<Output = T>,
     cloud: &ConsistentCloud,
-    note: &str,
-    console: Console,
+    announce: impl FnOnce() -> Announcement,
 ) -> T {
     let mut work = pin!(work);
-    tokio::select! {
+    let _announcement = tokio::select! {
         biased;
-        () = cloud.delayed() => console.note(note),
+        () = cloud.delayed() => announce(),
         result = &mut work => return result,
-    }
+    };
     work.await
 }
 

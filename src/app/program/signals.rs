@@ -4,17 +4,23 @@
 use std::process::{Command, Stdio};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use futures::future::OptionFuture;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::console::Console;
 use super::exit::{Exit, Failure};
+use super::session::block_on;
 
 /// The failure of a program that has not waited for the end of an interrupted operation.
 pub const ABANDONED: &str =
     "exited before the operation finished. Run `dropscale doctor --fix` to finish or undo it";
+
+/// How long a program that was asked to end waits for its terminal.
+const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Whether any listener of this process has received a signal.
 static IS_STOPPING: AtomicBool = AtomicBool::new(false);
@@ -35,6 +41,20 @@ static IS_HANGUP_IGNORED: LazyLock<bool> = LazyLock::new(|| {
 /// Returns true if a signal has asked the program to end.
 pub fn is_stopping() -> bool {
     IS_STOPPING.load(Ordering::Relaxed)
+}
+
+/// Waits for the last output. A frozen terminal may take it much later, so a signal ends the wait.
+pub fn wait_unless_stopped(written: impl Future) {
+    let _ = block_on(async {
+        let mut signals = Signals::listen()?;
+        let patience = OptionFuture::from(is_stopping().then(|| sleep(LAST_OUTPUT_TIMEOUT)));
+        tokio::select! {
+            _ = written => {}
+            () = signals.receive() => {}
+            Some(()) = patience => {}
+        }
+        Ok(())
+    });
 }
 
 /// Listens to the signals that end the program.
@@ -79,7 +99,8 @@ impl Signals {
     ) -> Result<T, Failure> {
         let two_signals = async {
             self.receive().await;
-            console.note("Stopping. Press Ctrl-C again to exit immediately");
+            let _stopping =
+                console.announce_wait("Stopping. Press Ctrl-C again to exit immediately");
             stop.cancel();
             self.receive().await;
         };

@@ -14,7 +14,7 @@ use super::databases::may_return_passwords;
 use super::failure::{self, FailedRequest};
 use super::http::{Headers, Http, Response};
 use super::options::ClientOptions;
-use super::patience::{AnnounceWait, Patience};
+use super::patience::{Patience, WaitListener};
 use super::rate_limit::{Admission, Priority, RateLimiter};
 use super::{ApiUrl, RetryPolicy};
 use crate::io::cloud::{
@@ -83,8 +83,8 @@ impl Connection {
         Self { recent: recent.clone(), ..self }
     }
 
-    pub fn set_patience(&self, announce: Option<AnnounceWait>) {
-        *self.patience() = announce.map(Patience::new);
+    pub fn set_patience(&self, listener: Option<Arc<dyn WaitListener>>) {
+        *self.patience() = listener.map(Patience::new);
     }
 
     pub fn api_url(&self) -> &ApiUrl {
@@ -150,6 +150,7 @@ impl Connection {
         let Some(url) = self.options.api_url.join(&segments) else {
             return Err(reject("this name or ID cannot be part of a URL"));
         };
+        let _pending = self.patience().as_ref().map(|patience| patience.listener.start_request());
         self.send_with_retries(request, &url).await
     }
 

@@ -35,5 +35,6 @@ pub(crate) use connection::AcceptedWrite;
 pub(crate) use http::{Headers, careful_client, cause};
 pub use options::{ClientOptions, TokenSource};
 pub(crate) use pages::take_items;
+pub(crate) use patience::WaitListener;
 pub use retry::RetryPolicy;
 pub(crate) use scopes::ScopeCheck;

@@ -1,4 +1,5 @@
-//! Lets a command wait until the token has requests again, and say so.
+//! Lets a command wait until the token has requests again, and say so. It also learns of each
+//! request, so that it can tell when the API is slow.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,13 +14,19 @@ const LONGEST_WAIT: Duration = Duration::from_secs(62);
 /// Shorter waits, or extensions of a wait, are not announced.
 const NOTICEABLE: Duration = Duration::from_secs(2);
 
-/// Tells the user how long requests will wait.
-pub(crate) type AnnounceWait = Arc<dyn Fn(Duration) + Send + Sync>;
+/// Tells the user what requests wait for.
+pub(crate) trait WaitListener: Send + Sync {
+    /// Requests will wait this long for the token's limit.
+    fn wait_for_limit(&self, wait: Duration);
+
+    /// A request has started. It has ended, with all its retries, when the result is dropped.
+    fn start_request(&self) -> Box<dyn Send>;
+}
 
 impl Client {
     /// Makes requests wait for the next minute if the token's limit is reached.
-    pub(crate) fn wait_for_limits(&self, announce: AnnounceWait) {
-        self.connection.set_patience(Some(announce));
+    pub(crate) fn wait_for_limits(&self, listener: Arc<dyn WaitListener>) {
+        self.connection.set_patience(Some(listener));
     }
 
     /// Lets requests fail again. A control loop shows that, and retries at its own pace.
@@ -29,13 +36,13 @@ impl Client {
 }
 
 pub(super) struct Patience {
-    announce: AnnounceWait,
+    pub listener: Arc<dyn WaitListener>,
     announced_until: Instant,
 }
 
 impl Patience {
-    pub fn new(announce: AnnounceWait) -> Self {
-        Self { announce, announced_until: Instant::now() }
+    pub fn new(listener: Arc<dyn WaitListener>) -> Self {
+        Self { listener, announced_until: Instant::now() }
     }
 
     /// Returns a policy that leaves time for one more minute.
@@ -52,7 +59,7 @@ impl Patience {
         let until = Instant::now() + wait;
         if wait > NOTICEABLE && until > self.announced_until + NOTICEABLE {
             self.announced_until = until;
-            (self.announce)(wait);
+            self.listener.wait_for_limit(wait);
         }
     }
 }

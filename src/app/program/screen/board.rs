@@ -1,0 +1,131 @@
+//! The steps of a command, of which one runs at a time.
+
+use std::time::{Duration, Instant};
+
+use crate::control::scaling::DropletStep;
+
+#[derive(Debug)]
+pub struct Board {
+    /// The time of the changes that follow.
+    pub(super) now: Instant,
+    /// The steps that have begun, in order.
+    pub(super) steps: Vec<Step>,
+    /// The labels of the steps that are still to come.
+    pub(super) upcoming: Vec<&'static str>,
+    pub gauges: Vec<Gauge>,
+}
+
+#[derive(Debug)]
+pub struct Step {
+    pub label: &'static str,
+    /// What it works on, and later what it has achieved.
+    pub text: String,
+    /// What it does or waits for right now.
+    pub status: Option<String>,
+    /// How many droplets are done, and how many there are.
+    pub count: Option<(usize, usize)>,
+    pub rows: Vec<Row>,
+    pub expected: Option<Duration>,
+    pub(super) started_at: Instant,
+    pub(super) end: Option<(StepEnd, Instant)>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StepEnd {
+    Done,
+    /// It was stopped, or has achieved less than it should.
+    Incomplete,
+    Failed,
+}
+
+/// How far one droplet is.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Row {
+    pub name: String,
+    pub steps: Vec<DropletStep>,
+}
+
+/// The recent values of a metric.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Gauge {
+    pub label: &'static str,
+    pub values: Vec<f64>,
+    /// The value that fills a bar.
+    pub top: f64,
+    pub latest: String,
+}
+
+impl Board {
+    pub(super) fn new(now: Instant) -> Self {
+        Self { now, steps: Vec::new(), upcoming: Vec::new(), gauges: Vec::new() }
+    }
+
+    pub fn announce(&mut self, labels: Vec<&'static str>) {
+        self.upcoming = labels;
+    }
+
+    /// Begins a step, and ends the one before it as done.
+    pub fn begin(&mut self, label: &'static str, text: String, expected: Option<Duration>) {
+        self.end_step(StepEnd::Done);
+        if let Some(position) = self.upcoming.iter().position(|upcoming| *upcoming == label) {
+            self.upcoming.drain(..=position);
+        }
+        self.steps.push(Step::new(label, text, expected, self.now));
+    }
+
+    /// Adds a step that has just ended, before the running one.
+    pub fn insert_ended(&mut self, label: &'static str, text: String, end: StepEnd) {
+        let position = self.steps.len() - usize::from(self.running().is_some());
+        let now = self.now;
+        let mut step = Step { end: Some((end, now)), ..Step::new(label, text, None, now) };
+        if let Some(running) = self.running() {
+            step.started_at = std::mem::replace(&mut running.started_at, now);
+        }
+        self.steps.insert(position, step);
+    }
+
+    pub fn running(&mut self) -> Option<&mut Step> {
+        self.steps.last_mut().filter(|step| step.end.is_none())
+    }
+
+    pub fn is_running(&self, label: &str) -> bool {
+        self.steps.last().is_some_and(|step| step.end.is_none() && step.label == label)
+    }
+
+    pub fn has_begun(&self, label: &str) -> bool {
+        self.steps.iter().any(|step| step.label == label)
+    }
+
+    pub fn set_status(&mut self, text: &str) {
+        if let Some(step) = self.running() {
+            step.status = Some(text.to_owned());
+        }
+    }
+
+    /// Ends the running step, if there is one.
+    pub fn end_step(&mut self, end: StepEnd) {
+        let now = self.now;
+        if let Some(step) = self.running() {
+            step.end = Some((end, now));
+        }
+    }
+
+    /// Ends the running step, and says what has become of it.
+    pub fn conclude_step(&mut self, end: StepEnd, text: String) {
+        if let Some(step) = self.running() {
+            step.text = text;
+        }
+        self.end_step(end);
+    }
+}
+
+impl Step {
+    fn new(label: &'static str, text: String, expected: Option<Duration>, now: Instant) -> Self {
+        let rows = Vec::new();
+        Self { label, text, status: None, count: None, rows, expected, started_at: now, end: None }
+    }
+
+    pub(super) fn duration(&self, now: Instant) -> Duration {
+        self.end.map_or(now, |(_, ended_at)| ended_at) - self.started_at
+    }
+}

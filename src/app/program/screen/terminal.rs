@@ -1,0 +1,72 @@
+//! Draws lines that are replaced by the next ones. Between two writes, the terminal has its usual
+//! modes, so even a killed process leaves it usable.
+//!
+//! The cursor waits at the start of the first line. So no line is left behind if the terminal wraps
+//! them anew after a resize, or echoes Ctrl-C.
+
+use std::io;
+
+use crossterm::Command;
+use crossterm::cursor::MoveUp;
+use crossterm::terminal::{Clear, ClearType, DisableLineWrap, EnableLineWrap};
+use rustix::process::getpgrp;
+use rustix::termios::tcgetpgrp;
+
+use crate::app::program::printer::Stream;
+
+#[derive(Debug, Default)]
+pub struct Terminal {
+    shown: Vec<String>,
+}
+
+impl Terminal {
+    /// Writes output that stays, and then replaces the frame. Returns the first error.
+    pub fn show(&mut self, output: &[(Stream, String)], mut frame: Vec<String>) -> io::Result<()> {
+        if !frame.is_empty() && is_in_background() {
+            frame.clear();
+        }
+
+        let mut result = Ok(());
+        if !output.is_empty() {
+            result = self.replace(Vec::new());
+        }
+        for (stream, text) in output {
+            result = result.and(stream.write(text));
+        }
+        result.and(self.replace(frame))
+    }
+
+    fn replace(&mut self, frame: Vec<String>) -> io::Result<()> {
+        if frame == self.shown {
+            return Ok(());
+        }
+        self.shown = frame;
+        Stream::Err.write(&overwrite(&self.shown))
+    }
+}
+
+/// Lines are overwritten and not cleared first, which would flicker. They must not wrap if the
+/// terminal has just become narrower.
+fn overwrite(lines: &[String]) -> String {
+    let line_end = format!("{}\r\n", code(&Clear(ClearType::UntilNewLine)));
+    let mut text = format!("\r{}{}", code(&DisableLineWrap), lines.join(&line_end));
+    text += &code(&Clear(ClearType::FromCursorDown));
+    text += &code(&EnableLineWrap);
+
+    text.push('\r');
+    if let Ok(rows @ 1..) = u16::try_from(lines.len().saturating_sub(1)) {
+        text += &code(&MoveUp(rows));
+    }
+    text
+}
+
+fn code(command: &impl Command) -> String {
+    let mut code = String::new();
+    let _ = command.write_ansi(&mut code);
+    code
+}
+
+/// A job in the background must not draw over the prompt of its shell.
+fn is_in_background() -> bool {
+    tcgetpgrp(io::stderr()).is_ok_and(|foreground| foreground != getpgrp())
+}
