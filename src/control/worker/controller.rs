@@ -64,6 +64,8 @@ pub(crate) struct ClusterController {
     pub(super) live: Option<LiveLoad>,
     /// The cluster as a driver has last read it.
     pub(super) observed: watch::Sender<Option<Arc<Observation>>>,
+    /// What a driver has said that still matters when it has ended.
+    pub(super) remarks: Vec<String>,
     nonces: Nonces,
     journal: Journal,
     next_tag_search: Option<Timestamp>,
@@ -106,6 +108,7 @@ impl ClusterController {
             journal,
             drains: Drains::default(),
             live: None,
+            remarks: Vec::new(),
             observed: watch::Sender::new(None),
             next_tag_search: None,
             save_cache: None,
@@ -158,6 +161,10 @@ impl ClusterController {
     /// Follows what drivers read, also while one of them has the controller.
     pub(crate) fn subscribe(&self) -> watch::Receiver<Option<Arc<Observation>>> {
         self.observed.subscribe()
+    }
+
+    pub(crate) fn take_remarks(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.remarks)
     }
 
     /// Looks up the ids of load balancer and snapshot again in the next evaluation.

@@ -156,8 +156,10 @@ impl Driver<'_> {
         let measured = Box::pin(self.controller.observer.measure_once(compared, metrics)).await;
         match measured.map(|observation| differences(&observation)) {
             Ok(found) if found.is_empty() => {}
-            Ok(found) => (self.say)(&format!("The new version differs: {}", found.join(", "))),
-            Err(error) => (self.say)(&format!("Cannot compare the load of both versions: {error}")),
+            Ok(found) => self.remark(&format!("The new version differs: {}", found.join(", "))),
+            Err(error) => {
+                self.remark(&format!("Cannot compare the load of both versions: {error}"))
+            }
         }
     }
 }

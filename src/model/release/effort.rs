@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Rollout;
 use super::batches::{batches_within, release_step_duration};
 use super::rollout::TEMPORARY;
-use crate::model::cluster::Role;
+use crate::model::cluster::{Role, round_estimate};
 use crate::model::policy::Policy;
 
 /// Droplets that are not judged only wait for their health check, which saves this many samples.
@@ -13,6 +13,7 @@ const SAMPLES_FOR_VERDICT: u32 = 2;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Effort {
+    rounds: usize,
     pub duration: Duration,
     /// The most droplets that run beside those that the cluster has now.
     pub additional: usize,
@@ -24,6 +25,7 @@ impl Rollout<'_> {
         let room = self.room(TEMPORARY).ok()?;
         let batches = self.batches(self.successors_needed(), room);
         Some(Effort {
+            rounds: batches.len(),
             duration: self.duration_of(batches.len()),
             additional: batches.into_iter().max().unwrap_or(1),
         })
@@ -38,7 +40,7 @@ impl Rollout<'_> {
             let policy = Policy { max, ..self.policy.clone() };
             let effort =
                 Rollout { policy: &policy, record: self.record.clone(), ..*self }.effort()?;
-            if effort.duration < fastest.1.duration {
+            if effort.rounds < fastest.1.rounds {
                 fastest = (max, effort);
             }
         }
@@ -60,15 +62,21 @@ impl Rollout<'_> {
             return Duration::ZERO;
         }
 
+        if self.is_rolling_back() {
+            return self.duration_of(self.batches(remaining, room).len());
+        }
+
+        // Once the canary is accepted, its round is as good as over.
+        let done = if self.is_trial() { 0 } else { replaced.max(usize::from(self.is_judged())) };
         let mut finished = 0;
-        let mut left = 0;
+        let mut rounds_left = 0;
         for batch in self.batches(replaced + remaining, room) {
             finished += batch;
-            if self.is_trial() || finished > replaced {
-                left += 1;
+            if finished > done {
+                rounds_left += 1;
             }
         }
-        self.duration_of(if self.is_rolling_back() { left.min(1) } else { left })
+        self.duration_of(rounds_left)
     }
 
     /// The number of new droplets that have yet to take another one's place.
@@ -91,13 +99,16 @@ impl Rollout<'_> {
         batches
     }
 
-    fn duration_of(&self, rounds: usize) -> Duration {
+    pub fn duration_of(&self, rounds: usize) -> Duration {
         let timing = &self.spec.timing;
         let mut round = release_step_duration(timing);
         if !self.is_judged() {
             round = round.saturating_sub(timing.metrics_step * SAMPLES_FOR_VERDICT);
         }
         round += self.observation.preparation_time();
-        round.saturating_mul(u32::try_from(rounds).unwrap_or(u32::MAX))
+        if rounds == 0 {
+            return Duration::ZERO;
+        }
+        round_estimate(round.saturating_mul(u32::try_from(rounds).unwrap_or(u32::MAX)))
     }
 }

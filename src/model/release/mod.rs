@@ -28,7 +28,8 @@ pub(crate) use blockage::{command_to_retire_base, deploy_command};
 pub(crate) use effort::Effort;
 pub use progress::ReleaseProgress;
 pub(crate) use progress::{
-    PastRelease, describe_end, describe_end_briefly, describe_verdict, droplet_names,
+    PastRelease, describe_end, describe_end_briefly, describe_rejection, describe_verdict,
+    droplet_names,
 };
 pub use request::Deployment;
 pub(crate) use request::{NOT_TAKEN, ReleaseStart};

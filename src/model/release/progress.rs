@@ -321,6 +321,22 @@ pub(crate) fn describe_end_briefly(observation: &Observation, spec: &ClusterSpec
     describe_end(observation, spec)
 }
 
+/// Like [`describe_end`], without the reason. `None` unless this version was rejected.
+pub(crate) fn describe_rejection(
+    version: &Version,
+    observation: &Observation,
+    spec: &ClusterSpec,
+) -> Option<String> {
+    let record = observation.release_record()?;
+    if !record.has_failed() || record.version != *version || observation.renewal().is_some() {
+        return None;
+    }
+
+    let name = observation.version_name(version);
+    let doubt = remark_on_share(&record, observation);
+    Some(format!("{name} was rejected{doubt}{}", remark_on_base(observation, spec)))
+}
+
 /// Says in further sentences which other version the base droplet serves. Otherwise it is empty.
 fn remark_on_base(observation: &Observation, spec: &ClusterSpec) -> String {
     let Some(base) = observation.outdated_base() else { return String::new() };

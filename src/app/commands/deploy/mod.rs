@@ -3,26 +3,31 @@
 
 mod final_logs;
 mod old_snapshots;
+mod result;
 mod snapshot;
+mod steps;
 
 use clap::Args;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use self::final_logs::SuspectLogs;
-use super::scale::{CONFIRMED, Preview, add_command_flags, reporter};
+use self::steps::ReleaseSteps;
+use super::scale::{CONFIRMED, Preview, add_command_flags};
+use super::steps::{repeat_remarks, reporter};
 use crate::app::program::Stream;
 use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::screen::StepEnd;
 use crate::app::program::session::Session;
 use crate::app::program::signals::Signals;
 use crate::control::observe::find_image;
-use crate::control::scaling::{Change, ConfirmedRelease, Plan, PlannedDroplets};
+use crate::control::scaling::{Change, ConfirmedRelease, Plan};
 use crate::control::worker::{ClusterController, ReleaseEnd, ReleaseError, cancelled_by};
 use crate::model::cluster::{ClusterSpec, Image, Observation};
 use crate::model::policy::{NotReleased, Refusal};
 use crate::model::release::{
-    Aftermath, Deployment, RejectingErrors, ReleaseProgress, Rollout, UnneededSnapshot,
-    describe_end, has_ended_well, remark_on_share,
+    Aftermath, Deployment, RejectingErrors, Rollout, UnneededSnapshot, describe_end,
+    has_ended_well, remark_on_share,
 };
 use crate::util::text::capitalize;
 
@@ -201,14 +206,17 @@ impl DeployCommand<'_> {
             Some(signals) => signals,
             None => Signals::listen()?,
         };
+        console.stop_blocking();
+        let mut steps = ReleaseSteps::announce(&deployment, &observation, session, console);
         if deployment.lacks_snapshot() {
             let snapshot =
                 self.take_snapshot(&deployment, &observation, controller, &mut signals).await?;
             deployment.release.other.image = snapshot.id;
         }
-        let end = self.roll_out(controller, &deployment, &deleted, &mut signals).await;
+        let end = self.roll_out(controller, &deployment, &deleted, &mut steps, &mut signals).await;
         let follow_up = async {
             let aftermath = self.check_aftermath(&end, controller).await;
+            console.close_board(result::step_end(&end));
             self.report_snapshots(&end, &deleted, renews_later).await;
             aftermath
         };
@@ -273,6 +281,7 @@ impl DeployCommand<'_> {
         controller: &mut ClusterController,
         deployment: &Deployment,
         deleted: &[UnneededSnapshot],
+        steps: &mut ReleaseSteps<'_>,
         signals: &mut Signals,
     ) -> ReleaseEnd {
         let Self { session, console, .. } = *self;
@@ -280,10 +289,10 @@ impl DeployCommand<'_> {
             deployment: deployment.clone(),
             approved_snapshots: UnneededSnapshot::proofs(deleted),
         };
-        let say = |text: &str| print_note(text, session, console);
+        let say = |text: &str| show_status(text, session, console);
         let interruption = async {
             signals.receive().await;
-            console.note("Stopping");
+            console.status("Stopping");
         };
 
         let observed = controller.subscribe();
@@ -293,12 +302,16 @@ impl DeployCommand<'_> {
 
         let mut suspects = SuspectLogs::default();
         let end = tokio::select! {
+            biased;
+            never = steps.follow(observed.clone()) => match never {},
             end = release => end,
             never = suspects.follow(observed, session), if self.args.keep_logs => match never {},
         };
         if let Some(observation) = &end.observation {
             suspects.keep_removed(observation, session);
+            steps.show_end(observation);
         }
+        repeat_remarks(controller, console);
         session.flush_journal(console);
         end
     }
@@ -418,115 +431,16 @@ impl DeployCommand<'_> {
         if is_still_served || is_doubted {
             return Aftermath::Unknown;
         }
-        self.console.note("Checking that the errors have ended");
+
+        let console = self.console;
+        console.board(|board| board.end_step(StepEnd::Done));
+        let _checking = console.announce_wait("Checking that the errors have ended");
         controller.read_aftermath(errors, observation).await
     }
+}
 
-    /// Shows how the release has ended, or where it was left.
-    fn conclude(
-        &self,
-        ReleaseEnd { result, observation }: ReleaseEnd,
-        aftermath: Aftermath,
-        deployment: &Deployment,
-    ) -> Result<Exit, Failure> {
-        let spec = self.session.spec();
-        let (exit, why) = match (result, &observation) {
-            (Ok(()), Some(observation)) => {
-                return self.report(Exit::Done, &describe_end(observation, spec), observation);
-            }
-            (Err(ReleaseError::NotInUse), Some(observation)) => {
-                let text = deployment.describe_failure(observation, spec) + &aftermath.remark();
-                return self.report(Exit::Failed, &text, observation);
-            }
-            (Err(ReleaseError::Refused(refusal)), _) => return Err(refusal.into()),
-            (Err(ReleaseError::Blocked(why)), _) => (Exit::Failed, format!("giving up: {why}")),
-            (Err(ReleaseError::Unauthorized(error)), _) => (Exit::Unauthorized, error.explain()),
-            _ => (Exit::Failed, "stopped".to_owned()),
-        };
-
-        let remainder = self.describe_remainder(deployment, observation.as_ref());
-        let text = format!("{why}. {remainder}");
-        Err(Failure::new(exit, safe(&text, self.console.style)))
-    }
-
-    /// Says how a release continues that this command has not finished.
-    fn describe_remainder(
-        &self,
-        deployment: &Deployment,
-        observation: Option<&Observation>,
-    ) -> String {
-        let session = self.session;
-        if let Some(observation) = observation
-            && let Some(running) = Rollout::running(observation, session.spec(), session.policy())
-            && deployment.is_part_of(&running)
-        {
-            let mut text = format!("The release has not ended: {}", running.continuation());
-            if self.args.keep_logs {
-                text += ". To keep logs, pass --keep-logs again";
-            }
-            if running.is_judged() {
-                text += ". To roll back, run `dropscale deploy --undo`";
-            }
-            return text;
-        }
-        "The release has not started".to_owned()
-    }
-
-    /// Says that there is nothing to do. A dry run has a plan all the same.
-    fn report_nothing(
-        &self,
-        why: &NotReleased,
-        deployment: &Deployment,
-        observation: &Observation,
-    ) -> Result<Exit, Failure> {
-        let text = if deployment.is_renewal() {
-            "there is no clone to renew".to_owned()
-        } else {
-            why.to_string()
-        };
-        let message = self.session.command_flags.complete(&text);
-        if !self.session.dry_run {
-            return self.report(Exit::Done, &message, observation);
-        }
-
-        let empty_plan = Plan {
-            change: Change::Deploy(deployment.clone()),
-            text,
-            droplets: PlannedDroplets::Existing { clones: Vec::new() },
-            count_after: observation.count(),
-            warnings: Vec::new(),
-            requests: Vec::new(),
-            limit: None,
-        };
-        let preview = self.preview(empty_plan, deployment);
-        self.report_with(preview.document, Exit::Done, &message, observation)
-    }
-
-    fn report(&self, exit: Exit, text: &str, observation: &Observation) -> Result<Exit, Failure> {
-        self.report_with(json!({}), exit, text, observation)
-    }
-
-    fn report_with(
-        &self,
-        mut document: Value,
-        exit: Exit,
-        text: &str,
-        observation: &Observation,
-    ) -> Result<Exit, Failure> {
-        let spec = self.session.spec();
-        let progress =
-            ReleaseProgress::new(observation, spec, &self.session.policy().in_force(observation));
-        document["success"] = json!(exit == Exit::Done);
-        document["msg"] = json!(text);
-        document["release"] = json!(observation.release);
-        document["progress"] = json!(progress);
-
-        let line = |text: &str| {
-            safe(&self.session.command_flags.complete(text), self.console.style) + "\n"
-        };
-        self.console.show(|| document, || line(text) + &line(&progress.serving()))?;
-        Ok(exit)
-    }
+fn show_status(text: &str, session: &Session, console: Console) {
+    console.status(&safe(&session.command_flags.complete(text), console.style));
 }
 
 fn print_note(text: &str, session: &Session, console: Console) {

@@ -3,7 +3,8 @@
 use std::convert::Infallible;
 use std::future::pending;
 
-use super::{DeployCommand, print_note};
+use super::steps::SNAPSHOT;
+use super::{DeployCommand, show_status};
 use crate::app::program::console::safe;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::signals::Signals;
@@ -23,10 +24,17 @@ impl DeployCommand<'_> {
     ) -> Result<Image, Failure> {
         let Self { session, console, .. } = *self;
         let base = observation.require_base(session.spec()).map_err(Refusal::from)?;
-        let say = |text: &str| print_note(text, session, console);
+        let text = format!("{} of {}", deployment.snapshot, base.droplet.name);
+        console.board(|board| board.begin(SNAPSHOT, text, None));
+
+        let say = |text: &str| show_status(text, session, console);
         let cloud = session.cloud.strict();
-        let taker =
-            SnapshotTaker { cloud: &cloud, report: &say, released_by: Some(session.spec()) };
+        let taker = SnapshotTaker {
+            cloud: &cloud,
+            report: &say,
+            released_by: Some(session.spec()),
+            reminds: !console.is_live(),
+        };
 
         let result = tokio::select! {
             result = taker.take(&base.droplet, &deployment.snapshot) => result,

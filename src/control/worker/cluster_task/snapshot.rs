@@ -52,7 +52,8 @@ impl ClusterTask<'_> {
         let spec = Arc::clone(&self.state.spec);
         self.jobs.spawn(async move {
             let report = &|_: &str| {};
-            let taker = SnapshotTaker { cloud: &cloud, report, released_by: Some(&spec) };
+            let taker =
+                SnapshotTaker { cloud: &cloud, report, released_by: Some(&spec), reminds: false };
             let result = taker.take(&base, &name).await;
             ClusterJob::TookSnapshot(name, result)
         });

@@ -487,6 +487,14 @@ impl<'a> Driver<'a> {
         check_patience(&mut self.stalled_since, why)
     }
 
+    /// Says something that still matters at the end.
+    pub(super) fn remark(&mut self, text: &str) {
+        (self.say)(text);
+        if !self.controller.remarks.iter().any(|known| known == text) {
+            self.controller.remarks.push(text.to_owned());
+        }
+    }
+
     /// Says something, unless the last message was recent and had the same topic.
     fn report_once(&mut self, topic: &str, text: &str) {
         if let Some(last) = &self.last_message

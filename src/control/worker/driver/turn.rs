@@ -47,7 +47,7 @@ impl Driver<'_> {
                 Turn::Go => return Ok(evaluation.observation),
                 Turn::Stop(overload) => return Err(overloaded(overload)),
                 Turn::Unmeasured if last_overload.is_none() => {
-                    (self.say)("Metrics are missing, so an overload may go unnoticed");
+                    self.remark("Metrics are missing, so an overload may go unnoticed");
                     return Ok(evaluation.observation);
                 }
                 // Missing metrics do not end an overload.

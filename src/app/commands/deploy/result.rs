@@ -1,0 +1,181 @@
+//! Says how a release has ended, or where it was left.
+
+use serde_json::{Value, json};
+
+use super::DeployCommand;
+use crate::app::commands::steps;
+use crate::app::program::console::safe;
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::screen::StepEnd;
+use crate::control::scaling::{Change, Plan, PlannedDroplets};
+use crate::control::worker::{ReleaseEnd, ReleaseError};
+use crate::model::cluster::{Observation, ReleaseKind, start_sentence};
+use crate::model::policy::NotReleased;
+use crate::model::release::{
+    Aftermath, Deployment, ReleaseProgress, Rollout, describe_end, describe_rejection,
+};
+
+/// Returns how the last step of a release has ended. The rollback after a rejection has succeeded.
+pub(super) fn step_end(end: &ReleaseEnd) -> StepEnd {
+    match end.result {
+        Ok(()) | Err(ReleaseError::NotInUse) => StepEnd::Done,
+        Err(ReleaseError::Stopped) => StepEnd::Incomplete,
+        Err(_) => StepEnd::Failed,
+    }
+}
+
+impl DeployCommand<'_> {
+    /// Shows how the release has ended, or where it was left.
+    pub(super) fn conclude(
+        &self,
+        ReleaseEnd { result, observation }: ReleaseEnd,
+        aftermath: Aftermath,
+        deployment: &Deployment,
+    ) -> Result<Exit, Failure> {
+        let spec = self.session.spec();
+        let (exit, why) = match (result, &observation) {
+            (Ok(()), Some(observation)) => {
+                return self.report(Exit::Done, &describe_end(observation, spec), observation);
+            }
+            (Err(ReleaseError::NotInUse), Some(observation)) => {
+                let text = self.describe_failure(deployment, observation) + &aftermath.remark();
+                return self.report(Exit::Failed, &text, observation);
+            }
+            (Err(ReleaseError::Refused(refusal)), _) => return Err(refusal.into()),
+            (Err(ReleaseError::Blocked(why)), _) => (Exit::Failed, format!("giving up: {why}")),
+            (Err(ReleaseError::Unauthorized(error)), _) => (Exit::Unauthorized, error.explain()),
+            _ => (Exit::Failed, "stopped".to_owned()),
+        };
+
+        let remainder = self.describe_remainder(deployment, observation.as_ref());
+        let text = format!("{why}. {remainder}");
+        if self.console.is_live() {
+            let text =
+                start_sentence(&self.session.command_flags.complete(&text), observation.as_ref());
+            self.console.conclude(steps::end_of(None), &text)?;
+            return Err(Failure { exit, message: None });
+        }
+        Err(Failure::new(exit, safe(&text, self.console.style)))
+    }
+
+    /// On a terminal, the step that has failed shows the reason already.
+    fn describe_failure(&self, deployment: &Deployment, observation: &Observation) -> String {
+        let spec = self.session.spec();
+        if self.console.is_live()
+            && let Some(text) = describe_rejection(deployment.version(), observation, spec)
+        {
+            return text;
+        }
+        deployment.describe_failure(observation, spec)
+    }
+
+    /// Returns what a person may want to do after a release.
+    fn next_step(&self, exit: Exit, observation: &Observation) -> Option<&'static str> {
+        let record = observation.release_record()?;
+        if exit == Exit::Done {
+            let can_go_back = record.kind == ReleaseKind::Release
+                && observation.renewal().is_none()
+                && Deployment::is_rollback_advisable(observation);
+            return can_go_back.then_some("To go back, run `dropscale rollback`");
+        }
+
+        if !record.has_failed() {
+            None
+        } else if record.returns_base {
+            Some("Correct the base droplet, and run `dropscale deploy --retire-base` again")
+        } else if !self.args.keep_logs {
+            Some("To see what a failing canary logs, pass --keep-logs")
+        } else {
+            None
+        }
+    }
+
+    /// Says how a release continues that this command has not finished.
+    fn describe_remainder(
+        &self,
+        deployment: &Deployment,
+        observation: Option<&Observation>,
+    ) -> String {
+        let session = self.session;
+        if let Some(observation) = observation
+            && let Some(running) = Rollout::running(observation, session.spec(), session.policy())
+            && deployment.is_part_of(&running)
+        {
+            let mut text = format!("The release has not ended: {}", running.continuation());
+            if self.args.keep_logs {
+                text += ". To keep logs, pass --keep-logs again";
+            }
+            if running.is_judged() {
+                text += ". To roll back, run `dropscale deploy --undo`";
+            }
+            return text;
+        }
+        "The release has not started".to_owned()
+    }
+
+    /// Says that there is nothing to do. A dry run has a plan all the same.
+    pub(super) fn report_nothing(
+        &self,
+        why: &NotReleased,
+        deployment: &Deployment,
+        observation: &Observation,
+    ) -> Result<Exit, Failure> {
+        let text = if deployment.is_renewal() {
+            "there is no clone to renew".to_owned()
+        } else {
+            why.to_string()
+        };
+        let message = self.session.command_flags.complete(&text);
+        if !self.session.dry_run {
+            return self.report(Exit::Done, &message, observation);
+        }
+
+        let empty_plan = Plan {
+            change: Change::Deploy(deployment.clone()),
+            text,
+            droplets: PlannedDroplets::Existing { clones: Vec::new() },
+            count_after: observation.count(),
+            warnings: Vec::new(),
+            requests: Vec::new(),
+            limit: None,
+        };
+        let preview = self.preview(empty_plan, deployment);
+        self.report_with(preview.document, Exit::Done, &message, observation)
+    }
+
+    fn report(&self, exit: Exit, text: &str, observation: &Observation) -> Result<Exit, Failure> {
+        self.report_with(json!({}), exit, text, observation)
+    }
+
+    fn report_with(
+        &self,
+        mut document: Value,
+        exit: Exit,
+        text: &str,
+        observation: &Observation,
+    ) -> Result<Exit, Failure> {
+        let spec = self.session.spec();
+        let progress =
+            ReleaseProgress::new(observation, spec, &self.session.policy().in_force(observation));
+        document["success"] = json!(exit == Exit::Done);
+        document["msg"] = json!(text);
+        document["release"] = json!(observation.release);
+        document["progress"] = json!(progress);
+
+        if self.console.is_live() {
+            let mut lines = vec![start_sentence(text, Some(observation)), progress.serving()];
+            if self.signals.is_some() {
+                lines.extend(self.next_step(exit, observation).map(str::to_owned));
+            }
+            let end = if exit == Exit::Done { StepEnd::Done } else { StepEnd::Failed };
+            self.console.conclude(end, &self.session.command_flags.complete(&lines.join("\n")))?;
+            return Ok(exit);
+        }
+
+        let line = |text: &str| {
+            safe(&self.session.command_flags.complete(text), self.console.style) + "\n"
+        };
+        self.console.show(|| document, || line(text) + &line(&progress.serving()))?;
+        Ok(exit)
+    }
+}
