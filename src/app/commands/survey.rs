@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::app::program::console::{Console, Ink, Style, safe};
 use crate::control::doctor::Survey;
 use crate::model::survey::{Finding, Report, Topic};
-use crate::util::text::wrap_words;
+use crate::util::text::wrap_prose;
 
 const LABEL_WIDTH: usize = 14;
 /// The columns before a row's text: the margin, the symbol and the label.
@@ -74,12 +74,11 @@ impl Checklist {
         }
     }
 
-    /// A text with a command stays on one line, so that the command can be copied.
     fn wrap(&self, text: &str) -> Vec<String> {
         let text = safe(text, self.style);
         match self.style.width {
-            Some(width) if !text.contains('`') => wrap_words(&text, width.saturating_sub(INDENT)),
-            _ => vec![text],
+            Some(width) => wrap_prose(&text, width.saturating_sub(INDENT)),
+            None => vec![text],
         }
     }
 }

@@ -1,19 +1,20 @@
 //! The human-readable output of commands.
 
 mod decision;
+mod plan;
 mod table;
 
 use std::fmt::Write;
 use std::time::Duration;
 
 use jiff::Timestamp;
+pub use plan::{plan, plan_line, shorten_names};
 pub use table::{Cell, TextTable, colored, or_unknown, plain};
 
 use crate::app::program::console::{Ink, Style, safe};
 use crate::app::program::json::StatusValues;
 use crate::config::{Config, Origin};
 use crate::control::next::outlook;
-use crate::control::scaling::Plan;
 use crate::control::worker::Evaluation;
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
@@ -53,15 +54,19 @@ pub fn status(values: StatusValues<'_>, style: Style) -> String {
     text.push('\n');
 
     text += &members(observation, &decision.rules, style).render(style);
-    text += &decision::note_on_values(decision, spec.timing.metrics_window, style);
+    text += &style.wrap(&decision::note_on_values(decision, spec.timing.metrics_window, style));
     text.push('\n');
 
-    text += &decision::sentence(decision, observation, style);
-    text += &remarks(values, style);
+    text += &style.wrap(&decision::sentence(decision, observation, style));
+    text += &style.wrap(&remarks(values, style));
     text += &findings(values, style);
-    let requests =
-        format!("{} of {} API requests left this hour", usage.hour_left, usage.hour_limit);
-    let _ = writeln!(text, "{}", style.paint(Ink::Faint, &requests));
+
+    let has_plenty_of_requests = usage.hour_left > usage.hour_limit / 4;
+    if style.width.is_none() || !has_plenty_of_requests {
+        let requests =
+            format!("{} of {} API requests left this hour", usage.hour_left, usage.hour_limit);
+        let _ = writeln!(text, "{}", style.paint(Ink::Faint, &requests));
+    }
     text
 }
 
@@ -150,7 +155,7 @@ pub fn finding_line(level: Level, text: &str, style: Style) -> String {
         Level::Warning => style.paint(Ink::Warning, "warning"),
         Level::Error => style.paint(Ink::Bad, "error"),
     };
-    format!("{word}: {}\n", safe(text, style))
+    style.wrap_after(&format!("{word}: "), &safe(text, style)) + "\n"
 }
 
 /// Returns the table of droplets, with the metrics that are known or have a rule.
@@ -295,15 +300,6 @@ pub fn configuration(config: &Config, token_origin: &str, style: Style) -> Strin
         ]);
     }
     format!("{sources}\n{}", table.render(style))
-}
-
-/// Describes the effect of an operation.
-pub fn plan(plan: &Plan, style: Style) -> String {
-    let mut text: String = plan.text.lines().map(|line| safe(line, style) + "\n").collect();
-    for warning in &plan.warnings {
-        text += &finding_line(Level::Warning, warning, style);
-    }
-    text
 }
 
 /// Returns the requests of a dry run, one per line.

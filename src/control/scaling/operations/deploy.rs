@@ -57,15 +57,13 @@ pub fn plan(deployment: &Deployment, context: &PlanContext<'_>) -> Result<Plan, 
     plan.warnings.extend(warn_of_rejection(deployment, observation));
     plan.warnings.extend(warnings(deployment, &rollout));
     if observation.release.is_none() {
-        plan.text += &format!("\n{} create the old version.", capitalize(UPGRADE_OTHERS));
+        plan.add_line(&format!("{} create the old version.", capitalize(UPGRADE_OTHERS)));
     }
 
     if deployment.lacks_snapshot() {
         let name = &deployment.snapshot;
-        plan.text = format!(
-            "Take snapshot {name} of {} while it runs. That takes {SNAPSHOT_TIME}.\n{}",
-            base.droplet.name, plan.text
-        );
+        plan.text =
+            format!("Take snapshot {name} of {} while it runs.\n{}", base.droplet.name, plan.text);
         plan.requests = vec![ApiRequest::take_snapshot(base.droplet.id, name)];
     }
     Ok(plan)
@@ -99,6 +97,8 @@ pub const SNAPSHOT_TIME: &str = "1 to 3 minutes per GB of used disk space";
 
 const KEEP_BASE: &str = "Do not delete it: its tags hold the state of the cluster.";
 
+const CANARY_FIRST: &str = "One new droplet, the canary, goes first.";
+
 const CONTINUE: &str = "Continue the running release.";
 const CONTINUED: &str = "Release continued";
 
@@ -124,8 +124,7 @@ fn describe_goal(rollout: &Rollout<'_>) -> String {
 
     match rollout.record.kind {
         ReleaseKind::Release if rollout.is_renewal() => format!(
-            "Renew the clones of cluster {} from {version}. One new droplet, the canary, goes \
-             first. If it works, {replaced}.",
+            "Renew the clones of cluster {} from {version}.\n{CANARY_FIRST} If it works, {replaced}.",
             rollout.spec.name
         ),
         ReleaseKind::Cancel if rollout.is_renewal() => {
@@ -133,8 +132,7 @@ fn describe_goal(rollout: &Rollout<'_>) -> String {
                 .to_owned()
         }
         ReleaseKind::Release => format!(
-            "Release {version} to cluster {}. One new droplet, the canary, goes first. If it \
-             works, {replaced}.",
+            "Release {version} to cluster {}.\n{CANARY_FIRST} If it works, {replaced}.",
             rollout.spec.name
         ),
         ReleaseKind::Cancel => {
@@ -154,13 +152,13 @@ fn describe_base(rollout: &Rollout<'_>, base: &Member) -> String {
     );
 
     if rollout.must_retire_base() {
-        format!(" One more clone ({price}) {retired}")
+        format!("\nOne more clone ({price}) {retired}")
     } else if rollout.record.returns_base {
-        format!(" If it works, {name} returns to the load balancer.")
+        format!("\nThen {name} returns to the load balancer.")
     } else if rollout.record.retires_base && rollout.is_trial() && base.is_in_rotation() {
         let old_price =
             rollout.observation.size(&rollout.release.in_use.size).and_then(|size| size.price);
-        format!(" If it fails, one more clone ({}) {retired}", format_price(old_price))
+        format!("\nIf it fails, one more clone ({}) {retired}", format_price(old_price))
     } else {
         String::new()
     }
@@ -192,7 +190,8 @@ fn describe_effort(rollout: &Rollout<'_>) -> Option<String> {
 fn describe_price(effort: Effort, rollout: &Rollout<'_>) -> String {
     let most = rollout.observation.count() + effort.additional;
     let price = format_price(rollout.price());
-    let peak = format!("At most {most} droplets run at once, {} more than now", effort.additional);
+    let peak =
+        format!("Price: at most {most} droplets at once, {} more than now", effort.additional);
     match rollout.monthly_costs() {
         Some((_, total)) => {
             format!("{peak} ({price} each). Afterwards the cluster costs ${total:.2}/mo.")
@@ -202,11 +201,13 @@ fn describe_price(effort: Effort, rollout: &Rollout<'_>) -> String {
 }
 
 fn describe_time(effort: Effort, rollout: &Rollout<'_>) -> String {
-    let after = if rollout.target().image == NOT_TAKEN { " after the snapshot" } else { "" };
-    let time = format!("This takes about {}{after}", format_duration(effort.duration));
+    let mut time = format!("Time: about {}", format_duration(effort.duration));
+    if rollout.target().image == NOT_TAKEN {
+        time += &format!(", plus {SNAPSHOT_TIME} for the snapshot");
+    }
     match rollout.faster_maximum() {
         Some((max, faster)) => {
-            format!("{time}, or {} with `max = {max}`.", format_duration(faster.duration))
+            format!("{time}. It would be {} with `max = {max}`.", format_duration(faster.duration))
         }
         None => format!("{time}. A higher `max` would not be faster."),
     }

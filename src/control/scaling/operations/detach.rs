@@ -71,7 +71,9 @@ impl Shortage {
         let load = LoadEstimate::of(observation, policy, others)?;
         let consequence = match load.level {
             LoadLevel::Fine => return None,
-            LoadLevel::AboveTarget => format!("it would be {}", load.metric.format(load.after)),
+            LoadLevel::AboveTarget => {
+                format!("would be {} without it", load.metric.format(load.after))
+            }
             LoadLevel::Overloaded => "the others would be overloaded".to_owned(),
         };
         let now = format!("{} is {}", load.metric.title(), load.metric.format(load.now));

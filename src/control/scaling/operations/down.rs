@@ -194,7 +194,11 @@ fn describe(clones: &[&Member], count_after: usize, context: &PlanContext<'_>) -
     }
 
     let prices = Cost::sum(clones.iter().map(|clone| clone.droplet.size.price));
-    text + &context.describe_total(count_after, CostChange::Removed(prices))
+    let total = context.describe_total(count_after, CostChange::Removed(prices));
+    if prices.unknown > 0 {
+        return text + &total;
+    }
+    format!("{text}Price: ${:.2}/mo less. {total}", prices.monthly)
 }
 
 /// The requests that remove a clone, which may not exist yet.
