@@ -4,7 +4,7 @@
 use super::find::find_member;
 use super::operator::Operator;
 use super::scale::{self, CONFIRMED, DropletArgs, is_done, outcome};
-use super::text;
+use super::{steps, text};
 use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
@@ -13,6 +13,8 @@ use crate::control::worker::{ClusterController, Evaluation};
 use crate::model::cluster::{Member, Role, plural};
 use crate::model::policy::Refusal;
 use crate::util::text::capitalize;
+
+const DETACH: &str = "Detach";
 
 const FOR_QUEUE_WORKERS: &str = "A queue worker takes jobs for as long as it runs, so build new \
                                  versions on another droplet, and release them with `dropscale \
@@ -72,7 +74,8 @@ fn offer(
     console: Console,
 ) -> Result<bool, Failure> {
     let reason = safe(&capitalize(&shortage.reason), console.style);
-    console.print(&format!("{reason}.\n{}", text::plan(addition, console.style)))?;
+    console.print(&console.style.wrap(&format!("{reason}.\n")))?;
+    console.print(&text::plan(addition, console.style))?;
 
     let clones = plural(shortage.clones, "clone");
     let question = format!("Add {clones} first, and then take {} out?", member.droplet.name);
@@ -106,6 +109,8 @@ async fn add_and_detach(
     console: Console,
 ) -> Result<Exit, Failure> {
     let mut operator = Operator::new(controller, session, console)?;
+    steps::begin(addition, &evaluation.observation, session.spec(), console);
+    console.board(|board| board.announce(vec![DETACH]));
     let added = operator.scale(Operation::requested(addition.change.clone()), evaluation).await?;
     if !is_done(&added) || operator.signals.was_received {
         let exit = if is_done(&added) { Exit::Failed } else { operator.exit_code(&added) };
@@ -113,6 +118,7 @@ async fn add_and_detach(
         return Err(Failure::new(exit, safe(&text, console.style)));
     }
     operator.say(outcome(&added));
+    console.board(|board| board.begin(DETACH, member.droplet.name.clone(), None));
 
     let detachment = Operation::requested(Change::Detach(member.droplet.id));
     let known = operator.observation().unwrap_or_else(|| evaluation.observation.clone());

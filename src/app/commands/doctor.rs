@@ -12,11 +12,12 @@ use serde_json::{Value, json};
 
 use super::operator::Operator;
 use super::scale::{confirm, result};
-use super::{rehearse, survey, text};
+use super::{rehearse, steps, survey, text};
 use crate::app::program::console::{Console, Ink, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::json::progress;
 use crate::app::program::options::OutputFormat;
+use crate::app::program::screen::{Activity, StepEnd};
 use crate::app::program::session::Session;
 use crate::app::service::send_test;
 use crate::config::{Origin, Receiver};
@@ -68,18 +69,20 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
         return Box::pin(rehearse::run(args.yes, None, session, console)).await;
     }
 
+    let checks = Checks::start(console);
     let mut controller = session.controller();
     // Only the metrics of the policy matter here, and those that can be a problem.
     controller.show(&[&Metric::WATCHED[..], &[Metric::Cpu]].concat(), Duration::ZERO);
     let evaluation = match controller.evaluate().await {
         Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => {
+            drop(checks);
             return report_missing_scopes(error, session, console).await;
         }
         evaluation => evaluation?,
     };
 
     let observation = &evaluation.observation;
-    let mut found = check(session, &evaluation).await;
+    let mut found = check(session, &evaluation, checks).await;
     if args.notify {
         found.extend(send_notifications(observation, session, console).await?);
     }
@@ -147,16 +150,23 @@ async fn repair(
     let mut operator = Operator::new(controller, session, console)?;
     operator.controller.clean_up(observation).await;
     let stopped = "exited before the repair was complete. Run the command again";
+    console.board(|board| {
+        board.begin(steps::REPAIR, "interrupted operations and expired tags".to_owned(), None)
+    });
     let operations = operator.pursue(&Goal::Repair, Some(observation), stopped).await?;
+    console.close_board(
+        operations.last().map_or(StepEnd::Done, |last| steps::end_of(last.outcome.as_ref())),
+    );
 
     let after_repair = operator.controller.evaluate().await?;
-    let remaining = check(session, &after_repair).await;
+    let remaining = check(session, &after_repair, Checks::start(console)).await;
     let results: String =
         operations.iter().map(|operation| result(operation, console.style)).collect();
-    let results = session.command_flags.complete(&results);
+    let results = console.style.wrap(&session.command_flags.complete(&results));
+    let gap = if console.is_live() { "" } else { "\n" };
     console.show(
         || document(&remaining, &operations),
-        || format!("\n{results}Now:\n{}", report(&remaining, session, console.style)),
+        || format!("{gap}{results}Now:\n{}", report(&remaining, session, console.style)),
     )?;
     match exit_code(&remaining) {
         Exit::Failed => Ok(operator.failure_code()),
@@ -179,7 +189,7 @@ async fn send_notifications(
         if matches!(receiver, Receiver::Heartbeat(_)) {
             continue;
         }
-        console.progress(&format!("Notifying {receiver} …"));
+        let _notifying = console.working_on(&format!("Notifying {receiver} …"), None);
         let result = send_test(receiver, &session.spec().name, observation.at).await;
         found.push(Diagnosis::of_notification(&receiver.to_string(), result));
     }
@@ -218,7 +228,7 @@ async fn log_in_and_report(
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
-    console.progress("Logging in for the survey, which takes up to 20s …");
+    let logging_in = console.working_on("Logging in for the survey, which takes up to 20s …", None);
     let hooks = session.hooks.cluster_settings(&session.spec().name).hooks;
     let LoginChecks { diagnoses, surveys } = check_by_login(
         &session.config.ssh,
@@ -228,6 +238,7 @@ async fn log_in_and_report(
         session.policy().fast_path,
     )
     .await;
+    drop(logging_in);
     found.extend(diagnoses);
     found.stable_sort_by_key(|diagnosis| Reverse(diagnosis.level));
 
@@ -250,8 +261,41 @@ async fn log_in_and_report(
     Ok(exit_code(&found))
 }
 
+/// The parts of the examination, in one line that goes away with the report.
+struct Checks(Activity);
+
+impl Checks {
+    const PARTS: [&str; 4] = ["cluster", "token", "setup", "account"];
+
+    /// Most of the time goes into about 60 requests.
+    const EXPECTED: Duration = Duration::from_secs(10);
+
+    fn start(console: Console) -> Self {
+        Self(console.activity(&Self::describe(Self::PARTS[0]), Some(Self::EXPECTED)))
+    }
+
+    fn begin(&self, part: &str) {
+        self.0.set_text(&Self::describe(part));
+    }
+
+    fn describe(running: &str) -> String {
+        let mut text = "Checking".to_owned();
+        let mut symbol = "✓";
+        for part in Self::PARTS {
+            if part == running {
+                let _ = write!(text, "  ● {part}");
+                symbol = "○";
+            } else {
+                let _ = write!(text, "  {symbol} {part}");
+            }
+        }
+        text
+    }
+}
+
 /// Makes all checks. The scopes for changes only matter if changes are allowed.
-async fn check(session: &Session, evaluation: &Evaluation) -> Vec<Diagnosis> {
+async fn check(session: &Session, evaluation: &Evaluation, checks: Checks) -> Vec<Diagnosis> {
+    checks.begin("token");
     let client = &*session.client;
     let cluster = session.config.cluster();
     let scopes = if session.config.read_only {
@@ -264,6 +308,7 @@ async fn check(session: &Session, evaluation: &Evaluation) -> Vec<Diagnosis> {
         unchecked.push(Unchecked { part: AccountPart::Scopes, error });
     }
 
+    checks.begin("setup");
     let program = read_program_facts(session, scopes.missing, &mut unchecked).await;
     let Evaluation { observation, findings, .. } = evaluation;
     let (facts, gaps) = Facts::read_with_gaps(
@@ -282,6 +327,8 @@ async fn check(session: &Session, evaluation: &Evaluation) -> Vec<Diagnosis> {
     let mut found: Vec<Diagnosis> = warnings.chain(diagnose(&facts)).collect();
     found.extend(check_capacity(observation, &evaluation.policy));
     found.extend(scopes.refusal.as_ref().map(Diagnosis::of_refused_change));
+
+    checks.begin("account");
     found.extend(Box::pin(check_account(session, observation, &mut unchecked)).await);
     found.extend(Unchecked::notes(&unchecked));
 
@@ -455,7 +502,7 @@ fn list(found: &[Diagnosis], style: Style) -> String {
         text += &text::finding_line(diagnosis.level, &diagnosis.problem, style);
         let details = [&diagnosis.consequence, &diagnosis.solution];
         for line in details.into_iter().filter(|line| !line.is_empty()) {
-            let _ = writeln!(text, "  {}", safe(line, style));
+            let _ = writeln!(text, "{}", style.wrap(&format!("  {}", safe(line, style))));
         }
     }
     text

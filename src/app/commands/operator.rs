@@ -5,7 +5,8 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::scale::{is_done, outcome, reporter};
+use super::scale::{is_done, outcome};
+use super::steps::{record_recovery, repeat_remarks, reporter};
 use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
@@ -48,6 +49,7 @@ impl<'a> Operator<'a> {
         session: &'a Session,
         console: Console,
     ) -> Result<Self, Failure> {
+        console.stop_blocking();
         Ok(Self {
             controller,
             signals: Signals::listen()?,
@@ -136,6 +138,9 @@ impl<'a> Operator<'a> {
         let mut operations =
             self.pursue(&Goal::Request(operation), Some(observation), stopped).await?;
 
+        if let [recovery, _requested] = &operations[..] {
+            record_recovery(recovery, self.console);
+        }
         // The requested operation is the last one, unless the driver only got as far as a recovery.
         match operations.pop() {
             Some(state) if !state.kind.id().is_recovery() => Ok(state),
@@ -210,7 +215,7 @@ impl<'a> Operator<'a> {
         let session = self.session;
         let console = self.console;
         let flags = &session.command_flags;
-        let say = |text: &str| console.note(&safe(&flags.complete(text), console.style));
+        let say = |text: &str| console.status(&safe(&flags.complete(text), console.style));
 
         let mut driver = Driver::new(&mut self.controller, &say, report, stop.clone())
             .with_observation(known.cloned());
@@ -220,6 +225,7 @@ impl<'a> Operator<'a> {
         drop(driver);
 
         session.flush_journal(console);
+        repeat_remarks(&mut self.controller, console);
         // Other machines only see that a drain has failed, so its error is shown here.
         for error in self.controller.drain_errors() {
             console.warn(&safe(error, console.style));
@@ -249,9 +255,9 @@ impl<'a> Operator<'a> {
         self.observation.clone()
     }
 
-    /// Prints a message to standard error.
+    /// Says what is going on.
     pub fn say(&self, text: &str) {
-        self.console.note(&safe(&self.session.command_flags.complete(text), self.console.style));
+        self.console.status(&safe(&self.session.command_flags.complete(text), self.console.style));
     }
 
     fn reporter(&self) -> Reporter {

@@ -13,10 +13,12 @@ use tokio::sync::watch;
 
 use super::operator::{CreatedClone, Operator};
 use super::scale::{CONFIRMED, Preview, is_done, outcome};
+use super::steps;
 use super::text::{TextTable, plain};
 use crate::app::program::Stream;
 use crate::app::program::console::{Console, Style};
 use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::screen::StepEnd;
 use crate::app::program::session::{Session, random_nonces};
 use crate::control::doctor::rehearse::{
     Durations, Timeout, compare, measure_droplet, measure_phases, measure_tag,
@@ -24,11 +26,11 @@ use crate::control::doctor::rehearse::{
 use crate::control::doctor::report::{ApiReport, LagMeter};
 use crate::control::next::Goal;
 use crate::control::scaling::{
-    Change, Operation, OperationState, Phase, PhaseState, removal_requests,
+    Change, Operation, OperationKind, OperationState, Phase, PhaseState, removal_requests,
 };
 use crate::control::worker::Evaluation;
 use crate::io::cloud::{DropletAction, DynCloud};
-use crate::model::cluster::{DropletId, format_duration};
+use crate::model::cluster::{DropletId, format_duration, round_estimate};
 use crate::util::advice;
 
 /// For how many refreshes a new clone that was never seen may still appear.
@@ -36,6 +38,8 @@ const REFRESHES_FOR_MISSING: u32 = 5;
 
 /// The clone that was created, with its name.
 type Created = watch::Receiver<Option<CreatedClone>>;
+
+const REMOVE: &str = "Remove";
 
 /// What was done to the clone.
 struct Rehearsal {
@@ -153,7 +157,16 @@ async fn rehearse(
     session: &Session,
     console: Console,
 ) -> Result<Rehearsal, Failure> {
+    let expected =
+        |kind: &OperationKind| Some(round_estimate(kind.expected_duration(&session.spec().timing)));
+    console.board(|board| {
+        board.announce(vec![REMOVE]);
+        board.begin("Add", "one clone".to_owned(), expected(OperationKind::UP));
+    });
     let added = operator.scale(Operation::requested(Change::Up(1)), evaluation).await?;
+    console.board(|board| {
+        board.conclude_step(steps::end_of(added.outcome.as_ref()), outcome(&added).to_owned())
+    });
     let Some(id) = added.droplet() else {
         return Err(Failure::new(operator.exit_code(&added), outcome(&added)));
     };
@@ -161,7 +174,7 @@ async fn rehearse(
     let addition_code = operator.failure_code();
 
     if was_added && let Some(meter) = meter {
-        console.progress("Measuring how stale reads can be");
+        let _measuring = console.working_on("Measuring how stale reads can be", None);
         unless_interrupted(operator, meter.measure_tag(&session.client, id)).await;
         LagMeter::clean_up(&session.client).await;
     }
@@ -173,6 +186,9 @@ async fn rehearse(
     let was_seen = was_added || has_begun_deletion;
     let mut operations = vec![added];
     if !operator.signals.was_received {
+        console.board(|board| {
+            board.begin(REMOVE, "the same clone".to_owned(), expected(OperationKind::DOWN))
+        });
         operations.extend(remove_clone(operator, id, was_seen, session).await?);
     }
     // A signal can also arrive during the removal.
@@ -185,7 +201,10 @@ async fn rehearse(
     let has_run_removal = operations.len() > 1;
     let is_removed = is_missing && (was_seen || has_run_removal);
 
+    console.close_board(if is_removed { StepEnd::Done } else { StepEnd::Failed });
+
     if was_added && let Some(meter) = meter {
+        let _measuring = console.activity("Measuring how stale reads can be", None);
         unless_interrupted(operator, meter.finish()).await;
     }
     let failure_code = if was_added { operator.failure_code() } else { addition_code };

@@ -1,8 +1,6 @@
 //! `up`, `down`, `scale` and the other commands that run an operation after confirmation.
 
-use std::collections::BTreeMap;
 use std::str::FromStr;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
@@ -10,19 +8,21 @@ use serde_json::Value;
 
 use super::find::find_member;
 use super::operator::Operator;
-use super::text;
+use super::{steps, text};
 use crate::app::program::console::{Console, Ink, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::options::OutputFormat;
 use crate::app::program::session::Session;
 use crate::app::program::{Stream, json};
 use crate::control::scaling::{
-    Change, CloneProgress, Kind, Operation, OperationState, Outcome, Phase, PhaseState, Plan,
-    PlanOptions, Reporter, Selection, change_to_count, has_unfinished,
+    Change, Kind, Operation, OperationState, Outcome, Plan, PlanOptions, Selection,
+    change_to_count, has_unfinished,
 };
 use crate::control::worker::{ClusterController, Evaluation};
 use crate::io::cloud::ApiRequest;
-use crate::model::cluster::{Metric, Observation, Role, plural};
+use crate::model::cluster::{
+    DropletId, Metric, Observation, Role, format_duration, plural, start_sentence,
+};
 use crate::model::policy::{LoadEstimate, Policy, Refusal};
 
 #[derive(Debug, Clone, Default, Args)]
@@ -296,12 +296,30 @@ pub fn ask(
         plan.warnings.push(warning);
     }
     add_command_flags(&mut plan, session);
+    add_time(&mut plan, &evaluation.observation, session, console);
 
     let [about_one, about_several] = change.kind().questions;
     let question = if plan.droplet_count() > 1 { about_several } else { about_one };
     let is_confirmed =
         Preview::new(&plan, console.style).confirm(yes, question, Stream::Out, session, console)?;
     Ok(is_confirmed.then_some(plan))
+}
+
+/// Tells a person who is going to watch how long it takes, unless that is only a moment.
+pub(super) fn add_time(
+    plan: &mut Plan,
+    observation: &Observation,
+    session: &Session,
+    console: Console,
+) {
+    const MOMENT: Duration = Duration::from_secs(30);
+
+    if console.is_live()
+        && let Some(time) = steps::expected_duration(plan, observation, session.spec())
+        && time > MOMENT
+    {
+        plan.add_line(&format!("Time: about {}.", format_duration(time)));
+    }
 }
 
 /// Warns if the droplets that remain after a removal cannot handle the current load.
@@ -342,6 +360,7 @@ pub async fn execute(
     let operation =
         Operation { shortfall: shortfall.clone(), ..Operation::requested(plan.change.clone()) };
     let mut operator = Operator::new(controller, session, console)?;
+    steps::begin(plan, &evaluation.observation, session.spec(), console);
     let mut state = operator.scale(operation, evaluation).await?;
 
     state.outcome = state.outcome.map(|outcome| outcome.short_of(shortfall.as_deref()));
@@ -360,7 +379,13 @@ pub(super) fn conclude(
     {
         *text = session.command_flags.complete(text);
     }
-    console.show(|| json::operation(&state), || result(&state, console.style))?;
+    if console.is_live() {
+        let text = text::shorten_names(outcome(&state), &state.names());
+        let text = start_sentence(&text, operator.observation().as_deref());
+        console.conclude(steps::end_of(state.outcome.as_ref()), &text)?;
+    } else {
+        console.show(|| json::operation(&state), || result(&state, console.style))?;
+    }
     Ok(operator.exit_code(&state))
 }
 
@@ -417,41 +442,6 @@ pub fn confirm(yes: bool, question: &str, console: Console) -> Result<(), Failur
         return Err(Failure::new(Exit::Refused, text));
     }
     console.confirm(question)
-}
-
-/// Prints each phase to standard error.
-pub fn reporter(console: Console) -> Reporter {
-    let last_printed = Mutex::new(BTreeMap::new());
-    Arc::new(move |state: &OperationState| {
-        let mut last_printed = last_printed.lock().unwrap_or_else(PoisonError::into_inner);
-        for (index, clone) in state.clones.iter().enumerate() {
-            let Some(phase) = clone.current() else { continue };
-            // A phase with a note is always shown, because the note says why it waits.
-            if phase.note.is_none() && is_bookkeeping(state, clone) {
-                continue;
-            }
-
-            let progress = (phase.phase, phase.note.clone());
-            if last_printed.get(&index) != Some(&progress) {
-                last_printed.insert(index, progress);
-                console.progress(&safe(&describe_phase(state, clone, phase), console.style));
-            }
-        }
-    })
-}
-
-fn describe_phase(state: &OperationState, clone: &CloneProgress, phase: &PhaseState) -> String {
-    let name = clone.name.as_ref().map(|name| format!("{name}: ")).unwrap_or_default();
-    let note = phase.note.as_ref().map(|note| format!(" ({note})")).unwrap_or_default();
-    format!("{name}{}{note}", state.describe(phase.phase))
-}
-
-/// A release and a rolling command take many operations, each of which locks the cluster and writes
-/// its tags.
-fn is_bookkeeping(state: &OperationState, clone: &CloneProgress) -> bool {
-    let is_step = matches!(state.kind.id(), Kind::Replace | Kind::RollBack | Kind::Roll);
-    let is_locking = clone.current().is_some_and(|now| now.phase == Phase::Lock);
-    state.kind.id() == Kind::Deploy || (is_step && (is_locking || clone.name.is_none()))
 }
 
 pub fn is_done(state: &OperationState) -> bool {

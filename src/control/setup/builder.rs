@@ -61,11 +61,23 @@ pub(crate) struct ClusterBuilder<'a> {
     pub(super) report: &'a dyn Fn(&str),
     /// The certificate that a new load balancer gets.
     pub certificate_id: Option<String>,
+    /// Learns of each stage as it begins.
+    pub on_stage: &'a dyn Fn(BuildStage),
+    /// See [`super::SnapshotTaker::reminds`].
+    pub reminds: bool,
+}
+
+/// The parts of a build that take long, in order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum BuildStage {
+    LoadBalancer,
+    Snapshot,
+    Health,
 }
 
 impl<'a> ClusterBuilder<'a> {
     pub fn new(cloud: &'a dyn DynCloud, report: &'a dyn Fn(&str)) -> Self {
-        Self { cloud, report, certificate_id: None }
+        Self { cloud, report, certificate_id: None, on_stage: &|_| {}, reminds: true }
     }
 
     /// Creates everything that is missing. `stop` only ends the time during which the base droplet
@@ -77,11 +89,13 @@ impl<'a> ClusterBuilder<'a> {
         stop: &CancellationToken,
     ) -> Result<Cluster, SetupError> {
         let base = &proposal.base;
+        (self.on_stage)(BuildStage::LoadBalancer);
         self.tag_base(proposal).await?;
         let balancer = self.put_base_behind_balancer(proposal).await?;
         let is_new_member = proposal.has_new_load_balancer() || !is_member(&balancer, base);
         let snapshot = self.find_or_take_snapshot(proposal, power_off, stop).await?;
 
+        (self.on_stage)(BuildStage::Health);
         let load_balancer = self.wait_for_address(balancer).await?;
         let is_healthy =
             if is_new_member { self.wait_for_health(&load_balancer, base).await } else { true };
@@ -133,6 +147,7 @@ impl<'a> ClusterBuilder<'a> {
         power_off: bool,
         stop: &CancellationToken,
     ) -> Result<Image, SetupError> {
+        (self.on_stage)(BuildStage::Snapshot);
         match &proposal.snapshot {
             Wanted::Found(image) => Ok(image.clone()),
             Wanted::Missing(name) if power_off => {
@@ -180,6 +195,9 @@ impl<'a> ClusterBuilder<'a> {
         &self,
         mut balancer: LoadBalancer,
     ) -> Result<LoadBalancer, SetupError> {
+        if balancer.status == "new" {
+            self.say(&format!("Waiting until {} has its address", balancer.name));
+        }
         let mut delays = Delays::default();
         while balancer.status == "new" {
             delays.wait().await;

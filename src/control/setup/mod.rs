@@ -17,7 +17,7 @@ mod snapshot_age;
 mod steps;
 mod undo;
 
-pub(crate) use builder::ClusterBuilder;
+pub(crate) use builder::{BuildStage, ClusterBuilder};
 pub use builder::{Cluster, SetupError};
 pub(crate) use ceiling::Ceiling;
 pub(crate) use certificate::{

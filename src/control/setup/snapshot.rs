@@ -35,6 +35,8 @@ pub(crate) struct SnapshotTaker<'a, R: ?Sized> {
     /// The cluster that releases the snapshot. Without one, a snapshot that is being taken, or an
     /// existing one with the same name, is good enough.
     pub released_by: Option<&'a ClusterSpec>,
+    /// Whether to report now and then that it goes on. A clock on the screen does that better.
+    pub reminds: bool,
 }
 
 impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
@@ -167,11 +169,11 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
         name: Option<&str>,
         earlier: Option<&Image>,
     ) -> Result<Image, SetupError> {
-        (self.report)(&format!(
-            "Taking a snapshot of {}. This takes {SNAPSHOT_TIME}. If it is interrupted, run the \
-             same command again",
-            droplet.name
-        ));
+        let mut text = format!("Taking a snapshot of {}. This takes {SNAPSHOT_TIME}", droplet.name);
+        if self.reminds {
+            text += ". If it is interrupted, run the same command again";
+        }
+        (self.report)(&text);
         self.wait_for_snapshot(droplet.id, action).await?;
 
         let mut delays = Delays::default();
@@ -225,7 +227,7 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
             }
 
             let duration = elapsed(started_at, self.cloud.clock().now());
-            if duration >= next_report {
+            if self.reminds && duration >= next_report {
                 (self.report)(&format!(
                     "Still taking the snapshot after {}",
                     format_duration(duration)
@@ -253,7 +255,12 @@ impl SetupError {
 impl ClusterBuilder<'_> {
     /// Takes a snapshot of a droplet, or waits for the one that is being taken.
     pub async fn take_snapshot(&self, droplet: &Droplet, name: &str) -> Result<Image, SetupError> {
-        let taker = SnapshotTaker { cloud: self.cloud, report: self.report, released_by: None };
+        let taker = SnapshotTaker {
+            cloud: self.cloud,
+            report: self.report,
+            released_by: None,
+            reminds: self.reminds,
+        };
         taker.take(droplet, name).await
     }
 

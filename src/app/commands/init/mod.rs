@@ -7,6 +7,7 @@ mod file;
 mod global_balancer;
 mod https;
 mod questions;
+mod steps;
 mod survey;
 mod text;
 mod undo;
@@ -17,6 +18,7 @@ use std::time::Duration;
 
 pub use args::InitArgs;
 use file::NewFile;
+use futures::future::OptionFuture;
 use https::Https;
 use questions::Choices;
 use serde_json::json;
@@ -29,6 +31,7 @@ use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::json::planned;
 use crate::app::program::options::{Global, OutputFormat};
+use crate::app::program::screen::StepEnd;
 use crate::app::program::session::patient_client;
 use crate::app::program::settle::settle;
 use crate::app::program::signals::Signals;
@@ -342,15 +345,40 @@ impl<'a> Init<'a> {
     }
 
     async fn build(&self, plan: &SetupPlan) -> Result<Built, Failure> {
-        let report = |progress: &str| self.console.progress(progress);
+        let console = self.console;
+        console.stop_blocking();
+        console.board(|board| plan.announce_steps(board));
+
+        // Unless the droplet has to be powered on again, a signal may end the work at once.
+        let mut signals =
+            if console.is_live() && !plan.power_off { Some(Signals::listen()?) } else { None };
+        let built = tokio::select! {
+            built = self.create_resources(plan) => built?,
+            Some(()) = OptionFuture::from(signals.as_mut().map(Signals::receive)) => {
+                return Err(SetupError::Stopped.into());
+            }
+        };
+
+        console.board(|board| plan.end_steps(&built, board));
+        console.close_board(StepEnd::Done);
+        Ok(built)
+    }
+
+    async fn create_resources(&self, plan: &SetupPlan) -> Result<Built, Failure> {
+        let console = self.console;
+        let report = |progress: &str| console.progress(progress);
+        let on_stage = |stage| console.board(|board| plan.begin_step(stage, board));
         let mut builder = ClusterBuilder::new(&self.cloud, &report);
+        builder.on_stage = &on_stage;
+        builder.reminds = !console.is_live();
+
         if let Some(wanted) = plan.new_certificate() {
             // The wait can take minutes, so the logs of scripts show it, too.
-            let note = |text: &str| self.console.note(&safe(text, self.console.style));
+            let note = |text: &str| console.status(&safe(text, console.style));
             builder.certificate_id =
                 Some(obtain_certificate(&self.client, wanted, &note).await?.id);
         }
-        build(&builder, &plan.proposal, plan.power_off, self.console).await
+        build(&builder, &plan.proposal, plan.power_off, console).await
     }
 
     /// Writes the configuration, and shows the result.

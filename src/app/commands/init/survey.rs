@@ -20,7 +20,8 @@ impl Init<'_> {
     ) -> Result<Survey, Failure> {
         let base = &proposal.base;
         let mut survey = if self.may_log_in(&base.name)? {
-            self.console.progress(&safe(&format!("Surveying {} …", base.name), self.console.style));
+            let text = safe(&format!("Surveying {} …", base.name), self.console.style);
+            let _surveying = self.console.working_on(&text, None);
             let balancer = balancer(proposal, https.certificate.is_some());
             Survey::of_base(&self.existing.ssh, &self.client, base, balancer, &https.domains).await
         } else {

@@ -7,12 +7,14 @@ use serde_json::json;
 use super::https::ADD_BY_HAND;
 use super::{Built, SetupPlan};
 use crate::app::commands::survey;
+use crate::app::commands::text::{finding_line, plan_line};
 use crate::app::program::cluster_flags::ClusterFlags;
 use crate::app::program::console::{Console, Ink, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::config::NewCluster;
 use crate::control::setup::{Proposal, SNAPSHOT_TIME, SetupStep, Wanted};
 use crate::model::cluster::{Droplet, LoadBalancer, plural, short_list};
+use crate::model::findings::Level;
 use crate::model::survey::REMEDIES_PAGE;
 
 /// Describes what was found.
@@ -43,7 +45,7 @@ pub fn found(proposal: &Proposal, style: Style) -> String {
         }
         Wanted::Missing(_) => String::new(),
     };
-    safe(&format!("{found}{snapshot}"), style) + "\n\n"
+    style.wrap(&safe(&format!("{found}{snapshot}"), style)) + "\n\n"
 }
 
 fn price_suffix(step: &SetupStep<'_>) -> String {
@@ -58,11 +60,13 @@ fn price_suffix(step: &SetupStep<'_>) -> String {
 impl SetupPlan {
     /// Describes what will be done, with prices.
     pub fn text(&self, style: Style) -> String {
-        let mut text: String =
-            self.describe_setup().lines().map(|line| safe(line, style) + "\n").collect();
+        let mut text: String = self
+            .describe_setup()
+            .lines()
+            .map(|line| plan_line(&safe(line, style), style))
+            .collect();
         if !self.has_agent {
-            let warning = safe(&self.agent_warning(), style);
-            let _ = writeln!(text, "{}: {warning}", style.paint(Ink::Warning, "warning"));
+            text += &finding_line(Level::Warning, &self.agent_warning(), style);
         }
         text
     }
@@ -83,16 +87,17 @@ impl SetupPlan {
                 "The load balancer redirects HTTP to HTTPS. Your domain stays where it points.\n",
             );
         }
-        if let Wanted::Missing(_) = &self.proposal.snapshot {
-            let _ = writeln!(text, "The snapshot takes {}.", self.snapshot_time());
-        }
 
-        let _ = write!(text, "Autoscaling can then run 1 to {}", plural(self.max, "droplet"));
+        let _ =
+            write!(text, "Price: Autoscaling can then run 1 to {}", plural(self.max, "droplet"));
         if let Some(price) = base.size.price {
             let at_maximum = price.monthly * self.max as f64;
             let _ = write!(text, ", for ${:.2} to ${at_maximum:.2} a month", price.monthly);
         }
         text += ".\n";
+        if let Wanted::Missing(_) = &self.proposal.snapshot {
+            let _ = writeln!(text, "Time: The snapshot takes {}.", self.snapshot_time());
+        }
         text
     }
 
@@ -274,14 +279,16 @@ impl SetupPlan {
             Some(ip) => format!(" at http://{ip}"),
             None => String::new(),
         };
+        // The record of the steps ends with an empty line.
+        let gap = if console.is_live() { "" } else { "\n" };
         let mut text = format!(
-            "\n{}{place}. Next:\n",
+            "{gap}{}{place}. Next:\n",
             console.style.paint(Ink::Good, &safe(&msg, console.style))
         );
         for line in next {
             let _ = writeln!(text, "  - {}", safe(&line, console.style));
         }
-        console.show(|| document, || text)?;
+        console.show(|| document, || console.style.wrap(&text))?;
         Ok(Exit::Done)
     }
 }

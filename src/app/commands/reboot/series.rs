@@ -8,13 +8,15 @@ use super::RebootArgs;
 use crate::app::commands::find::find_member;
 use crate::app::commands::operator::Operator;
 use crate::app::commands::scale::{self, CONFIRMED, Preview};
+use crate::app::commands::steps;
 use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::screen::StepEnd;
 use crate::app::program::session::Session;
 use crate::app::program::{Stream, json as documents};
 use crate::control::scaling::{Change, Plan};
 use crate::control::worker::{ClusterController, Driver, Evaluation, RebootSeries};
-use crate::model::cluster::{Member, Observation, Role, plural};
+use crate::model::cluster::{Member, Observation, Role, plural, start_sentence};
 
 pub async fn run(
     args: &RebootArgs,
@@ -24,7 +26,8 @@ pub async fn run(
     console: Console,
 ) -> Result<Exit, Failure> {
     let mut series = choose(args, &evaluation.observation)?;
-    let plan = plan(&series, args, evaluation, session)?;
+    let mut plan = plan(&series, args, evaluation, session)?;
+    scale::add_time(&mut plan, &evaluation.observation, session, console);
     let question = format!("Reboot {}?", plural(series.waiting.len(), "droplet"));
     let preview = Preview::new(&plan, console.style);
     if !preview.confirm(args.yes, &question, Stream::Out, session, console)? {
@@ -33,6 +36,7 @@ pub async fn run(
     args.confirm_interruption(&plan.change, session, console)?;
 
     let mut operator = Operator::new(controller, session, console)?;
+    steps::begin(&plan, &evaluation.observation, session.spec(), console);
     let reboot =
         async |driver: &mut Driver<'_>| driver.reboot_series(&mut series, args.method()).await;
     let failure = match operator.drive(None, "interrupted", reboot).await {
@@ -44,7 +48,7 @@ pub async fn run(
     let observation = observation.as_ref().unwrap_or(&evaluation.observation);
     let continuation =
         args.command_for(series.waiting.iter().map(|droplet| observation.argument_for(droplet)));
-    report(&series, failure, &continuation, session, console)
+    report(&series, failure, &continuation, observation, session, console)
 }
 
 /// With `--all`, the base droplet comes last, because no snapshot can replace it.
@@ -122,6 +126,7 @@ fn report(
     series: &RebootSeries,
     failure: Option<Failure>,
     continuation: &str,
+    observation: &Observation,
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
@@ -143,6 +148,12 @@ fn report(
 
     let lines: Vec<String> =
         lines.iter().map(|line| session.command_flags.complete(line)).collect();
+    if console.is_live() {
+        let end = if exit == Exit::Done { StepEnd::Done } else { steps::end_of(None) };
+        console.conclude(end, &start_sentence(&lines.join("\n"), Some(observation)))?;
+        return Ok(exit);
+    }
+
     let document = || {
         json!({
             "success": exit == Exit::Done,

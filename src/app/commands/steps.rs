@@ -1,0 +1,182 @@
+//! Shows how far an operation is: as a step with a row for each droplet, or line by line.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use super::scale::outcome;
+use crate::app::program::console::{Console, safe};
+use crate::app::program::screen::{Board, Row, StepEnd};
+use crate::app::program::signals::is_stopping;
+use crate::control::scaling::{
+    CloneProgress, Kind, OperationState, Outcome, Phase, PhaseState, Plan, Reporter, StepState,
+};
+use crate::control::worker::ClusterController;
+use crate::model::cluster::{
+    ClusterSpec, MAX_NEW_DROPLETS, Observation, round_estimate, short_list,
+};
+
+pub const REPAIR: &str = "Repair";
+
+/// Begins the step for a confirmed plan.
+pub fn begin(plan: &Plan, observation: &Observation, spec: &ClusterSpec, console: Console) {
+    let mut names: Vec<&str> = plan.new_names().iter().map(String::as_str).collect();
+    names.extend(plan.existing().iter().map(|droplet| droplet.name.as_str()));
+
+    console.board(|board| {
+        let expected = expected_duration(plan, observation, spec);
+        board.begin(label(plan.change.kind().id()), short_list(&names, |name| *name), expected);
+        if let Some(step) = board.running()
+            && names.len() > 1
+        {
+            step.count = Some((0, names.len()));
+        }
+    });
+}
+
+/// Returns how long a plan usually takes. Nobody knows that of the jobs of queue workers.
+pub fn expected_duration(
+    plan: &Plan,
+    observation: &Observation,
+    spec: &ClusterSpec,
+) -> Option<Duration> {
+    let kind = plan.change.kind();
+    let once = kind.expected_duration(&spec.timing);
+    let rounds = u32::try_from(plan.droplet_count().div_ceil(MAX_NEW_DROPLETS)).ok()?;
+    let total = match kind.id() {
+        Kind::Up => (once + observation.preparation_time()) * rounds,
+        Kind::Reboot | Kind::PowerCycle => once * u32::try_from(plan.droplet_count()).ok()?,
+        kind if kind.is_scale_down() && !spec.has_load_balancer() => return None,
+        _ => once,
+    };
+    Some(round_estimate(total))
+}
+
+fn label(kind: Kind) -> &'static str {
+    match kind.whole() {
+        Kind::Up => "Add",
+        Kind::Down => "Remove",
+        Kind::Detach => "Detach",
+        Kind::Attach => "Attach",
+        Kind::PowerOn => "Power on",
+        Kind::Reboot | Kind::PowerCycle => "Reboot",
+        _ => "Change",
+    }
+}
+
+pub fn end_of(outcome: Option<&Outcome>) -> StepEnd {
+    match outcome {
+        Some(Outcome::Done(_)) => StepEnd::Done,
+        Some(Outcome::Refused(_)) => StepEnd::Incomplete,
+        Some(Outcome::Failed(_)) | None if is_stopping() => StepEnd::Incomplete,
+        Some(Outcome::Failed(_)) | None => StepEnd::Failed,
+    }
+}
+
+/// Returns a reporter that changes the running step, or else prints each phase to standard error.
+pub fn reporter(console: Console) -> Reporter {
+    let shown = Mutex::new(Shown::default());
+    Arc::new(move |state: &OperationState| {
+        let mut shown = shown.lock().unwrap_or_else(PoisonError::into_inner);
+        if console.has_board() {
+            console.board(|board| shown.update(board, state));
+        } else {
+            shown.print(state, console);
+        }
+    })
+}
+
+#[derive(Default)]
+struct Shown {
+    /// The phase and the note that were printed last, by the position of the droplet.
+    printed: BTreeMap<usize, (Phase, Option<String>)>,
+    /// The droplets that are done, also in earlier operations of the step.
+    done: BTreeSet<String>,
+}
+
+impl Shown {
+    fn update(&mut self, board: &mut Board, state: &OperationState) {
+        show_rows(board, state);
+        let Some(step) = board.running() else { return };
+
+        if let Some((count, _)) = &mut step.count
+            && !state.kind.id().is_recovery()
+            && !state.kind.id().is_of_release()
+        {
+            let done = state.clones.iter().filter(|clone| is_complete(state, clone));
+            self.done.extend(done.filter_map(|clone| clone.name.clone()));
+            *count = self.done.len();
+        }
+    }
+
+    fn print(&mut self, state: &OperationState, console: Console) {
+        for (index, clone) in state.clones.iter().enumerate() {
+            let Some(phase) = clone.current() else { continue };
+            // A phase with a note is always shown, because the note says why it waits.
+            if phase.note.is_none() && is_bookkeeping(state, clone, phase.phase) {
+                continue;
+            }
+
+            let progress = (phase.phase, phase.note.clone());
+            if self.printed.get(&index) != Some(&progress) {
+                self.printed.insert(index, progress);
+                console.progress(&safe(&describe_phase(state, clone, phase), console.style));
+            }
+        }
+    }
+}
+
+/// Gives the running step a row for each droplet of an operation, and says why that waits.
+pub fn show_rows(board: &mut Board, state: &OperationState) {
+    let Some(step) = board.running() else { return };
+    let row = |clone: &CloneProgress| {
+        let row = Row { name: clone.name.clone()?, steps: state.steps_of(clone) };
+        (!row.steps.is_empty()).then_some(row)
+    };
+    let rows: Vec<Row> = state.clones.iter().filter_map(row).collect();
+
+    let note = state.clones.iter().find_map(|clone| clone.current()?.note.clone());
+    if !rows.is_empty() {
+        step.rows = rows;
+        step.status = note;
+    } else if note.is_some() {
+        step.status = note;
+    }
+}
+
+fn is_complete(state: &OperationState, clone: &CloneProgress) -> bool {
+    let is_done = clone.outcome.as_ref().is_some_and(Outcome::is_done);
+    is_done && state.steps_of(clone).iter().all(|step| step.state == StepState::Done)
+}
+
+/// Adds the recovery of an earlier operation to the record, before the running step.
+pub fn record_recovery(recovery: &OperationState, console: Console) {
+    if !console.has_board() || recovery.was_refused_at_start() {
+        return;
+    }
+    let end = end_of(recovery.outcome.as_ref());
+    console.board(|board| board.insert_ended(REPAIR, outcome(recovery).to_owned(), end));
+}
+
+fn describe_phase(state: &OperationState, clone: &CloneProgress, phase: &PhaseState) -> String {
+    let name = clone.name.as_ref().map(|name| format!("{name}: ")).unwrap_or_default();
+    let note = phase.note.as_ref().map(|note| format!(" ({note})")).unwrap_or_default();
+    format!("{name}{}{note}", state.describe(phase.phase))
+}
+
+/// Nobody acts on the lock, or on the tags that a release and a rolling command write.
+fn is_bookkeeping(state: &OperationState, clone: &CloneProgress, phase: Phase) -> bool {
+    let is_step = matches!(state.kind.id(), Kind::Replace | Kind::RollBack | Kind::Roll);
+    matches!(phase, Phase::Lock | Phase::Cleanup)
+        || state.kind.id() == Kind::Deploy
+        || (is_step && clone.name.is_none())
+}
+
+/// A status is soon replaced by the next one, so what must not be missed is repeated as a warning.
+pub fn repeat_remarks(controller: &mut ClusterController, console: Console) {
+    for remark in controller.take_remarks() {
+        if console.has_board() {
+            console.warn(&safe(&remark, console.style));
+        }
+    }
+}
