@@ -244,7 +244,9 @@ fn a_load_balancer_that_does_not_measure_requests_is_named() {
     for (cluster, metric) in
         [("target.requests = 100", "requests"), ("scale_up.response_time = 500", "response_time")]
     {
-        let problem = format!("only forwards TCP or UDP, so scaling by {metric} cannot work");
+        let problem = format!(
+            "only forwards TCP, UDP or encrypted requests, so scaling by {metric} cannot work"
+        );
         assert_only(&api, cluster, 1, &problem, "such as `cpu`");
         let output = run(&api, cluster, &["status"]);
         let status = String::from_utf8(output.stdout).unwrap();

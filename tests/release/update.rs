@@ -117,7 +117,7 @@ async fn small_clusters_take_few_rounds_and_the_plan_says_what_would_be_faster()
         let mut bench = cluster(clones, "account.droplet_limit = 50\nload_balancer.tag = 'web'");
         bench.configure().max = max;
         let plan = bench.plan_of_release("a").await;
-        check(&plan, &format!("At most {peak} droplets run at once"));
+        check(&plan, &format!("at most {peak} droplets at once"));
         check(&plan, speed);
 
         let extremes = watch(&bench);

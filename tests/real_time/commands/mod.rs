@@ -9,6 +9,7 @@ mod habits;
 mod hosts;
 mod init;
 mod output;
+mod progress;
 mod reboot;
 mod rehearse;
 mod report;
@@ -70,10 +71,25 @@ pub fn in_terminal(api: &str, arguments: &[&str], typed: &str) -> (u32, String) 
     type_into(&program(home.path(), api, arguments), typed)
 }
 
+/// Returns the exit code, and what stays on a wide terminal.
 pub fn type_into(plain: &Command, typed: &str) -> (u32, String) {
+    type_into_columns(plain, typed, 400)
+}
+
+pub fn type_into_columns(plain: &Command, typed: &str, columns: u16) -> (u32, String) {
+    let (code, written) = written_to_terminal(plain, typed, columns);
+    let mut terminal = vt100::Parser::new(ROWS.try_into().unwrap(), columns.try_into().unwrap(), 0);
+    terminal.process(written.as_bytes());
+    (code, terminal.screen().contents() + "\n")
+}
+
+const ROWS: u16 = 200;
+
+/// Returns the exit code and the output, with its escape sequences.
+pub fn written_to_terminal(plain: &Command, typed: &str, columns: u16) -> (u32, String) {
     use portable_pty::{PtySize, native_pty_system};
     let pair = native_pty_system()
-        .openpty(PtySize { rows: 50, cols: 200, pixel_width: 0, pixel_height: 0 })
+        .openpty(PtySize { rows: ROWS, cols: columns, pixel_width: 0, pixel_height: 0 })
         .unwrap();
     let mut child = pair.slave.spawn_command(pty::builder(plain)).unwrap();
     drop(pair.slave);

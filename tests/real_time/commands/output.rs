@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{in_terminal, keys, run};
+use super::{in_terminal, keys, program, run, written_to_terminal};
 use crate::simulated_api::Api;
 
 #[test]
@@ -71,7 +71,7 @@ fn a_terminal_shows_the_plan_and_asks_for_confirmation() {
     assert_eq!(code, 3, "{shown}");
     for part in [
         "Add clone web002 to cluster web: s-1vcpu-2gb in nyc3 from snapshot snap.",
-        "Price: $12.00/mo. The cluster will have 3 droplets for $36.00/mo.",
+        "Price  $12.00/mo. The cluster will have 3 droplets for $36.00/mo.",
         "Add it? [y/N]",
         "error: not confirmed, so nothing was changed",
     ] {
@@ -83,16 +83,17 @@ fn a_terminal_shows_the_plan_and_asks_for_confirmation() {
 #[test]
 fn a_terminal_gets_coloured_text_unless_that_is_turned_off() {
     let server = Api::new(1, 0.9);
-    let api = server.url.clone();
-    let (code, shown) = in_terminal(&api, &["status"], "");
+    let home = tempfile::tempdir().unwrap();
+    let written =
+        |arguments| written_to_terminal(&program(home.path(), &server.url, arguments), "", 200);
+    let (code, shown) = written(&["status"]);
     assert_eq!(code, 0);
     assert!(
         shown.contains("\u{1b}[33m2 → 3: Load per vCPU 0.") && shown.contains("is above 0.35"),
         "{shown}"
     );
-    let api = server.url.clone();
-    let never = ["status", "--color", "never", "--ascii"];
-    let (_, shown) = in_terminal(&api, &never, "");
+    assert!(!shown.contains("API requests left"), "{shown}");
+    let (_, shown) = written(&["status", "--color", "never", "--ascii"]);
     assert!(shown.is_ascii() && !shown.contains('\u{1b}'), "{shown}");
 }
 

@@ -11,7 +11,7 @@ use dropscale::simulator::{Flaw, Scenario};
 use toml::{Table, Value};
 
 use self::transcript::{Exchange, blocks, exchanges};
-use crate::commands::type_into;
+use crate::commands::type_into_columns;
 use crate::release::site::Site;
 use crate::{launcher, poll};
 
@@ -94,9 +94,9 @@ impl Reader {
         let path = command.get_envs().find(|(name, _)| *name == "PATH").unwrap().1.unwrap();
         let path = format!("{}:{}", self.0.home.path().display(), path.display());
         command.env("PATH", path).env("NO_COLOR", "1").env("LANG", "C.UTF-8");
-        let (_, printed) = type_into(&command, exchange.typed());
+        let (_, printed) = type_into_columns(&command, exchange.typed(), 120);
         // The terminal echoes the answer before the question.
-        let printed = printed.strip_prefix("y\r\n").unwrap_or(&printed);
+        let printed = printed.strip_prefix("y\n").unwrap_or(&printed);
         printed.replace(self.file().to_str().unwrap(), "~/.config/dropscale/config.toml")
     }
 

@@ -37,7 +37,7 @@ fn a_single_droplet_becomes_a_cluster_that_releases_a_version_and_goes_back() {
 fn the_same_version_again_changes_nothing_and_undo_leads_to_the_one_before() {
     let site = Site::new(1, "");
     let shown = site.in_terminal("deploy a --yes", "");
-    assert!(shown.contains("web002: creating"), "{shown}");
+    assert!(shown.contains("✓ Replace"), "{shown}");
     assert!(!shown.contains("base: marking") && !shown.contains("locking the cluster"), "{shown}");
     let before = changes(site.api.requests());
     site.run("deploy a --yes", 0).says("already");

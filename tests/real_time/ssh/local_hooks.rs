@@ -53,7 +53,8 @@ fn a_hook_that_asks_on_the_terminal_fails_at_once() {
     terminal.expect("could not be prepared");
     assert_eq!(terminal.wait_for_end(), 1);
     assert!(
-        terminal.since(0).contains("a hook cannot ask") && !terminal.since(0).contains("yes/no"),
+        terminal.since(0).replace("\r\n", " ").contains("a hook cannot ask")
+            && !terminal.since(0).contains("yes/no"),
         "{}",
         terminal.text()
     );

@@ -1,0 +1,158 @@
+//! Long work on a terminal: while it runs, and what stays on the screen.
+
+use std::time::Duration;
+
+use dropscale::simulator::{ApiFault, Flaw, Scenario};
+use regex::Regex;
+use rustix::process::Signal;
+
+use crate::poll;
+use crate::release::site::{NAMES, Site, TIMING};
+use crate::simulated_api::scenario;
+use crate::tui::terminal::pty::Pty;
+
+impl Site {
+    fn watch(&self, line: &str, columns: u16) -> Pty {
+        Pty::run(self.command(line).env("LANG", "C.UTF-8"), (columns, 40))
+    }
+
+    fn final_screen(&self, line: &str, columns: u16) -> String {
+        self.record(line, self.watch(line, columns))
+    }
+
+    /// Presses Ctrl-C as soon as this text is shown.
+    fn interrupted_screen(&self, line: &str, text: &str) -> String {
+        let mut terminal = self.watch(line, 80);
+        terminal.expect(text);
+        terminal.keys("\x03");
+        self.record(line, terminal)
+    }
+
+    /// Returns the screen at the end, without what differs between two runs.
+    fn record(&self, line: &str, mut terminal: Pty) -> String {
+        let code = terminal.wait_for_end();
+        terminal.drain();
+        terminal.assert_modes_restored();
+
+        let mut screen = terminal.text();
+        for (pattern, replacement) in [
+            (r"(?m-u) {2,}[0-9]+s$", "  [clock]"),
+            (r"(?-u)[0-9]{8}-[0-9]{4}", "20261229-2359"),
+            (r"(?-u)about [0-9,]+ requests", "about [many] requests"),
+            (r"(?-u)[0-9]+\.[0-9]% of all", "[many] of all"),
+            (r"(?-u)scaled [0-9a-z]+ ago", "scaled [just] ago"),
+            (r"configuration to[ \n]+[^\n]+", "configuration to [file]"),
+            (r"(?m-u) +$", ""),
+        ] {
+            screen = Regex::new(pattern).unwrap().replace_all(&screen, replacement).into_owned();
+        }
+        format!("$ dropscale {line}\n{}\n[exit code {code}]\n\n", screen.trim_end())
+    }
+}
+
+fn booting_for_ever(clones: u32) -> Scenario {
+    let mut account = scenario(clones, 0.4);
+    account.boot.time = Duration::from_secs(3600);
+    account
+}
+
+#[test]
+fn scaling_leaves_a_short_record() {
+    let site = Site::new(1, "");
+    let mut screens = site.final_screen("scale 4 --yes", 80);
+    screens += &site.final_screen("scale 2 --yes", 120);
+    screens += &site.final_screen("reboot --all --yes", 80);
+    screens += &site.final_screen("doctor", 80);
+    insta::assert_snapshot!(screens);
+}
+
+#[test]
+fn a_release_ends_with_its_result_and_the_next_step() {
+    let site = Site::new(1, "release.min_requests = 10\n");
+    site.api.world.with(|world| world.add_built_image("bad", Flaw::Errors));
+    let mut screens = site.final_screen("deploy --yes", 80);
+    screens += &site.final_screen("rollback --yes", 120);
+    screens += &site.final_screen("deploy bad --yes", 80);
+    insta::assert_snapshot!(screens);
+}
+
+#[test]
+fn the_record_of_init_has_what_it_has_created() {
+    let mut account = scenario(0, 0.4);
+    account.cluster.plain = true;
+    account.snapshot.time = Duration::ZERO;
+    insta::assert_snapshot!(Site::unconfigured(account).final_screen("init --yes", 80));
+}
+
+#[test]
+fn a_failure_and_an_interruption_show_how_far_each_droplet_has_come() {
+    let slow = || {
+        let site = Site::unconfigured(booting_for_ever(1));
+        site.configure(&format!("{NAMES}{}", TIMING.replace("drain = 0", "drain = 600")));
+        site.api.world.with(|world| world.add_snapshot("a", Flaw::None));
+        site
+    };
+    let mut screens = slow().interrupted_screen("up --yes", "● booting");
+    screens += &slow().interrupted_screen("deploy a --yes", "● booting");
+    screens += &slow().interrupted_screen("reboot web001 --yes", "● draining");
+
+    let mut account = scenario(1, 0.4);
+    account.boot.sick = 1.0;
+    let failing = Site::of(account, "");
+    failing.configure("health = '1s'\n");
+    screens += &failing.final_screen("up --yes", 120);
+    insta::assert_snapshot!(screens);
+}
+
+#[test]
+fn forty_droplets_fit_the_screen_without_colours_and_in_ascii() {
+    let mut account = booting_for_ever(1);
+    account.account.droplet_limit = 50;
+    account.load_balancer.tag = Some("web".to_owned());
+    let site = Site::of(account, "max = 50\n");
+
+    let mut command = site.command("scale +40 --yes --ascii");
+    let mut terminal = Pty::run(command.env("NO_COLOR", "1"), (80, 24));
+    terminal.expect("web002 and 9 more   * created  > booting");
+    terminal.resize(60, 24);
+    terminal.wait_for("narrower rows", |terminal| !terminal.text().contains("o joined"));
+
+    assert_eq!(terminal.text().matches("0 of 40").count(), 1, "{}", terminal.text());
+    assert!(terminal.is_ascii() && terminal.styles().is_empty());
+}
+
+#[test]
+fn a_frozen_terminal_does_not_hold_up_an_operation() {
+    let site = Site::new(1, "");
+    let mut terminal = site.watch("scale 4", 80);
+    terminal.expect("[y/N]");
+    // Ctrl-S stops the output, and Ctrl-Q continues it.
+    terminal.keys("\x13y\n");
+    poll::until("the end of the operation", || {
+        site.api.members().len() == 4 && site.api.tags("base", "dropscale:claim").is_empty()
+    });
+
+    terminal.keys("\x11");
+    terminal.expect("web002, web003 are serving.");
+    assert_eq!(terminal.wait_for_end(), 0);
+}
+
+#[test]
+fn a_slow_api_is_named() {
+    let site = Site::new(1, "");
+    site.api.world.with(|world| world.inject(|_| ApiFault::Hangs));
+    let mut terminal = site.watch("status", 80);
+
+    terminal.expect("Waiting for DigitalOcean to answer  2s");
+    terminal.signal(Signal::TERM);
+}
+
+#[test]
+fn a_terminal_in_ci_gets_lines() {
+    let site = Site::new(1, "");
+    let mut terminal =
+        Pty::run(site.command("up --yes").env("CI", "true").env("NO_COLOR", "1"), (120, 24));
+    terminal.expect("done: web002 is serving");
+    assert!(terminal.text().contains("web002: booting") && !terminal.text().contains("locking"));
+    assert_eq!(terminal.count("\x1b"), 0);
+}
