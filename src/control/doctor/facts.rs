@@ -85,6 +85,7 @@ impl<'a> Facts<'a> {
         let base_actions = base_actions.unwrap_or(Ok(Vec::new()));
         let load_balancers = load_balancers.unwrap_or(Ok(Vec::new()));
 
+        // The load balancers leave no gap: they only explain a problem that is reported anyway.
         let mut gaps = Vec::new();
         gaps.extend(AccountPart::OtherDroplets.unless_read(&account));
         gaps.extend(AccountPart::BaseActions.unless_read(&base_actions));

@@ -20,7 +20,7 @@ pub fn find_mark<'a>(
         };
         if first_ambiguous.is_none() && with_point.total_cmp(&with_comma).is_ne() {
             let problem = format!("{cell} can be {with_point} or {with_comma}");
-            first_ambiguous = Some((cell, TraceError::at(line, problem).or(DECIMAL)));
+            first_ambiguous = Some((cell, TraceError::at(line, problem).with_choices(DECIMAL)));
         }
     }
 

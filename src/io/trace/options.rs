@@ -114,7 +114,7 @@ impl TraceError {
         Self { line: (line > 0).then_some(line), ..Self::new(problem) }
     }
 
-    pub(super) fn or(self, choices: TraceChoices) -> Self {
+    pub(super) fn with_choices(self, choices: TraceChoices) -> Self {
         Self { choices, ..self }
     }
 

@@ -103,19 +103,21 @@ fn to_trace(
         None => return Err(TraceError::new("there are fewer than two rows with requests")),
     };
 
-    let is_step_assumed = format.unit == TraceUnit::PerRow && options.unit.is_none();
-    if is_step_assumed && !options.rows_are_minutes && !is_regular(&samples, step) {
+    // A number without a unit counts the requests of one step, so the step has to be known.
+    let is_count_assumed = format.unit == TraceUnit::PerRow && options.unit.is_none();
+    let needs_regular_step = is_count_assumed && !options.rows_are_minutes;
+    if needs_regular_step && !is_regular(&samples, step) {
         let problem =
             "the rows have no regular step, so it is unknown what time each number covers";
-        return Err(TraceError::new(problem).or(UNIT));
+        return Err(TraceError::new(problem).with_choices(UNIT));
     }
 
-    let file_names_unit = matches!(format.columns.meaning, Meaning::Rate(_));
+    let is_unit_in_file = matches!(format.columns.meaning, Meaning::Rate(_));
     Ok(Trace {
         samples: convert(samples, format.unit, step),
         step,
         unit: format.unit,
-        is_unit_assumed: options.unit.is_none() && !file_names_unit,
+        is_unit_assumed: options.unit.is_none() && !is_unit_in_file,
         columns: format.columns.values.len(),
         zone,
     })
@@ -331,7 +333,10 @@ fn find_unit(meaning: Meaning, numbers: &[f64]) -> Result<TraceUnit, TraceError>
         _ if are_whole => Ok(TraceUnit::PerRow),
         // The title is probably the name of a server.
         Meaning::Unknown => Ok(TraceUnit::Per(Duration::from_secs(1))),
-        _ => Err(TraceError::new("the numbers can be a rate, a count or an average").or(UNIT)),
+        _ => {
+            Err(TraceError::new("the numbers can be a rate, a count or an average")
+                .with_choices(UNIT))
+        }
     }
 }
 
@@ -362,7 +367,7 @@ fn check_repeated_times(points: &[Point], zone: TraceZone) -> Result<(), TraceEr
     let problem = format!("this row has the same time as line {}", first.line);
     let error = TraceError::at(second.line.into(), problem);
     // Without a time zone, an hour repeats when the clocks are set back.
-    Err(if zone == TraceZone::Assumed { error.or(TIME_ZONE) } else { error })
+    Err(if zone == TraceZone::Assumed { error.with_choices(TIME_ZONE) } else { error })
 }
 
 /// Converts numbers to requests per second until their time.

@@ -206,7 +206,7 @@ fn date_order(cells: &[(u64, &str)]) -> Result<DateOrder, TraceError> {
     let if_day_first = day_first[0].strftime("%-d %B");
     let if_month_first = month_first[0].strftime("%-d %B");
     let problem = format!("{cell} can be {if_day_first} or {if_month_first}");
-    Err(TraceError::at(line, problem).or(DATE_ORDER))
+    Err(TraceError::at(line, problem).with_choices(DATE_ORDER))
 }
 
 fn valid_dates(cells: &[(u64, &str)], order: DateOrder) -> Vec<Date> {

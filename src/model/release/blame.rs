@@ -119,7 +119,10 @@ fn largest_share(record: &ReleaseRecord, observation: &Observation) -> Option<f6
         base.attached || (base.droplet.has_tag(RETIRED_TAG) && !record.returns_base)
     };
     let base = observation.base_member().filter(runs_it).filter(|base| has_served(base));
-    let suspects = clones.filter(runs_it).count().max(1) + usize::from(base.is_some());
+    let mut suspects = clones.filter(runs_it).count().max(1);
+    if base.is_some() {
+        suspects += 1;
+    }
 
     let others = observation
         .serving()

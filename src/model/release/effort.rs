@@ -19,6 +19,19 @@ pub(crate) struct Effort {
     pub additional: usize,
 }
 
+/// Counts the batches that the first `done` successors do not complete. Each takes one round.
+fn rounds_left(batches: &[usize], done: usize) -> usize {
+    let mut planned_so_far = 0;
+    let mut rounds = 0;
+    for batch in batches {
+        planned_so_far += batch;
+        if planned_so_far > done {
+            rounds += 1;
+        }
+    }
+    rounds
+}
+
 impl Rollout<'_> {
     /// Estimates a release that starts now. `None` if there is no room for another droplet.
     pub fn effort(&self) -> Option<Effort> {
@@ -47,41 +60,46 @@ impl Rollout<'_> {
         (fastest.0 > self.policy.max).then_some(fastest)
     }
 
-    /// Estimates the time until the end. A batch that is under way counts in full.
+    /// Estimates the time until the end. A round that is under way counts in full.
     pub fn time_left(&self) -> Duration {
-        let members = &self.observation.members;
-        let under_way = self.observation.replacements().count();
-        let room = self.room(TEMPORARY).unwrap_or(0) + under_way;
-        let replaced = members
-            .iter()
-            .filter(|member| member.role == Role::Clone && member.replaces.is_none())
-            .filter(|clone| self.has_target(clone))
-            .count();
-        let remaining = self.successors_needed();
-        if remaining == 0 && !self.is_trial() {
+        let to_come = self.successors_needed();
+        if to_come == 0 && !self.is_trial() {
             return Duration::ZERO;
         }
 
+        let under_way = self.observation.replacements().count();
+        let room = self.room(TEMPORARY).unwrap_or(0) + under_way;
         if self.is_rolling_back() {
-            return self.duration_of(self.batches(remaining, room).len());
+            return self.duration_of(self.batches(to_come, room).len());
         }
 
-        // Once the canary is accepted, its round is as good as over.
-        let done = if self.is_trial() { 0 } else { replaced.max(usize::from(self.is_judged())) };
-        let mut finished = 0;
-        let mut rounds_left = 0;
-        for batch in self.batches(replaced + remaining, room) {
-            finished += batch;
-            if finished > done {
-                rounds_left += 1;
-            }
-        }
-        self.duration_of(rounds_left)
+        // The batches grow from the canary on, so the whole release is planned again.
+        let in_place = self.successors_in_place();
+        let all_batches = self.batches(in_place + to_come, room);
+        let done = if self.is_trial() {
+            0
+        } else if self.is_judged() {
+            // The canary was accepted, so its round is as good as over.
+            in_place.max(1)
+        } else {
+            in_place
+        };
+        self.duration_of(rounds_left(&all_batches, done))
+    }
+
+    /// The number of clones of the new version whose predecessors are gone.
+    fn successors_in_place(&self) -> usize {
+        let members = self.observation.members.iter();
+        members
+            .filter(|member| member.role == Role::Clone && member.replaces.is_none())
+            .filter(|clone| self.has_target(clone))
+            .count()
     }
 
     /// The number of new droplets that have yet to take another one's place.
     pub fn successors_needed(&self) -> usize {
-        self.outdated().len() + usize::from(self.needs_lasting_clone())
+        let outdated = self.outdated().len();
+        if self.needs_lasting_clone() { outdated + 1 } else { outdated }
     }
 
     fn batches(&self, successors: usize, room: usize) -> Vec<usize> {
@@ -91,12 +109,12 @@ impl Rollout<'_> {
         }
 
         // The clone that takes the base droplet's place follows the others, in a round of its own.
-        let has_last_round = self.needs_lasting_clone() && successors > 1;
-        let mut batches = batches_within(successors - usize::from(has_last_round), room);
-        if has_last_round {
+        if self.needs_lasting_clone() && successors > 1 {
+            let mut batches = batches_within(successors - 1, room);
             batches.push(1);
+            return batches;
         }
-        batches
+        batches_within(successors, room)
     }
 
     pub fn duration_of(&self, rounds: usize) -> Duration {

@@ -38,7 +38,7 @@ pub(crate) enum ReleaseStart {
     Unneeded,
     /// Nothing: it is running.
     Running,
-    /// The release of this cluster, which is how it would be right after the start.
+    /// The release that this cluster has. It is a prediction of the cluster right after the start.
     Write(Box<Observation>),
 }
 

@@ -18,6 +18,7 @@ use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{boxed_panel, overlay_area};
 
 const LABELS: [&str; 3] = ["Minimum  ", "Maximum  ", "Until    "];
+const MAX_FIELD: usize = 1;
 
 const SIZE: (u16, u16) = (62, 10);
 const FIRST_FIELD_ROW: usize = 2;
@@ -59,7 +60,9 @@ impl LimitsDialog {
         let [min, max, _] = &mut dialog.fields;
         *min = Input::new(policy.min.min(count).to_string());
         *max = Input::new(policy.max.max(count).to_string());
-        dialog.select(usize::from(count > policy.max));
+        if count > policy.max {
+            dialog.select(MAX_FIELD);
+        }
         dialog
     }
 

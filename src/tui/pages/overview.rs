@@ -77,11 +77,10 @@ impl Areas {
         Self { charts, droplets, events, programs }
     }
 
-    /// `table` and `known_events` are the rows that both could fill. The charts get what they
-    /// leave.
-    fn new(area: Rect, table: u16, known_events: u16) -> Self {
-        if area.width >= WIDE && area.height >= TALL && table >= MIN_ROWS_BESIDE_EVENTS {
-            return Self::side_by_side(area, table);
+    /// Gives the table and the events as many of their rows as fit, and the charts the rest.
+    fn new(area: Rect, table_rows: u16, event_count: u16) -> Self {
+        if area.width >= WIDE && area.height >= TALL && table_rows >= MIN_ROWS_BESIDE_EVENTS {
+            return Self::side_by_side(area, table_rows);
         }
 
         let (min_charts, wanted_events) = match area.height {
@@ -91,13 +90,15 @@ impl Areas {
             MIN_HEIGHT_WITH_CHARTS.. => (6, 0),
             _ => (0, 0),
         };
-        let min_events = known_events.min(wanted_events);
+        let min_events = event_count.min(wanted_events);
         let room = area.height - min_charts - min_events;
-        let droplet_rows = table.min(room);
+        let droplet_rows = table_rows.min(room);
 
-        // If there are charts, the events get at most two of the rows that the table leaves.
-        let spare = room - droplet_rows;
-        let event_rows = min_events.max(if min_charts == 0 { spare } else { spare.min(2) });
+        // Spare rows let the events grow to two, or further if there are no charts to use them.
+        let has_charts = min_charts > 0;
+        let spare_rows = room - droplet_rows;
+        let offered_rows = if has_charts { spare_rows.min(2) } else { spare_rows };
+        let event_rows = min_events.max(offered_rows);
 
         let heights =
             [Constraint::Fill(1), Constraint::Length(droplet_rows), Constraint::Length(event_rows)];
@@ -105,9 +106,9 @@ impl Areas {
         Self { charts, droplets, events, programs: Rect::ZERO }
     }
 
-    fn side_by_side(area: Rect, table: u16) -> Self {
+    fn side_by_side(area: Rect, table_rows: u16) -> Self {
         let min_charts = area.height * 2 / 5;
-        let height = Constraint::Length(table.min(area.height - min_charts));
+        let height = Constraint::Length(table_rows.min(area.height - min_charts));
         let [charts, bottom] = Layout::vertical([Constraint::Fill(1), height]).areas(area);
         let [droplets, events] =
             Layout::horizontal([Constraint::Fill(3), Constraint::Fill(2)]).areas(bottom);

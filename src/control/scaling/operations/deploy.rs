@@ -338,19 +338,22 @@ impl Run {
         base: &Droplet,
     ) -> DropletResult {
         let spec = &*self.spec;
-        // The plan ignores locks, and one may be on the base droplet of another configuration.
+        // Another configuration may have locked its own base droplet, which nothing has checked yet.
         let context =
             PlanContext { observation, spec, policy: &self.policy, options: self.plan_options() };
         context.check_unlocked()?;
 
         work.enter(Phase::Mark);
         let policy = self.policy.in_force(observation);
-        let ReleaseStart::Write(after) = deployment.check(observation, spec, &policy)? else {
+        let start = deployment.check(observation, spec, &policy)?;
+        let ReleaseStart::Write(cluster_after_start) = start else {
+            // The tags already say what was asked for.
             return Ok(Done::sentence(CONTINUED.to_owned()));
         };
-        let rollout = Rollout::running(&after, spec, &policy)
+        let rollout = Rollout::running(&cluster_after_start, spec, &policy)
             .ok_or(Refusal::from(NotReleased::NotRunning))?;
 
+        // A release that runs already is written again if it gets other options or new attempts.
         let is_new = !rollout.is_continued_from(observation);
         let mut record = rollout.record.clone();
         if is_new {
@@ -361,7 +364,7 @@ impl Run {
             release_tags::approve_deletions(work, &record).await?;
         }
 
-        // Earlier versions of dropscale must stop before they see clones of another version.
+        // Earlier versions of dropscale stop at this tag, so it precedes the release itself.
         work.tag(&running_tag(&rollout), base.id).await?;
         let number =
             release_tags::write_release(work, rollout.release, &record, observation).await?;

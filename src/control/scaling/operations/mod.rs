@@ -238,7 +238,7 @@ impl Run {
                 self.reboot(method, HealthResults::Proof).boxed().await
             }
             Change::Deploy(ref deployment) => self.deploy(deployment).await,
-            Change::Replace => self.replace().await,
+            Change::Replace => self.make_release_step().await,
             Change::Roll(ref task) => self.roll(task).await,
             Change::Limit(limits) => self.limit(limits).await,
             Change::Pause(pause) => self.pause(pause).await,

@@ -113,8 +113,8 @@ fn require_room(rollout: &Rollout<'_>) -> Result<(), Refusal> {
 }
 
 impl Run {
-    /// Makes the next step.
-    pub async fn replace(&self) -> Result<Vec<DropletResult>, OperationError> {
+    /// Makes the step of the release that is due.
+    pub async fn make_release_step(&self) -> Result<Vec<DropletResult>, OperationError> {
         let (observation, planned) = self.lock_cluster().await?;
         let observation = &*observation;
         let spec = &*self.spec;
@@ -122,42 +122,46 @@ impl Run {
         let action =
             next_action(&PlanContext { observation, spec, policy, options: self.plan_options() })?;
         let base = observation.require_base(spec).map_err(Refusal::from)?;
+        let rollout = Rollout::running(observation, spec, policy);
+        let require_running = || rollout.as_ref().ok_or(Refusal::from(NotReleased::NotRunning));
 
-        let results = match (action, Rollout::running(observation, spec, policy)) {
+        // These two steps repair and clear the tags, so they also work without a whole release.
+        if !matches!(action, StepAction::Restore | StepAction::Finish) {
+            require_running()?;
+        }
+
+        let results = match action {
             // `lock_cluster` has restored the tags already.
-            (StepAction::Restore, _) => {
+            StepAction::Restore => {
                 let text = format!("{} has the tags of the release again", base.droplet.name);
                 vec![Ok(Done::sentence(text))]
             }
-            (StepAction::Finish, rollout) => {
+            StepAction::Finish => {
                 vec![self.finish(rollout.as_ref(), base.droplet.id, observation).await]
             }
-
-            // All other steps need a running release.
-            (StepAction::Recover, _) | (_, None) => {
-                return Err(Refusal::from(NotReleased::NotRunning).into());
+            // `next_action` has refused this: an operation of its own finishes what was left.
+            StepAction::Recover => return Err(Refusal::from(NotReleased::NotRunning).into()),
+            StepAction::Add { replaced, leaving, .. } => {
+                self.add_successors(&replaced, &leaving, require_running()?).await?
             }
-            (StepAction::Add { replaced, leaving, .. }, Some(rollout)) => {
-                self.add_successors(&replaced, &leaving, &rollout).await?
-            }
-            (StepAction::Judge(verdict), Some(rollout)) => {
+            StepAction::Judge(verdict) => {
                 self.start().enter(Phase::Mark);
-                vec![self.store_verdict(verdict, &rollout).await]
+                vec![self.store_verdict(verdict, require_running()?).await]
             }
-            (StepAction::Remove(_), _) => {
+            StepAction::Remove(_) => {
                 let results = self.remove_planned(&planned, observation).await;
                 if results.iter().all(Result::is_ok) {
                     self.set_release_result(StepResult::MadeProgress);
                 }
                 results
             }
-            (StepAction::Discard(_), _) => {
+            StepAction::Discard(_) => {
                 self.set_release_result(StepResult::LostDroplet(FailureClass::Health));
                 self.remove_planned(&planned, observation).await
             }
-            (StepAction::Keep(ids), _) => vec![self.keep_successors(&ids, observation).await],
-            (StepAction::RetireBase, _) => vec![self.retire_base(base, observation).await],
-            (StepAction::ReturnBase, _) => {
+            StepAction::Keep(ids) => vec![self.keep_successors(&ids, observation).await],
+            StepAction::RetireBase => vec![self.retire_base(base, observation).await],
+            StepAction::ReturnBase => {
                 vec![outside::put_back(&self.start(), observation, base, HealthResults::Any).await]
             }
         };
