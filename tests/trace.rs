@@ -308,7 +308,6 @@ fn only_series_of_one_kind_are_added_up() {
         ("Sessions,Bounce rate (mean)", &["3600,41"], r#""Sessions" and "Bounce rate (mean)""#),
         ("users,sessions", &["900,3600"], r#""users" and "sessions""#),
         ("hits,views", &["3600,900"], r#""hits" and "views""#),
-        ("requests,total", &["3600,3600"], r#""requests" and "total""#),
         ("web,humidity", &["3600,41.5"], r#""web" and "humidity""#),
         ("metric,value", &["sessions,3600", "bounce_rate,0.4"], r#""bounce_rate" and "sessions""#),
         ("metric,value", &["requests,3600", "cpu,40"], r#""cpu" and "requests""#),
@@ -316,6 +315,7 @@ fn only_series_of_one_kind_are_added_up() {
         let refusal = refusal(&hours(titles, cells));
         assert!(refusal.contains(&format!("{names} measure different things")), "{refusal}");
     }
+    assert!(refusal(&hours("requests,total", &["3600,3600"])).contains("in different units"));
     assert!(refusal(&hours("bounce_rate", &["0.41"])).starts_with("no column counts requests"));
 
     for (titles, cells) in [

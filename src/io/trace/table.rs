@@ -237,8 +237,11 @@ impl<'a> TraceTable<'a> {
         if numbers.len() < 2 {
             return None;
         }
-        let titled = numbers.iter().copied().find(|column| !self.title(*column).is_empty());
-        Some(titled.unwrap_or(numbers[0]))
+
+        // A column without a title only numbers the rows. That is the time if nothing else is.
+        let titled: Vec<usize> =
+            numbers.iter().copied().filter(|column| !self.title(*column).is_empty()).collect();
+        if titled.len() >= 2 { Some(titled[0]) } else { Some(numbers[0]) }
     }
 
     fn columns_of(&self, is_kind: fn(&str) -> bool) -> Vec<usize> {
