@@ -233,34 +233,40 @@ fn absolute_format(numbers: &[f64]) -> Option<TimeFormat> {
     (are_spreadsheet_days && (has_fractions || counts_days)).then_some(TimeFormat::Serial)
 }
 
-/// Returns the format of small numbers, or of none. They count the unit in their title, or seconds.
+/// Returns the format of a file without dates. Its time column has small `numbers`, or is missing.
+/// `rate_period` is the time in the unit of the requests, such as a minute for "rpm".
 fn relative_format(
     numbers: &[f64],
     title: &str,
-    period: Option<Duration>,
+    rate_period: Option<Duration>,
 ) -> Result<TimeFormat, TraceError> {
-    let to_ms = |step: Duration| step.as_secs_f64() * 1e3;
+    let to_ms = |duration: Duration| duration.as_secs_f64() * 1e3;
+    let unknown_step = || {
+        TraceError::new(
+            "the time between two rows is unknown. Add a column with dates, or one with a title \
+             such as \"minute\" that counts them",
+        )
+    };
     if let Some(unit) = time_in(title) {
         return Ok(TimeFormat::Steps(to_ms(unit)));
     }
 
-    let differences = numbers.windows(2).map(|pair| (pair[1] - pair[0]).abs());
-    let step = quantile(differences.filter(|difference| *difference > 0.0), 50);
-    let may_be_seconds = step.is_none_or(|step| step >= LEAST_SECONDS);
-    if !numbers.is_empty() && may_be_seconds && may_be_time(title) {
-        return Ok(TimeFormat::Steps(1e3));
+    // Requests per minute or hour have a row for each, but those per second can have any step.
+    let row_ms = rate_period.map(to_ms).filter(|period_ms| *period_ms >= MINUTE_MS);
+    if numbers.is_empty() {
+        return row_ms.map(TimeFormat::Rows).ok_or_else(unknown_step);
     }
 
-    // Requests per minute or hour have a row for each, but those per second can have any step.
-    let period = period.filter(|period| to_ms(*period) >= MINUTE_MS);
-    match period {
-        Some(period) if numbers.is_empty() => Ok(TimeFormat::Rows(to_ms(period))),
-        Some(period) if step == Some(1.0) => Ok(TimeFormat::Steps(to_ms(period))),
-        _ => Err(TraceError::new(
-            "the time between two rows is unknown. Add a column with dates, or one with a title \
-             such as \"minute\" that counts them",
-        )),
+    let gaps = numbers.windows(2).map(|pair| (pair[1] - pair[0]).abs());
+    let median_gap = quantile(gaps.filter(|gap| *gap > 0.0), 50);
+    let may_be_seconds = median_gap.is_none_or(|gap| gap >= LEAST_SECONDS);
+    if may_be_seconds && may_be_time(title) {
+        return Ok(TimeFormat::Steps(1e3));
     }
+    if median_gap == Some(1.0) {
+        return row_ms.map(TimeFormat::Steps).ok_or_else(unknown_step);
+    }
+    Err(unknown_step())
 }
 
 #[expect(

@@ -243,39 +243,50 @@ impl Need {
     fn explain_count(&self, decision: &Decision) -> String {
         let measured = self.measured(decision);
         let target = self.metric.format(self.target);
-        let needed = plural(self.droplets, "droplet");
-        let plain = |ending: &str| first_fitting([format!("{measured}{ending}")]);
+        let without_target = |ending: &str| first_fitting([format!("{measured}{ending}")]);
         let with_target = |ending: &str| {
             first_fitting([
                 format!("{measured}, target {target}{ending}"),
                 format!("{measured}{ending}"),
             ])
         };
+        let needed_now = self.droplets;
+        let needed_recently = self.recent;
+        let needed_by_sample = self.plain_count();
 
-        if self.droplets == NO_SAY {
-            return plain(", but most droplets sent no data");
+        if needed_now == NO_SAY {
+            return without_target(", but most droplets sent no data");
         }
-        let keeps_more = self.recent > self.droplets;
-        if keeps_more && let Some(forecast) = self.forecast {
-            return match forecast.later {
-                Some(later) => plain(&format!(", but {later} droplets may be needed soon")),
-                None => plain(", but it is too early to scale down"),
-            };
+
+        let is_kept_higher = needed_recently > needed_now;
+        let is_rise_unconfirmed = needed_by_sample > decision.current;
+        let needed = plural(needed_now, "droplet");
+        if let Some(forecast) = self.forecast {
+            if is_kept_higher {
+                return match forecast.later {
+                    Some(later) => {
+                        without_target(&format!(", but {later} droplets may be needed soon"))
+                    }
+                    None => without_target(", but it is too early to scale down"),
+                };
+            }
+            if !is_rise_unconfirmed {
+                return without_target(&format!(", and the forecast needs {needed}"));
+            }
         }
-        if self.plain_count() > decision.current {
+
+        if is_rise_unconfirmed {
             return with_target(": waiting for more samples");
         }
-        if self.forecast.is_some() {
-            return plain(&format!(", and the forecast needs {needed}"));
-        }
-        if keeps_more {
+        if is_kept_higher {
             let ago = format_duration(elapsed(self.recent_at, decision.at));
-            return plain(&format!(", but {} droplets were needed {ago} ago", self.recent));
+            let ending = format!(", but {needed_recently} droplets were needed {ago} ago");
+            return without_target(&ending);
         }
-        if self.droplets > self.plain_count() {
-            return plain(&format!(" needs {needed} with room for peaks"));
+        if needed_now > needed_by_sample {
+            return without_target(&format!(" needs {needed} with room for peaks"));
         }
-        with_target(&format!(", needs {}", plural(self.plain_count(), "droplet")))
+        with_target(&format!(", needs {}", plural(needed_by_sample, "droplet")))
     }
 
     /// Explains why a metric from which no count can be calculated changes nothing.

@@ -127,7 +127,8 @@ fn going_back_first_offers_to_retire_the_base_droplet() {
     screen.expect("The base droplet runs the bad version");
     screen.press(KeyCode::Enter);
     screen.expect("takes the place");
-    screen.expect("not delete it: its tags hold the state");
+    screen.expect("Do not delete it: its");
+    screen.expect("tags hold the state of the cluster");
 }
 
 #[test]

@@ -218,15 +218,17 @@ fn explain(end: &HookEnd, preparation: &Preparation) -> Option<String> {
     let Err(error) = &end.result else { return None };
     let is_remote = preparation.command.is_remote();
 
+    // Some errors quote what the program has written to stderr. Those get fixed words instead.
+    let has_output = !end.stderr.is_empty();
     let why = match error {
         HookError::TimedOut => {
             format!("it did not end within {}", format_duration(preparation.timeout))
         }
         HookError::Failed { code: Some(code), .. } => format!("exit code {code}"),
-        HookError::CannotRun(_) if !end.stderr.is_empty() => {
+        HookError::CannotRun(_) if has_output => {
             "a command was not found, or cannot be run".to_owned()
         }
-        HookError::Failed { .. } if !is_remote && !end.stderr.is_empty() => {
+        HookError::Failed { .. } if has_output && !is_remote => {
             "it did not run to its end".to_owned()
         }
         error => error.to_string(),

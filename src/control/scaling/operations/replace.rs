@@ -142,7 +142,7 @@ impl Run {
             // `next_action` has refused this: an operation of its own finishes what was left.
             StepAction::Recover => return Err(Refusal::from(NotReleased::NotRunning).into()),
             StepAction::Add { replaced, leaving, .. } => {
-                self.add_successors(&replaced, &leaving, require_running()?).await?
+                self.add_and_remove(&replaced, &leaving, require_running()?).await?
             }
             StepAction::Judge(verdict) => {
                 self.start().enter(Phase::Mark);
@@ -214,8 +214,23 @@ impl Run {
         Ok(Done::sentence(format!("Release finished: {end}")).and(snapshot_report))
     }
 
+    /// Starts the work on both groups at once, and returns it for each.
+    fn work_on_new_and_old(
+        &self,
+        new_names: Vec<String>,
+        old_clones: &[PlannedDroplet],
+    ) -> (Vec<DropletWork<'_>>, Vec<DropletWork<'_>>) {
+        let new_count = new_names.len();
+        let new = new_names.into_iter().map(|name| (None, name));
+        let old = old_clones.iter().map(|clone| (Some(clone.droplet), clone.name.clone()));
+
+        let mut work = self.work_on(new.chain(old));
+        let old_work = work.split_off(new_count);
+        (work, old_work)
+    }
+
     /// Adds successors while other clones leave. Without room, those leave first.
-    async fn add_successors(
+    async fn add_and_remove(
         &self,
         replaced: &[DropletId],
         leaving: &[DropletId],
@@ -228,10 +243,8 @@ impl Run {
         let additions = || successors(replaced, rollout, |index| self.operation_tag(index));
         let old_clones = planned_droplets(leaving, observation);
 
-        let new_names = additions()?.into_iter().map(|addition| (None, addition.droplet.name));
-        let old_names = old_clones.iter().map(|clone| (Some(clone.droplet), clone.name.clone()));
-        let mut addition_work = self.work_on(new_names.chain(old_names));
-        let removal_work = addition_work.split_off(replaced.len());
+        let new_names = additions()?.into_iter().map(|addition| addition.droplet.name).collect();
+        let (addition_work, removal_work) = self.work_on_new_and_old(new_names, &old_clones);
         let removal = Self::remove_together(removal_work, &old_clones, observation);
 
         if require_room(rollout).is_ok() {

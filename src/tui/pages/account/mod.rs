@@ -105,6 +105,11 @@ impl AccountPage {
         rows.iter().find(|row| Some(row.id()) == self.selection.id()).copied()
     }
 
+    /// Puts the row first in `shown`. Another key may ask for it before the next frame is drawn.
+    fn remember_selected(&mut self, row: AccountRow) {
+        self.shown.insert(0, row.shown());
+    }
+
     fn fold(&mut self, row: AccountRow, is_folded: bool, context: &Context) {
         if context.filter.is_empty() && self.is_folded(row.group, context) != is_folded {
             if !self.toggled.remove(&row.group.id) {
@@ -197,15 +202,14 @@ impl View for AccountPage {
         let rows = self.rows(&DropletTable::of_account(context), context);
         let is_moved = self.selection.handle_key(action, &ids(&rows));
         let selected = self.selected(&rows);
-        // The first of `shown` counts as selected. Another key may need it before the next frame.
         if let Some(row) = selected {
-            self.shown.insert(0, row.shown());
+            self.remember_selected(row);
         }
         if is_moved {
             return Some(Vec::new());
         }
 
-        Some(match (action, selected) {
+        let effects = match (action, selected) {
             (KeyAction::Filter, _) => vec![Effect::overlay(Filter::new(context))],
             (KeyAction::Sort, _) => vec![Effect::overlay(choose_sorting(context))],
             (KeyAction::Page(PageName::Clusters), _) => return None,
@@ -229,8 +233,10 @@ impl View for AccountPage {
                 | KeyAction::LogDroplet,
                 None,
             ) => Vec::new(),
+            // The other keys do what they do on every page.
             _ => return None,
-        })
+        };
+        Some(effects)
     }
 
     fn click(&mut self, target: Target, _context: &Context) -> Vec<Effect> {

@@ -67,20 +67,28 @@ pub fn first_steps(theme: &Theme, done: usize, next: Progress) -> Vec<Span<'stat
 
 impl Comparison<'_> {
     pub fn title(&self) -> Span<'static> {
+        let (text, style) = self.title_with_style();
+        Span::styled(text, style).bold()
+    }
+
+    fn title_with_style(&self) -> (String, Style) {
         let theme = self.context.theme();
         let old = &self.old.name;
         let new = &self.new.name;
         let in_use = self.observation.version_name(&self.release.in_use);
-        let (text, style) = match self.release.state {
-            _ if self.record.kind == ReleaseKind::Repair => {
-                (format!("{in_use} is in use"), theme.ok)
-            }
-            ReleaseState::Rejected if self.is_renewal() => {
-                ("The renewal has stopped".to_owned(), theme.error)
-            }
-            _ if self.is_running() && self.is_renewal() => {
-                (format!("Renewing the clones of {in_use}"), theme.capacity)
-            }
+
+        // A repair and a renewal keep the version, so they have no old and new one to name.
+        if self.record.kind == ReleaseKind::Repair {
+            return (format!("{in_use} is in use"), theme.ok);
+        }
+        if self.is_renewal() && self.release.state == ReleaseState::Rejected {
+            return ("The renewal has stopped".to_owned(), theme.error);
+        }
+        if self.is_renewal() && self.is_running() {
+            return (format!("Renewing the clones of {in_use}"), theme.capacity);
+        }
+
+        match self.release.state {
             ReleaseState::Trial => (format!("Trying {new}"), theme.capacity),
             ReleaseState::Accepted if self.is_running() => {
                 (format!("Replacing {old} by {new}"), theme.capacity)
@@ -93,8 +101,7 @@ impl Comparison<'_> {
                 (format!("Rolling back to {old}"), theme.warning)
             }
             ReleaseState::Rejected => (format!("{new} was rolled back"), theme.warning),
-        };
-        Span::styled(text, style).bold()
+        }
     }
 
     /// Says why the version was rejected, and what happens now or what serves.
