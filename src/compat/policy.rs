@@ -44,8 +44,10 @@ pub fn next_release_step(observation: &Observation, spec: &ClusterSpec) -> Optio
     let Some(rollout) = Rollout::running(observation, spec, &unlimited) else {
         return Some(ReleaseStep::Finish);
     };
+    if observation.replacements().any(Member::is_unfinished) {
+        return Some(ReleaseStep::Wait);
+    }
     Some(match rollout.step() {
-        _ if observation.replacements().any(Member::is_unfinished) => ReleaseStep::Wait,
         NextStep::Do(StepAction::Add { version, replaced, .. }) => {
             ReleaseStep::Add { version, replaced }
         }

@@ -45,8 +45,10 @@ impl<T: Into<String>> From<T> for CommandError {
 
 pub fn open_ssh(droplet: Option<&Droplet>, is_demo: bool) -> Effect {
     let explain = |text: &str| Effect::Toast(Level::Info, text.to_owned());
+    if is_demo {
+        return explain("The demo's droplets have no SSH server");
+    }
     match droplet {
-        _ if is_demo => explain("The demo's droplets have no SSH server"),
         None => explain("Select a droplet first"),
         Some(droplet) => Task::Ssh(Box::new(droplet.clone())).into(),
     }

@@ -53,8 +53,10 @@ fn parse_words(text: &str) -> Result<Style, String> {
 }
 
 fn parse_color(word: &str) -> Result<Color, String> {
+    if word == "default" {
+        return Ok(Color::Reset);
+    }
     match Color::from_str(word) {
-        _ if word == "default" => Ok(Color::Reset),
         // Not every terminal has more than the palette.
         Ok(Color::Rgb(red, green, blue)) => Ok(Color::Indexed(nearest_index([red, green, blue]))),
         color => {

@@ -326,14 +326,17 @@ impl MetricLimits {
             Busy::Low => self.down.or(self.limit()),
         };
         let is_percent = self.metric.unit() == crate::model::cluster::Unit::Percent;
-        let top = match limit {
-            _ if self.metric == Metric::Errors => {
-                (highest * ABOVE_PEAK).max(limit.unwrap_or(1.0) * ABOVE_LIMIT)
+        let top = if self.metric == Metric::Errors {
+            (highest * ABOVE_PEAK).max(limit.unwrap_or(1.0) * ABOVE_LIMIT)
+        } else {
+            match limit {
+                // A single peak must not flatten the rest.
+                Some(limit) => {
+                    (highest * JUST_ABOVE_PEAK).clamp(limit * ABOVE_LIMIT, limit * MAX_TOP)
+                }
+                None if is_percent => 100.0,
+                None => highest * ABOVE_PEAK,
             }
-            // A single peak must not flatten the rest.
-            Some(limit) => (highest * JUST_ABOVE_PEAK).clamp(limit * ABOVE_LIMIT, limit * MAX_TOP),
-            None if is_percent => 100.0,
-            None => highest * ABOVE_PEAK,
         };
 
         let most = if is_percent { 100.0 } else { f64::INFINITY };

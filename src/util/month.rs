@@ -59,17 +59,19 @@ impl FromStr for WantedMonth {
         let words: Vec<&str> =
             text.split([' ', '-', '/', '.', ',']).filter(|word| !word.is_empty()).collect();
 
-        let wanted = match words[..] {
-            _ if text.starts_with('-') => None,
-            ["this" | "current"] | ["this" | "current", "month"] => Some(Self::Current),
-            ["last" | "previous"] | ["last" | "previous", "month"] => Some(Self::Previous),
-            [name] => parse_month(name).map(Self::Named),
-            // The JSON output writes a month as its first day.
-            [year, name, "01"] => parse_year_and_month(year, name),
-            [first, second] => {
-                parse_year_and_month(first, second).or_else(|| parse_year_and_month(second, first))
+        let wanted = if text.starts_with('-') {
+            None
+        } else {
+            match words[..] {
+                ["this" | "current"] | ["this" | "current", "month"] => Some(Self::Current),
+                ["last" | "previous"] | ["last" | "previous", "month"] => Some(Self::Previous),
+                [name] => parse_month(name).map(Self::Named),
+                // The JSON output writes a month as its first day.
+                [year, name, "01"] => parse_year_and_month(year, name),
+                [first, second] => parse_year_and_month(first, second)
+                    .or_else(|| parse_year_and_month(second, first)),
+                _ => None,
             }
-            _ => None,
         };
         wanted.ok_or("expected a month such as 2026-11, November or last")
     }

@@ -155,15 +155,18 @@ impl RecordedRelease {
     pub(super) fn of(observation: &Observation) -> Option<Self> {
         let record = observation.release_record()?;
         let release = observation.release.as_ref()?;
-        let result = match (record.kind, release.state) {
-            // A failure counts as a rejection. Without one, a person has rolled the release back.
-            _ if record.has_failed() => ReleaseResult::Rejected,
-            (ReleaseKind::Repair, _) => return None,
-            (ReleaseKind::Cancel | ReleaseKind::Undo, _) | (_, ReleaseState::Rejected) => {
-                ReleaseResult::RolledBack
+        // A failure counts as a rejection. Without one, a person has rolled the release back.
+        let result = if record.has_failed() {
+            ReleaseResult::Rejected
+        } else {
+            match (record.kind, release.state) {
+                (ReleaseKind::Repair, _) => return None,
+                (ReleaseKind::Cancel | ReleaseKind::Undo, _) | (_, ReleaseState::Rejected) => {
+                    ReleaseResult::RolledBack
+                }
+                (ReleaseKind::Release, ReleaseState::Trial) => ReleaseResult::OnTrial,
+                (ReleaseKind::Release, ReleaseState::Accepted) => ReleaseResult::Accepted,
             }
-            (ReleaseKind::Release, ReleaseState::Trial) => ReleaseResult::OnTrial,
-            (ReleaseKind::Release, ReleaseState::Accepted) => ReleaseResult::Accepted,
         };
 
         let now = observation.at.as_second();

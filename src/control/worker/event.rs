@@ -179,8 +179,11 @@ impl EventKind {
 
     fn log(&self, cluster: &str) {
         let text = self.text();
+        if self.is_detail() {
+            tracing::debug!(cluster, "{text}");
+            return;
+        }
         match self.level() {
-            _ if self.is_detail() => tracing::debug!(cluster, "{text}"),
             Level::Info | Level::Done => tracing::info!(cluster, "{text}"),
             Level::Warning => tracing::warn!(cluster, "{text}"),
             Level::Error => tracing::error!(cluster, "{text}"),

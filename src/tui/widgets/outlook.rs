@@ -127,8 +127,10 @@ fn when(at: Timestamp, context: &Context) -> String {
 
 fn describe_need(decision: &Decision) -> String {
     let change = decision.desired.abs_diff(decision.current);
+    if decision.target().is_some() {
+        return "Needs a replacement".to_owned();
+    }
     match (decision.wanted, change) {
-        _ if decision.target().is_some() => "Needs a replacement".to_owned(),
         // At a limit, the decision does not tell how many are missing.
         (ScalingAction::Up, 0) => "Needs more droplets".to_owned(),
         (ScalingAction::Up, 1) => "Needs another droplet".to_owned(),

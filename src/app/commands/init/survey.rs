@@ -8,7 +8,8 @@ use crate::app::program::console::{Ink, safe};
 use crate::app::program::exit::Failure;
 use crate::control::doctor::{Balancer, CloneIdentity, Survey, Unchecked, check_access};
 use crate::control::setup::{Proposal, Wanted};
-use crate::model::cluster::{HealthCheck, Membership, ownership_tag};
+use crate::io::cloud::NewLoadBalancer;
+use crate::model::cluster::{HealthCheck, LoadBalancer, Membership, ownership_tag};
 use crate::model::survey::{Endpoint, Finding, Forwarding, REMEDIES_PAGE, Report, Topic};
 
 impl Init<'_> {
@@ -125,15 +126,20 @@ fn balancer(proposal: &Proposal, has_https: bool) -> Balancer<'_> {
     }
 }
 
-fn clone_identity(proposal: &Proposal) -> CloneIdentity {
-    let balancer_tag = match &proposal.load_balancer {
-        _ if !proposal.needs_load_balancer => None,
+/// Returns the tag by which the load balancer selects its droplets.
+fn selected_tag(balancer: &Wanted<LoadBalancer, NewLoadBalancer>) -> Option<String> {
+    match balancer {
         Wanted::Missing(new) => Some(new.tag.clone()),
         Wanted::Found(balancer) => match &balancer.membership {
             Membership::ByTag(tag) => Some(tag.clone()),
             Membership::ById => None,
         },
-    };
+    }
+}
+
+fn clone_identity(proposal: &Proposal) -> CloneIdentity {
+    let balancer_tag =
+        if proposal.needs_load_balancer { selected_tag(&proposal.load_balancer) } else { None };
     CloneIdentity {
         cluster_tag: proposal.tag.clone(),
         tags: vec![proposal.tag.clone()],

@@ -274,8 +274,10 @@ fn group_problems<'a>(episodes: &'a [Episode], evidence: &Evidence) -> Vec<Group
 
 /// Returns for how long after its end an episode is mentioned with an incident.
 fn relevance_steps(episode: &Episode) -> i64 {
+    if episode.is_problem(0) {
+        return 0;
+    }
     match episode.kind {
-        _ if episode.is_problem(0) => 0,
         EpisodeKind::Release(_) => RELEASE_STEPS,
         EpisodeKind::Symptom(_) if episode.start == episode.end => ANOMALY_STEPS,
         _ => 0,

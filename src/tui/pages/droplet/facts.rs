@@ -71,14 +71,17 @@ fn machine(context: &Context, member: &Member) -> [Line<'static>; 3] {
     let theme = context.theme();
     let droplet = &member.droplet;
     let size = &member.droplet.size;
-    let role = match member.role {
-        _ if context.cluster.group.is_some() => "only watched",
-        Role::Base => "base droplet, never removed",
-        Role::Clone if droplet.is_protected(&context.cluster.spec) => {
-            "protected clone, never removed"
+    let role = if context.cluster.group.is_some() {
+        "only watched"
+    } else {
+        match member.role {
+            Role::Base => "base droplet, never removed",
+            Role::Clone if droplet.is_protected(&context.cluster.spec) => {
+                "protected clone, never removed"
+            }
+            Role::Clone => "clone",
+            Role::Guest => "unmanaged, never changed by dropscale",
         }
-        Role::Clone => "clone",
-        Role::Guest => "unmanaged, never changed by dropscale",
     };
     let price =
         size.price.map_or(UNKNOWN.to_owned(), |price| format!("{}/mo", dollars(price.monthly)));

@@ -102,8 +102,10 @@ fn line(theme: &Theme, level: Level, text: String) -> Line<'static> {
 }
 
 fn level(notice: &LogNotice) -> Level {
+    if notice.is_failure() {
+        return Level::Error;
+    }
     match notice {
-        _ if notice.is_failure() => Level::Error,
         LogNotice::Removed | LogNotice::Truncated(_) => Level::Info,
         _ => Level::Warning,
     }
