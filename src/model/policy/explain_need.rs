@@ -136,18 +136,11 @@ impl Need {
 
         let measured = self.measured(decision);
         let fits_now = self.plain_count() <= decision.current;
-        if fits_now {
-            let Some(forecast) = self.forecast else {
-                return first_fitting([format!("{measured} needs room for peaks")]);
-            };
-            if forecast.is_usual
-                && let Some(growth) = forecast.explain_growth()
-            {
-                return first_fitting([format!("{growth}, {measured}"), growth]);
-            }
+        if fits_now && let Some(text) = self.explain_headroom(&measured) {
+            return text;
         }
 
-        // During a release, droplets share the load that are about to be removed.
+        // During a release, droplets that are about to be removed still share the load.
         if decision.serving > decision.current && self.looks_low(decision) {
             let lack = format!("the load needs {} without those that leave", self.droplets);
             return first_fitting([format!("{lack}, {measured}"), lack]);
@@ -237,6 +230,18 @@ impl Need {
             None => "with room for peaks",
         };
         Some(remark.to_owned())
+    }
+
+    /// Explains a scale-up for load that has not come yet, if peaks or the forecast ask for it.
+    fn explain_headroom(&self, measured: &str) -> Option<String> {
+        match self.forecast {
+            None => Some(first_fitting([format!("{measured} needs room for peaks")])),
+            Some(forecast) if forecast.is_usual => {
+                let growth = forecast.explain_growth()?;
+                Some(first_fitting([format!("{growth}, {measured}"), growth]))
+            }
+            Some(_) => None,
+        }
     }
 
     /// Explains why the count stays.

@@ -9,6 +9,19 @@ use super::{stepwise, target};
 use crate::model::cluster::{ClusterSpec, Observation};
 
 impl Decision {
+    /// Returns the time of the last sample that needed all droplets. `None` if no rule has seen
+    /// one, or if a rule still needs them.
+    fn last_busy_sample(&self, observation: &Observation, policy: &Policy) -> Option<Timestamp> {
+        let mut last = None;
+        for need in self.rules.iter().filter_map(|rule| rule.need) {
+            let has_needed_all = need.recent != NO_SAY && need.recent >= self.current;
+            if has_needed_all {
+                last = last.max(Some(self.last_busy_sample_of(&need, observation, policy)?));
+            }
+        }
+        last
+    }
+
     /// Returns the time from which a droplet can be removed, if only time is missing for that. The
     /// sample that allows it arrives a little later, so the time can be in the past.
     pub(crate) fn removal_if_quiet(
@@ -24,16 +37,9 @@ impl Decision {
             return None;
         }
 
-        let needs = self.rules.iter().filter_map(|rule| rule.need);
-        let mut last_busy = None;
-        for need in needs.filter(|need| need.recent != NO_SAY && need.recent >= self.current) {
-            let busy_at = self.quiet_since(&need, observation, policy)?;
-            last_busy = last_busy.max(Some(busy_at));
-        }
-
-        // That sample has to leave the period that decisions are based on.
+        // The last busy sample has to leave the period that decisions are based on.
         let period = policy.stabilization_down + policy.metrics_step;
-        let mut at = last_busy?.checked_add(period).ok()?;
+        let mut at = self.last_busy_sample(observation, policy)?.checked_add(period).ok()?;
         for refusal in refusals_down(&self.rules, &self.reason, observation, spec, policy) {
             match refusal {
                 Refusal::Cooldown { remaining } | Refusal::BackingOff { remaining, .. } => {
@@ -46,7 +52,7 @@ impl Decision {
     }
 
     /// Returns the last sample that needed all droplets, or `None` if they are still needed.
-    fn quiet_since(
+    fn last_busy_sample_of(
         &self,
         need: &Need,
         observation: &Observation,

@@ -90,25 +90,28 @@ pub(crate) fn next_step(
     own_lock: Option<&Nonce>,
 ) -> NextStep {
     let must_restore = !observation.lost.restorable.is_empty();
-    if observation.releasing.is_none() && !must_restore {
+    let has_work = must_restore || observation.releasing.is_some();
+    if !has_work {
         return NextStep::Ended;
     }
     if let Err(problem) = require_changeable(observation, spec) {
         return NextStep::Blocked(Refusal::from(problem).into());
     }
-    if !must_restore && let Some(remaining) = observation.pause() {
-        return NextStep::Wait(Waiting::Pause(remaining));
-    }
 
+    // Lost tags are restored first, even during a pause.
     let other_lock = observation.live_locks().filter(|lock| Some(&lock.nonce) != own_lock).last();
     let step = if must_restore {
         NextStep::Do(StepAction::Restore)
+    } else if let Some(remaining) = observation.pause() {
+        NextStep::Wait(Waiting::Pause(remaining))
     } else if let Some(rollout) = Rollout::running(observation, spec, policy) {
-        rollout.unfinished_step(other_lock.is_some()).unwrap_or_else(|| rollout.step())
+        let is_locked = other_lock.is_some();
+        rollout.unfinished_step(is_locked).unwrap_or_else(|| rollout.step())
     } else {
         NextStep::Do(StepAction::Finish)
     };
 
+    // No step is made while another operation holds the lock.
     if matches!(step, NextStep::Do(_))
         && let Some(lock) = other_lock
     {

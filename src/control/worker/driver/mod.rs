@@ -295,6 +295,19 @@ impl<'a> Driver<'a> {
         lacks_newest && newest.first_read_at.elapsed() < self.controller.spec.timing.longest_lag()
     }
 
+    /// Keeps what later steps have to know about an operation that has ended.
+    fn remember(&mut self, end: OperationEnd, observation: &Observation) {
+        let OperationEnd { state, denial, has_judged, .. } = end;
+        self.denial = denial;
+        if has_judged && let Some(record) = observation.release_record() {
+            // The outcome of the operation reports the verdict, so the next read must not.
+            let has_failed = !state.outcome.as_ref().is_some_and(Outcome::is_done);
+            self.known_verdict = Some(KnownVerdict { release: record.id, has_failed });
+        }
+        self.own_lock = Some(state.nonce.clone());
+        self.attempts.operations.push(state);
+    }
+
     /// Runs an operation. Returns true if that ends the goal.
     async fn run(
         &mut self,
@@ -307,23 +320,17 @@ impl<'a> Driver<'a> {
         }
         unless_stopped(&self.stop.clone(), Box::pin(self.prepare(goal, due, observation))).await?;
 
-        let OperationEnd { state, denial, has_judged, .. } = self.run_unless_abandoned(due).await?;
-        self.denial = denial;
-        if has_judged && let Some(record) = observation.release_record() {
-            // The outcome announces it.
-            let has_failed = !state.outcome.as_ref().is_some_and(Outcome::is_done);
-            self.known_verdict = Some(KnownVerdict { release: record.id, has_failed });
-        }
-        let ends_goal = goal.is_ended_by(&due.operation, &state);
-        let outcome = state.outcome.clone();
-        self.own_lock = Some(state.nonce.clone());
-        self.attempts.operations.push(state);
+        let end = self.run_unless_abandoned(due).await?;
+        let ends_goal = goal.is_ended_by(&due.operation, &end.state);
+        let outcome = end.state.outcome.clone();
+        self.remember(end, observation);
 
         if self.stop.is_cancelled() {
             return Err(DriverError::Interrupted);
         }
         let outcome = outcome.ok_or(DriverError::Interrupted)?;
 
+        // Nothing follows the step that finishes a release, or a failure that ends the goal.
         let is_last_step = match outcome {
             Outcome::Done(_) => due.step == Some(StepAction::Finish),
             Outcome::Refused(_) | Outcome::Failed(_) => ends_goal,

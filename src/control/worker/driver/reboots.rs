@@ -68,6 +68,7 @@ impl Driver<'_> {
                 series.waiting.pop_front();
                 continue;
             };
+            // A recovery only arrives here if it has failed. It ends the series, but is no reboot.
             if !state.kind.id().is_recovery() {
                 series.operations.push(state.clone());
             }
