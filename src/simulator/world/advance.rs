@@ -140,7 +140,9 @@ impl World {
             let healthy = balancer.members.iter().filter(|(_, member)| member.healthy);
             return healthy.map(|(id, _)| *id).collect();
         }
-        let ready = self.droplets().filter(|droplet| droplet.is_ready(self.now_ms));
+        // A droplet with a load of its own runs another application.
+        let of_cluster = self.droplets().filter(|droplet| droplet.machine.own_vcpus.is_none());
+        let ready = of_cluster.filter(|droplet| droplet.is_ready(self.now_ms));
         ready.map(|droplet| droplet.id).collect()
     }
 
