@@ -73,11 +73,17 @@ pub fn in_terminal(api: &str, arguments: &[&str], typed: &str) -> (u32, String) 
 
 /// Returns the exit code, and what stays on a wide terminal.
 pub fn type_into(plain: &Command, typed: &str) -> (u32, String) {
-    type_into_columns(plain, typed, 400)
+    answer_in_columns(plain, "", typed, 400)
 }
 
-pub fn type_into_columns(plain: &Command, typed: &str, columns: u16) -> (u32, String) {
-    let (code, written) = written_to_terminal(plain, typed, columns);
+/// Types once the program has written `prompt`. Returns the exit code and the final screen.
+pub fn answer_in_columns(
+    plain: &Command,
+    prompt: &str,
+    typed: &str,
+    columns: u16,
+) -> (u32, String) {
+    let (code, written) = written_with_answer(plain, prompt, typed, columns);
     let mut terminal = vt100::Parser::new(ROWS.try_into().unwrap(), columns.try_into().unwrap(), 0);
     terminal.process(written.as_bytes());
     (code, terminal.screen().contents() + "\n")
@@ -87,6 +93,10 @@ const ROWS: u16 = 200;
 
 /// Returns the exit code and the output, with its escape sequences.
 pub fn written_to_terminal(plain: &Command, typed: &str, columns: u16) -> (u32, String) {
+    written_with_answer(plain, "", typed, columns)
+}
+
+fn written_with_answer(plain: &Command, prompt: &str, typed: &str, columns: u16) -> (u32, String) {
     use portable_pty::{PtySize, native_pty_system};
     let pair = native_pty_system()
         .openpty(PtySize { rows: ROWS, cols: columns, pixel_width: 0, pixel_height: 0 })
@@ -94,9 +104,16 @@ pub fn written_to_terminal(plain: &Command, typed: &str, columns: u16) -> (u32, 
     let mut child = pair.slave.spawn_command(pty::builder(plain)).unwrap();
     drop(pair.slave);
     let mut reader = pair.master.try_clone_reader().unwrap();
-    pair.master.take_writer().unwrap().write_all(typed.as_bytes()).unwrap();
-    let mut shown = Vec::new();
+
     // On Linux the end of the output is an error.
+    let mut shown = Vec::new();
+    let mut byte = [0];
+    while !shown.ends_with(prompt.as_bytes()) && reader.read_exact(&mut byte).is_ok() {
+        shown.extend(byte);
+    }
+    if shown.ends_with(prompt.as_bytes()) {
+        pair.master.take_writer().unwrap().write_all(typed.as_bytes()).unwrap();
+    }
     let _ = reader.read_to_end(&mut shown);
     (child.wait().unwrap().exit_code(), String::from_utf8_lossy(&shown).into_owned())
 }

@@ -11,7 +11,7 @@ use dropscale::simulator::{Flaw, Scenario};
 use toml::{Table, Value};
 
 use self::transcript::{Exchange, blocks, exchanges};
-use crate::commands::type_into_columns;
+use crate::commands::answer_in_columns;
 use crate::release::site::Site;
 use crate::{launcher, poll};
 
@@ -47,6 +47,18 @@ fn account(cluster: &str, requests_per_second: u32) -> Scenario {
          {requests_per_second}.0"
     );
     Scenario::parse(&text, "test").unwrap()
+}
+
+/// The account that the guide offers its readers, with the short times of `account`.
+fn practice_account() -> Scenario {
+    let quick = account("plain = true", 0);
+    let mut scenario = Scenario::named("guide").unwrap();
+    scenario.snapshot = quick.snapshot;
+    scenario.load_balancer = quick.load_balancer;
+    scenario.limits = quick.limits;
+    scenario.boot = quick.boot;
+    scenario.metrics = quick.metrics;
+    scenario
 }
 
 fn three_droplets() -> Scenario {
@@ -94,9 +106,7 @@ impl Reader {
         let path = command.get_envs().find(|(name, _)| *name == "PATH").unwrap().1.unwrap();
         let path = format!("{}:{}", self.0.home.path().display(), path.display());
         command.env("PATH", path).env("NO_COLOR", "1").env("LANG", "C.UTF-8");
-        let (_, printed) = type_into_columns(&command, exchange.typed(), 120);
-        // The terminal echoes the answer before the question.
-        let printed = printed.strip_prefix("y\n").unwrap_or(&printed);
+        let (_, printed) = answer_in_columns(&command, "[y/N] ", exchange.typed(), 120);
         printed.replace(self.file().to_str().unwrap(), "~/.config/dropscale/config.toml")
     }
 
@@ -135,7 +145,7 @@ impl Reader {
 
 #[test]
 fn getting_started_and_setting_up_a_cluster() {
-    let reader = Reader::new(account("base = 'web-1', plain = true", 85));
+    let reader = Reader::new(practice_account());
     // The reader fixes the droplet after the first survey.
     let surveys = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/surveys");
     let ssh = format!(
@@ -187,7 +197,7 @@ fn releasing_and_troubleshooting() {
 
 #[test]
 fn scaling_queue_workers() {
-    let reader = Reader::new(account("base = 'jobs-1', plain = true", 50));
+    let reader = Reader::new(practice_account());
     reader.install("redis-cli", "echo 6");
     reader.follow("workers");
 }
