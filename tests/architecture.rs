@@ -127,12 +127,12 @@ pub fn code() -> String {
 
 #[test]
 fn each_fault_of_the_replaced_function_has_a_test_or_a_reason() {
-    let page = fs::read_to_string(root().join("docs/contributing.md")).unwrap();
+    let page = fs::read_to_string(root().join("tests/scale_go_faults.md")).unwrap();
     let code = code();
     for number in 1..=41 {
         let start = format!("| {number} | ");
         let line = page.lines().find(|line| line.starts_with(&start)).unwrap_or_else(|| {
-            unreachable!("fault {number} is missing in docs/contributing.md");
+            unreachable!("fault {number} is missing in tests/scale_go_faults.md");
         });
         let shown_by = line.trim_end_matches('|').rsplit('|').next().unwrap();
         let names: Vec<&str> =

@@ -5,6 +5,12 @@
 //! share, `theme` the colours, and `header` and `frame` the rows around a page. `event_loop`
 //! connects the app to the terminal, the control loop, `log_feed`, `live_feed` and `replay_feed`,
 //! and `terminal` writes each frame at once and always restores the terminal.
+//!
+//! Colours are mid-tones of the 256-colour palette, and the terminal is never queried. Copied text
+//! leaves with the next frame as an escape sequence, and a separate thread saves files so that a
+//! slow disk blocks nothing. A click refers to the last frame, and counts only if it is released on
+//! the same item. The last step of each frame removes control characters, and in ASCII mode
+//! everything that is not ASCII.
 
 mod app;
 mod autoscaling;

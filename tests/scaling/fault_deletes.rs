@@ -1,4 +1,4 @@
-//! Faults 1 to 12 of `scale.go`: wrong deletions, orphans and wrong scaling. `docs/contributing.md`
+//! Faults 1 to 12 of `scale.go`: wrong deletions, orphans and wrong scaling. `tests/scale_go_faults.md`
 //! lists them all.
 
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Faults 18 to 24 of `scale.go`: locking and cooldown. `docs/contributing.md` lists them all.
+//! Faults 18 to 24 of `scale.go`: locking and cooldown. `tests/scale_go_faults.md` lists them all.
 
 use std::sync::Arc;
 

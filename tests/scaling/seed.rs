@@ -1,4 +1,4 @@
-//! Other faults of `scale.go`. `docs/contributing.md` lists them all.
+//! Other faults of `scale.go`. `tests/scale_go_faults.md` lists them all.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,17 @@
 //! Random runs: controllers, faults, kills, people and `scale.go`, all at once on one cluster. Each
 //! step and the final state are checked. A failing seed prints the command that repeats it.
+//!
+//! The people change droplets, tags and snapshots, and release and roll back versions, also with a
+//! different `release.keep_snapshots` on each machine. Every successful request is checked, and a
+//! release must finish or name a command that frees it. Seeds also choose the scenario:
+//!
+//! - Every fifth seed has queue workers, which people also restart and freeze. No request may
+//!   interrupt a job, and every removal must finish.
+//! - In every fourth, a person presses keys in the interface beside a service. A key may only
+//!   remove droplets that its dialog named.
+//! - Three in ten run hooks over simulated SSH, with late keys, dropped connections and a
+//!   `clone.prepare` that outlives its timeout. No clone may be blamed for a failed connection.
+//! - In every second block of 100,000 seeds, reads are stale by up to a minute.
 
 pub mod run;
 

@@ -4,6 +4,11 @@
 //! `alerts` finds events that users should know about, `incident` sums them up at their end,
 //! `notify` queues them, and `send` sends one. `server` answers HTTP requests with the page of
 //! `metrics` and the operations of `function`.
+//!
+//! Each cluster has the control loop of the interface to itself, so a new configuration restarts
+//! only the clusters that it changes. Metrics, health, notifications and the `scale.go` documents
+//! read the published state. Only a request with the secret can start an operation, and refusing
+//! one costs no API request. The only API request that a reader can cause is cached for a minute.
 
 mod alerts;
 mod args;

@@ -1,5 +1,8 @@
 //! [`Cloud`] as a trait object. Code that is generic over the cloud would be compiled again for
 //! each one, and in every test.
+//!
+//! `DynCloud` and `CancellationToken` keep the engine free of type parameters, so it is compiled
+//! only once. Large futures are boxed so that callers don't embed them.
 
 #![expect(
     clippy::elidable_lifetime_names,

@@ -1,4 +1,7 @@
 //! The settings that reach the engine through [`Hooks`].
+//!
+//! `CloneSpec` only names an SSH hook. Running the name fails, whereas an empty field would allow
+//! deleting a queue worker without draining it.
 
 use super::{CloneHooks, Hooks};
 use crate::model::release::SnapshotRetention;

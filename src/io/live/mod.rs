@@ -4,6 +4,11 @@
 //! counters `parse` turns into a `sample`. The `sampler` reads many droplets, and `timeline` keeps
 //! their last 15 minutes. `programs`, `peers` and `anomaly` compare them. `periods` sums them up
 //! for the fast path, and `stored` is their form in a recording.
+//!
+//! The probe is one `awk` process, which answers each input line and exits when its input closes.
+//! Only one request is pending at a time, so an overloaded droplet gets no backlog. Rates are
+//! calculated here, because `awk` prints large numbers badly. A separate thread polls all droplets
+//! in the same second, even while the terminal is frozen or a shell is open.
 
 mod anomaly;
 mod parse;

@@ -4,6 +4,10 @@
 //! limits what that writes. `parse`, `time` and `severity` turn the output into lines, with the
 //! tables in `formats`. The [`Collector`] has a reader for each droplet, and `merge` puts their
 //! lines in order. A `notice` explains every line that is missing.
+//!
+//! The script exits when its input closes, so nothing stays behind if dropscale is killed. Every
+//! queue is bounded: a frozen terminal stops the readers, and excess lines are then skipped and
+//! counted.
 
 mod collector;
 mod final_logs;

@@ -1,5 +1,10 @@
 //! Scales down: chooses the clones, and lets them leave one after another. `droplet::leave` has the
 //! steps for each one.
+//!
+//! Without a load balancer, the operation ends once the clone has its finishing tag, and
+//! `clone.drain` runs without the lock. When that command reports the clone idle, a second step
+//! adds the draining tag and deletes it. Queue workers can be restarted, so the report expires
+//! after ten minutes, or at once after an action such as a reboot.
 
 use std::borrow::Cow;
 use std::fmt::{Display, Write};

@@ -1,4 +1,11 @@
 //! Reboots a droplet while it gets no requests, and waits until it is healthy again.
+//!
+//! The minimum is checked again just before the request. A reboot may never show in the droplet's
+//! status, so the operation follows its action, and searches for that action if the response is
+//! lost instead of requesting another. A droplet that ends up off is powered on, unless a person
+//! has stopped it since. The tags are removed once it passes a new health check. Recovery takes the
+//! same steps from the end of the action onwards. If it cannot power the droplet on, it removes the
+//! tags and reports the droplet so that scaling can continue.
 
 use crate::control::scaling::droplet::balancer::HealthResults;
 use crate::control::scaling::droplet::rebooting::{self, Comeback};

@@ -1,5 +1,9 @@
 //! Adds clones in parallel. If one fails, the others continue. `droplet::join` has the steps for
 //! each one.
+//!
+//! A new droplet can be missing from the API for minutes. If it is not found in time, it keeps its
+//! pending tag, and a later run resumes or removes it when it appears. If DigitalOcean confirmed
+//! the request, the lock is left to expire so that the clone is not replaced too early.
 
 use std::sync::Arc;
 

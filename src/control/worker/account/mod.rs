@@ -1,6 +1,10 @@
 //! The task that watches the account and its groups, while one of them has the focus. It has no
 //! controller and no way to start an operation. `requests` decides what is read, and `state` has
 //! what is published.
+//!
+//! A group is published as a `ClusterState`, so every page can show it. Its commands have no
+//! `Session`, and without a configuration, the HTTP client refuses everything but GET.
+//! `observe::Allowance` decides how many of the visible rows are read.
 
 mod requests;
 mod state;

@@ -1,4 +1,8 @@
 //! Nights that nobody has scripted. A seed draws traffic, failures, people's changes and gaps.
+//!
+//! The real worker records two hours. Each sentence of each headline is then compared with the
+//! simulator's state. An unknown sentence fails, and so does an outage without an incident.
+//! `DROPSCALE_TEST_SEEDS` takes ranges or single seeds, separated by commas.
 
 use std::env;
 use std::sync::{Arc, Mutex};
