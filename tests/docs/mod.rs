@@ -116,8 +116,8 @@ fn the_tags_page_contains_every_tag() {
 #[test]
 fn the_commands_page_contains_the_help() {
     let help = command_line().term_width(100).render_long_help().to_string();
-    // The guide has the examples.
-    let (commands, rest) = help.split_once("Examples:").unwrap();
+    // The page leaves the options to `--help`, and the examples to the guide.
+    let (commands, rest) = help.split_once("Options:").unwrap();
     let help = format!("{commands}{}", &rest[rest.find("Exit codes:").unwrap()..]);
     assert_generated("docs/commands.md", &[("help", &format!("```text\n{help}```"))]);
 }

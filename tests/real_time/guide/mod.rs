@@ -106,7 +106,7 @@ impl Reader {
         let path = command.get_envs().find(|(name, _)| *name == "PATH").unwrap().1.unwrap();
         let path = format!("{}:{}", self.0.home.path().display(), path.display());
         command.env("PATH", path).env("NO_COLOR", "1").env("LANG", "C.UTF-8");
-        let (_, printed) = answer_in_columns(&command, "[y/N] ", exchange.typed(), 120);
+        let (_, printed) = answer_in_columns(&command, "[y/N] ", exchange.typed(), 200);
         printed.replace(self.file().to_str().unwrap(), "~/.config/dropscale/config.toml")
     }
 
