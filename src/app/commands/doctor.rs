@@ -151,7 +151,7 @@ async fn repair(
     operator.controller.clean_up(observation).await;
     let stopped = "exited before the repair was complete. Run the command again";
     console.board(|board| {
-        board.begin(steps::REPAIR, "interrupted operations and expired tags".to_owned(), None)
+        board.begin(steps::REPAIR, "interrupted operations and expired tags".to_owned(), None);
     });
     let operations = operator.pursue(&Goal::Repair, Some(observation), stopped).await?;
     console.close_board(

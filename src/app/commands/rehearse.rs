@@ -165,7 +165,7 @@ async fn rehearse(
     });
     let added = operator.scale(Operation::requested(Change::Up(1)), evaluation).await?;
     console.board(|board| {
-        board.conclude_step(steps::end_of(added.outcome.as_ref()), outcome(&added).to_owned())
+        board.conclude_step(steps::end_of(added.outcome.as_ref()), outcome(&added).to_owned());
     });
     let Some(id) = added.droplet() else {
         return Err(Failure::new(operator.exit_code(&added), outcome(&added)));
@@ -187,7 +187,7 @@ async fn rehearse(
     let mut operations = vec![added];
     if !operator.signals.was_received {
         console.board(|board| {
-            board.begin(REMOVE, "the same clone".to_owned(), expected(OperationKind::DOWN))
+            board.begin(REMOVE, "the same clone".to_owned(), expected(OperationKind::DOWN));
         });
         operations.extend(remove_clone(operator, id, was_seen, session).await?);
     }

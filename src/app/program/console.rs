@@ -21,6 +21,7 @@ use crate::util::text::{clean, is_utf8, to_ascii, visible_width, wrap_prose};
 
 /// The standard streams and their settings.
 #[derive(Debug, Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 pub struct Console {
     pub format: OutputFormat,
     /// Writes documents as YAML instead of JSON.

@@ -158,7 +158,7 @@ impl Driver<'_> {
             Ok(found) if found.is_empty() => {}
             Ok(found) => self.remark(&format!("The new version differs: {}", found.join(", "))),
             Err(error) => {
-                self.remark(&format!("Cannot compare the load of both versions: {error}"))
+                self.remark(&format!("Cannot compare the load of both versions: {error}"));
             }
         }
     }

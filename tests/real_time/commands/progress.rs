@@ -17,7 +17,7 @@ impl Site {
     }
 
     fn final_screen(&self, line: &str, columns: u16) -> String {
-        self.record(line, self.watch(line, columns))
+        Self::record(line, self.watch(line, columns))
     }
 
     /// Presses Ctrl-C as soon as this text is shown.
@@ -25,11 +25,11 @@ impl Site {
         let mut terminal = self.watch(line, 80);
         terminal.expect(text);
         terminal.keys("\x03");
-        self.record(line, terminal)
+        Self::record(line, terminal)
     }
 
     /// Returns the screen at the end, without what differs between two runs.
-    fn record(&self, line: &str, mut terminal: Pty) -> String {
+    fn record(line: &str, mut terminal: Pty) -> String {
         let code = terminal.wait_for_end();
         terminal.drain();
         terminal.assert_modes_restored();

@@ -203,7 +203,7 @@ fn describe_price(effort: Effort, rollout: &Rollout<'_>) -> String {
 fn describe_time(effort: Effort, rollout: &Rollout<'_>) -> String {
     let mut time = format!("Time: about {}", format_duration(effort.duration));
     if rollout.target().image == NOT_TAKEN {
-        time += &format!(", plus {SNAPSHOT_TIME} for the snapshot");
+        time = format!("{time}, plus {SNAPSHOT_TIME} for the snapshot");
     }
     match rollout.faster_maximum() {
         Some((max, faster)) => {
