@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use dropscale::cluster::Metric;
-use dropscale::scaling::{Change, PlanOptions};
+use dropscale::scaling::{Change, Deployment, PlanOptions};
 use dropscale::simulator::{Flaw, World};
 use tokio::time::sleep;
 
@@ -76,6 +76,34 @@ async fn the_flag_can_be_added_when_the_release_is_continued() {
     bench.start("next --fresh").await;
     bench.deploy("next --retire-base").await.succeeds();
     assert!(bench.is_base_serving().await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_whose_origin_was_not_known_at_first_brings_the_base_droplet_back() {
+    let bench = cluster(1, "");
+    bench.update_base("next", Flaw::None).await;
+    let deployment =
+        Deployment { is_from_base: false, ..bench.request("next --retire-base").await };
+    assert!(bench.run(Change::Deploy(deployment)).await.outcome.unwrap().is_done());
+
+    bench.deploy("next --retire-base").await.succeeds();
+    assert!(bench.is_base_serving().await);
+    assert_eq!(bench.versions(), ["next"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_base_droplet_that_is_rebuilt_during_the_release_stays_out() {
+    let bench = cluster(1, "");
+    bench.update_base("next", Flaw::None).await;
+    bench.start("next --retire-base").await;
+    sleep(MINUTE).await;
+    let other = bench.world.with(|world| world.add_built_image("other", Flaw::None));
+    bench.by_hand("web-base", |world, id| world.rebuild(id, other));
+
+    let said = bench.deploy("next --retire-base").await.succeeds().said;
+    assert!(!said.contains("Putting web-base back"), "{said}");
+    assert!(!bench.is_base_serving().await);
+    assert_eq!(bench.versions(), ["next"]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -461,7 +461,9 @@ impl Deployment {
         if self.is_fresh {
             return true;
         }
-        if !self.is_from_base || kind != ReleaseKind::Release {
+        // The list that the request was made from may not have said where the snapshot is from.
+        let is_from_base = self.is_from_base || observation.is_update_of_base(self.version().image);
+        if !is_from_base || kind != ReleaseKind::Release {
             return false;
         }
 

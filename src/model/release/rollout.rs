@@ -116,13 +116,19 @@ impl<'a> Rollout<'a> {
         self.record.retires_base && self.other_base().is_some()
     }
 
+    /// Returns true if the base droplet waits outside, to serve this version once it is accepted.
+    /// If it was rebuilt meanwhile, it runs another one, and stays out.
+    pub fn returns_base(&self) -> bool {
+        self.record.returns_base && self.observation.base_image() == Some(self.target().image)
+    }
+
     /// Returns true if the cluster needs one more clone for good: in place of the base droplet, or
     /// so that anything serves the version.
     pub fn needs_lasting_clone(&self) -> bool {
         if self.must_retire_base() {
             return true;
         }
-        if self.is_withdrawal() || self.record.returns_base {
+        if self.is_withdrawal() || self.returns_base() {
             return false;
         }
 

@@ -323,9 +323,7 @@ impl Rollout<'_> {
                 || (base.is_in_rotation() && base.droplet.has_tag(RETIRED_TAG))
         };
         let is_accepted = self.release.state == ReleaseState::Accepted;
-        is_accepted
-            && self.record.returns_base
-            && self.observation.base_member().is_some_and(is_out)
+        is_accepted && self.returns_base() && self.observation.base_member().is_some_and(is_out)
     }
 
     /// The step for new droplets that have started.

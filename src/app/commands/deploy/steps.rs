@@ -131,7 +131,7 @@ impl<'a> ReleaseSteps<'a> {
         }
 
         let is_replacing = remaining > 0 || rollout.observation.unfinished().next().is_some();
-        if rollout.record.returns_base && !rollout.is_rolling_back() && !is_replacing {
+        if rollout.returns_base() && !rollout.is_rolling_back() && !is_replacing {
             show_return(board, rollout.observation);
         } else if let Some(step) = board.running()
             && self.to_replace > 1
@@ -153,7 +153,7 @@ fn labels(rollout: &Rollout<'_>) -> Vec<&'static str> {
     if rollout.successors_needed() > 0 {
         labels.push(REPLACE);
     }
-    if rollout.record.returns_base {
+    if rollout.returns_base() {
         labels.push(ATTACH);
     }
     labels
