@@ -52,6 +52,14 @@ struct Interface {
 }
 
 impl Interface {
+    /// Returns the droplets that had these names when they were read. People also rename them.
+    fn droplets_named_in(&self, names: &[String]) -> BTreeSet<u64> {
+        let state = self.control_loop.state.borrow();
+        let members = state.clusters[0].observation.iter().flat_map(|seen| &seen.members);
+        let named = members.filter(|member| names.contains(&member.droplet.name));
+        named.map(|member| member.droplet.id.0).collect()
+    }
+
     /// Draws the latest state, and returns the droplets that the screen says it deletes.
     fn draw(&mut self) -> Vec<String> {
         self.app.set_state(Arc::clone(&self.control_loop.state.borrow()));
@@ -95,10 +103,7 @@ impl Living {
     /// Reads the screen, and presses a key a moment later, when the cluster may have changed.
     async fn press_key(&mut self, interface: &mut Interface) {
         let on_screen = interface.draw();
-        let named: BTreeSet<u64> = self.run.world.with(|world| {
-            let droplets = world.droplets().filter(|droplet| on_screen.contains(&droplet.name));
-            droplets.map(|droplet| droplet.id).collect()
-        });
+        let named = interface.droplets_named_in(&on_screen);
         let reaction = Duration::from_millis(self.rng.u64(50..2000));
         self.follow_operations(interface, reaction).await;
         interface.app.set_state(Arc::clone(&interface.control_loop.state.borrow()));
