@@ -106,9 +106,9 @@ async fn beside_the_service_the_command_announces_each_verdict_once() {
     }
 }
 
-/// Releases a version with the command, while the service reacts to a quarter more traffic. Returns
-/// a row for a table.
-async fn release_beside_the_service(clones: u32, lag_s: u32) -> String {
+/// Releases a version with the command, while the traffic is multiplied by `growth` and the
+/// service reacts. Returns a row for a table.
+async fn release_beside_the_service(clones: u32, lag_s: u32, growth: f64) -> String {
     let text = format!(
         "description = 'large'\nhistory = '30m'\ncluster.clones = {clones}\nload_balancer.tag = \
          'web'\naccount.droplet_limit = 200\nlatency = {{ min = '100ms', max = '300ms' \
@@ -129,12 +129,12 @@ async fn release_beside_the_service(clones: u32, lag_s: u32) -> String {
     let (started, before) = (Instant::now(), bench.calls());
     let grow = async {
         sleep(MINUTE * (clones / 5)).await;
-        bench.world.with(|world| world.scale_load(1.25));
+        bench.world.with(|world| world.scale_load(growth));
     };
     tokio::join!(bench.deploy("a"), grow).0.succeeds();
     let versions = bench.versions();
     assert!(
-        versions.len() > clones as usize && versions.iter().all(|version| version == "a"),
+        versions.len() >= clones as usize && versions.iter().all(|version| version == "a"),
         "{versions:?}"
     );
     let times: Vec<i64> =
@@ -147,7 +147,7 @@ async fn release_beside_the_service(clones: u32, lag_s: u32) -> String {
     };
     let (minute, hour) = (most(60_000), most(3_600_000));
     let row = format!(
-        "| {clones} | {lag_s} s | {} min | {} | {minute} | {hour} |",
+        "| {clones} | × {growth} | {lag_s} s | {} min | {} | {minute} | {hour} |",
         started.elapsed().as_secs() / 60,
         times.len() - before
     );
@@ -162,16 +162,16 @@ async fn release_beside_the_service(clones: u32, lag_s: u32) -> String {
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
 async fn a_release_fits_the_request_limits_while_scaling_goes_on() {
-    println!("| clones | lag | time | requests | busiest minute | busiest hour |");
-    for clones in sample(2, [3, 10, 100]) {
-        println!("{}", release_beside_the_service(clones, 0).await);
+    println!("| clones | traffic | lag | time | requests | busiest minute | busiest hour |");
+    for (clones, growth) in sample(2, [(3, 1.0), (10, 1.0), (10, 1.25), (100, 1.25)]) {
+        println!("{}", release_beside_the_service(clones, 0, growth).await);
     }
 }
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
 async fn a_release_fits_the_request_limits_of_an_api_that_answers_late() {
-    println!("{}", release_beside_the_service(100, 60).await);
+    println!("{}", release_beside_the_service(100, 60, 1.25).await);
 }
 
 /// Confirms the release of a new snapshot in the interface, and adds a clone while that is being
