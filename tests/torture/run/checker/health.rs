@@ -98,14 +98,12 @@ impl Checker {
         let kind = self.kinds.get(usize::try_from(call.caller / 1000).ok()?);
         let is_automatic =
             matches!(kind, Some(ActorKind::Watch | ActorKind::Timer | ActorKind::Earlier));
-        let is_removal = if self.has_jobs {
-            self.find_marked(before).is_some()
-        } else {
-            call.method == "POST" && call.path.starts_with("/v2/tags/dropscale:draining:")
-        };
-        if !is_automatic || !is_removal {
+        if !is_automatic {
             return None;
         }
+        let leaving =
+            if self.has_jobs { self.find_marked(before)? } else { self.find_draining(before)? };
+
         let checked: Vec<&Seen> = self.in_rotation(before).collect();
         let failing = checked.iter().filter(|d| !d.answers).count();
         let tags = || before.values().flat_map(|d| &d.tags);
@@ -120,17 +118,28 @@ impl Checker {
         // A rejected droplet that has replaced none yet may always leave again.
         let is_additional =
             |d: &Seen| is_bad(d) && d.tags.iter().any(|tag| parse_replaces(tag).is_some());
-        // So may a failing new worker whose predecessor is still there.
+        // So may a failing new droplet whose predecessor is still there.
         let has_predecessor =
             |tag: &String| parse_replaces(tag).is_some_and(|(old, _)| before.contains_key(&old.0));
-        let marked = self.find_marked(before).and_then(|id| before.get(&id));
-        let is_discarded = marked.is_some_and(|d| !d.answers && d.tags.iter().any(has_predecessor));
+        let is_discarded =
+            before.get(&leaving).is_some_and(|d| !d.answers && d.tags.iter().any(has_predecessor));
         let others = || checked.iter().filter(|d| !is_bad(d));
         let is_explained = is_discarded
             || before.values().any(is_additional)
             || others().filter(|d| !d.answers).count() * 2 <= others().count();
         (failing * 2 > checked.len() && !is_explained && self.is_health_known(now))
             .then(|| format!("a removal starts while {failing} of {} droplets fail", checked.len()))
+    }
+
+    /// Returns the droplet that the last request has given a draining tag.
+    fn find_draining(&self, before: &BTreeMap<u64, Seen>) -> Option<u64> {
+        for (id, is) in &self.droplets {
+            let Some(was) = before.get(id) else { continue };
+            if is.tags.difference(&was.tags).any(|tag| tag.starts_with("dropscale:draining:")) {
+                return Some(*id);
+            }
+        }
+        None
     }
 
     /// The droplets that should get requests.
