@@ -85,6 +85,18 @@ fn the_record_of_init_has_what_it_has_created() {
 }
 
 #[test]
+fn an_interrupted_init_says_how_to_go_on() {
+    let mut account = scenario(0, 0.4);
+    account.cluster.plain = true;
+    account.snapshot.time = Duration::from_secs(600);
+
+    let screen = Site::unconfigured(account).interrupted_screen("init --yes", "Taking a snapshot");
+    assert!(screen.contains("! Snapshot"), "{screen}");
+    let ending = "\nStopped. Run `dropscale init` again to continue.\n[exit code 1]";
+    assert!(screen.contains(ending), "{screen}");
+}
+
+#[test]
 fn a_failure_and_an_interruption_show_how_far_each_droplet_has_come() {
     let slow = || {
         let site = Site::unconfigured(booting_for_ever(1));

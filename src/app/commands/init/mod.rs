@@ -45,6 +45,7 @@ use crate::io::cloud::digitalocean::{Client, ClientOptions};
 use crate::io::cloud::{ApiRequest, CloudError, ConsistentCloud, DynCloud, Window};
 use crate::model::cluster::{Droplet, DropletSeries, DropletStatus, Image, LoadBalancer, Timing};
 use crate::model::policy::Refusal;
+use crate::util::text::capitalize;
 
 /// A metrics agent that works has sent something within this time.
 const METRICS_WINDOW: Duration = Duration::from_secs(900);
@@ -355,7 +356,9 @@ impl<'a> Init<'a> {
         let built = tokio::select! {
             built = self.create_resources(plan) => built?,
             Some(()) = OptionFuture::from(signals.as_mut().map(Signals::receive)) => {
-                return Err(SetupError::Stopped.into());
+                let stopped = SetupError::Stopped;
+                console.conclude(StepEnd::Incomplete, &capitalize(&stopped.to_string()))?;
+                return Err(Failure { message: None, ..stopped.into() });
             }
         };
 
