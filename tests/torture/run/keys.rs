@@ -103,7 +103,12 @@ impl Living {
     /// Reads the screen, and presses a key a moment later, when the cluster may have changed.
     async fn press_key(&mut self, interface: &mut Interface) {
         let on_screen = interface.draw();
-        let named = interface.droplets_named_in(&on_screen);
+        let mut named = interface.droplets_named_in(&on_screen);
+        // Droplets that are starting can be on the screen before any list has them.
+        self.run.world.with(|world| {
+            let droplets = world.droplets().filter(|droplet| on_screen.contains(&droplet.name));
+            named.extend(droplets.map(|droplet| droplet.id));
+        });
         let reaction = Duration::from_millis(self.rng.u64(50..2000));
         self.follow_operations(interface, reaction).await;
         interface.app.set_state(Arc::clone(&interface.control_loop.state.borrow()));
