@@ -130,7 +130,8 @@ fn require_enough_traffic(traffic: Option<Traffic>) -> Result<Traffic, Failure> 
         Some(_) => "0 requests".to_owned(),
     };
     let problem = "The history of the load balancer is too short";
-    let text = format!("{problem} ({found}). Try again later, or use --trace FILE");
+    let text =
+        format!("{problem} ({found}). Try again after an hour of traffic, or use --trace FILE");
     Err(Failure::new(Exit::Failed, text))
 }
 

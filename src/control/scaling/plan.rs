@@ -11,7 +11,7 @@ use crate::model::cluster::{
 use crate::model::policy::{NotChanged, Policy, Refusal};
 
 /// The start of a warning about tags that earlier versions cannot read.
-pub(super) const UPGRADE_OTHERS: &str = "upgrade older installations of dropscale: they may";
+pub(super) const UPGRADE_OTHERS: &str = "if you run an older dropscale, upgrade it: it may";
 
 /// The effect of an operation.
 #[derive(Debug, Clone, PartialEq, Serialize)]

@@ -71,7 +71,7 @@ fn a_release_ends_with_its_result_and_the_next_step() {
     let site = Site::new(1, "release.min_requests = 10\n");
     site.api.world.with(|world| world.add_built_image("bad", Flaw::Errors));
     let mut screens = site.final_screen("deploy --yes", 80);
-    screens += &site.final_screen("rollback --yes", 120);
+    screens += &site.final_screen("rollback --retire-base --yes", 120);
     screens += &site.final_screen("deploy bad --yes", 80);
     insta::assert_snapshot!(screens);
 }

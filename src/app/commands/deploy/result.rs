@@ -9,7 +9,7 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::screen::StepEnd;
 use crate::control::scaling::{Change, Plan, PlannedDroplets};
 use crate::control::worker::{ReleaseEnd, ReleaseError};
-use crate::model::cluster::{Observation, ReleaseKind, start_sentence};
+use crate::model::cluster::{Observation, RETIRED_TAG, ReleaseKind, start_sentence};
 use crate::model::policy::NotReleased;
 use crate::model::release::{
     Aftermath, Deployment, ReleaseProgress, Rollout, describe_end, describe_rejection,
@@ -164,6 +164,7 @@ impl DeployCommand<'_> {
 
         if self.console.is_live() {
             let mut lines = vec![start_sentence(text, Some(observation)), progress.serving()];
+            lines.extend(describe_retired_base(observation));
             if self.signals.is_some() {
                 lines.extend(self.next_step(exit, observation).map(str::to_owned));
             }
@@ -178,4 +179,13 @@ impl DeployCommand<'_> {
         self.console.show(|| document, || line(text) + &line(&progress.serving()))?;
         Ok(exit)
     }
+}
+
+/// Says that a release has left the base droplet outside the load balancer.
+fn describe_retired_base(observation: &Observation) -> Option<String> {
+    let base = observation.base_member()?;
+    if base.attached || !base.droplet.has_tag(RETIRED_TAG) {
+        return None;
+    }
+    Some(format!("Out of service, and still billed: {}", base.droplet.name))
 }

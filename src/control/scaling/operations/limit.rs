@@ -133,7 +133,11 @@ impl Run {
                 .and(Some(format!("here: min {min}, max {max}")));
         };
         Done::new(
-            &format!("{} until {}", Limits { min, max }, self.policy.schedule.format(until)),
+            &format!(
+                "the limits ({} until {})",
+                Limits { min, max },
+                self.policy.schedule.format(until)
+            ),
             SET,
         )
     }
