@@ -112,7 +112,7 @@ impl Reader {
 
     fn check(&self, exchange: &Exchange<'_>) {
         let mut printed = self.run(exchange);
-        if exchange.line == "status" {
+        if exchange.line.starts_with("status") {
             // Metrics arrive a moment after a change.
             poll::until(&format!("output as on the page, but\n{printed}"), || {
                 exchange.matches(&printed) || {
