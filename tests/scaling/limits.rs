@@ -31,7 +31,7 @@ async fn limits_apply_on_every_machine_until_they_end() {
     };
     let done = change(Some(limits)).await;
     assert!(
-        matches!(&done, Outcome::Done(text) if text.starts_with("min 3, max 9 until ")),
+        matches!(&done, Outcome::Done(text) if text.starts_with("the limits (min 3, max 9 until ")),
         "{done:?}"
     );
     let evaluation = second.evaluate().await.unwrap();
