@@ -56,8 +56,8 @@ impl Interface {
     fn droplets_named_in(&self, names: &[String]) -> BTreeSet<u64> {
         let state = self.control_loop.state.borrow();
         let members = state.clusters[0].observation.iter().flat_map(|seen| &seen.members);
-        let named = members.filter(|member| names.contains(&member.droplet.name));
-        named.map(|member| member.droplet.id.0).collect()
+        let matching = members.filter(|member| names.contains(&member.droplet.name));
+        matching.map(|member| member.droplet.id.0).collect()
     }
 
     /// Draws the latest state, and returns the droplets that the screen says it deletes.
