@@ -1,7 +1,7 @@
 //! Watches the configured clusters and scales them. Commands come in through a channel, and the
 //! latest [`AppState`] goes out through another. Nothing here knows how it is displayed.
 //!
-//! [`start`] runs one `cluster_task` per cluster. `controller` reads a cluster and decides, and
+//! [`start()`] runs one `cluster_task` per cluster. `controller` reads a cluster and decides, and
 //! `operation` runs operations. `driver` is the loop of the commands, and `release` uses it for a
 //! whole release. `changes` finds what is worth an [`Event`], `detail` fetches more about the
 //! droplet that is shown, and `review` what changes rarely. `upgrade` adopts clones of version
