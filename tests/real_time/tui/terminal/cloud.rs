@@ -231,12 +231,17 @@ fn a_confirmed_command_runs_although_another_controller_has_finished_the_recover
         world.tag_droplet(&started, clone).unwrap();
     });
     let mut pty = cloud.start_with(&["up"]);
+    pty.expect("an earlier operation is unfinished");
     pty.expect("[y/N]");
     cloud.api.world.with(|world| world.delete_tag(&started).unwrap());
     pty.keys("y\n");
-    pty.expect("Resuming an earlier operation first");
     pty.expect("web002 is serving");
     assert_eq!(pty.wait_for_end(), 0);
+
+    let journal = cloud.journal();
+    let ended = journal.iter().filter(|record| record["event"] == "ended");
+    let kinds: Vec<_> = ended.map(|record| record["kind"].as_str().unwrap()).collect();
+    assert_eq!(kinds, ["recover", "up"]);
 }
 
 #[test]
