@@ -19,7 +19,7 @@ mod traffic;
 mod watch;
 mod writer;
 
-pub use entry::{FinalLogs, LaneState, RecordedDroplet, RecordedEvent};
+pub use entry::{FinalLogs, LaneState, LastWords, RecordedDroplet, RecordedEvent};
 pub(crate) use files::count_accounts;
 pub use files::{RecordingKey, RecordingLimits};
 pub(crate) use final_logs::FinalLogsHooks;
