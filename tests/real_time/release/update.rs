@@ -104,8 +104,11 @@ fn a_snapshot_with_the_name_of_a_refused_request_is_not_ours() {
 
 #[test]
 fn errors_that_outlast_the_canary_may_have_another_cause() {
+    // The traffic of the site's past. With more, the verdict would wait to rule out an overload.
+    let requests_per_second = 76.0;
+
     for outlasts in [true, false] {
-        let site = Site::new(1, "");
+        let site = Site::new(1, "release.min_requests = 10\n");
         site.api.world.with(|world| {
             world.add_built_image("new", Flaw::None);
             let mut has_begun = false;
@@ -113,8 +116,9 @@ fn errors_that_outlast_the_canary_may_have_another_cause() {
                 let has_canary = world.balancers()[0].members.len() > 2;
                 has_begun |= has_canary;
                 let fails = has_canary || (has_begun && outlasts);
-                let responses_per_second = if fails { 160.0 } else { 200.0 };
-                Traffic { requests_per_second: 200.0, responses_per_second, ..Traffic::default() }
+                let successful_share = if fails { 0.8 } else { 1.0 };
+                let responses_per_second = requests_per_second * successful_share;
+                Traffic { requests_per_second, responses_per_second, ..Traffic::default() }
             });
         });
 
