@@ -23,21 +23,26 @@ pub(super) struct Drains {
 }
 
 struct DrainResult {
-    droplet: Droplet,
+    id: DropletId,
+    name: String,
     answer: DrainAnswer,
 }
 
 impl Drains {
     /// Remembers an answer, and logs an error once. Returns true if the clone is idle.
     fn record(&mut self, result: DrainResult, cluster: &str) -> bool {
-        let DrainResult { droplet, answer } = result;
-        let previous = self.errors.remove(&droplet.id);
+        let DrainResult { id, name, answer } = result;
+        if answer == DrainAnswer::Unknown {
+            return false;
+        }
+
+        let previous = self.errors.remove(&id);
         if let DrainAnswer::Failed(error) = &answer {
-            let text = format!("`clone.drain` failed for {}: {error}", droplet.name);
+            let text = format!("`clone.drain` failed for {name}: {error}");
             if previous.as_ref() != Some(&text) {
                 tracing::warn!(cluster, "{text}");
             }
-            self.errors.insert(droplet.id, text);
+            self.errors.insert(id, text);
         }
         answer == DrainAnswer::Idle
     }
@@ -89,7 +94,7 @@ impl ClusterController {
         let task = self.drains.tasks.spawn(async move {
             let answer = ask_if_idle(&*cloud, &*hooks, &spec, &droplet).await;
             // After an error of the API, the next refresh asks again.
-            DrainResult { droplet, answer: answer.unwrap_or(DrainAnswer::Busy) }
+            DrainResult { id, name: droplet.name, answer: answer.unwrap_or(DrainAnswer::Unknown) }
         });
         self.drains.running.insert(id, task);
     }
@@ -111,5 +116,25 @@ impl ClusterController {
             }
         }
         is_any_idle
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::io::hook::HookError;
+
+    #[test]
+    fn only_an_answer_replaces_an_error() {
+        let mut drains = Drains::default();
+        let mut errors_after = |answer| {
+            let result = DrainResult { id: DropletId(1), name: "web001".to_owned(), answer };
+            drains.record(result, "jobs");
+            drains.errors.len()
+        };
+
+        assert_eq!(errors_after(DrainAnswer::Failed(HookError::ConnectionLost)), 1);
+        assert_eq!(errors_after(DrainAnswer::Unknown), 1);
+        assert_eq!(errors_after(DrainAnswer::Busy), 0);
     }
 }

@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use dropscale::cluster::{Nonce, OperationTag};
-use dropscale::simulator::Flaw;
+use dropscale::simulator::{ApiError, ApiFault, Flaw};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -137,6 +137,28 @@ fn each_command_that_runs_a_failing_drain_shows_its_error() {
             "{arguments:?}: {errors}"
         );
     }
+}
+
+#[test]
+fn down_shows_the_error_of_a_drain_although_it_has_seen_its_tag_first() {
+    let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
+    let settings = format!(
+        "{QUICK}\ntarget.cpu = 60\nclone.drain = ['sh', '-c', 'echo no route >&2; exit 255']"
+    );
+    fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
+    api.world.with(|world| {
+        world.inject(|call| {
+            if call.path.ends_with("/dropscale-drain-failed/resources") {
+                ApiFault::ErrorAfter(ApiError::new(422, "set, but not confirmed"))
+            } else {
+                ApiFault::None
+            }
+        });
+    });
+
+    let output = program(home.path(), &api, &["down", "--yes"]).output().unwrap();
+    let errors = String::from_utf8(output.stderr).unwrap();
+    assert!(errors.contains("exit status: 255: no route"), "{errors}");
 }
 
 #[test]

@@ -206,6 +206,8 @@ pub enum DrainAnswer {
     Idle,
     /// It has to be asked again.
     Busy,
+    /// There was no answer, so an earlier failure still stands. It has to be asked again.
+    Unknown,
     Failed(HookError),
 }
 
@@ -234,8 +236,8 @@ pub async fn ask_if_idle(
             Ok(DrainAnswer::Busy)
         }
         // A timeout needs no tag of its own: the time in the finishing tag shows it.
-        Err(HookError::TimedOut) => Ok(DrainAnswer::Busy),
-        Err(HookError::LoginPaused(_)) if !is_tagged_as_failed => Ok(DrainAnswer::Busy),
+        Err(HookError::TimedOut) => Ok(DrainAnswer::Unknown),
+        Err(HookError::LoginPaused(_)) if !is_tagged_as_failed => Ok(DrainAnswer::Unknown),
         Err(error) => {
             if !is_tagged_as_failed {
                 cloud.add_tag(DRAIN_FAILED_TAG, droplet.id).await?;

@@ -25,7 +25,8 @@ use crate::control::next::{
 };
 use crate::control::scaling::{OperationEnd, OperationState, Outcome, Reporter};
 use crate::io::cloud::CloudError;
-use crate::model::cluster::{Nonce, Observation};
+use crate::model::cluster::{Nonce, Observation, StuckDrain};
+use crate::model::findings::FindingKind;
 use crate::model::policy::Refusal;
 use crate::model::release::{StepAction, Waiting, describe_verdict};
 
@@ -422,7 +423,12 @@ impl<'a> Driver<'a> {
                 self.report_once(&blockage.way_out(), &text);
                 self.check_patience(blockage.to_string())?;
             }
-            Next::Blocked(reason) => return Err(DriverError::Blocked(Box::new(reason))),
+            Next::Blocked(reason) => {
+                if self.lacks_drain_error(&reason) {
+                    self.wait_for_drains(timing.poll).await?;
+                }
+                return Err(DriverError::Blocked(Box::new(reason)));
+            }
             Next::Do(_) | Next::Done => {
                 if let Some(why) = self.refused_step.take() {
                     self.report_once(&why, &why);
@@ -430,6 +436,13 @@ impl<'a> Driver<'a> {
             }
         }
         self.sleep(observation.refresh_interval(timing.poll)).await
+    }
+
+    /// Returns true if a tag says that a drain has failed, and our own command has not said why yet.
+    fn lacks_drain_error(&mut self, reason: &BlockReason) -> bool {
+        let BlockReason::NotDrained(finding) = reason else { return false };
+        finding.kind == FindingKind::NotDrained(StuckDrain::Fails)
+            && self.controller.drain_errors().next().is_none()
     }
 
     async fn wait_for_delay(
