@@ -51,7 +51,7 @@ fn everything_for_a_released_version_still_works() {
         let commands =
             || commands.lines().map(|line| line.split_once(" -> ").unwrap_or((line, "")));
         found.extend(commands().filter_map(|(command, _)| check_syntax(command, reader)));
-        for (command, fields) in sample(5, commands().filter(|(_, fields)| !fields.is_empty())) {
+        for (command, fields) in sample(11, commands().filter(|(_, fields)| !fields.is_empty())) {
             found.extend(
                 check_fields(command, fields, &read("journal.jsonl"))
                     .map(|fault| format!("{command}: {fault}")),

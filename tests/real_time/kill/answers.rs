@@ -62,7 +62,7 @@ fn the_next_run_cleans_up_after_a_wrong_answer_to_any_change() {
     cases::run_all(
         "wrong answers",
         24,
-        &sample(29, all.step_by(4)).collect::<Vec<_>>(),
+        &sample(59, all.step_by(4)).collect::<Vec<_>>(),
         answer_and_recover,
     );
 }

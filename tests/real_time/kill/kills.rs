@@ -57,7 +57,7 @@ fn kill_and_recover(case: &Kill<'_>) -> Result<(), String> {
 
 #[test]
 fn the_next_run_cleans_up_after_a_kill_at_any_change() {
-    let kills: Vec<Kill<'_>> = sample(29, setup::ALL.iter().flat_map(different_kills)).collect();
+    let kills: Vec<Kill<'_>> = sample(59, setup::ALL.iter().flat_map(different_kills)).collect();
     cases::run_all("kills", 12, &kills, kill_and_recover);
 }
 

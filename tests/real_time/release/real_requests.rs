@@ -7,7 +7,6 @@ use dropscale::simulator::{Flaw, SharedWorld};
 use super::haproxy::{Proxy, TrafficClock};
 use super::site::TIMING;
 use crate::poll;
-use crate::sample::sample;
 use crate::simulated_api::{Api, scenario};
 use crate::ssh::fleet::Fleet;
 
@@ -39,7 +38,7 @@ fn run(fleet: &Fleet, arguments: &[&str], expected: i32, text: &str) {
 }
 
 #[test]
-#[cfg_attr(not(all(has_sshd, has_haproxy)), ignore = "needs Linux, sshd and haproxy")]
+#[ignore = "slow, and needs Linux, sshd and haproxy: .ci/run runs it"]
 fn a_rolling_restart_scaling_down_and_a_good_release_lose_no_request() {
     let (fleet, proxy) = start(2);
     run(
@@ -131,10 +130,9 @@ fn update_the_base_droplet(clones: u32, has_service: bool) {
 }
 
 #[test]
-#[cfg_attr(not(all(has_sshd, has_haproxy)), ignore = "needs Linux, sshd and haproxy")]
+#[ignore = "slow, and needs Linux, sshd and haproxy: .ci/run runs it"]
 fn an_update_of_the_base_droplet_only_reaches_users_through_the_canary() {
-    let cases = [(0, false), (0, true), (3, false), (3, true)];
-    for (clones, has_service) in sample(4, cases) {
+    for (clones, has_service) in [(0, false), (0, true), (3, false), (3, true)] {
         update_the_base_droplet(clones, has_service);
     }
 }

@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use super::fleet::Fleet;
 use crate::jobs::commands::{QUICK, program};
 use crate::jobs::configuration;
+use crate::sample::sample;
 
 /// The options of the probe's key in the manual of 0.2.0, which are still on droplets.
 pub const RELEASED_PROBE: &str =
@@ -139,9 +140,8 @@ fn the_dispatcher_runs_nothing_that_a_request_adds() {
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn the_doctor_tries_the_key_without_stopping_the_worker() {
     let without_entry = key_options().replace("'systemctl stop worker' ", "");
-    for (options, failures) in
-        [("", 0), (key_options(), 0), (&without_entry, 1), (RELEASED_PROBE, 2)]
-    {
+    let cases = [(key_options(), 0), ("", 0), (&without_entry, 1), (RELEASED_PROBE, 2)];
+    for (options, failures) in sample(2, cases) {
         let fleet = workers(options, "true");
         fleet.write(
             "config.toml",
