@@ -8,3 +8,4 @@ pub mod site;
 mod snapshots;
 mod unread;
 mod update;
+mod upgrade;

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
+use std::path::Path;
 use std::process::{Child, ChildStderr, Command, Stdio};
 use std::time::Duration;
 
@@ -73,25 +74,19 @@ impl Site {
     }
 
     pub fn command(&self, line: &str) -> Command {
-        let mut command = launcher::dropscale(self.home.path());
+        self.command_of(launcher::dropscale, line)
+    }
+
+    /// Like [`Self::command`], for any binary.
+    pub fn command_of(&self, launch: fn(&Path) -> Command, line: &str) -> Command {
+        let mut command = launch(self.home.path());
         command.env("DIGITALOCEAN_API_URL", &self.api.url);
         command.env("DIGITALOCEAN_ACCESS_TOKEN", "simulated").args(line.split(' '));
         command
     }
 
     pub fn start(&self, line: &str) -> Running {
-        let mut command = self.command(line);
-        let mut child = command
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        Running {
-            messages: BufReader::new(child.stderr.take().unwrap()),
-            child,
-            read: String::new(),
-        }
+        Running::start(self.command(line))
     }
 
     /// Runs a command, which must end with this exit code.
@@ -112,6 +107,16 @@ impl Site {
 }
 
 impl Running {
+    pub fn start(mut command: Command) -> Self {
+        let mut child = command
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        Self { messages: BufReader::new(child.stderr.take().unwrap()), child, read: String::new() }
+    }
+
     /// Waits for a message with this text.
     pub fn wait_for(&mut self, text: &str) {
         while !self.read.contains(text) {
