@@ -11,6 +11,7 @@ use dropscale::cluster::{Nonce, OperationTag};
 use dropscale::simulator::{ApiError, ApiFault, Flaw};
 use jiff::Timestamp;
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
 use super::configuration;
 use crate::launcher;
@@ -121,13 +122,18 @@ fn doctor_names_an_idle_clone_and_removes_it() {
     assert_eq!(api.droplets(), ["base"]);
 }
 
-#[test]
-fn each_command_that_runs_a_failing_drain_shows_its_error() {
-    let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
+fn worker_with_failing_drain() -> (Api, TempDir) {
+    let home = tempfile::tempdir().unwrap();
     let settings = format!(
         "{QUICK}\ntarget.cpu = 60\nclone.drain = ['sh', '-c', 'echo no route >&2; exit 255']"
     );
     fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
+    (Api::new(1, 0.1), home)
+}
+
+#[test]
+fn each_command_that_runs_a_failing_drain_shows_its_error() {
+    let (api, home) = worker_with_failing_drain();
     for arguments in [&["down", "--yes"][..], &["doctor", "--fix", "--yes"], &["auto"]] {
         let errors =
             String::from_utf8(program(home.path(), &api, arguments).output().unwrap().stderr)
@@ -141,11 +147,7 @@ fn each_command_that_runs_a_failing_drain_shows_its_error() {
 
 #[test]
 fn down_shows_the_error_of_a_drain_although_it_has_seen_its_tag_first() {
-    let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
-    let settings = format!(
-        "{QUICK}\ntarget.cpu = 60\nclone.drain = ['sh', '-c', 'echo no route >&2; exit 255']"
-    );
-    fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
+    let (api, home) = worker_with_failing_drain();
     api.world.with(|world| {
         world.inject(|call| {
             if call.path.ends_with("/dropscale-drain-failed/resources") {
