@@ -11,6 +11,7 @@ use dropscale::cli::{
 };
 use dropscale::cloud::RequestLog;
 use dropscale::cluster::{LogEntry, LoggedReason};
+use dropscale::recording::LastWords;
 use dropscale::scaling::{
     Finding, FindingGroup, FindingKey, FindingKind, Level, findings, group_findings, other_limits,
 };
