@@ -438,7 +438,7 @@ impl<'a> Driver<'a> {
         self.sleep(observation.refresh_interval(timing.poll)).await
     }
 
-    /// Returns true if a tag says that a drain has failed, and our own command has not said why yet.
+    /// Returns true if a tag says that a drain has failed, and our command has not said why yet.
     fn lacks_drain_error(&mut self, reason: &BlockReason) -> bool {
         let BlockReason::NotDrained(finding) = reason else { return false };
         finding.kind == FindingKind::NotDrained(StuckDrain::Fails)
