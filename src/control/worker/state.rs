@@ -71,6 +71,11 @@ impl AppState {
     }
 }
 
+/// Everything that a screen shows about one cluster.
+///
+/// This struct is released and cannot grow, because other programs write it as a literal. What
+/// follows from its fields is a crate-private method, such as `waiting_resize`. Other data is a
+/// field of `Review`, which reaches the screen through a channel of its own.
 #[derive(Debug, Clone)]
 pub struct ClusterState {
     pub spec: Arc<ClusterSpec>,

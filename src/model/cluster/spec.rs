@@ -4,6 +4,10 @@ use std::time::Duration;
 
 use super::{Droplet, ownership_tag};
 
+/// The resources of a cluster, and how its clones are made.
+///
+/// This struct and the types of its fields are released and cannot grow, because other programs
+/// write them as literals. A new setting is a field of `ClusterSettings`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ClusterSpec {
     pub name: String,

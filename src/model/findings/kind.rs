@@ -1,4 +1,4 @@
-//! Everything that can be wrong with a cluster or a droplet.
+//! The released kinds of findings about a cluster or a droplet.
 
 use std::time::Duration;
 
@@ -9,6 +9,10 @@ use crate::model::cluster::{DropletId, MassFailure, Metric, Problem, StuckDrain}
 use crate::model::policy::Limits;
 
 /// A problem of a cluster or droplet.
+///
+/// This enum is released and cannot grow, because other programs match on all of its variants. A
+/// new finding is a `MistakeKind` in `findings::mistake`, or has a type of its own if it needs more
+/// than an observation, as `CertificateProblem` does.
 #[derive(Debug, Clone, PartialEq)]
 pub enum FindingKind {
     /// Something could not be found or read.

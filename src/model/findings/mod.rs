@@ -1,7 +1,8 @@
 //! What is wrong with a cluster, and what to do about it. Pure functions of an observation.
 //!
 //! `kind` lists the problems, `check` and `droplet` find them, and `text` has their words.
-//! `release` has all three for releases, and `end` knows when a problem is over.
+//! `release` has all three for releases, and `end` knows when a problem is over. These types are
+//! released and cannot grow, so newer findings are in `mistake` and `certificate`.
 
 mod certificate;
 mod check;

@@ -39,6 +39,9 @@ pub enum ForecastMode {
 }
 
 /// When to scale.
+///
+/// This struct is released and cannot grow, because other programs write it as a literal. A new
+/// setting is a field of `ClusterSettings`, and is passed to the rule that needs it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Policy {
     /// The minimum number of serving droplets, at least 1.
