@@ -23,6 +23,7 @@ mod jobs;
 mod journal;
 mod kill;
 mod launcher;
+mod passthrough;
 mod poll;
 mod recording;
 mod release;

@@ -29,6 +29,7 @@ fn explain_mistake(facts: &Facts<'_>) -> Option<Diagnosis> {
     let topic = match mistake.kind {
         MistakeKind::HealthCheck | MistakeKind::BusyBase => Topic::LoadBalancer,
         MistakeKind::UntriedSnapshot => Topic::Snapshot,
+        MistakeKind::PartialCounts => Topic::Targets,
     };
     Some(Diagnosis {
         droplets: mistake.droplet.into_iter().collect(),

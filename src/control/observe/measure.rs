@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use super::health::HealthChecks;
 use super::job::{Fetched, Job, Span};
-use super::schedule::before;
+use super::schedule::{HttpCoverage, before};
 use super::{
     ClusterObserver, MetricSelection, PARALLEL_REQUESTS, convert, creation, job, load, schedule,
 };
@@ -54,7 +54,7 @@ impl ClusterObserver {
             return Err(failure.error.clone());
         }
         observation.problems.extend(metrics_unread(&failures, &observation));
-        observation.problems.extend(no_http_metrics(&self.selection.essential, &observation));
+        observation.problems.extend(self.no_http_metrics(&observation));
         observation.problems.extend(self.unknown_health(&observation));
 
         self.tidy_samples(observation.at);
@@ -77,7 +77,9 @@ impl ClusterObserver {
     /// Fetches and stores the metrics that are due. Returns the jobs that have failed.
     async fn fetch_due(&mut self, observation: &mut Observation) -> Vec<FailedJob> {
         let usage = self.cloud.usage();
-        let mut jobs = self.schedule.due(observation, &self.selection, &self.spec.timing, usage);
+        let coverage = self.http_coverage(observation);
+        let mut jobs =
+            self.schedule.due(observation, &self.selection, coverage, &self.spec.timing, usage);
         self.memory.request(&mut jobs, observation);
 
         let mut failures = Vec::new();
@@ -88,6 +90,34 @@ impl ClusterObserver {
             }
         }
         failures
+    }
+
+    fn http_coverage(&self, observation: &Observation) -> HttpCoverage {
+        let Some(balancer) = &observation.load_balancer else { return HttpCoverage::None };
+        if balancer.forwards_http {
+            return HttpCoverage::All;
+        }
+
+        let are_metrics_needed = !self.essential_http_metrics().is_empty();
+        if are_metrics_needed && self.cloud.counts_some_requests(&balancer.id) {
+            return HttpCoverage::Partial;
+        }
+        HttpCoverage::None
+    }
+
+    fn essential_http_metrics(&self) -> Vec<Metric> {
+        let essential = self.selection.essential.iter().copied();
+        essential.filter(|metric| metric.scope() == Scope::LoadBalancer).collect()
+    }
+
+    /// Reports the metrics that the load balancer cannot measure.
+    fn no_http_metrics(&self, observation: &Observation) -> Option<Problem> {
+        let balancer = observation.load_balancer.as_ref()?;
+        let metrics = self.essential_http_metrics();
+        if metrics.is_empty() || self.http_coverage(observation) != HttpCoverage::None {
+            return None;
+        }
+        Some(Problem::NoHttpMetrics { name: balancer.name.clone(), metrics })
     }
 
     /// Reports health checks that name none of the droplets.
@@ -181,7 +211,9 @@ impl ClusterObserver {
         self.fill_in_custom_metrics(observation);
 
         // Requests from a cache or from before a change of the rules must not feed the forecast.
-        if observation.load_balancer.as_ref().is_some_and(|balancer| !balancer.forwards_http) {
+        if observation.load_balancer.is_some()
+            && self.http_coverage(observation) == HttpCoverage::None
+        {
             self.requests = Arc::default();
             return;
         }
@@ -275,14 +307,6 @@ fn metrics_unread(failures: &[FailedJob], observation: &Observation) -> Option<P
     let mut known = BTreeSet::new();
     sources.retain(|source| known.insert(source.clone()));
     Some(Problem::MetricsUnread { sources, error: error.to_string() })
-}
-
-/// Reports the metrics that the load balancer cannot measure.
-fn no_http_metrics(essential: &[Metric], observation: &Observation) -> Option<Problem> {
-    let balancer = observation.load_balancer.as_ref().filter(|balancer| !balancer.forwards_http)?;
-    let metrics: Vec<Metric> =
-        essential.iter().copied().filter(|metric| metric.scope() == Scope::LoadBalancer).collect();
-    (!metrics.is_empty()).then(|| Problem::NoHttpMetrics { name: balancer.name.clone(), metrics })
 }
 
 #[cfg(test)]

@@ -73,6 +73,15 @@ impl FetchKey {
     }
 }
 
+/// Which requests of visitors the metrics of a load balancer describe.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HttpCoverage {
+    All,
+    /// Others pass through encrypted. The metrics are only read for a policy that names them.
+    Partial,
+    None,
+}
+
 /// A job and the time it was last done.
 struct DueJob {
     fetched_at: Option<Timestamp>,
@@ -190,6 +199,7 @@ impl FetchSchedule {
         &mut self,
         observation: &mut Observation,
         selection: &MetricSelection,
+        coverage: HttpCoverage,
         timing: &Timing,
         usage: Usage,
     ) -> Vec<Job> {
@@ -202,7 +212,7 @@ impl FetchSchedule {
         self.forget_deleted_droplets(observation);
 
         let droplets = sampled_droplets(observation);
-        let mut jobs = self.balancer_jobs(observation, selection, &due);
+        let mut jobs = self.balancer_jobs(observation, selection, coverage, &due);
         jobs.extend(
             self.droplet_jobs(&essential, &droplets, |span, at| due.window(span, at, steps)),
         );
@@ -397,14 +407,16 @@ impl FetchSchedule {
         &self,
         observation: &Observation,
         selection: &MetricSelection,
+        coverage: HttpCoverage,
         due: &Due<'_>,
     ) -> Vec<DueJob> {
         let Some(balancer) = &observation.load_balancer else { return Vec::new() };
 
         let mut jobs = Vec::new();
         // Whatever else a load balancer counts says nothing about the visitors.
-        if balancer.forwards_http {
-            jobs.extend(self.balancer_metric_jobs(balancer, selection, due));
+        if coverage != HttpCoverage::None {
+            let metrics = wanted_metrics(selection, coverage);
+            jobs.extend(self.balancer_metric_jobs(balancer, metrics, due));
             if selection.has_forecast {
                 jobs.extend(self.forecast_jobs(balancer, due));
             }
@@ -417,11 +429,11 @@ impl FetchSchedule {
     fn balancer_metric_jobs(
         &self,
         balancer: &LoadBalancer,
-        selection: &MetricSelection,
+        metrics: Vec<Metric>,
         due: &Due<'_>,
     ) -> Vec<DueJob> {
         let mut jobs: Vec<DueJob> = Vec::new();
-        for metric in wanted_metrics(selection) {
+        for metric in metrics {
             let Source::LoadBalancer(&[series, ..]) = metric.source() else { continue };
             for span in Span::ALL {
                 let fetched_at =
@@ -487,7 +499,7 @@ impl FetchSchedule {
 }
 
 /// Returns the metrics to read with a load balancer, the essential ones first.
-fn wanted_metrics(selection: &MetricSelection) -> Vec<Metric> {
+fn wanted_metrics(selection: &MetricSelection, coverage: HttpCoverage) -> Vec<Metric> {
     let mut metrics = selection.essential.clone();
 
     // Without requests there is no response time. They also tell how to read a CPU sample during
@@ -499,7 +511,10 @@ fn wanted_metrics(selection: &MetricSelection) -> Vec<Metric> {
         metrics.push(Metric::Requests);
     }
 
-    metrics.extend(&selection.shown);
+    // Charts and alerts would pass a part of the requests off as all of them.
+    if coverage == HttpCoverage::All {
+        metrics.extend(&selection.shown);
+    }
     metrics
 }
 

@@ -31,6 +31,7 @@ macro_rules! requests {
 
             fn with_log(&self, recent: &RecentRequests) -> Arc<dyn DynCloud>;
             fn load_balancer_billing(&self, id: &LoadBalancerId) -> BalancerBilling;
+            fn counts_some_requests(&self, id: &LoadBalancerId) -> bool;
             fn clock(&self) -> &ServerClock;
             fn usage(&self) -> Usage;
         }
@@ -46,6 +47,10 @@ macro_rules! requests {
 
             fn load_balancer_billing(&self, id: &LoadBalancerId) -> BalancerBilling {
                 Cloud::load_balancer_billing(self, id)
+            }
+
+            fn counts_some_requests(&self, id: &LoadBalancerId) -> bool {
+                Cloud::counts_some_requests(self, id)
             }
 
             fn clock(&self) -> &ServerClock {

@@ -175,6 +175,13 @@ pub trait Cloud: Send + Sync + 'static {
         BalancerBilling::default()
     }
 
+    /// Returns true if a load balancer that has been read counts some requests of visitors, even if
+    /// others pass through it encrypted.
+    #[doc(hidden)]
+    fn counts_some_requests(&self, _id: &LoadBalancerId) -> bool {
+        false
+    }
+
     /// Creates a load balancer. After an error with [`CloudError::may_have_succeeded`] it may
     /// exist: search for its name.
     fn create_load_balancer(

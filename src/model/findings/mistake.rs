@@ -1,7 +1,7 @@
 //! Mistakes in the setup. [`super::FindingKind`] is released, so they have a type of their own.
 
 use super::Level;
-use crate::model::cluster::{DropletId, Observation, Role};
+use crate::model::cluster::{DropletId, Metric, Observation, Problem, Role, Scope, short_list};
 use crate::model::policy::{BusyBase, Decision, Policy};
 use crate::model::release::deploy_command;
 
@@ -13,6 +13,8 @@ pub(crate) enum MistakeKind {
     BusyBase,
     /// Scaling would add a version that no release has tried.
     UntriedSnapshot,
+    /// The policy scales by metrics that leave out the encrypted requests.
+    PartialCounts,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,7 +33,33 @@ impl SetupMistake {
         if decision.is_held_by_health_check() {
             return Some(Self::health_check());
         }
-        Self::busy_base(observation, policy).or_else(|| Self::untried_snapshot(observation))
+        Self::busy_base(observation, policy)
+            .or_else(|| Self::untried_snapshot(observation))
+            .or_else(|| Self::partial_counts(observation, policy))
+    }
+
+    fn partial_counts(observation: &Observation, policy: &Policy) -> Option<Self> {
+        let balancer = observation.load_balancer.as_ref()?;
+        let metrics: Vec<Metric> =
+            policy.metrics().filter(|metric| metric.scope() == Scope::LoadBalancer).collect();
+        let mut problems = observation.problems.iter();
+        let counts_none = problems.any(|problem| matches!(problem, Problem::NoHttpMetrics { .. }));
+        if balancer.forwards_http || counts_none || metrics.is_empty() {
+            return None;
+        }
+
+        Some(Self {
+            kind: MistakeKind::PartialCounts,
+            droplet: None,
+            what: format!(
+                "the load balancer {:?} passes TLS through, so scaling by {} leaves out those \
+                 requests",
+                balancer.name,
+                short_list(&metrics, |metric| metric.key())
+            ),
+            consequence: "The cluster may be too small for the visitors who use HTTPS.",
+            solution: "scale by `cpu` instead, or give the load balancer a certificate".to_owned(),
+        })
     }
 
     /// Finds a newer snapshot with the configured name than the one that droplets run.
@@ -113,7 +141,7 @@ pub(crate) mod tests {
 
     use super::*;
     use crate::model::cluster::{
-        Droplet, Estimate, Health, LoadBalancer, LoadSample, Member, Membership, Metric, Reading,
+        Droplet, Estimate, Health, LoadBalancer, LoadSample, Member, Membership, Reading,
     };
 
     pub fn policy() -> Policy {

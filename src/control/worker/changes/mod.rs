@@ -324,7 +324,7 @@ impl Changes {
                 self.mistake = None;
                 None
             }
-            MistakeKind::UntriedSnapshot => {
+            MistakeKind::UntriedSnapshot | MistakeKind::PartialCounts => {
                 self.mistake = None;
                 None
             }
@@ -342,7 +342,8 @@ impl Changes {
         let was_held = self.is_held_by_base;
         self.is_held_by_base = is_held_by_base(decision, situation);
         let is_newly_held = self.is_held_by_base && !was_held;
-        let is_explained = self.mistake.is_some_and(|kind| kind != MistakeKind::UntriedSnapshot);
+        let is_explained =
+            matches!(self.mistake, Some(MistakeKind::HealthCheck | MistakeKind::BusyBase));
         if !is_newly_held || is_explained {
             return None;
         }

@@ -219,6 +219,10 @@ impl Cloud for ConsistentCloud {
         self.cloud.load_balancer_billing(id)
     }
 
+    fn counts_some_requests(&self, id: &LoadBalancerId) -> bool {
+        self.cloud.counts_some_requests(id)
+    }
+
     async fn private_images(&self) -> Result<Vec<Image>> {
         self.cloud.private_images().await
     }

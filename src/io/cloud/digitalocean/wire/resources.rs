@@ -37,6 +37,8 @@ pub struct LoadBalancer {
     kind: String,
     #[serde(default, deserialize_with = "optional")]
     forwarding_rules: Vec<ForwardingRule>,
+    #[serde(default, deserialize_with = "optional")]
+    redirect_http_to_https: bool,
     /// A global load balancer has its certificates here.
     #[serde(default, deserialize_with = "optional")]
     domains: Vec<Domain>,
@@ -111,6 +113,15 @@ impl LoadBalancer {
         }
         rules.is_empty() || rules.iter().any(ForwardingRule::reads_http)
     }
+
+    /// Returns true if it counts requests that reach the droplets, whatever else passes through.
+    fn counts_some_requests(&self) -> bool {
+        let reaches_droplets = |rule: &ForwardingRule| {
+            let is_redirect = self.redirect_http_to_https && rule.entry_port == Some(80);
+            rule.reads_http() && !is_redirect
+        };
+        !self.is_network() && self.forwarding_rules.iter().any(reaches_droplets)
+    }
 }
 
 #[derive(Deserialize)]
@@ -163,6 +174,7 @@ pub struct BalancerDetails {
     pub billing: cluster::BalancerBilling,
     /// A certificate from Let's Encrypt gets a new ID with each renewal.
     pub certificate_ids: BTreeSet<String>,
+    pub counts_some_requests: bool,
 }
 
 impl TryFrom<LoadBalancer> for (cluster::LoadBalancer, BalancerDetails) {
@@ -174,7 +186,11 @@ impl TryFrom<LoadBalancer> for (cluster::LoadBalancer, BalancerDetails) {
         let ids = of_rules.chain(of_domains).filter(|id| !id.is_empty()).cloned();
         let billing =
             cluster::BalancerBilling { created_at: wire.created_at, is_network: wire.is_network() };
-        let details = BalancerDetails { billing, certificate_ids: ids.collect() };
+        let details = BalancerDetails {
+            billing,
+            certificate_ids: ids.collect(),
+            counts_some_requests: wire.counts_some_requests(),
+        };
         Ok((wire.try_into()?, details))
     }
 }
