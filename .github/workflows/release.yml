@@ -27,7 +27,7 @@ jobs:
       - uses: actions/checkout@v5
       - run: .ci/install-rust ${{ matrix.rust }}
       - run: packaging/build.sh --tag "$GITHUB_REF_NAME"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.name }}
           path: target/package/
@@ -42,7 +42,7 @@ jobs:
       contents: write
     steps:
       - uses: actions/checkout@v5
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           path: target/package
           merge-multiple: true
