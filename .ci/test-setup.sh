@@ -9,8 +9,18 @@ if [ -f /etc/debian_version ]; then
   export DROPSCALE_TEST_SERVERS=1
 fi
 
-# tests/servers/run builds its droplets from these packages, and only runs on Debian as root.
-if grep -qsx ID=debian /etc/os-release && [ "$(id -u)" = 0 ]; then
+# tests/servers/run needs root and several servers, which a contributor's own account should not get unasked.
+# In CI on Linux it always runs, and fails if it cannot.
+wants_test_of_servers() {
+  if [ -n "${CI:-}" ]; then
+    [ "$(uname)" = Linux ]
+  else
+    [ -f /etc/debian_version ] && [ "$(id -u)" = 0 ]
+  fi
+}
+
+# It builds its droplets from these packages.
+if wants_test_of_servers && [ -f /etc/debian_version ]; then
   packages=(nginx caddy certbot python3-certbot-nginx postgresql sqlite3 php-fpm php-sqlite3 php-pgsql
     bindfs curl iproute2 jq openssl)
   if [ "$(dpkg-query -s "${packages[@]}" 2> /dev/null | grep -c '^Status: .* installed$')" != ${#packages[@]} ]; then
