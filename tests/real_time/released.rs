@@ -7,13 +7,17 @@ use clap::Parser;
 use clap::error::ErrorKind;
 use dropscale::cli::{Cli, command_line};
 use dropscale::config::{current_value, parse_str};
+use dropscale::simulator::Flaw;
 use dropscale::tui::Theme;
+use jiff::Timestamp;
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::commands::program;
 use crate::launcher;
+use crate::release::site::Site;
 use crate::sample::sample;
-use crate::simulated_api::Api;
+use crate::simulated_api::{Api, scenario};
 
 const NAMES: [&str; 5] = [
     "clusters.web.tag = 'web'",
@@ -43,7 +47,8 @@ fn everything_for_a_released_version_still_works() {
         // `{id}` is the ID of a droplet.
         let read =
             |name: &str| fs::read_to_string(folder.join(name)).unwrap().replace("{id}", "3164002");
-        let needs_program = folder.ends_with("1e8ab29") || folder.ends_with("3a12ce0");
+        let needs_program =
+            ["1e8ab29", "3a12ce0", "ad08f45"].iter().any(|name| folder.ends_with(name));
         let reader = if needs_program { Reader::Program } else { Reader::Library };
         let mut found = check_settings(&read("config.example.toml"), &read("values.txt"), reader);
         found.extend(Theme::load(&folder.join("theme.toml")).err().map(|error| error.to_string()));
@@ -162,7 +167,15 @@ fn check_fields(command: &str, fields: &str, journal: &str) -> Option<String> {
 
 #[test]
 fn the_journal_of_3a12ce0_is_read_whole() {
-    let journal = include_str!("../released/3a12ce0/state/journal.jsonl");
+    assert_read_whole(include_str!("../released/3a12ce0/state/journal.jsonl"));
+}
+
+#[test]
+fn the_journal_of_ad08f45_is_read_whole() {
+    assert_read_whole(include_str!("../released/ad08f45/state/journal.jsonl"));
+}
+
+fn assert_read_whole(journal: &str) {
     let home = tempfile::tempdir().unwrap();
     let state = launcher::state_folder(home.path());
     fs::create_dir_all(&state).unwrap();
@@ -177,8 +190,40 @@ fn the_journal_of_3a12ce0_is_read_whole() {
     assert_eq!(from_journal, journal.lines().count(), "{output:?}");
 }
 
+/// The snapshots and tags of a release that is running.
+#[derive(Deserialize)]
+struct StartedRelease {
+    snapshots: Vec<String>,
+    base_tags: Vec<String>,
+    unattached_tags: Vec<String>,
+}
+
+#[test]
+fn a_release_that_ad08f45_has_started_deletes_the_snapshot_that_its_plan_named() {
+    let mut account = scenario(1, 0.4);
+    "s-1vcpu-1gb".clone_into(&mut account.cluster.size);
+    let site = Site::of(account, "release.keep_snapshots = 1\n");
+
+    let template = include_str!("../released/ad08f45/release.toml");
+    let mut text = template.replace("{now}", &Timestamp::now().as_second().to_string());
+    for name in toml::from_str::<StartedRelease>(template).unwrap().snapshots {
+        let id = site.api.world.with(|world| world.add_snapshot(&name, Flaw::None));
+        text = text.replace(&format!("{{{name}}}"), &id.to_string());
+    }
+    let release: StartedRelease = toml::from_str(&text).unwrap();
+    for tag in &release.base_tags {
+        site.api.tag("base", tag);
+    }
+    for tag in &release.unattached_tags {
+        site.api.world.with(|world| world.create_tag(tag)).unwrap();
+    }
+
+    site.run("deploy --yes -o text", 0).says("Deleted older snapshots: web-20261230-0817\n");
+    assert_eq!(site.versions(), ["web-20261230-0819"]);
+}
+
 /// Droplets keep the scripts that were installed on them. Once a script changes, `ssh` has to test
-/// the released one, too.
+/// the released one, too. ad08f45 has the same scripts.
 #[test]
 fn the_scripts_of_3a12ce0_are_those_that_the_ssh_tests_run() {
     assert_eq!(

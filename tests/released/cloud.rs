@@ -16,13 +16,14 @@ use crate::release::driver::MINUTE;
 use crate::scaling::bench::{Bench, EPOCH, OWNERSHIP, by_hand};
 use crate::scaling::late::LATE;
 
-const RELEASES: [(&str, &str); 6] = [
+const RELEASES: [(&str, &str); 7] = [
     ("2f7c62e", include_str!("2f7c62e/cloud.toml")),
     ("b6bcf51", include_str!("b6bcf51/cloud.toml")),
     ("7f3c787", include_str!("7f3c787/cloud.toml")),
     ("4f3f7fc", include_str!("4f3f7fc/cloud.toml")),
     ("1e8ab29", include_str!("1e8ab29/cloud.toml")),
     ("3a12ce0", include_str!("3a12ce0/cloud.toml")),
+    ("ad08f45", include_str!("ad08f45/cloud.toml")),
 ];
 
 /// What a killed operation leaves: a clone with these tags, and tags on the base droplet.

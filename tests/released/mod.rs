@@ -6,3 +6,4 @@
 
 mod cloud;
 mod library;
+mod recording;
