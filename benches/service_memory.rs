@@ -8,11 +8,10 @@ use std::time::Duration;
 
 use dropscale::cluster::Nonce;
 use dropscale::config::parse_str;
-use dropscale::hook::{ClusterSettings, HookCall, HookError, Hooks, Processes};
+use dropscale::hook::{ClusterSettings, SharedSettings};
 use dropscale::recording::{Recorder, RecordingLimits, record_live, record_state};
 use dropscale::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock};
 use dropscale::worker::{self, ClusterSetup, Setup};
-use futures::future::BoxFuture;
 use jiff::Timestamp;
 
 /// About ten droplets, with two waves a day.
@@ -34,20 +33,6 @@ max = 20
 target.cpu = 60
 "#;
 
-/// Stands for `record = true`.
-#[derive(Debug)]
-struct Recording;
-
-impl Hooks for Recording {
-    fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
-        Processes.run(call)
-    }
-
-    fn cluster_settings(&self, _name: &str) -> ClusterSettings {
-        ClusterSettings { records: true, ..ClusterSettings::default() }
-    }
-}
-
 #[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn main() -> Result<(), Box<dyn Error>> {
     let (folder, clock) =
@@ -64,11 +49,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let recorder =
         Arc::new(Recorder::new(folder.path(), "api", "bench", RecordingLimits::new(7, 200)));
     tokio::spawn(record_state(Arc::clone(&recorder), handle.state.clone()));
-    record_live(
-        Arc::clone(&recorder),
-        handle.state.clone(),
-        (Arc::new(world), clock, Arc::new(Recording)),
-    );
+    let recording = ClusterSettings { records: true, ..ClusterSettings::default() };
+    let settings = SharedSettings::new([("web".to_owned(), recording)]);
+    record_live(Arc::clone(&recorder), handle.state.clone(), Arc::new(world), clock, settings);
     for day in 1..=7 {
         for _ in 0..24 * 60 {
             tokio::time::sleep(Duration::from_secs(60)).await;

@@ -17,7 +17,8 @@ pub struct Observer<C>(pub(crate) ClusterObserver, PhantomData<Arc<C>>);
 impl<C: Cloud> Observer<C> {
     pub fn new(cloud: Arc<C>, spec: Arc<ClusterSpec>, selection: MetricSelection) -> Self {
         let hooks = cloud.hooks();
-        Self(ClusterObserver::new(cloud, hooks, spec, selection), PhantomData)
+        let settings = cloud.cluster_settings();
+        Self(ClusterObserver::new(cloud, hooks, settings, spec, selection), PhantomData)
     }
 
     /// Returns an observer for an operation. It shares the cached names and health.

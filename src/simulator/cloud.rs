@@ -15,7 +15,7 @@ use crate::io::cloud::{
     NewLoadBalancer, RebootMethod, RecentRequests, Result, ServerClock, SnapshotListing,
     TagSummary, Usage, Window,
 };
-use crate::io::hook::{Hooks, Processes};
+use crate::io::hook::{Hooks, Processes, SharedSettings};
 use crate::model::cluster::{
     BalancerBilling, Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem,
     LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
@@ -34,6 +34,7 @@ pub struct SimulatedCloud {
     caller: u32,
     hides_releases: bool,
     hooks: Arc<dyn Hooks>,
+    settings: SharedSettings,
 }
 
 impl SimulatedCloud {
@@ -45,6 +46,7 @@ impl SimulatedCloud {
             caller: 0,
             hides_releases: false,
             hooks: Arc::new(Processes),
+            settings: SharedSettings::none(),
         }
     }
 
@@ -53,6 +55,13 @@ impl SimulatedCloud {
     #[must_use]
     pub fn with_hooks(self, hooks: Arc<dyn Hooks>) -> Self {
         Self { hooks, ..self }
+    }
+
+    /// Gives the released types the settings that they have no parameter for.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_settings(self, settings: SharedSettings) -> Self {
+        Self { settings, ..self }
     }
 
     /// Sets the number that identifies the caller in [`super::Call`].
@@ -500,6 +509,10 @@ impl Cloud for SimulatedCloud {
 
     fn hooks(&self) -> Arc<dyn Hooks> {
         Arc::clone(&self.hooks)
+    }
+
+    fn cluster_settings(&self) -> SharedSettings {
+        self.settings.clone()
     }
 
     fn clock(&self) -> &ServerClock {

@@ -15,8 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use super::SharedWorld;
 use crate::io::hook::{
-    CloneCall, ClusterSettings, HookCall, HookCommand, HookEnd, HookError, Hooks,
-    WAIT_FOR_CLOUD_INIT,
+    CloneCall, HookCall, HookCommand, HookEnd, HookError, Hooks, Preparation, WAIT_FOR_CLOUD_INIT,
 };
 use crate::io::ssh::{LoginPauses, Purpose, SshError};
 use crate::model::cluster::{Droplet, DropletId, Nonce};
@@ -130,13 +129,13 @@ impl SshServers {
     pub fn client(
         &self,
         number: u32,
-        settings: ClusterSettings,
+        preparation: Option<Preparation>,
         programs: Arc<dyn Hooks>,
     ) -> Arc<dyn Hooks> {
         Arc::new(Client {
             servers: self.clone(),
             number,
-            settings,
+            preparation,
             programs,
             pauses: Arc::default(),
         })
@@ -210,7 +209,7 @@ impl SshServers {
 struct Client {
     servers: SshServers,
     number: u32,
-    settings: ClusterSettings,
+    preparation: Option<Preparation>,
     programs: Arc<dyn Hooks>,
     pauses: Arc<LoginPauses>,
 }
@@ -261,7 +260,7 @@ impl Client {
         minute: FirstMinute,
         age: Duration,
     ) -> Result<(), HookError> {
-        let preparation = self.settings.hooks.prepare.as_ref();
+        let preparation = self.preparation.as_ref();
         let is_preparation = preparation.is_some_and(|hook| hook.command == call.command);
         let (time, code) = if line == WAIT_FOR_CLOUD_INIT {
             (minute.cloud_init.saturating_sub(age), CLOUD_INIT_WARNING)
@@ -287,10 +286,6 @@ impl Client {
 impl Hooks for Client {
     fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
         self.programs.run(call)
-    }
-
-    fn cluster_settings(&self, _: &str) -> ClusterSettings {
-        self.settings.clone()
     }
 
     fn is_running(

@@ -9,7 +9,7 @@ use dropscale::control::scaling::{Change, Operation};
 use dropscale::control::worker::{
     self, AccountSetup, AppState, ClusterSetup, Command, Handle, Setup,
 };
-use dropscale::hook::Processes;
+use dropscale::hook::{Processes, SharedSettings};
 use dropscale::policy::Policy;
 use dropscale::simulator::{
     ApiError, ApiFault, Call, Scenario, SharedWorld, SimulatedCloud, TokioClock, World,
@@ -78,6 +78,7 @@ impl Visit {
         let worker = worker::start(
             Arc::new(cloud),
             Arc::new(Processes),
+            SharedSettings::none(),
             Setup { account: Some(AccountSetup::default()), ..setup },
         );
         let options = Options { clock: Arc::new(clock), is_live: true, ..fixtures::options() };
@@ -351,6 +352,7 @@ async fn an_hour_of_scrolling_beside_an_autoscaler_takes_a_third_of_the_requests
         let service = worker::start(
             cloud,
             Arc::new(Processes),
+            SharedSettings::none(),
             Setup { focus: None, range: Duration::ZERO, ..setup },
         );
         for _ in 0..30 {

@@ -9,7 +9,7 @@ use dropscale::cloud::{Clock, NewDroplet};
 use dropscale::cluster::{
     ClusterSpec, Marker, Metric, Nonce, Observation, OperationTag, PROTECT_TAG,
 };
-use dropscale::hook::Hooks;
+use dropscale::hook::{CloneHooks, ClusterSettings, Hooks, SharedSettings};
 use dropscale::observe::{MetricSelection, Observer};
 use dropscale::policy::{Policy, decide};
 use dropscale::scaling::{
@@ -39,6 +39,7 @@ pub struct Bench {
     pub workers: Option<Workers>,
     /// Takes precedence over the programs of `workers`.
     pub hooks: Option<Arc<dyn Hooks>>,
+    pub settings: SharedSettings,
     nonces: Arc<AtomicU64>,
 }
 
@@ -70,13 +71,21 @@ impl Bench {
             policy: Arc::new(policy()),
             workers: None,
             hooks: None,
+            settings: SharedSettings::none(),
             nonces: Arc::default(),
         }
     }
 
+    /// Changes the hooks in the configuration of all machines, as a reload does.
+    pub fn set_clone_hooks(&self, hooks: CloneHooks) {
+        let settings = ClusterSettings { hooks, ..ClusterSettings::default() };
+        self.settings.update([(self.spec.name.clone(), settings)]);
+    }
+
     pub fn cloud(&self, caller: u32) -> Arc<SimulatedCloud> {
-        let cloud =
-            SimulatedCloud::new(self.world.clone(), Arc::new(self.clock)).with_caller(caller);
+        let cloud = SimulatedCloud::new(self.world.clone(), Arc::new(self.clock))
+            .with_caller(caller)
+            .with_settings(self.settings.clone());
         let cloud = self
             .workers
             .iter()

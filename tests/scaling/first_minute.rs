@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use dropscale::cluster::{Droplet, Health, Nonce};
 use dropscale::hook::{
-    CloneCall, CloneHooks, ClusterSettings, HookCall, HookCommand, HookEnd, HookError, Hooks,
-    Processes,
+    CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, Processes,
 };
 use dropscale::scaling::{Change, OperationState};
 use dropscale::simulator::{FirstMinute, SshServers, World};
@@ -44,8 +43,8 @@ fn with_servers(bench: &mut Bench, hooks: CloneHooks, minute: FirstMinute) -> Ss
         .workers
         .clone()
         .map_or(Arc::new(Processes) as Arc<dyn Hooks>, |workers| Arc::new(workers));
-    let settings = ClusterSettings { hooks, ..ClusterSettings::default() };
-    bench.hooks = Some(servers.client(0, settings, programs));
+    bench.hooks = Some(servers.client(0, hooks.prepare.clone(), programs));
+    bench.set_clone_hooks(hooks);
     if bench.workers.is_some() {
         let mut queue = bench.queue();
         (queue.servers, queue.job_time) = (Some(servers.clone()), MINUTE);
@@ -267,10 +266,6 @@ struct WithQuirk {
 impl Hooks for WithQuirk {
     fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
         self.hooks.run(call)
-    }
-
-    fn cluster_settings(&self, name: &str) -> ClusterSettings {
-        self.hooks.cluster_settings(name)
     }
 
     fn is_running(

@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use dropscale::cluster::{DropletId, FailureClass};
 use dropscale::hook::{
-    CloneCall, CloneHooks, ClusterSettings, HookCall, HookCommand, HookEnd, HookError, Hooks,
-    Preparation,
+    CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, Preparation,
 };
 use dropscale::scaling::{Change, OperationState, PlanOptions};
 use dropscale::simulator::{SharedWorld, World};
@@ -31,6 +30,7 @@ struct Runs {
     /// The results of the next runs. Later ones succeed.
     errors: Vec<HookError>,
     started: usize,
+    last_command: Option<HookCommand>,
     prepared: BTreeSet<u64>,
     violations: Vec<String>,
 }
@@ -53,15 +53,6 @@ impl Hooks for Preparing {
         self.workers.as_ref().unwrap().run(call)
     }
 
-    fn cluster_settings(&self, _: &str) -> ClusterSettings {
-        let command = HookCommand::Remote("fetch secret".to_owned());
-        let hooks = CloneHooks {
-            prepare: Some(Preparation { command, timeout: MINUTE * 10 }),
-            ..CloneHooks::default()
-        };
-        ClusterSettings { hooks, ..ClusterSettings::default() }
-    }
-
     fn run_for(&self, call: CloneCall) -> BoxFuture<'static, HookEnd> {
         if matches!(call.command, HookCommand::Local(_)) {
             return self.workers.as_ref().unwrap().run_for(call);
@@ -78,6 +69,7 @@ impl Hooks for Preparing {
         let (time, error) = {
             let mut runs = runs.lock().unwrap();
             runs.started += 1;
+            runs.last_command = Some(call.command.clone());
             runs.violations.extend(serves.then(|| format!("{id} is prepared while it serves")));
             (runs.time, runs.errors.pop())
         };
@@ -100,6 +92,14 @@ impl Hooks for Preparing {
     }
 }
 
+fn prepare_with(line: &str) -> CloneHooks {
+    let command = HookCommand::Remote(line.to_owned());
+    CloneHooks {
+        prepare: Some(Preparation { command, timeout: MINUTE * 10 }),
+        ..CloneHooks::default()
+    }
+}
+
 fn is_attached(world: &World, id: u64) -> bool {
     world.balancers().last().unwrap().members.contains_key(&id)
 }
@@ -114,6 +114,7 @@ fn preparing(bench: &mut Bench, time: Duration) -> Arc<Mutex<Runs>> {
         runs: Arc::clone(&runs),
     };
     bench.hooks = Some(Arc::new(hooks));
+    bench.set_clone_hooks(prepare_with("fetch secret"));
     let (seen, has_balancer) = (Arc::clone(&runs), bench.workers.is_none());
     bench.world.with(|world| {
         let old: Vec<u64> = world.droplets().map(|droplet| droplet.id).collect();
@@ -252,7 +253,7 @@ async fn a_machine_without_the_setting_attaches_no_clone() {
     let runs = preparing(&mut bench, MINUTE * 5);
     drop(tokio::time::timeout(MINUTE * 3, bench.up()).await);
     sleep(MINUTE * 6).await;
-    bench.hooks = None;
+    bench.set_clone_hooks(CloneHooks::default());
     let before = bench.mutations();
     for change in [Change::Up(1), Change::Recover] {
         assert!(
@@ -266,6 +267,46 @@ async fn a_machine_without_the_setting_attaches_no_clone() {
     bench.run(Change::Recover).await;
     assert_eq!((bench.names().len(), runs.lock().unwrap().violations.len()), (0, 0));
     assert_eq!(text(&bench.up().await), "web001 is serving");
+}
+
+/// Passes on only what the trait requires.
+#[derive(Debug)]
+struct Wrapper(Arc<dyn Hooks>);
+
+impl Hooks for Wrapper {
+    fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
+        self.0.run(call)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wrapper_around_the_hooks_cannot_lose_the_setting() {
+    let mut bench = cluster(0, "");
+    let runs = preparing(&mut bench, MINUTE);
+    bench.hooks = Some(Arc::new(Wrapper(bench.hooks.take().unwrap())));
+
+    let up = bench.up().await;
+
+    assert!(text(&up).contains("SSH is not set up"), "{}", text(&up));
+    assert_eq!(runs.lock().unwrap().violations, [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reload_reaches_an_addition_that_is_running() {
+    let mut bench = cluster(0, "");
+    let runs = preparing(&mut bench, MINUTE);
+    let reload = async {
+        while bench.names().is_empty() {
+            sleep(Duration::from_secs(1)).await;
+        }
+        bench.set_clone_hooks(prepare_with("fetch another secret"));
+    };
+
+    let (up, ()) = tokio::join!(bench.up(), reload);
+
+    assert_eq!(text(&up), "web001 is serving");
+    let expected = HookCommand::Remote("fetch another secret".to_owned());
+    assert_eq!(runs.lock().unwrap().last_command, Some(expected));
 }
 
 #[tokio::test(start_paused = true)]

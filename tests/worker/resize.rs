@@ -6,7 +6,7 @@ use std::time::Duration;
 use dropscale::cluster::{DropletId, TemporaryLimits};
 use dropscale::control::scaling::{Change, Operation, OperationKind, Resize, Selection};
 use dropscale::control::worker::{ClusterState, Command, EventKind, Handle, Setup, start};
-use dropscale::hook::Processes;
+use dropscale::hook::{Processes, SharedSettings};
 use dropscale::simulator::{SharedWorld, SimulatedCloud};
 use tokio::time::sleep;
 
@@ -25,7 +25,8 @@ impl Machine {
         let mut cluster = cluster(false);
         Arc::make_mut(&mut cluster.policy).max = MAX;
         let setup = Setup::new(vec![cluster], nonces());
-        let mut handle = start(Arc::clone(cloud), Arc::new(Processes), setup);
+        let mut handle =
+            start(Arc::clone(cloud), Arc::new(Processes), SharedSettings::none(), setup);
         handle.state.wait_for(|state| state.clusters[0].observation.is_some()).await.unwrap();
         Self(handle)
     }

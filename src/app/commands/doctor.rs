@@ -32,7 +32,7 @@ use crate::control::scaling::{OperationState, expired_tags};
 use crate::control::worker::{ClusterController, Evaluation};
 use crate::io::cloud::digitalocean::ScopeCheck;
 use crate::io::cloud::{CloudError, CloudErrorKind, DynCloud};
-use crate::io::hook::{Hooks, is_executable, program_name};
+use crate::io::hook::{is_executable, program_name};
 use crate::model::cluster::{Metric, Observation, plural};
 use crate::model::findings::Level;
 use crate::model::policy::Refusal;
@@ -229,7 +229,7 @@ async fn log_in_and_report(
     console: Console,
 ) -> Result<Exit, Failure> {
     let logging_in = console.working_on("Logging in for the survey, which takes up to 20s …", None);
-    let hooks = session.hooks.cluster_settings(&session.spec().name).hooks;
+    let hooks = session.settings.of(&session.spec().name).hooks;
     let LoginChecks { diagnoses, surveys } = check_by_login(
         &session.config.ssh,
         &session.client,
@@ -378,7 +378,7 @@ async fn read_program_facts(
 /// Returns the name of the drain program if it should run on this machine, but cannot.
 fn missing_drain(session: &Session) -> Option<String> {
     let spec = &session.config.cluster().spec;
-    let is_local = session.hooks.cluster_settings(&spec.name).hooks.remote_drain.is_none();
+    let is_local = session.settings.of(&spec.name).hooks.remote_drain.is_none();
     let program = spec.clone.drain.first()?;
     if is_local && !is_executable(program) { Some(program_name(&spec.clone.drain)) } else { None }
 }

@@ -26,7 +26,7 @@ use crate::control::worker::{
     self, AccountSetup, ClusterSetup, Command, Handle, Reviews, Setup, start_reviews,
 };
 use crate::io::cloud::digitalocean::Client;
-use crate::io::hook::{Hooks, Processes};
+use crate::io::hook::{Hooks, Processes, SharedSettings};
 use crate::io::ssh::ConfiguredHooks;
 use crate::model::cluster::Group;
 use crate::tui::{self, Colors, Options, Theme, ThemeError, TuiError};
@@ -111,7 +111,13 @@ fn watch_account(
     let command_flags = ClusterFlags::with_cluster(global, None).to_string();
 
     account.client.stop_waiting_for_limits();
-    let sources = start(&runtime, Arc::clone(&account.client), Arc::new(Processes), setup);
+    let sources = start(
+        &runtime,
+        Arc::clone(&account.client),
+        Arc::new(Processes),
+        SharedSettings::none(),
+        setup,
+    );
     repeat_warnings(&sources.handle, &account.config, global, environment);
     let (_sender, options) = watch::channel(Options {
         cluster,
@@ -159,13 +165,20 @@ fn show_clusters(
 
     let runtime = runtime()?;
     session.client.stop_waiting_for_limits();
-    let sources = start(&runtime, Arc::clone(&session.client), session.final_logs.clone(), setup);
+    let sources = start(
+        &runtime,
+        Arc::clone(&session.client),
+        session.final_logs.clone(),
+        session.settings.clone(),
+        setup,
+    );
     repeat_warnings(&sources.handle, config, global, environment);
     runtime.spawn(follow_configuration(
         config.clone(),
         Flags { any_cluster: true, ..global.flags.clone() },
         environment.clone(),
         Arc::clone(&session.hooks),
+        session.settings.clone(),
         sources.handle.commands.clone(),
         options_sender,
     ));
@@ -194,6 +207,7 @@ async fn follow_configuration(
     flags: Flags,
     environment: Environment,
     hooks: Arc<ConfiguredHooks>,
+    settings: SharedSettings,
     commands: mpsc::Sender<Command>,
     options: watch::Sender<Options>,
 ) {
@@ -206,7 +220,8 @@ async fn follow_configuration(
 
         let Some(loaded) = watch.load(&flags, &environment).await else { continue };
         if let Ok(loaded) = &loaded {
-            hooks.configure(&loaded.config.ssh, &loaded.cluster_settings);
+            hooks.set_ssh(&loaded.config.ssh);
+            settings.update(loaded.cluster_settings.clone());
         }
         let reloaded = loaded.map(|loaded| loaded.config);
         for command in apply_configuration(&mut config, reloaded, &options) {
@@ -378,11 +393,12 @@ pub fn start(
     runtime: &Runtime,
     cloud: Arc<Client>,
     hooks: Arc<dyn Hooks>,
+    settings: SharedSettings,
     setup: Setup,
 ) -> Sources {
     let _context = runtime.enter();
-    let handle = worker::start(Arc::clone(&cloud), Arc::clone(&hooks), setup);
-    Sources { reviews: start_reviews(cloud, Some(hooks), handle.state.clone()), handle }
+    let handle = worker::start(Arc::clone(&cloud), hooks, settings.clone(), setup);
+    Sources { reviews: start_reviews(cloud, Some(settings), handle.state.clone()), handle }
 }
 
 /// Runs the interface until the user quits, and ends the control loop.

@@ -20,7 +20,7 @@ use crate::control::scaling::Nonces;
 use crate::control::worker::ClusterController;
 use crate::io::cloud::ConsistentCloud;
 use crate::io::cloud::digitalocean::{Client, ClientOptions, TokenSource, WaitListener};
-use crate::io::hook::Hooks;
+use crate::io::hook::SharedSettings;
 use crate::io::ssh::ConfiguredHooks;
 use crate::model::cluster::{ClusterSpec, Metric, Nonce, Observation, seconds_left};
 use crate::model::policy::{ForecastMode, Policy};
@@ -40,7 +40,9 @@ pub struct Session {
     pub client: Arc<Client>,
     /// The client for changes. The observers and controllers of this session show them.
     pub cloud: Arc<ConsistentCloud>,
-    /// The configured commands. A changed configuration has to be passed on to them.
+    /// A changed configuration has to be passed on to these settings, and to `hooks`.
+    pub settings: SharedSettings,
+    /// What runs the configured commands.
     pub hooks: Arc<ConfiguredHooks>,
     /// What controllers run: those commands, and the reading of the final logs of failed clones.
     pub final_logs: Arc<FinalLogsHooks>,
@@ -104,8 +106,7 @@ impl Session {
             journal_writer = Some(Arc::new(JournalWriter::new(folder, author)));
         }
 
-        let hooks = Arc::new(ConfiguredHooks::default());
-        hooks.configure(&config.ssh, &cluster_settings);
+        let hooks = Arc::new(ConfiguredHooks::new(config.ssh.clone()));
         let final_logs = Arc::new(FinalLogsHooks::new(Arc::clone(&hooks), recorder.clone()));
 
         let command_flags = ClusterFlags::new(global, &config);
@@ -115,6 +116,7 @@ impl Session {
             token_origin,
             client,
             cloud,
+            settings: SharedSettings::new(cluster_settings),
             hooks,
             final_logs,
             recorder,
@@ -153,6 +155,7 @@ impl Session {
         ClusterObserver::new(
             self.client.clone(),
             self.final_logs.clone(),
+            self.settings.clone(),
             Arc::clone(spec),
             selection,
         )
@@ -173,17 +176,18 @@ impl Session {
         let policy = Arc::clone(self.policy());
         let metrics = SCALE_GO_METRICS.map(|(metric, _)| metric);
         let has_forecast = policy.forecast != ForecastMode::Off;
-        let controller = ClusterController::new(
+        let mut controller = ClusterController::new(
             self.client.clone(),
             self.final_logs.clone(),
+            self.settings.clone(),
             spec,
             policy,
-            &metrics,
             Duration::ZERO,
             random_nonces(),
         )
         .with_writes_of(Arc::clone(&self.cloud))
         .with_journal(self.journal_writer());
+        controller.show(&metrics, Duration::ZERO);
 
         if has_forecast && let Some(cache) = self.request_cache.clone() {
             let cached = cache.load();
@@ -212,7 +216,7 @@ impl Session {
     }
 
     pub fn snapshot_retention(&self) -> SnapshotRetention {
-        self.hooks.cluster_settings(&self.spec().name).snapshots
+        self.settings.of(&self.spec().name).snapshots
     }
 
     /// The selected cluster's scaling policy.

@@ -169,7 +169,12 @@ impl<'a> Clusters<'a> {
     fn start_one(&self, config: &Arc<Config>) -> Arc<Running> {
         let session = self.session;
         let setup = self.setup(config);
-        let handle = worker::start(Arc::clone(&session.client), session.final_logs.clone(), setup);
+        let handle = worker::start(
+            Arc::clone(&session.client),
+            session.final_logs.clone(),
+            session.settings.clone(),
+            setup,
+        );
 
         if self.console.format == OutputFormat::Json {
             tokio::spawn(documents::print(Arc::clone(config), handle.state.clone(), self.console));
@@ -214,8 +219,8 @@ impl<'a> Clusters<'a> {
 
         let source = Arc::new(config.ssh.clone());
         let clock = Arc::new(self.session.client.clock().clone());
-        let hooks = Arc::clone(&self.session.final_logs);
-        Some(record_live(Arc::clone(recorder), handle.state.clone(), (source, clock, hooks)))
+        let settings = self.session.settings.clone();
+        Some(record_live(Arc::clone(recorder), handle.state.clone(), source, clock, settings))
     }
 
     /// Stops all control loops. Returns a line for each operation that remains unfinished.

@@ -285,7 +285,8 @@ impl ConfigFile<'_> {
         for warning in &config.warnings {
             tracing::warn!("{warning}");
         }
-        self.session.hooks.configure(&config.ssh, &cluster_settings);
+        self.session.hooks.set_ssh(&config.ssh);
+        self.session.settings.update(cluster_settings);
         notifier.configure(&subscriptions);
         Some(config)
     }

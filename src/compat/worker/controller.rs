@@ -32,7 +32,11 @@ impl<C: Cloud> Controller<C> {
         nonces: Nonces,
     ) -> Self {
         let hooks = cloud.hooks();
-        Self(ClusterController::new(cloud, hooks, spec, policy, shown, range, nonces), PhantomData)
+        let settings = cloud.cluster_settings();
+        let mut controller =
+            ClusterController::new(cloud, hooks, settings, spec, policy, range, nonces);
+        controller.show(shown, range);
+        Self(controller, PhantomData)
     }
 
     /// Records operations and decisions.

@@ -126,7 +126,8 @@ impl Handle {
 /// Starts the control loop on the current runtime.
 pub fn start<C: Cloud>(cloud: Arc<C>, setup: Setup) -> Handle {
     let hooks = cloud.hooks();
-    let control_loop = program::start(cloud, hooks, setup);
+    let settings = cloud.cluster_settings();
+    let control_loop = program::start(cloud, hooks, settings, setup);
     let (commands, received) = mpsc::channel(control_loop.commands.max_capacity());
     tokio::spawn(convert(received, control_loop.commands.clone(), New::from));
     Handle { state: control_loop.state.clone(), commands, control_loop }

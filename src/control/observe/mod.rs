@@ -71,7 +71,7 @@ use trial::CanaryReader;
 pub(crate) use watched::{Interest, MetricResponses, WatchedMetrics};
 
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, Window};
-use crate::io::hook::Hooks;
+use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{ClusterSpec, DropletId, Metric, Observation, Series};
 
 /// Requests for metrics that run in parallel. With fewer, the first refresh of a cluster would take
@@ -96,6 +96,7 @@ pub struct MetricSelection {
 pub(crate) struct ClusterObserver {
     cloud: Arc<ConsistentCloud>,
     pub hooks: Arc<dyn Hooks>,
+    pub settings: SharedSettings,
     spec: Arc<ClusterSpec>,
     selection: MetricSelection,
     names: NameCache,
@@ -127,12 +128,14 @@ impl ClusterObserver {
     pub fn new(
         cloud: Arc<dyn DynCloud>,
         hooks: Arc<dyn Hooks>,
+        settings: SharedSettings,
         spec: Arc<ClusterSpec>,
         selection: MetricSelection,
     ) -> Self {
         Self {
             cloud: Arc::new(ConsistentCloud::new(cloud, &spec.timing)),
             hooks,
+            settings,
             spec,
             schedule: FetchSchedule::default(),
             samples: Samples::default(),
@@ -164,6 +167,7 @@ impl ClusterObserver {
             cached_series: Vec::new(),
             cloud: Arc::clone(&self.cloud),
             hooks: Arc::clone(&self.hooks),
+            settings: self.settings.clone(),
             spec: Arc::clone(&self.spec),
             schedule: FetchSchedule::default(),
             samples: Samples::default(),

@@ -14,9 +14,7 @@ use super::ClusterObserver;
 use super::health::Checked;
 use crate::io::cloud::{DynCloud, ServerClock};
 use crate::io::hook::{CloneCall, Contact, HookError, Hooks};
-use crate::model::cluster::{
-    ClusterSpec, Droplet, DropletId, Health, Member, Observation, Problem, elapsed,
-};
+use crate::model::cluster::{DropletId, Health, Member, Observation, Problem, elapsed};
 
 const PARALLEL_CHECKS: usize = 32;
 
@@ -154,17 +152,15 @@ impl OwnChecks {
         &mut self,
         hooks: Arc<dyn Hooks>,
         clock: ServerClock,
-        spec: &ClusterSpec,
-        droplet: &Droplet,
+        call: CloneCall,
         on_fault: OnFault,
     ) {
-        if !self.running.insert(droplet.id) {
+        let id = call.droplet.id;
+        if !self.running.insert(id) {
             return;
         }
 
         let places = Arc::clone(&self.places);
-        let call = CloneCall::check(&*hooks, spec, droplet);
-        let id = droplet.id;
         let mut contact = self.contacts.get(&id).copied().unwrap_or_default();
         self.tasks.spawn(async move {
             let _place = places.acquire().await;
@@ -256,7 +252,7 @@ impl ClusterObserver {
     }
 
     fn start_due_checks(&mut self, members: &[&Member], now: Timestamp) {
-        let is_remote = self.hooks.of_cluster(&self.spec.name).remote_check.is_some();
+        let is_remote = self.settings.of(&self.spec.name).hooks.remote_check.is_some();
         for member in members {
             let is_canary = member.replaces.is_some();
             let on_fault =
@@ -265,7 +261,8 @@ impl ClusterObserver {
             if self.is_check_due(member.droplet.id, on_fault, now) {
                 let hooks = Arc::clone(&self.hooks);
                 let clock = self.cloud.clock().clone();
-                self.own_checks.start(hooks, clock, &self.spec, &member.droplet, on_fault);
+                let call = CloneCall::check(&self.settings, &self.spec, &member.droplet);
+                self.own_checks.start(hooks, clock, call, on_fault);
             }
         }
     }

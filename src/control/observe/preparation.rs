@@ -9,7 +9,7 @@ impl ClusterObserver {
     /// preparation has been measured, that tag has the timeout.
     pub(super) fn compare_preparation(&mut self, observation: &mut Observation) {
         self.missing_preparation_tag = None;
-        let configured = self.hooks.of_cluster(&self.spec.name).prepare;
+        let configured = self.settings.of(&self.spec.name).hooks.prepare;
         let tag_on_base = observation.preparation_tag(&self.spec).cloned();
 
         match (configured, tag_on_base) {

@@ -11,9 +11,7 @@ use tokio::time::timeout;
 use super::Recorder;
 use super::entry::{FinalLogs, RecordedDroplet, RecordedEntry};
 use crate::io::cloud::SystemClock;
-use crate::io::hook::{
-    CloneCall, ClusterSettings, FailedClone, HookCall, HookEnd, HookError, Hooks,
-};
+use crate::io::hook::{CloneCall, FailedClone, HookCall, HookEnd, HookError, Hooks};
 use crate::io::live::{LiveSample, Sampler, StoredSample};
 use crate::io::logs::fetch_final_logs;
 use crate::io::ssh::{ConfiguredHooks, Ssh};
@@ -77,13 +75,9 @@ impl Hooks for FinalLogsHooks {
         self.hooks.run(call)
     }
 
-    fn cluster_settings(&self, name: &str) -> ClusterSettings {
-        let settings = self.hooks.cluster_settings(name);
+    fn wants_final_logs(&self, records: bool) -> bool {
         let is_collecting = lock(&self.collected).is_some();
-        ClusterSettings {
-            records: is_collecting || (settings.records && self.recorder.is_some()),
-            ..settings
-        }
+        is_collecting || (records && self.recorder.is_some())
     }
 
     fn is_running(

@@ -14,7 +14,7 @@ use super::symptom::Symptom;
 use super::writer::Entries;
 use crate::control::worker::{AppState, ClusterState, Event, EventKind};
 use crate::io::cloud::Clock;
-use crate::io::hook::Hooks;
+use crate::io::hook::SharedSettings;
 use crate::io::live::{
     Anomaly, LiveBatch, LiveSample, LiveSource, Sampler, StoredSample, Timeline, Track,
     find_anomalies,
@@ -43,7 +43,9 @@ enum Wakeup {
 pub fn record_live(
     recorder: Arc<Recorder>,
     mut states: watch::Receiver<Arc<AppState>>,
-    (source, clock, hooks): (Arc<dyn LiveSource>, Arc<dyn Clock>, Arc<dyn Hooks>),
+    source: Arc<dyn LiveSource>,
+    clock: Arc<dyn Clock>,
+    settings: SharedSettings,
 ) -> RecentAnomalies {
     let (anomalies, receiver) = watch::channel(Vec::new());
     tokio::spawn(async move {
@@ -60,7 +62,7 @@ pub fn record_live(
             let state = Arc::clone(&states.borrow());
             let Some(cluster) = state.clusters.first() else { continue };
             let Some(observation) = &cluster.observation else { continue };
-            if !hooks.cluster_settings(&cluster.spec.name).records {
+            if !settings.of(&cluster.spec.name).records {
                 reading = None;
                 anomalies.send_replace(Vec::new());
                 continue;

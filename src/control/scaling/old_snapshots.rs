@@ -30,7 +30,7 @@ pub async fn delete_old_snapshots(
     work: &DropletWork<'_>,
     observation: &Observation,
 ) -> Option<String> {
-    let retention = work.run.hooks.cluster_settings(&work.run.spec.name).snapshots;
+    let retention = work.run.settings.of(&work.run.spec.name).snapshots;
     if retention.keep.is_none() || !has_ended_well(observation) {
         return None;
     }

@@ -121,6 +121,7 @@ impl ClusterScaler {
         let cloud = Arc::new(observer.cloud().with_client(Arc::clone(&self.cloud)).strict());
         Run {
             hooks: Arc::clone(&observer.hooks),
+            settings: observer.settings.clone(),
             reader: AsyncMutex::new(Reader {
                 observer: observer.with_writes_of(Arc::clone(&cloud)),
                 last: None,

@@ -9,7 +9,7 @@ use futures::future;
 use crate::control::observe::{ClusterObserver, MetricSelection};
 use crate::control::scaling::{Lease, Nonces, OperationError};
 use crate::io::cloud::{CloudError, CloudErrorKind, ConsistentCloud, DynCloud, TagSummary};
-use crate::io::hook::Hooks;
+use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{
     ClusterSpec, Database, DropletId, Firewall, LoadBalancer, Observation, Presence, Role, Tag,
     TagValue, elapsed, format_duration, format_time_left, plural,
@@ -72,8 +72,9 @@ pub struct TagRemoval {
     /// In the order of their removal.
     pub removed: Vec<String>,
     pub kept: Vec<(String, KeptBecause)>,
-    /// Without them, the tag of `clone.prepare` would be unknown.
     hooks: Arc<dyn Hooks>,
+    /// Without them, the tag of `clone.prepare` would be unknown.
+    settings: SharedSettings,
 }
 
 /// What else in the account can depend on a tag.
@@ -90,12 +91,13 @@ impl TagRemoval {
     pub async fn plan(
         cloud: Arc<dyn DynCloud>,
         hooks: Arc<dyn Hooks>,
+        settings: SharedSettings,
         spec: &Arc<ClusterSpec>,
         keeps_clones: bool,
         has_twin: bool,
         databases: &[Database],
     ) -> Result<Self, UndoError> {
-        let observation = observer(&cloud, &hooks, spec).read().await?;
+        let observation = observer(&cloud, &hooks, &settings, spec).read().await?;
         if let Some(lock) = observation.lock() {
             return Err(Refusal::in_flight(lock, observation.at).into());
         }
@@ -125,7 +127,7 @@ impl TagRemoval {
                 None => removed.push(tag.name),
             }
         }
-        Ok(Self { observation, removed, kept, hooks })
+        Ok(Self { observation, removed, kept, hooks, settings })
     }
 
     /// Removes the tags under the lock. Otherwise a clone that is being created could lose the tag
@@ -158,7 +160,7 @@ impl TagRemoval {
             lease.acquire().await?;
         }
 
-        let current = observer(cloud.client(), &self.hooks, spec)
+        let current = observer(cloud.client(), &self.hooks, &self.settings, spec)
             .with_writes_of(Arc::clone(cloud))
             .read()
             .await?;
@@ -200,11 +202,13 @@ impl From<OperationError> for UndoError {
 fn observer(
     cloud: &Arc<dyn DynCloud>,
     hooks: &Arc<dyn Hooks>,
+    settings: &SharedSettings,
     spec: &Arc<ClusterSpec>,
 ) -> ClusterObserver {
     ClusterObserver::new(
         Arc::clone(cloud),
         Arc::clone(hooks),
+        settings.clone(),
         Arc::clone(spec),
         MetricSelection::default(),
     )

@@ -18,7 +18,7 @@ use crate::control::scaling::{
     Nonces, WaitingResize, delete_each_tag, expired_tags, has_recent_unused_tags, unused_tags,
 };
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
-use crate::io::hook::Hooks;
+use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{ClusterSpec, LiveLoad, Metric, Observation, parse_releasing};
 use crate::model::findings::{Finding, SetupMistake, findings, other_limits};
 use crate::model::policy::{Decision, ForecastMode, Policy, ScalingAction, ScalingMode, decide};
@@ -75,14 +75,13 @@ pub(crate) struct ClusterController {
 }
 
 impl ClusterController {
-    /// Returns a controller that also reads the metrics in `shown`. `range` is the period that the
-    /// history covers.
+    /// `range` is the period that the history covers.
     pub fn new(
         cloud: Arc<dyn DynCloud>,
         hooks: Arc<dyn Hooks>,
+        settings: SharedSettings,
         spec: Arc<ClusterSpec>,
         policy: Arc<Policy>,
-        shown: &[Metric],
         range: Duration,
         nonces: Nonces,
     ) -> Self {
@@ -95,7 +94,7 @@ impl ClusterController {
             has_forecast: policy.forecast != ForecastMode::Off,
         };
         let observer =
-            ClusterObserver::new(Arc::clone(&cloud), hooks, Arc::clone(&spec), selection)
+            ClusterObserver::new(Arc::clone(&cloud), hooks, settings, Arc::clone(&spec), selection)
                 .with_custom_metrics(&policy.own_metrics);
         let journal = Journal::new(&spec.name, cloud.clock().clone(), None);
 
@@ -114,7 +113,7 @@ impl ClusterController {
             save_cache: None,
             must_upgrade: false,
         };
-        controller.show(shown, range);
+        controller.show(&[], range);
         controller
     }
 

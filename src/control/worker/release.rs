@@ -64,7 +64,7 @@ impl ClusterController {
         deployment: &Deployment,
         observation: &Observation,
     ) -> ConfirmedRelease {
-        let retention = self.observer.hooks.cluster_settings(&self.spec.name).snapshots;
+        let retention = self.observer.settings.of(&self.spec.name).snapshots;
         let policy = self.policy.in_force(observation);
         let uses = read_snapshot_uses(&*self.cloud).await.unwrap_or_default();
         let deleted =

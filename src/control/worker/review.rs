@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use super::{AppState, ClusterState};
 use crate::control::observe::{CertificateWatch, SnapshotUsesError, read_snapshot_uses};
 use crate::io::cloud::digitalocean::Client;
-use crate::io::hook::Hooks;
+use crate::io::hook::SharedSettings;
 use crate::model::cluster::{Observation, elapsed};
 use crate::model::findings::CertificateProblem;
 use crate::model::release::{SnapshotRetention, SnapshotUses};
@@ -56,7 +56,7 @@ impl SnapshotReading {
 /// out the snapshots.
 pub(crate) fn start_reviews(
     client: Arc<Client>,
-    settings: Option<Arc<dyn Hooks>>,
+    settings: Option<SharedSettings>,
     mut states: watch::Receiver<Arc<AppState>>,
 ) -> watch::Receiver<Reviews> {
     let (publisher, reviews) = watch::channel(Reviews::default());
@@ -67,7 +67,7 @@ pub(crate) fn start_reviews(
             for cluster in &state.clusters {
                 let name = &cluster.spec.name;
                 let reviewer = reviewers.entry(name.clone()).or_default();
-                let was_updated = reviewer.follow(cluster, &client, settings.as_deref()).await;
+                let was_updated = reviewer.follow(cluster, &client, settings.as_ref()).await;
                 if was_updated {
                     publish_if_changed(&publisher, name, &reviewer.review);
                 }
@@ -92,7 +92,7 @@ impl Reviewer {
         &mut self,
         cluster: &ClusterState,
         client: &Client,
-        settings: Option<&dyn Hooks>,
+        settings: Option<&SharedSettings>,
     ) -> bool {
         let Some(observation) = cluster.observation.as_deref() else { return false };
         if self.refreshed_at == Some(observation.at) {
@@ -101,8 +101,7 @@ impl Reviewer {
         self.refreshed_at = Some(observation.at);
 
         self.review.certificates = self.certificates.check(client, observation).await;
-        let retention =
-            settings.map(|settings| settings.cluster_settings(&cluster.spec.name).snapshots);
+        let retention = settings.map(|settings| settings.of(&cluster.spec.name).snapshots);
         match retention {
             Some(retention) if retention.keep.is_some() => {
                 self.read_snapshots(retention, client, observation).await;

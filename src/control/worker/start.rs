@@ -19,7 +19,7 @@ use super::{
 use crate::control::journal::JournalWriter;
 use crate::control::scaling::{Nonces, OperationKind};
 use crate::io::cloud::{Cloud, DynCloud};
-use crate::io::hook::Hooks;
+use crate::io::hook::{Hooks, SharedSettings};
 use crate::io::live::LiveSource;
 use crate::model::cluster::ClusterSpec;
 use crate::model::policy::{Policy, Refusal};
@@ -110,6 +110,7 @@ impl Handle {
 pub(super) struct Shared {
     pub cloud: Arc<dyn DynCloud>,
     pub hooks: Arc<dyn Hooks>,
+    pub settings: SharedSettings,
     pub state: watch::Sender<Arc<AppState>>,
     pub nonces: Nonces,
     pub journal_writer: Option<Arc<JournalWriter>>,
@@ -135,11 +136,21 @@ impl Shared {
 }
 
 /// Starts the control loop on the current runtime.
-pub fn start(cloud: Arc<impl Cloud>, hooks: Arc<dyn Hooks>, setup: Setup) -> Handle {
-    spawn_tasks(cloud, hooks, setup)
+pub fn start(
+    cloud: Arc<impl Cloud>,
+    hooks: Arc<dyn Hooks>,
+    settings: SharedSettings,
+    setup: Setup,
+) -> Handle {
+    spawn_tasks(cloud, hooks, settings, setup)
 }
 
-fn spawn_tasks(cloud: Arc<dyn DynCloud>, hooks: Arc<dyn Hooks>, setup: Setup) -> Handle {
+fn spawn_tasks(
+    cloud: Arc<dyn DynCloud>,
+    hooks: Arc<dyn Hooks>,
+    settings: SharedSettings,
+    setup: Setup,
+) -> Handle {
     let stopped = CancellationToken::new();
     let stop = stopped.clone().drop_guard();
     let refusal = Refusal::from_flags(setup.read_only, setup.dry_run);
@@ -148,6 +159,7 @@ fn spawn_tasks(cloud: Arc<dyn DynCloud>, hooks: Arc<dyn Hooks>, setup: Setup) ->
     let shared = Arc::new(Shared {
         cloud,
         hooks,
+        settings,
         state: publisher,
         nonces: setup.nonces,
         journal_writer: setup.journal_writer,

@@ -33,7 +33,7 @@ pub use types::{
 #[doc(hidden)]
 pub use types::{DropletListing, RebootMethod, SnapshotListing};
 
-use crate::io::hook::{Hooks, Processes};
+use crate::io::hook::{Hooks, Processes, SharedSettings};
 use crate::model::cluster::{
     BalancerBilling, Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem,
     LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
@@ -311,6 +311,13 @@ pub trait Cloud: Send + Sync + 'static {
     #[doc(hidden)]
     fn hooks(&self) -> Arc<dyn Hooks> {
         Arc::new(Processes)
+    }
+
+    /// Returns the newer settings for the types of `compat`. Only tests have any: the released
+    /// loaders refuse a configuration whose hooks would be lost.
+    #[doc(hidden)]
+    fn cluster_settings(&self) -> SharedSettings {
+        SharedSettings::none()
     }
 
     fn clock(&self) -> &ServerClock;

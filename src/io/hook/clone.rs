@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{HookCall, Hooks};
+use super::{HookCall, SharedSettings};
 use crate::model::cluster::{ClusterSpec, Droplet, DropletId, Nonce};
 
 /// How long one run of `clone.check` may take.
@@ -87,13 +87,13 @@ pub struct CloneCall {
     pub limit: Duration,
     /// Whether its output is kept.
     pub has_output: bool,
-    /// Lets [`Hooks::is_running`] find it on the droplet.
+    /// Lets [`super::Hooks::is_running`] find it on the droplet.
     pub mark: Option<Nonce>,
 }
 
 impl CloneCall {
-    pub(crate) fn check(hooks: &dyn Hooks, spec: &ClusterSpec, droplet: &Droplet) -> Self {
-        let command = choose(hooks.of_cluster(&spec.name).remote_check, &spec.clone.check);
+    pub(crate) fn check(settings: &SharedSettings, spec: &ClusterSpec, droplet: &Droplet) -> Self {
+        let command = choose(settings.of(&spec.name).hooks.remote_check, &spec.clone.check);
         Self {
             command,
             droplet: droplet.clone(),
@@ -104,12 +104,12 @@ impl CloneCall {
     }
 
     pub(crate) fn drain(
-        hooks: &dyn Hooks,
+        settings: &SharedSettings,
         spec: &ClusterSpec,
         droplet: &Droplet,
         limit: Duration,
     ) -> Self {
-        let command = choose(hooks.of_cluster(&spec.name).remote_drain, &spec.clone.drain);
+        let command = choose(settings.of(&spec.name).hooks.remote_drain, &spec.clone.drain);
         Self { command, droplet: droplet.clone(), limit, has_output: true, mark: None }
     }
 

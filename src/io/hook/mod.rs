@@ -1,6 +1,6 @@
 //! Runs the programs that users have configured. `process` runs one on this machine, and `clone`
 //! has those for a cluster's droplets. `contact` tells a fault of the connection that passes from
-//! one that lasts.
+//! one that lasts. `settings` says which programs a cluster has.
 
 mod clone;
 mod contact;
@@ -18,7 +18,7 @@ pub use self::clone::{CloneCall, CloneHooks, FailedClone, HookCommand, Preparati
 pub(crate) use self::contact::Contact;
 pub use self::process::Processes;
 pub(crate) use self::process::{is_executable, program_name, run_here};
-pub use self::settings::ClusterSettings;
+pub use self::settings::{ClusterSettings, SharedSettings};
 use crate::model::cluster::{ClusterSpec, Droplet, Nonce};
 use crate::util::text::clean;
 
@@ -98,15 +98,17 @@ impl From<Result<String, HookError>> for HookEnd {
     }
 }
 
-/// Runs programs, and provides each cluster's settings. Simulations in virtual time have their own.
+/// Runs programs. Simulations in virtual time have their own. Which programs a cluster has is in
+/// [`SharedSettings`], so that no implementation can leave one out.
 pub trait Hooks: fmt::Debug + Send + Sync {
     /// Returns the standard output of a program that succeeds. Dropping the future kills the
     /// program.
     fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>>;
 
-    /// Returns what a cluster's configuration has beyond its `ClusterSpec`.
-    fn cluster_settings(&self, _name: &str) -> ClusterSettings {
-        ClusterSettings::default()
+    /// Returns true if [`Self::keep_final_logs`] has a use for them. `records` is the cluster's
+    /// setting.
+    fn wants_final_logs(&self, records: bool) -> bool {
+        records
     }
 
     /// Keeps the final logs of a clone that is about to be removed.

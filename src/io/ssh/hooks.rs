@@ -1,6 +1,5 @@
 //! Runs the programs of the configuration, on this machine or on a droplet.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -10,38 +9,33 @@ use futures::future::{BoxFuture, pending};
 use super::proof::{FOUND, RemoteRequest};
 use super::{Captured, Purpose, Ssh, SshError, StartError};
 use crate::io::hook::{
-    CloneCall, ClusterSettings, HookCall, HookCommand, HookEnd, HookError, Hooks, Processes,
-    describe_failure, run_here,
+    CloneCall, HookCall, HookCommand, HookEnd, HookError, Hooks, Processes, describe_failure,
+    run_here,
 };
 use crate::model::cluster::{Droplet, Nonce};
 
 /// How long a droplet may take to say whether a command is running.
 const QUESTION_LIMIT: Duration = Duration::from_secs(30);
 
-/// The programs of all clusters.
-#[derive(Debug, Default)]
-pub(crate) struct ConfiguredHooks(Mutex<HookSettings>);
-
-#[derive(Debug, Default)]
-struct HookSettings {
-    ssh: Ssh,
-    clusters: BTreeMap<String, ClusterSettings>,
-}
+/// Runs programs with the current SSH settings.
+#[derive(Debug)]
+pub(crate) struct ConfiguredHooks(Mutex<Ssh>);
 
 impl ConfiguredHooks {
-    /// Applies a configuration to the programs that start from now on. A cluster that it lacks may
-    /// still be scaled for a while.
-    pub fn configure(&self, ssh: &Ssh, clusters: &BTreeMap<String, ClusterSettings>) {
-        let mut settings = self.settings();
-        settings.ssh.clone_from(ssh);
-        settings.clusters.extend(clusters.clone());
+    pub fn new(ssh: Ssh) -> Self {
+        Self(Mutex::new(ssh))
+    }
+
+    /// Applies changed SSH settings to the programs that start from now on.
+    pub fn set_ssh(&self, ssh: &Ssh) {
+        self.lock().clone_from(ssh);
     }
 
     pub fn ssh(&self) -> Ssh {
-        self.settings().ssh.clone()
+        self.lock().clone()
     }
 
-    fn settings(&self) -> MutexGuard<'_, HookSettings> {
+    fn lock(&self) -> MutexGuard<'_, Ssh> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -49,10 +43,6 @@ impl ConfiguredHooks {
 impl Hooks for ConfiguredHooks {
     fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
         Processes.run(call)
-    }
-
-    fn cluster_settings(&self, name: &str) -> ClusterSettings {
-        self.settings().clusters.get(name).cloned().unwrap_or_default()
     }
 
     fn is_running(

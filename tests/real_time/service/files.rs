@@ -4,11 +4,12 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::time::Instant;
 
 use dropscale::simulator::{ApiError, ApiFault};
 use rustix::process::Signal;
 
-use super::{Service, cluster};
+use super::{PATIENCE, Service, cluster};
 use crate::simulated_api::Api;
 use crate::{launcher, poll};
 
@@ -72,4 +73,22 @@ fn a_reload_checks_the_file_that_the_service_reads() {
     assert_eq!([pid, pid + 1].map(check), [Some(0), Some(2)]);
     fs::write(home.join("config.toml"), "max =").unwrap();
     assert_eq!(check(pid), Some(2));
+}
+
+#[test]
+fn a_new_hook_reaches_the_control_loop_that_is_running() {
+    let api = Api::new(0, 0.05);
+    let mut service = Service::start(&api, &cluster("web", "web"), &[]);
+    service.wait_for("Started");
+
+    let path = service.home.path().join("config.toml");
+    let with_hook = "tag = 'web'\nclone.prepare = 'true'";
+    fs::write(&path, fs::read_to_string(&path).unwrap().replace("tag = 'web'", with_hook)).unwrap();
+
+    let deadline = Instant::now() + PATIENCE;
+    while api.tags("base", "dropscale:prepare:").is_empty() {
+        assert!(Instant::now() < deadline, "the base droplet does not demand the hook");
+        poll::pause();
+    }
+    service.stop();
 }

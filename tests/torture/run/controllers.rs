@@ -115,7 +115,12 @@ impl Living {
 
     pub(super) fn cloud(&self) -> Arc<SimulatedCloud> {
         let cloud = SimulatedCloud::new(self.run.world.clone(), Arc::new(self.clock()));
-        Arc::new(cloud.with_caller(self.caller).with_hooks(self.run.hooks(self.caller)))
+        Arc::new(
+            cloud
+                .with_caller(self.caller)
+                .with_hooks(self.run.hooks(self.caller))
+                .with_settings(self.run.settings(self.caller)),
+        )
     }
 
     pub(super) fn spec(&self) -> Arc<ClusterSpec> {

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::hook::{CloneHooks, ClusterSettings, HookCommand, Hooks, Preparation};
+use dropscale::hook::{
+    CloneHooks, ClusterSettings, HookCommand, Hooks, Preparation, SharedSettings,
+};
 use dropscale::simulator::{FirstMinute, SharedWorld, SshServers};
 use fastrand::Rng;
 
 use super::RandomRun;
 use super::plan::{ActorKind, Plan};
-use super::snapshots::WithRetention;
 
 pub const PREPARE_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -56,13 +57,24 @@ impl RandomRun {
     pub(super) fn hooks(&self, caller: u32) -> Arc<dyn Hooks> {
         let programs = Arc::new(self.workers.clone());
         if !self.plan.has_remote_hooks() {
-            return Arc::new(WithRetention(programs, self.plan.retention(caller)));
+            return programs;
         }
+        self.servers.client(caller, self.clone_hooks().prepare, programs)
+    }
+
+    pub(super) fn settings(&self, caller: u32) -> SharedSettings {
         let settings = ClusterSettings {
-            hooks: remote_hooks(PREPARE_TIMEOUT, self.plan.has_jobs()),
-            records: false,
+            hooks: self.clone_hooks(),
             snapshots: self.plan.retention(caller),
+            ..ClusterSettings::default()
         };
-        self.servers.client(caller, settings, programs)
+        SharedSettings::new([(self.plan.spec.name.clone(), settings)])
+    }
+
+    fn clone_hooks(&self) -> CloneHooks {
+        if !self.plan.has_remote_hooks() {
+            return CloneHooks::default();
+        }
+        remote_hooks(PREPARE_TIMEOUT, self.plan.has_jobs())
     }
 }

@@ -92,7 +92,8 @@ impl Living {
         let cloud = self.cloud();
         let cluster = ClusterSetup { spec: self.spec(), policy: self.policy(), auto: false };
         let setup = Setup { range: Duration::ZERO, ..Setup::new(vec![cluster], self.nonces()) };
-        let control_loop = start(Arc::clone(&cloud), cloud.hooks(), setup);
+        let control_loop =
+            start(Arc::clone(&cloud), cloud.hooks(), cloud.cluster_settings(), setup);
 
         let options = Options { clock: Arc::new(self.clock()), ..fixtures::options() };
         let app = App::new(Arc::clone(&control_loop.state.borrow()), options);

@@ -1,16 +1,13 @@
 //! `release.keep_snapshots` in the runs with releases, while people and another cluster take an
 //! interest in the same snapshots.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cloud::NewDroplet;
 use dropscale::cluster::{Release, ReleaseState, Version};
-use dropscale::hook::{ClusterSettings, HookCall, HookError, Hooks};
 use dropscale::release::SnapshotRetention;
 use dropscale::simulator::{Flaw, World};
 use fastrand::Rng;
-use futures::future::BoxFuture;
 use tokio::time::sleep;
 
 use super::plan::Plan;
@@ -21,20 +18,6 @@ pub const FRESH: &str = "fresh";
 
 /// The snapshot in the configuration of the other cluster.
 pub const CONFIGURED: &str = "api-snapshot";
-
-/// Adds the setting to programs that run on this machine.
-#[derive(Debug)]
-pub struct WithRetention(pub Arc<dyn Hooks>, pub SnapshotRetention);
-
-impl Hooks for WithRetention {
-    fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
-        self.0.run(call)
-    }
-
-    fn cluster_settings(&self, _name: &str) -> ClusterSettings {
-        ClusterSettings { snapshots: self.1.clone(), ..ClusterSettings::default() }
-    }
-}
 
 /// Returns `release.keep_snapshots`. Each process has its own, and a few have none.
 pub fn kept_by(caller: u32, seed: u64) -> Option<usize> {

@@ -10,7 +10,7 @@ use clap::Args;
 use secrecy::SecretString;
 use tokio::sync::{mpsc, watch};
 
-use self::prologue::{DemoHooks, DemoRecording, NIGHT, SHOP};
+use self::prologue::{DemoHooks, DemoRecording, NIGHT, SHOP, recording_settings};
 use super::{interface, simulate};
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
@@ -22,7 +22,7 @@ use crate::config::{self, Environment};
 use crate::control::worker::{AccountSetup, ClusterSetup, DemoCommand, Setup};
 use crate::io::cloud::SystemClock;
 use crate::io::cloud::digitalocean::{ApiUrl, Client, ClientOptions};
-use crate::io::hook::{Hooks, Processes};
+use crate::io::hook::{Hooks, Processes, SharedSettings};
 use crate::model::cluster::{ClusterSpec, DropletId, Image, Timing};
 use crate::simulator::{self, Flaw, Scenario, SharedWorld, World, http};
 use crate::tui::{DemoVersions, Options};
@@ -65,6 +65,8 @@ pub fn run(
         Some(recorder) => Arc::new(DemoHooks { world: world.clone(), recorder }),
         None => Arc::new(Processes),
     };
+    let settings =
+        if recorder.is_some() { recording_settings(&cluster) } else { SharedSettings::none() };
 
     let runtime = interface::runtime()?;
     let (listener, port) = runtime.block_on(simulate::listen(0))?;
@@ -101,7 +103,7 @@ pub fn run(
         options = interface::with_config(&config, options);
     }
 
-    let sources = interface::start(&runtime, Arc::new(client), hooks, setup);
+    let sources = interface::start(&runtime, Arc::new(client), hooks, settings, setup);
     let (_sender, options) = watch::channel(options);
     let exit = interface::show(runtime, sources, options, recorder.clone());
     if let Some(recorder) = recorder {

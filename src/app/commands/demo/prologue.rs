@@ -17,7 +17,9 @@ use crate::app::program::signals::Signals;
 use crate::control::recording::{FinalLogs, Recorder, RecordingLimits, record_live, record_state};
 use crate::control::worker::{self, ClusterSetup, Setup};
 use crate::io::cloud::{Clock, SystemClock};
-use crate::io::hook::{ClusterSettings, FailedClone, HookCall, HookError, Hooks, Processes};
+use crate::io::hook::{
+    ClusterSettings, FailedClone, HookCall, HookError, Hooks, Processes, SharedSettings,
+};
 use crate::io::logs::FetchedFinalLogs;
 use crate::model::cluster::ClusterSpec;
 use crate::model::policy::Policy;
@@ -123,13 +125,16 @@ impl Prologue {
     ) {
         let hooks = Arc::new(DemoHooks { world: world.clone(), recorder: Arc::clone(&recorder) });
         let cloud = SimulatedCloud::new(world.clone(), Arc::clone(world.clock()));
+        let settings = recording_settings(&cluster);
         let setup = Setup { range: Duration::ZERO, ..Setup::new(vec![cluster], random_nonces()) };
-        let handle = worker::start(Arc::new(cloud), hooks.clone(), setup);
+        let handle = worker::start(Arc::new(cloud), hooks, settings.clone(), setup);
         tokio::spawn(record_state(Arc::clone(&recorder), handle.state.clone()));
         record_live(
             Arc::clone(&recorder),
             handle.state.clone(),
-            (Arc::new(world.clone()), Arc::clone(world.clock()), hooks),
+            Arc::new(world.clone()),
+            Arc::clone(world.clock()),
+            settings,
         );
 
         // The clone is chosen at `runaway_at`, and gets worse at the two later ticks.
@@ -170,7 +175,13 @@ fn oldest_clone(world: &World) -> u64 {
     clones.map(|clone| clone.id).filter(is_member).min().unwrap_or_default()
 }
 
-/// Stands for `record = true`.
+/// Returns the settings of a configuration with `record = true`.
+pub fn recording_settings(cluster: &ClusterSetup) -> SharedSettings {
+    let settings = ClusterSettings { records: true, ..ClusterSettings::default() };
+    SharedSettings::new([(cluster.spec.name.clone(), settings)])
+}
+
+/// Reads final logs from the simulated droplets.
 #[derive(Debug)]
 pub struct DemoHooks {
     pub world: SharedWorld,
@@ -180,10 +191,6 @@ pub struct DemoHooks {
 impl Hooks for DemoHooks {
     fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
         Processes.run(call)
-    }
-
-    fn cluster_settings(&self, _name: &str) -> ClusterSettings {
-        ClusterSettings { records: true, ..ClusterSettings::default() }
     }
 
     fn keep_final_logs(&self, spec: &ClusterSpec, clone: FailedClone) -> BoxFuture<'static, ()> {

@@ -14,7 +14,7 @@ use crate::config::{self, Config, Environment};
 use crate::control::observe::{ClusterObserver, MetricSelection};
 use crate::io::cloud::digitalocean::{Client, ClientOptions};
 use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, DynCloud};
-use crate::io::hook::Processes;
+use crate::io::hook::{Processes, SharedSettings};
 use crate::model::cluster::{
     ClusterSpec, DropletId, ReleaseRecord, ScalingRecord, format_duration,
 };
@@ -114,7 +114,13 @@ async fn read_releases(
     spec: &Arc<ClusterSpec>,
 ) -> Result<Vec<PastRelease>, Failure> {
     let metrics = MetricSelection::default();
-    let mut observer = ClusterObserver::new(client, Arc::new(Processes), Arc::clone(spec), metrics);
+    let mut observer = ClusterObserver::new(
+        client,
+        Arc::new(Processes),
+        SharedSettings::none(),
+        Arc::clone(spec),
+        metrics,
+    );
     let observation = in_time(observer.read()).await?;
     Ok(PastRelease::all(&observation))
 }

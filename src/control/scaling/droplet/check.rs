@@ -27,7 +27,7 @@ pub async fn wait_for_check(
     droplet: &Droplet,
 ) -> Result<Option<String>, OperationError> {
     let spec = &work.run.spec;
-    if work.run.hooks.of_cluster(&spec.name).remote_check.is_none() {
+    if work.run.settings.of(&spec.name).hooks.remote_check.is_none() {
         return Ok(None);
     }
 
@@ -74,7 +74,7 @@ async fn repeat(
     work.note(format!("running {program}"));
     loop {
         work.check_lock().await?;
-        let call = hooks.run_for(CloneCall::check(hooks, spec, droplet));
+        let call = hooks.run_for(CloneCall::check(&work.run.settings, spec, droplet));
         match contact.attempt(async { call.await.result }).await {
             Ok(()) => return Ok(()),
             Err(HookError::CannotRun(_)) if if_unrunnable == IfUnrunnable::Pass => return Ok(()),

@@ -28,7 +28,8 @@ pub fn has_failed(member: &Member, observation: &Observation, spec: &ClusterSpec
 
 pub async fn keep(work: &DropletWork<'_>, droplet: &Droplet) {
     let run = work.run;
-    if !run.hooks.cluster_settings(&run.spec.name).records {
+    let records = run.settings.of(&run.spec.name).records;
+    if !run.hooks.wants_final_logs(records) {
         return;
     }
 

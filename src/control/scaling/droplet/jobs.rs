@@ -12,7 +12,7 @@ use crate::control::scaling::Phase;
 use crate::control::scaling::result::{Done, OperationError};
 use crate::control::scaling::run::{DropletWork, Leftover};
 use crate::io::cloud::{ActionStatus, CloudError, DropletAction, DynCloud};
-use crate::io::hook::{CloneCall, HookError, Hooks};
+use crate::io::hook::{CloneCall, HookError, Hooks, SharedSettings};
 use crate::model::cluster::{
     ClusterSpec, DRAIN_FAILED_TAG, Droplet, DropletStatus, FailureClass, Member, Observation,
     OperationTag, UNPREPARED_TAG, elapsed,
@@ -216,6 +216,7 @@ pub enum DrainAnswer {
 pub async fn ask_if_idle(
     cloud: &dyn DynCloud,
     hooks: &dyn Hooks,
+    settings: &SharedSettings,
     spec: &ClusterSpec,
     droplet: &Droplet,
 ) -> Result<DrainAnswer, CloudError> {
@@ -223,7 +224,7 @@ pub async fn ask_if_idle(
     let answer = if droplet.is_off() {
         Ok(())
     } else {
-        drain_despite_one_fault(hooks, spec, droplet, cloud.clock().now()).await
+        drain_despite_one_fault(hooks, settings, spec, droplet, cloud.clock().now()).await
     };
 
     let is_tagged_as_failed = droplet.has_tag(DRAIN_FAILED_TAG);
@@ -249,15 +250,16 @@ pub async fn ask_if_idle(
 
 async fn drain_despite_one_fault(
     hooks: &dyn Hooks,
+    settings: &SharedSettings,
     spec: &ClusterSpec,
     droplet: &Droplet,
     now: Timestamp,
 ) -> Result<(), HookError> {
-    let connection_fault = match drain(hooks, spec, droplet, now).await {
+    let connection_fault = match drain(hooks, settings, spec, droplet, now).await {
         Err(error) if error.is_of_connection() => error,
         answer => return answer,
     };
-    match drain(hooks, spec, droplet, now).await {
+    match drain(hooks, settings, spec, droplet, now).await {
         // The first fault says more than the pause that follows it.
         Err(HookError::LoginPaused(_)) => Err(connection_fault),
         answer => answer,
@@ -268,11 +270,12 @@ async fn drain_despite_one_fault(
 /// its workers.
 async fn drain(
     hooks: &dyn Hooks,
+    settings: &SharedSettings,
     spec: &ClusterSpec,
     droplet: &Droplet,
     now: Timestamp,
 ) -> Result<(), HookError> {
-    if may_be_preparing(hooks, spec, droplet, now).await? {
+    if may_be_preparing(hooks, settings, spec, droplet, now).await? {
         return Err(HookError::Failed {
             code: Some(BUSY),
             text: "`clone.prepare` is still running".to_owned(),
@@ -281,20 +284,21 @@ async fn drain(
     }
 
     let limit = spec.clone.drain_timeout.max(SHORTEST_LIMIT);
-    hooks.run_for(CloneCall::drain(hooks, spec, droplet, limit)).await.result
+    hooks.run_for(CloneCall::drain(settings, spec, droplet, limit)).await.result
 }
 
 /// Asks the droplet whether `clone.prepare` runs. If it cannot tell, as with the dispatcher of
 /// 0.3.0, the time decides.
 async fn may_be_preparing(
     hooks: &dyn Hooks,
+    settings: &SharedSettings,
     spec: &ClusterSpec,
     droplet: &Droplet,
     now: Timestamp,
 ) -> Result<bool, HookError> {
     let Some(addition) = droplet.preparing() else { return Ok(false) };
-    let timeout =
-        hooks.of_cluster(&spec.name).prepare.map_or(LONGEST_PREPARATION, |hook| hook.timeout);
+    let preparation = settings.of(&spec.name).hooks.prepare;
+    let timeout = preparation.map_or(LONGEST_PREPARATION, |hook| hook.timeout);
     let is_long_past = has_timeout_long_passed(droplet, &addition, timeout, spec, now);
 
     match hooks.is_running(droplet, &addition.nonce).await {

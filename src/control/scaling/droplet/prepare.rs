@@ -262,7 +262,7 @@ fn has_similar_time(preparation_tag: &str, time: Duration) -> bool {
 impl Run {
     /// Returns `clone.prepare`, if this machine has the setting.
     pub fn preparation(&self) -> Option<Preparation> {
-        self.hooks.of_cluster(&self.spec.name).prepare
+        self.settings.of(&self.spec.name).hooks.prepare
     }
 
     /// Stores how long the preparation has taken, for the plans and forecasts of all machines. A

@@ -25,7 +25,7 @@ use super::result::{DropletResult, OperationError};
 use super::{CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions, WaitingResize};
 use crate::control::observe::ClusterObserver;
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
-use crate::io::hook::Hooks;
+use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{
     ClusterSpec, DropletId, FailureClass, Marker, Member, Nonce, Observation, OperationTag,
     RecordedReason, ScalingRecord,
@@ -71,6 +71,7 @@ pub struct LastRead {
 pub struct Run {
     pub cloud: Arc<ConsistentCloud>,
     pub hooks: Arc<dyn Hooks>,
+    pub settings: SharedSettings,
     pub spec: Arc<ClusterSpec>,
     /// The configured policy.
     pub policy: Arc<Policy>,

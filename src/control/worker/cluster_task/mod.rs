@@ -124,9 +124,9 @@ impl<'a> ClusterTask<'a> {
         let controller = ClusterController::new(
             Arc::clone(&shared.cloud),
             Arc::clone(&shared.hooks),
+            shared.settings.clone(),
             Arc::clone(&state.spec),
             Arc::clone(&inbox.policy),
-            &[],
             range,
             Arc::clone(&shared.nonces),
         )

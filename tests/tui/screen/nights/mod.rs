@@ -14,7 +14,7 @@ use dropscale::cluster::{ClusterSpec, Nonce};
 use dropscale::config::parse_str;
 use dropscale::control::scaling::{Change, Operation};
 use dropscale::control::worker::{AppState, ClusterSetup, Command, Handle, Setup, start};
-use dropscale::hook::{ClusterSettings, HookCall, HookError, Hooks, Processes};
+use dropscale::hook::{ClusterSettings, Processes, SharedSettings};
 use dropscale::recording::{
     Incident, Playback, RecordedPeriod, Recorder, find_incidents, read_live, record_live,
     record_state,
@@ -23,7 +23,6 @@ use dropscale::release::Deployment;
 use dropscale::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock, World};
 use dropscale::tui::fixtures::{self, Fixture};
 use dropscale::tui::{Options, RecordedPast};
-use futures::future::BoxFuture;
 use tempfile::TempDir;
 
 use super::Screen;
@@ -50,20 +49,6 @@ min = 4
 max = 6
 target.cpu = 60
 "#;
-
-/// Stands for `record = true`.
-#[derive(Debug)]
-struct Recording;
-
-impl Hooks for Recording {
-    fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
-        Processes.run(call)
-    }
-
-    fn cluster_settings(&self, _name: &str) -> ClusterSettings {
-        ClusterSettings { records: true, ..ClusterSettings::default() }
-    }
-}
 
 struct Night {
     world: SharedWorld,
@@ -109,6 +94,7 @@ impl Night {
         start(
             cloud,
             Arc::new(Processes),
+            SharedSettings::none(),
             Setup { read_only, range, focus: read_only.then_some(0), ..setup },
         )
     }
@@ -130,12 +116,11 @@ impl Night {
 
     fn record_programs(&self) {
         let (handle, recorder) = self.service.as_ref().unwrap();
-        let sources = (
-            Arc::new(self.world.clone()) as _,
-            Arc::clone(self.world.clock()),
-            Arc::new(Recording) as _,
-        );
-        record_live(Arc::clone(recorder), handle.state.clone(), sources);
+        let recording = ClusterSettings { records: true, ..ClusterSettings::default() };
+        let settings = SharedSettings::new([(self.cluster.spec.name.clone(), recording)]);
+        let source = Arc::new(self.world.clone());
+        let clock = Arc::clone(self.world.clock());
+        record_live(Arc::clone(recorder), handle.state.clone(), source, clock, settings);
     }
 
     async fn pass(&self, minutes: u32) {
