@@ -1,4 +1,5 @@
 //! Compares this machine's `clone.prepare` with what the base droplet says about it.
+//! `scaling::droplet::prepare` describes the tags.
 
 use super::ClusterObserver;
 use crate::model::cluster::{Observation, Problem, preparation_tag};

@@ -1,5 +1,24 @@
-//! Runs `clone.prepare` on a new clone, before its check and before it gets requests. The clone has
-//! a tag until that has succeeded.
+//! Runs `clone.prepare` on a new clone, before its check and before it gets requests.
+//!
+//! Any machine may continue an addition, and not every machine has the setting. Three tags
+//! therefore record what is still needed. They are written in this order:
+//!
+//! 1. **`dropscale:prepare:<prefix>:<seconds>` on the base droplet** says that clones need the hook.
+//!    A machine with the setting writes it when it starts autoscaling (`demand_preparation`), or at
+//!    the latest when an operation has the lock (`run::start`). Machines without the setting, and
+//!    versions that cannot read the tag, then change nothing (`observe::preparation`).
+//! 2. **`dropscale:unprepared` on the clone** is part of the request that creates it
+//!    (`up::first_tags`), so no crash can leave a new clone without it. `attach` refuses such a
+//!    clone, and `recover` runs the hook again. If a person has put the clone behind the load
+//!    balancer meanwhile, `recover` only removes the tag.
+//! 3. **`dropscale-preparing:<time>:<nonce>` on a queue worker** is written before each run over
+//!    SSH, because the run may outlive its connection and start jobs later. A worker with this tag
+//!    counts as busy for as long as the droplet has a run with that nonce (`jobs::drain`).
+//!
+//! They end in the opposite order. The third tag is deleted when every run is known to have ended.
+//! The second is removed when the hook has succeeded, and only then is the clone checked and given
+//! requests. The first stays. It starts with the hook's timeout, and the end of an operation
+//! replaces that with the measured time, writing the new tag before it deletes the old one.
 
 use std::time::Duration;
 

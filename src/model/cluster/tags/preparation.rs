@@ -1,6 +1,5 @@
 //! The tag by which the base droplet says that clones need `clone.prepare`, and how long that
-//! takes. Earlier versions cannot read it, so they stop instead of adding clones that are not
-//! prepared.
+//! takes. `scaling::droplet::prepare` describes all tags of that hook, in order.
 
 use std::time::Duration;
 
