@@ -18,6 +18,10 @@ pub static TIMES: Formats = Formats::new(&[
         "12/05/2026, 4:12:45 AM",
     ),
     (r"\b(?<day>\d\d?)\.(?<month>\d\d?)\.(?<year>\d{4}),? {clock}", "5.12.2026, 04:12:45"),
+    (r"\b(?<first>\d\d?)[-/](?<middle>\d\d?)[-/](?<last>\d\d),? {clock}", "26/12/05 04:12:45"),
+    // Further into a line, this could be the end of an IP address.
+    (r"^(?<first>\d\d?)\.(?<middle>\d\d?)\.(?<last>\d\d),? {clock}", "05.12.26 04:12:45"),
+    (r"\b(?<day>\d\d?)[-/]{month}[-/](?<year>\d\d) {clock}", "05-Dec-26 04:12:45"),
     (r"\b{month} (?<day>\d\d?),? (?<year>\d{4}),? {clock}", "Dec 05, 2026 4:12:45 AM"),
     (r"\b{month} +(?<day>\d\d?) {clock}(?: (?<year>20\d\d)\b)?", "Dec  5 04:12:45"),
     (r"\b[IWEF](?<month>\d\d)(?<day>\d\d) {clock}", "E1205 04:12:45"),

@@ -8,6 +8,9 @@ use regex::bytes::Captures;
 use super::formats::{BEFORE_TIME, TIME_KEYS, TIMES, without_colors};
 use crate::util::zone::split_zone;
 
+/// What a year of two digits lacks.
+const CENTURY: i16 = 2000;
+
 /// Returns the time of a line, and the line without a time stamp at its start. `zone` applies if
 /// the line names none.
 pub fn split_time(line: &str, now: Timestamp, zone: Offset) -> Option<(Timestamp, &str)> {
@@ -148,6 +151,10 @@ fn group<'a>(found: &Captures<'a>, name: &str) -> Option<&'a str> {
 
 /// Returns the dates that a time stamp can mean.
 fn read_dates(found: &Captures<'_>, this_year: i16) -> Option<Vec<Date>> {
+    if group(found, "first").is_some() {
+        return read_short_dates(found);
+    }
+
     let day = group(found, "day")?.parse().ok()?;
     let month_text = group(found, "month")?;
     let month = match month_text.parse() {
@@ -155,6 +162,7 @@ fn read_dates(found: &Captures<'_>, this_year: i16) -> Option<Vec<Date>> {
         Err(_) => crate::util::month::number(month_text)?,
     };
     let years = match group(found, "year").and_then(|year| year.parse().ok()) {
+        Some(year @ ..100) => CENTURY + year..=CENTURY + year,
         Some(year) => year..=year,
         None => this_year - 1..=this_year,
     };
@@ -172,6 +180,21 @@ fn read_dates(found: &Captures<'_>, this_year: i16) -> Option<Vec<Date>> {
         }
     }
     Some(dates)
+}
+
+/// Returns the dates that three numbers such as `25/03/14` can mean. Spark starts with the year,
+/// Europeans with the day, and Americans with the month.
+fn read_short_dates(found: &Captures<'_>) -> Option<Vec<Date>> {
+    let number = |name| group(found, name)?.parse::<i8>().ok();
+    let first = number("first")?;
+    let middle = number("middle")?;
+    let last = number("last")?;
+
+    let orders = [(first, middle, last), (last, middle, first), (last, first, middle)];
+    let dates = orders
+        .into_iter()
+        .filter_map(|(year, month, day)| Date::new(CENTURY + i16::from(year), month, day).ok());
+    Some(dates.collect())
 }
 
 fn read_clock(found: &Captures<'_>) -> Option<Time> {
@@ -223,6 +246,24 @@ mod tests {
                 Some("2026-12-05T03:12:45Z"),
                 "{line}"
             );
+        }
+    }
+
+    #[test]
+    fn a_short_date_is_the_nearest_one_that_it_can_mean() {
+        for (line, date) in [
+            ("25/03/14 09:00:00 INFO SparkContext: started", "2025-03-14"),
+            ("25-03-14 09:00:00 started", "2025-03-14"),
+            ("31/12/26 09:00:00 started", "2026-12-31"),
+            ("[12/31/26, 9:00:00 AM] started", "2026-12-31"),
+            ("26.12.31 09:00:00 started", "2026-12-31"),
+            ("28/12/26 09:00:00 not in 2028", "2026-12-28"),
+        ] {
+            let at = split(line).map(|(at, _)| at.to_string());
+            assert_eq!(at, Some(format!("{date}T08:00:00Z")), "{line}");
+        }
+        for line in ["10.10.12.25 09:00:00 GET /", "45/45/45 09:00:00", "due 25/03/14 at 09:00"] {
+            assert_eq!(split(line), None, "{line}");
         }
     }
 
@@ -283,6 +324,16 @@ mod tests {
             let at = Timestamp::from_second(second).unwrap();
             let line = format!("{} {text}", at.display_with_offset(Offset::constant(hours)));
             prop_assert_eq!(split(&line), Some((at, text.as_str())));
+        }
+
+        #[test]
+        fn a_fresh_line_keeps_its_time_in_any_order_of_a_short_date(
+            second in 1_000_000_000..4_000_000_000_i64,
+            order in prop::sample::select(vec!["%y/%m/%d", "%d/%m/%y", "%m-%d-%y", "%d.%m.%y"]),
+        ) {
+            let at = Timestamp::from_second(second).unwrap();
+            let line = format!("{} {} started", at.strftime(order), at.strftime("%T"));
+            prop_assert_eq!(split_time(&line, at, Offset::UTC), Some((at, "started")));
         }
 
         #[test]
