@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -83,6 +83,8 @@ pub struct Collector {
     reports: mpsc::Receiver<(Arc<LogOrigin>, LogReport)>,
     merger: Merger,
     notices: Vec<(Arc<LogOrigin>, LogNotice)>,
+    /// Shared by the sinks of all droplets.
+    without_times: Arc<Mutex<BTreeSet<String>>>,
     left_out: usize,
     /// When a droplet last sent its past.
     last_past_at: Instant,
@@ -108,6 +110,7 @@ impl Collector {
             reports,
             merger: Merger::default(),
             notices: Vec::new(),
+            without_times: Arc::default(),
             left_out: 0,
             last_past_at: Instant::now(),
             is_first_batch: true,
@@ -165,7 +168,11 @@ impl Collector {
             }
 
             log.is_pending = true;
-            let sink = LogSink { origin: Arc::clone(&log.origin), reports: self.sender.clone() };
+            let sink = LogSink {
+                origin: Arc::clone(&log.origin),
+                reports: self.sender.clone(),
+                without_times: Arc::clone(&self.without_times),
+            };
             self.reader.read(droplet.clone(), query, sink)
         });
     }

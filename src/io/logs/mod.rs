@@ -21,7 +21,8 @@ mod severity;
 mod stream;
 mod time;
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 pub use collector::{Collector, LogBatch};
@@ -119,6 +120,8 @@ pub struct LogSink {
     /// The droplet.
     pub origin: Arc<LogOrigin>,
     reports: mpsc::Sender<(Arc<LogOrigin>, LogReport)>,
+    /// The sources that were reported to have no times. All droplets share it.
+    without_times: Arc<Mutex<BTreeSet<String>>>,
 }
 
 impl LogSink {
@@ -130,6 +133,11 @@ impl LogSink {
 
     pub async fn notify(&self, notice: LogNotice) {
         self.send(LogReport::Notice(notice)).await;
+    }
+
+    /// Notes that a source has no times. Returns false if that is already known from any droplet.
+    fn note_missing_times(&self, path: &str) -> bool {
+        self.without_times.lock().unwrap_or_else(PoisonError::into_inner).insert(path.to_owned())
     }
 }
 

@@ -49,6 +49,8 @@ pub struct LineParser {
     /// While the end of a file is sampled, its last line with a time.
     sample: Option<String>,
     previous: Option<StampedLine>,
+    /// For each file that has had lines, whether any had a time. A command has the empty path.
+    has_times: BTreeMap<String, bool>,
 }
 
 /// A line with a time stamp, which the next lines may continue.
@@ -89,6 +91,7 @@ impl LineParser {
             zones: BTreeMap::new(),
             sample: None,
             previous: None,
+            has_times: BTreeMap::new(),
         })
     }
 
@@ -114,6 +117,11 @@ impl LineParser {
             LogSource::Files(_) => self.parse_tail_output(text),
             LogSource::Command(_) => Ok(vec![self.parse_text(None, text)]),
         }
+    }
+
+    /// Returns the paths of the files in which no line has had a time so far.
+    pub fn sources_without_times(&self) -> impl Iterator<Item = &str> {
+        self.has_times.iter().filter(|(_, has_time)| !**has_time).map(|(path, _)| path.as_str())
     }
 
     fn parse_tail_output(&mut self, text: &str) -> Result<Vec<LogLine>, LogNotice> {
@@ -159,6 +167,9 @@ impl LineParser {
     fn finish_sample(&mut self, change_time_and_path: &str) -> Option<LogNotice> {
         let (changed_s, path) = change_time_and_path.split_once(' ')?;
         let last_line = self.sample.take()?;
+        if !last_line.is_empty() {
+            self.has_times.insert(path.to_owned(), true);
+        }
         let zone = self.other_zone(&last_line, changed_s.parse().ok()?)?;
 
         self.zones.insert(path.to_owned(), zone);
@@ -206,7 +217,8 @@ impl LineParser {
         let now =
             self.connected_at.checked_add(arrival - self.started).unwrap_or(self.connected_at);
 
-        let (at, content) = match split_time(text, now, zone) {
+        let stamp = split_time(text, now, zone);
+        let (at, content) = match stamp {
             Some((at, without_stamp)) if elapsed(now, at) <= MAX_AHEAD => {
                 self.previous = Some(StampedLine { at, arrival });
                 (at, without_stamp)
@@ -215,6 +227,7 @@ impl LineParser {
         };
 
         let path = path.unwrap_or(&self.file);
+        *self.has_times.entry(path.to_owned()).or_default() |= stamp.is_some();
         let file_name = path.rsplit('/').next().unwrap_or(path);
         self.line(at, file_name, severity, content)
     }
@@ -240,7 +253,7 @@ impl LineParser {
     }
 }
 
-fn message(text: &str) -> LogNotice {
+pub fn message(text: &str) -> LogNotice {
     LogNotice::Message(printable(text))
 }
 

@@ -6,10 +6,10 @@ use futures::future::BoxFuture;
 use tokio::time::timeout;
 
 use super::parse::LineParser;
-use super::stream::{LogStream, PAST_TIMEOUT, StreamEnd};
+use super::stream::{LogStream, PAST_TIMEOUT, StreamEnd, report_missing_times};
 use super::{LogEnd, LogNotice, LogQuery, LogReader, LogSink, script};
 use crate::io::ssh::{Reconnect, Ssh, SshError};
-use crate::model::cluster::{Droplet, owning_cluster};
+use crate::model::cluster::{Droplet, LogSource, owning_cluster};
 
 impl LogReader for Ssh {
     fn read(&self, droplet: Droplet, query: LogQuery, sink: LogSink) -> BoxFuture<'static, ()> {
@@ -68,13 +68,20 @@ async fn read(
 
     let mut stream = LogStream { output: &mut process.output, parser, query, sink, newest: None };
     let end = stream.read().await;
-    if let Some(newest) = stream.newest {
+    let LogStream { parser, newest, .. } = stream;
+    if let Some(newest) = newest {
         query.continue_after(newest);
     }
-
-    match end {
-        StreamEnd::Closed => process.finish(PAST_TIMEOUT).await.exit,
+    if end == StreamEnd::Open {
         // The script still runs, but no more of its lines are needed.
-        StreamEnd::Open => Ok(0),
+        return Ok(0);
     }
+
+    let code = process.finish(PAST_TIMEOUT).await.exit?;
+    // What a failed command has printed is its error, and no log.
+    let is_failed_command = code != 0 && matches!(query.source, LogSource::Command(_));
+    if !is_failed_command {
+        report_missing_times(&parser, &query.source, sink).await;
+    }
+    Ok(code)
 }

@@ -6,11 +6,11 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tokio::time::{Instant, timeout_at};
 
-use super::parse::{FILE_HEADING, LineParser};
+use super::parse::{FILE_HEADING, LineParser, message};
 use super::script::past_lines_to_read;
 use super::{LogEnd, LogLine, LogNotice, LogQuery, LogReport, LogSink, MAX_LINES_PER_SECOND};
 use crate::io::ssh::{LineReader, SshError};
-use crate::model::cluster::LogSource;
+use crate::model::cluster::{LogSource, short_list};
 use crate::util::sort::Sort;
 use crate::util::text::contains_ignoring_case;
 
@@ -74,10 +74,11 @@ pub struct LogStream<'a> {
 impl LogStream<'_> {
     /// Reports the requested lines.
     pub async fn read(&mut self) -> StreamEnd {
-        match self.read_past().await {
-            StreamEnd::Open if self.query.end == LogEnd::Never => self.follow().await,
-            end => end,
+        if self.read_past().await == StreamEnd::Closed {
+            return StreamEnd::Closed;
         }
+        report_missing_times(&self.parser, &self.query.source, self.sink).await;
+        if self.query.end == LogEnd::Never { self.follow().await } else { StreamEnd::Open }
     }
 
     /// An endless output does not say where its past ends. Returns how long old lines may pause in
@@ -194,6 +195,22 @@ impl LogStream<'_> {
     }
 }
 
+/// Says once for each source that its old lines look new.
+pub async fn report_missing_times(parser: &LineParser, source: &LogSource, sink: &LogSink) {
+    let paths: Vec<&str> =
+        parser.sources_without_times().filter(|path| sink.note_missing_times(path)).collect();
+    if paths.is_empty() {
+        return;
+    }
+
+    let place = match source {
+        LogSource::Command(_) => "the output of the log command".to_owned(),
+        _ => short_list(&paths, |path| *path),
+    };
+    let text = format!("cannot read the times in {place}, so old lines are shown as new");
+    sink.notify(message(&text)).await;
+}
+
 /// The newest lines of the past that match a query.
 #[derive(Default)]
 struct PastLines {
@@ -242,6 +259,8 @@ impl PastLines {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use tokio::io::{AsyncWriteExt, duplex};
     use tokio::sync::mpsc;
     use tokio::time::sleep;
@@ -261,7 +280,8 @@ mod tests {
             writer.write_all(later.as_bytes()).await
         });
         let (reports, mut received) = mpsc::channel(10_000);
-        let sink = &LogSink { origin: LogOrigin::new(&Droplet::example(1, "web")), reports };
+        let origin = LogOrigin::new(&Droplet::example(1, "web"));
+        let sink = &LogSink { origin, reports, without_times: Arc::default() };
         let source = LogSource::Command(String::new());
         let parser = LineParser::new(source.clone(), sink.origin.clone(), "600 +0000 0").unwrap();
         let query = &LogQuery {
@@ -292,6 +312,63 @@ mod tests {
             read(LogEnd::At(Timestamp::from_second(2).unwrap()), "", String::new()).await.1,
             ["ab"]
         );
+    }
+
+    /// Returns the notices about two droplets that write this output, and then stay silent.
+    async fn notices(source: LogSource, output: &str) -> Vec<String> {
+        let (reports, mut received) = mpsc::channel(100);
+        let origin = LogOrigin::new(&Droplet::example(1, "web"));
+        let sink = &LogSink { origin, reports, without_times: Arc::default() };
+        let query = &LogQuery {
+            source: source.clone(),
+            since: Timestamp::UNIX_EPOCH,
+            end: LogEnd::Never,
+            grep: String::new(),
+            max_past_lines: 100,
+        };
+
+        for _ in 0..2 {
+            let (mut writer, reader) = duplex(1 << 20);
+            writer.write_all(output.as_bytes()).await.unwrap();
+            let output = &mut LineReader::new(reader);
+            let parser =
+                LineParser::new(source.clone(), sink.origin.clone(), "600 +0000 0").unwrap();
+            let mut stream = LogStream { output, parser, query, sink, newest: None };
+            timeout_at(Instant::now() + PAST_TIMEOUT, stream.read()).await.unwrap_err();
+        }
+
+        let mut notices = Vec::new();
+        while let Ok((_, report)) = received.try_recv() {
+            if let LogReport::Notice(notice) = report {
+                notices.push(notice.to_string());
+            }
+        }
+        notices
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_source_without_times_is_reported_once() {
+        let files = "==> /a <==\n1970-01-01 00:00:01 a\n==> /b <==\nb\nc\n";
+        assert_eq!(
+            notices(LogSource::Files(Vec::new()), files).await,
+            ["cannot read the times in /b, so old lines are shown as new"]
+        );
+        assert_eq!(
+            notices(LogSource::Command(String::new()), "a\nb\n").await,
+            [
+                "cannot read the times in the output of the log command, so old lines are shown as new"
+            ]
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stack_traces_and_empty_files_are_not_reported() {
+        let earlier_time = "dropscale-says sample starts\n1970-01-01 00:00:01 failed\n  at a\n\
+                            dropscale-says changed 1 /a\n==> /a <==\n  at a\n";
+        for output in ["==> /a <==\n", "==> /a <==\n  at a\n1970-01-01 00:00:01 b\n", earlier_time]
+        {
+            assert_eq!(notices(LogSource::Files(Vec::new()), output).await, [""; 0], "{output}");
+        }
     }
 
     #[tokio::test(start_paused = true)]
