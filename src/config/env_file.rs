@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::util::input::unify_line_ends;
+
 /// Reads the variables of an `.env` file. `is_used` tells which ones matter: mistakes in the others
 /// are ignored.
 pub fn parse_env_file(
@@ -10,7 +12,7 @@ pub fn parse_env_file(
     is_used: impl Fn(&str) -> bool,
 ) -> Result<BTreeMap<String, String>, String> {
     let mut variables = BTreeMap::new();
-    for (number, line) in (1..).zip(text.lines()) {
+    for (number, line) in (1..).zip(unify_line_ends(text).lines()) {
         let Some((name, value)) = split_assignment(line) else { continue };
         match parse_value(value, &variables) {
             Ok(value) => {
@@ -29,10 +31,10 @@ const QUOTES: [(char, char); 4] = [('"', '"'), ('\'', '\''), ('“', '”'), ('�
 
 /// Splits `NAME=value`, with or without `export`.
 fn split_assignment(line: &str) -> Option<(&str, &str)> {
-    let line = line.trim();
-    let (name, value) = line.strip_prefix("export ").unwrap_or(line).split_once('=')?;
-    let name = name.trim();
-    let is_name = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    let (before, value) = line.split_once('=')?;
+    let words: Vec<&str> = before.split_whitespace().collect();
+    let ([name] | ["export", name]) = words[..] else { return None };
+    let is_name = name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     is_name.then(|| (name, value.trim()))
 }
 
@@ -117,6 +119,8 @@ mod tests {
             ("A=", ""),
             ("A= # later", ""),
             ("A=my snapshot\r", "my snapshot"),
+            ("# old Mac\rB=2\rA=1\rC=3\r", "1"),
+            ("export\u{a0}A\u{a0}=\u{a0}1", "1"),
             ("A=US$", "US$"),
             ("A=“web”", "web"),
             ("B=web\nA=${B}-lb", "web-lb"),

@@ -176,7 +176,9 @@ fn extract(text: &str) -> String {
         return token.clone();
     }
 
-    let lines =
-        text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let lines = text
+        .split(['\r', '\n'])
+        .map(str::trim)
+        .filter(|line| !line.is_empty() && !line.starts_with('#'));
     unquote(&lines.collect::<Vec<_>>().join("\n")).trim().to_owned()
 }

@@ -70,6 +70,12 @@ pub fn read_small_file(path: &Path) -> io::Result<String> {
     io::read_to_string(decode(LimitedReader::new(File::open(path)?, 1, 1))?.reader)
 }
 
+/// Ends with LF the lines that end with only CR, as some programs for the Mac write them.
+pub fn unify_line_ends(text: &str) -> String {
+    let parts: Vec<String> = text.split("\r\n").map(|part| part.replace('\r', "\n")).collect();
+    parts.join("\r\n")
+}
+
 /// Fails when its input, or a line of it, gets too long.
 pub struct LimitedReader<R> {
     input: R,
