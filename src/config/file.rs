@@ -9,6 +9,7 @@ use std::sync::Arc;
 use super::permissions::refuse_if_writable;
 use super::problem::{Origin, Place};
 use crate::util::sandbox::explain_io;
+use crate::util::toml_text::first_definition;
 
 /// Reads a text file that no other user can change. The limit also protects against devices that
 /// never end.
@@ -45,10 +46,22 @@ impl<'a> SourceFile<'a> {
 
     /// Returns the place at which a span begins.
     pub fn origin(&self, span: &Range<usize>) -> Origin {
-        let line = self.line_starts.partition_point(|start| *start <= span.start);
+        let line = self.line(span);
         let start = self.line_starts[line - 1];
         let column =
             self.text.get(start..span.start).map_or(0, |before| before.chars().count()) + 1;
         Origin::File(Place { file: Arc::clone(&self.name), line, column })
+    }
+
+    /// Names the key at a span and its first line, if the file has it twice.
+    pub fn describe_repetition(&self, span: &Range<usize>) -> Option<String> {
+        let first = first_definition(self.text, span)?;
+        let key = self.text.get(span.clone())?.trim_matches(['"', '\'']);
+        let line = self.line(&first);
+        Some(format!("duplicate key {key:?}, which is already on line {line}. Keep only one"))
+    }
+
+    fn line(&self, span: &Range<usize>) -> usize {
+        self.line_starts.partition_point(|start| *start <= span.start)
     }
 }

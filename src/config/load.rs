@@ -26,6 +26,7 @@ use crate::io::cloud::digitalocean::ApiUrl;
 use crate::io::hook::ClusterSettings;
 use crate::io::ssh::Ssh;
 use crate::util::suggest::did_you_mean;
+use crate::util::toml_text;
 
 pub const MAX_FILE_BYTES: u64 = 1024 * 1024;
 
@@ -209,6 +210,7 @@ fn read(
     clusters: Clusters,
 ) -> Result<ProgramConfig, ConfigErrors> {
     let name = path.map(Path::to_string_lossy).unwrap_or_default();
+    let text = &toml_text::normalize(text);
     let file = SourceFile::new(&name, text);
     let (mut root, syntax_errors) = DeTable::parse_recoverable(text);
     rename_settings("", root.get_mut());
@@ -402,13 +404,17 @@ fn report_syntax_errors(
     errors: &[toml::de::Error],
     problems: &mut Vec<ConfigError>,
 ) {
-    let syntax_errors: Vec<ConfigError> = errors
-        .iter()
-        .map(|error| ConfigError {
-            origin: Some(file.origin(&error.span().unwrap_or_default())),
-            text: format!("invalid TOML: {}", error.message()),
-        })
-        .collect();
+    // Each search for a repeated key parses the whole file.
+    const MAX_SEARCHES: usize = 20;
+
+    let mut syntax_errors = Vec::new();
+    for (index, error) in errors.iter().enumerate() {
+        let span = error.span().unwrap_or_default();
+        let repetition = if index < MAX_SEARCHES { file.describe_repetition(&span) } else { None };
+        let cause = repetition.as_deref().unwrap_or(error.message());
+        let text = format!("invalid TOML: {cause}");
+        syntax_errors.push(ConfigError { origin: Some(file.origin(&span)), text });
+    }
     let broken_lines: Vec<usize> = syntax_errors.iter().filter_map(line_number).collect();
 
     problems

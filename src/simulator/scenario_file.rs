@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::{Scenario, size};
 use crate::model::cluster::{CloneSpec, ClusterSpec, LogSource, Timing};
+use crate::util::toml_text;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ScenarioError {
@@ -98,7 +99,8 @@ impl Scenario {
     /// Parses a scenario. `name` is used in errors.
     pub fn parse(text: &str, name: &str) -> Result<Self, ScenarioError> {
         let invalid = |problem: String| ScenarioError::Invalid { name: name.to_owned(), problem };
-        let scenario: Self = toml::from_str(text).map_err(|error| invalid(error.to_string()))?;
+        let scenario: Self = toml::from_str(&toml_text::normalize(text))
+            .map_err(|error| invalid(error.to_string()))?;
         scenario.check().map_err(invalid)?;
         Ok(scenario)
     }

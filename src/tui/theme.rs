@@ -190,7 +190,8 @@ impl Theme {
         let name = || path.display().to_string();
         let text = crate::util::input::read_small_file(path)
             .map_err(|error| ThemeError::Unreadable { path: name(), error })?;
-        toml::from_str(&text).map_err(|error| ThemeError::Invalid { path: name(), error })
+        toml::from_str(&crate::util::toml_text::normalize(&text))
+            .map_err(|error| ThemeError::Invalid { path: name(), error })
     }
 
     /// Returns the theme for a terminal with this number of colours.
@@ -406,6 +407,8 @@ mod tests {
         let path = folder.path().join("own.toml");
         std::fs::write(&path, "ok = 34\nselected = [231, 18]\n").unwrap();
         assert_eq!(Theme::load(&path).unwrap().ok.fg, Some(Color::Indexed(34)));
+        std::fs::write(&path, "# pasted\rok\u{a0}= 35\r").unwrap();
+        assert_eq!(Theme::load(&path).unwrap().ok.fg, Some(Color::Indexed(35)));
         std::fs::write(&path, "ok = 34\ngod = 1\n").unwrap();
         let error = Theme::load(&path).unwrap_err().to_string();
         assert!(error.contains("line 2") && error.contains("`label`"), "{error}");

@@ -10,5 +10,6 @@ pub(crate) mod sandbox;
 pub(crate) mod sort;
 pub(crate) mod suggest;
 pub(crate) mod text;
+pub(crate) mod toml_text;
 pub(crate) mod writer;
 pub(crate) mod zone;

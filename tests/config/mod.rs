@@ -9,6 +9,7 @@ use std::time::Duration;
 use dropscale::cluster::{CloneSpec, Metric, Timing};
 use dropscale::config::{Config, Environment, Flags, Origin, Setting, load, parse_str};
 use dropscale::policy::{ForecastMode, Limits, ScalingMode};
+use dropscale::simulator::Scenario;
 
 fn folder(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/config/files").join(name)
@@ -334,6 +335,19 @@ fn an_invalid_or_missing_variable_is_named() {
         assert!(error.contains(&format!("set the environment variable {name}")), "{error}");
     }
     assert!(!error.contains("CLUSTER_TAG"), "{error}");
+}
+
+#[test]
+fn a_pasted_file_is_read_like_a_typed_one() {
+    let typed = "[clusters.web]\ntag = 'web'\nbase_droplet = 'b'\nsnapshot = 's'\n\
+                 clone_prefix = 'web'\nload_balancer = 'lb'\n";
+    let spec = |text: &str| parse_str(text, "my.toml").unwrap().cluster().spec.clone();
+    for pasted in [typed.replace(' ', "\u{a0}"), typed.replace('\n', "\r")] {
+        assert_eq!(spec(&pasted), spec(typed));
+    }
+
+    let scenario = Scenario::parse("description\u{a0}= “a”\r[workload]\rbase = 1.0\r", "my.toml");
+    assert_eq!(scenario.unwrap().description, "a");
 }
 
 #[test]
