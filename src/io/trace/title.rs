@@ -37,6 +37,10 @@ const MEASURES: &str = "request req hit view pageview call session user visitor 
 const NO_TRAFFIC: &str = "bounce conversion engagement churn ctr revenue price cost score pct \
                           percentage share absprungrate umsatz";
 
+/// Words that make a rate a share of something.
+const SHARES: &str = "success failure fail miss exit retention open click completion abandonment \
+                      growth signup refund";
+
 /// Phrases with such a word that say nothing about the numbers.
 const IGNORED: [&str; 5] =
     ["over time", "over_time", "load balancer", "load_balancer", "duration_seconds_count"];
@@ -61,9 +65,7 @@ impl Meaning {
         }
 
         // A rate in Prometheus is per second, unless the query scales it.
-        let is_query = title.contains("rate(") || title.contains(":rate");
-        let is_rate = has_any(&words, "rate irate") && (is_query || names_requests(&words));
-        if is_rate && !is_calculated(&words) {
+        if is_prometheus_rate(&title, &words) && !is_calculated(&words) {
             return Self::PER_SECOND;
         }
 
@@ -85,6 +87,20 @@ impl Meaning {
         }
         if title.contains("_total") { Self::Total } else { Self::Count }
     }
+}
+
+/// Returns true for a query and for a legend such as `HTTP rate (5m)`, but not for a bounce rate.
+fn is_prometheus_rate(title: &str, title_words: &[String]) -> bool {
+    if !has_any(title_words, "rate irate") {
+        return false;
+    }
+    let is_query = ["rate(", ":rate", "])"].iter().any(|part| title.contains(part));
+    if is_query || names_requests(title_words) {
+        return true;
+    }
+
+    let is_legend = title.contains(['(', '[', ':']) || has_any(title_words, "http https traffic");
+    is_legend && !has_any(title_words, NO_TRAFFIC) && !has_any(title_words, SHARES)
 }
 
 /// Returns the words of a title that say what is measured. Series of one kind have the same.
@@ -237,6 +253,12 @@ mod tests {
             ("rps", per(1)),
             ("30.2 req/s", per(1)),
             ("Request rate", per(1)),
+            ("HTTP rate (5m)", per(1)),
+            ("http_rate_5m", per(1)),
+            ("nginx rate [1m]", per(1)),
+            ("web: rate", per(1)),
+            ("sum(rate (x[5m]))", per(1)),
+            ("sum(irate (price_api[$__rate_interval]))", per(1)),
             ("RPM", per(60)),
             ("12 c/m", per(60)),
             ("hits per hour", per(3600)),
@@ -270,6 +292,9 @@ mod tests {
             ("count(*)", Meaning::Count),
             ("{job=\"requests\"}", Meaning::Unknown),
             ("Bounce rate", Meaning::Unknown),
+            ("Bounce rate (7d)", Meaning::Unknown),
+            ("Exit rate (mean)", Meaning::Unknown),
+            ("HTTP success rate (5m)", Meaning::Unknown),
             ("Value", Meaning::Unknown),
         ] {
             assert_eq!(Meaning::of(title), expected, "{title}");
