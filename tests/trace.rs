@@ -356,6 +356,34 @@ fn a_file_whose_step_is_unknown_is_refused() {
     }
 }
 
+fn per_second() -> TraceOptions {
+    TraceOptions { unit: Some(RequestUnit::Second), ..TraceOptions::default() }
+}
+
+#[test]
+fn small_times_beside_requests_per_second_are_seconds() {
+    for (text, step_s) in [
+        ("time,requests\n0,7\n1,7\n2,7\n", 1),
+        ("elapsed,web\n0,7\n5,7\n10,7\n", 5),
+        ("Elapsed time,web\n4,7\n2,7\n0,7\n", 2),
+        ("0,7\n5,7\n10,7\n", 5),
+    ] {
+        let trace = read_with(text, &per_second()).unwrap();
+        assert_eq!((rates(&trace), trace.step.as_secs()), (vec![7.0; 3], step_s), "{text}");
+    }
+    assert_eq!(read("time,rps\n0,7\n1,7\n2,7\n").unwrap().step.as_secs(), 1);
+    assert_eq!(read("time,rpm\n0,7\n1,7\n2,7\n").unwrap().step.as_secs(), 60);
+
+    for text in [
+        ",requests\n0,7\n1,7\n2,7\n",
+        "week,requests\n1,7\n2,7\n3,7\n",
+        "response time,requests\n3,7\n1,7\n4,7\n2,7\n5,7\n",
+    ] {
+        let problem = read_with(text, &per_second()).unwrap_err().problem;
+        assert!(problem.starts_with("the time between two rows is unknown"), "{text}");
+    }
+}
+
 #[test]
 fn missing_values_are_gaps() {
     for missing in ["", "null", "NaN", "n/a", "-"] {

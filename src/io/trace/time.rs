@@ -23,7 +23,7 @@ const SERIAL_1970: f64 = 25_569.0;
 
 const MINUTE_MS: f64 = 60_000.0;
 
-/// Untitled numbers that rise by less may as well count rows or minutes.
+/// Numbers that rise by less may as well count rows or minutes, unless requests are per second.
 const LEAST_SECONDS: f64 = 10.0;
 
 /// The year 3000. Later times leave no room for calculations.
@@ -244,7 +244,7 @@ fn relative_format(
     let unknown_step = || {
         TraceError::new(
             "the time between two rows is unknown. Add a column with dates, or one with a title \
-             such as \"minute\" that counts them",
+             such as \"second\" or \"minute\" that counts them",
         )
     };
     if let Some(unit) = time_in(title) {
@@ -259,7 +259,11 @@ fn relative_format(
 
     let gaps = numbers.windows(2).map(|pair| (pair[1] - pair[0]).abs());
     let median_gap = quantile(gaps.filter(|gap| *gap > 0.0), 50);
-    let may_be_seconds = median_gap.is_none_or(|gap| gap >= LEAST_SECONDS);
+    let has_large_steps = median_gap.is_none_or(|gap| gap >= LEAST_SECONDS);
+    let is_per_second = rate_period == Some(Duration::from_secs(1));
+    let may_number_rows = title.is_empty() && median_gap == Some(1.0);
+    let may_be_seconds =
+        has_large_steps || (is_per_second && !may_number_rows && has_direction(numbers));
     if may_be_seconds && may_be_time(title) {
         return Ok(TimeFormat::Steps(1e3));
     }
@@ -267,6 +271,13 @@ fn relative_format(
         return row_ms.map(TimeFormat::Steps).ok_or_else(unknown_step);
     }
     Err(unknown_step())
+}
+
+/// Returns true if numbers mostly rise or mostly fall, unlike response times.
+fn has_direction(numbers: &[f64]) -> bool {
+    let rises = numbers.windows(2).filter(|pair| pair[1] > pair[0]).count();
+    let falls = numbers.windows(2).filter(|pair| pair[1] < pair[0]).count();
+    rises.min(falls) * 2 <= rises.max(falls)
 }
 
 #[expect(
