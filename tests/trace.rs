@@ -385,6 +385,44 @@ fn small_times_beside_requests_per_second_are_seconds() {
 }
 
 #[test]
+fn services_are_added_up_whatever_their_names_are() {
+    for (titles, cells) in [
+        ("users req/s,orders req/s", &["1,2"][..]),
+        ("users rps,Orders (requests per second)", &["1,2"]),
+        ("users req/min,orders requests per minute", &["60,120"]),
+        ("users hits,orders hits", &["3600,7200"]),
+        ("users,orders", &["1 req/s,2 req/s"]),
+        ("user-service,order-service", &["3600,7200"]),
+        ("www,download.example.com,status.example.com", &["3600,3600,3600"]),
+        ("/users,/orders", &["3600,7200"]),
+        ("eu,us,asia", &["2,0.5,0.5"]),
+        ("series,value", &["users req/s,1", "orders req/s,2"]),
+        ("name,requests", &["users,3600", "orders,7200"]),
+    ] {
+        let trace = read(&hours(titles, cells)).unwrap_or_else(|error| panic!("{titles}: {error}"));
+        assert_eq!(rates(&trace), [3.0; 12], "{titles}");
+    }
+    assert_eq!(rates(&read(&hours("web-1,web-2", &["90,0.5"])).unwrap()), [90.5; 12]);
+
+    for titles in ["www,download", "web,canary"] {
+        let text = hours(titles, &["90,0.5"]);
+        assert!(refusal(&text).contains("Use --unit second"), "{titles}");
+        assert_eq!(rates(&read_with(&text, &per_second()).unwrap()), [90.5; 12], "{titles}");
+    }
+}
+
+#[test]
+fn a_unit_does_not_make_different_things_alike() {
+    for titles in
+        ["web,bounce_rate", "users,sessions", "avg req/s,max req/s", "ga.users,ga.sessions"]
+    {
+        let error = read_with(&hours(titles, &["90,41"]), &per_second()).unwrap_err();
+        assert!(error.problem.contains("measure different things"), "{titles}: {error}");
+        assert!(error.choices.is_empty(), "{titles}");
+    }
+}
+
+#[test]
 fn missing_values_are_gaps() {
     for missing in ["", "null", "NaN", "n/a", "-"] {
         let trace = read(&format!("time,rps\n0,1.5\n60,{missing}\n120,2\n180,3\n240,4\n")).unwrap();

@@ -3,12 +3,16 @@
 use std::collections::BTreeSet;
 
 use super::number::parse_any;
-use super::options::TraceError;
+use super::options::{TraceError, UNIT};
 use super::table::TraceTable;
-use super::title::{Meaning, measures};
+use super::title::{Meaning, Measures, start_alike};
 
 /// With fewer numbers, a column may only be whole by chance.
 const ENOUGH_NUMBERS: usize = 10;
+
+/// Whole numbers that are this many times as large as fractions are a count beside a mean, rather
+/// than a rounded series beside an exact one.
+const COUNT_TO_MEAN: f64 = 20.0;
 
 /// The titles of a column whose cells say what the number beside them measures.
 const METRIC_TITLES: [&str; 9] = [
@@ -24,25 +28,35 @@ const METRIC_TITLES: [&str; 9] = [
 ];
 
 impl TraceTable<'_> {
-    /// Fails unless these columns are series of one kind.
-    pub(super) fn check_columns(&self, columns: &[usize]) -> Result<(), TraceError> {
-        let [first, others @ ..] = columns else { return Ok(()) };
-        let kind = self.kind_of(*first);
-        let Some(other) = others.iter().find(|other| !kind.agrees_with(&self.kind_of(**other)))
-        else {
-            return Ok(());
+    /// Fails unless these columns are series of one kind. `has_unit` says whether the file or an
+    /// option names their unit.
+    pub(super) fn check_columns(
+        &self,
+        columns: &[usize],
+        has_unit: bool,
+    ) -> Result<(), TraceError> {
+        let kinds: Vec<SeriesKind> = columns.iter().map(|column| self.kind_of(*column)).collect();
+        let mismatch = match find_mismatch(&kinds, has_unit) {
+            None if !has_unit && !kinds[0].measures.names_requests() => {
+                self.find_count_beside_mean(columns)
+            }
+            mismatch => mismatch,
         };
+        let Some((first, other)) = mismatch else { return Ok(()) };
 
-        Err(TraceError::new(format!(
-            "the columns {:?} and {:?} measure different things, so they cannot be added up. Give \
-             the one with the traffic the title \"requests\"",
-            self.title(*first),
-            self.title(*other)
-        )))
+        let problem = format!(
+            "the columns {first:?} and {other:?} measure different things, so they cannot be added \
+             up. Give the one with the traffic the title \"requests\""
+        );
+        if find_mismatch(&kinds, true).is_some() {
+            return Err(TraceError::new(problem));
+        }
+        let problem = format!("{problem}, or name their unit if both count requests");
+        Err(TraceError::new(problem).with_choices(UNIT))
     }
 
     /// Fails unless the rows that these columns name are series of one kind.
-    pub(super) fn check_series(&self, labels: &[usize]) -> Result<(), TraceError> {
+    pub(super) fn check_series(&self, labels: &[usize], has_unit: bool) -> Result<(), TraceError> {
         for &label in labels {
             if !METRIC_TITLES.contains(&self.title(label).to_lowercase().as_str()) {
                 continue;
@@ -50,10 +64,9 @@ impl TraceTable<'_> {
 
             let names: BTreeSet<&str> = self.column(label).map(|(_, name)| name).collect();
             // A path is a part of the requests, whatever its words are.
-            let mut names = names.into_iter().filter(|name| !name.starts_with('/'));
-            let Some(first) = names.next() else { continue };
-            let kind = (measures(first), is_other(first));
-            if let Some(other) = names.find(|name| (measures(name), is_other(name)) != kind) {
+            let names = names.into_iter().filter(|name| !name.starts_with('/'));
+            let kinds: Vec<SeriesKind> = names.map(SeriesKind::of).collect();
+            if let Some((first, other)) = find_mismatch(&kinds, has_unit) {
                 return Err(TraceError::new(format!(
                     "the series {first:?} and {other:?} measure different things, so they cannot \
                      be added up. Export only the one with the traffic"
@@ -63,45 +76,74 @@ impl TraceTable<'_> {
         Ok(())
     }
 
-    fn kind_of(&self, column: usize) -> ColumnKind {
-        let cells = || self.column(column).map(|(_, cell)| cell);
-        let numbers: Vec<f64> =
-            cells().filter_map(parse_any).filter(|number| *number > 0.0).collect();
-        // Three digits after a mark can also be thousands, as in 1.200.
-        let has_decimals = |cell: &str| {
-            let after_mark = cell.rsplit_once(['.', ',']).map_or("", |(_, digits)| digits);
-            after_mark.len() != 3 && parse_any(cell).is_some_and(|number| number.fract() != 0.0)
-        };
-        let has_fractions = cells().any(has_decimals) || numbers.iter().any(|number| *number < 1.0);
-
-        ColumnKind {
-            measures: measures(&self.title(column)),
-            has_other_unit: cells().next().is_some_and(is_other),
-            is_whole: numbers.len() >= ENOUGH_NUMBERS
-                && numbers.iter().all(|number| number.fract() == 0.0),
-            has_fractions,
+    fn kind_of(&self, column: usize) -> SeriesKind {
+        let mut kind = SeriesKind::of(&self.title(column));
+        match self.first_cell_meaning(column) {
+            Some(Meaning::Other) => kind.is_other = true,
+            // Above cells such as `12 req/s`, the title "users" names a service.
+            Some(Meaning::Rate(_)) => kind.measures.things.clear(),
+            _ => {}
         }
+        kind
+    }
+
+    /// Returns the titles of a column of large whole numbers and of one of small fractions.
+    fn find_count_beside_mean(&self, columns: &[usize]) -> Option<(String, String)> {
+        let numbers = |column: usize| {
+            let numbers = self.column(column).filter_map(|(_, cell)| parse_any(cell));
+            numbers.filter(|number| *number > 0.0)
+        };
+        let is_whole = |column: &usize| {
+            numbers(*column).count() >= ENOUGH_NUMBERS
+                && numbers(*column).all(|number| number.fract() == 0.0)
+        };
+        let has_fractions =
+            |column: &usize| self.column(*column).any(|(_, cell)| is_fraction(cell));
+        let with_sum = |column: usize| (column, numbers(column).sum::<f64>());
+        let by_sum = |left: &(usize, f64), right: &(usize, f64)| left.1.total_cmp(&right.1);
+
+        let columns = || columns.iter().copied();
+        let (count, count_sum) = columns().filter(is_whole).map(with_sum).max_by(by_sum)?;
+        let (mean, mean_sum) = columns().filter(has_fractions).map(with_sum).min_by(by_sum)?;
+        let (count, mean) = (self.title(count), self.title(mean));
+        if count_sum < mean_sum * COUNT_TO_MEAN || start_alike(&count, &mean) {
+            return None;
+        }
+        Some((count, mean))
     }
 }
 
-fn is_other(text: &str) -> bool {
-    Meaning::of(text) == Meaning::Other
+fn is_fraction(cell: &str) -> bool {
+    let Some(number) = parse_any(cell) else { return false };
+    // Three digits after a mark can also be thousands, as in 1.200.
+    let after_mark = cell.rsplit_once(['.', ',']).map_or("", |(_, digits)| digits);
+    number.fract() != 0.0 && (number < 1.0 || after_mark.len() != 3)
 }
 
-struct ColumnKind {
-    measures: BTreeSet<String>,
-    /// Whether its cells have a unit such as `%` or `ms`.
-    has_other_unit: bool,
-    is_whole: bool,
-    has_fractions: bool,
+struct SeriesKind {
+    name: String,
+    measures: Measures,
+    /// Whether its name or its cells have a unit such as `%` or `ms`.
+    is_other: bool,
 }
 
-impl ColumnKind {
-    fn agrees_with(&self, other: &Self) -> bool {
-        let is_count_beside_mean =
-            (self.is_whole && other.has_fractions) || (other.is_whole && self.has_fractions);
-        self.measures == other.measures
-            && self.has_other_unit == other.has_other_unit
-            && !is_count_beside_mean
+impl SeriesKind {
+    fn of(name: &str) -> Self {
+        let is_other = Meaning::of(name) == Meaning::Other;
+        Self { name: name.to_owned(), measures: Measures::of(name), is_other }
     }
+}
+
+/// Returns the names of two series that cannot be added up.
+fn find_mismatch(kinds: &[SeriesKind], has_unit: bool) -> Option<(String, String)> {
+    // Beside "www", and with a unit of requests, "download" is a service too.
+    let are_services = has_unit && kinds.iter().any(|kind| kind.measures.things.is_empty());
+
+    let (first, others) = kinds.split_first()?;
+    let other = others.iter().find(|other| {
+        other.is_other != first.is_other
+            || other.measures.certain != first.measures.certain
+            || (other.measures.things != first.measures.things && !are_services)
+    })?;
+    Some((first.name.clone(), other.name.clone()))
 }

@@ -171,7 +171,7 @@ impl RowFormat {
         separator: u8,
         options: &TraceOptions,
     ) -> Result<Self, TraceError> {
-        let columns = table.columns()?;
+        let columns = table.columns(options)?;
         let clock = detect_clock(table, &columns, options)?;
 
         let value_cells = || columns.values.iter().flat_map(|column| table.column(*column));

@@ -7,9 +7,9 @@ use csv::{ReaderBuilder, StringRecord, Terminator, Trim};
 
 use super::date::{is_date, is_midnight};
 use super::number::{is_missing, is_number};
-use super::options::TraceError;
+use super::options::{TraceError, TraceOptions};
 use super::time::is_time;
-use super::title::{Meaning, is_general, names_no_traffic};
+use super::title::{Meaning, Measures, is_general};
 
 /// How many cells show what a column contains.
 const SAMPLE_CELLS: usize = 50;
@@ -187,7 +187,7 @@ impl<'a> TraceTable<'a> {
     }
 
     /// Finds the columns by their titles and cells.
-    pub fn columns(&self) -> Result<Columns, TraceError> {
+    pub fn columns(&self, options: &TraceOptions) -> Result<Columns, TraceError> {
         let time = self.time_columns();
         let others: Vec<usize> =
             (0..self.rows[0].cells.len()).filter(|column| !time.contains(column)).collect();
@@ -203,9 +203,14 @@ impl<'a> TraceTable<'a> {
 
         let meaning =
             if droplets.is_some() { Meaning::PER_SECOND } else { self.meaning(&values, &labels)? };
-        self.check_columns(&values)?;
-        self.check_series(&labels)?;
-        if meaning == Meaning::Unknown && names_no_traffic(&self.title(values[0])) {
+        let has_unit = options.unit.is_some() || matches!(meaning, Meaning::Rate(_));
+        self.check_columns(&values, has_unit)?;
+        let measures = Measures::of(&self.title(values[0]));
+        // Beside a column of requests, names can only say whose requests they are.
+        if !measures.names_requests() {
+            self.check_series(&labels, has_unit)?;
+        }
+        if meaning == Meaning::Unknown && measures.names_no_traffic() {
             return Err(no_requests());
         }
         Ok(Columns { time, values, droplets, labels, meaning })
@@ -332,7 +337,7 @@ impl<'a> TraceTable<'a> {
         Ok(meaning)
     }
 
-    fn first_cell_meaning(&self, column: usize) -> Option<Meaning> {
+    pub fn first_cell_meaning(&self, column: usize) -> Option<Meaning> {
         self.column(column).next().map(|(_, cell)| Meaning::of(cell))
     }
 

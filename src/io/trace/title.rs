@@ -23,15 +23,28 @@ const REQUESTS: &str = "request anfrage aufruf zugriff pageview";
 
 const SHORT_REQUESTS: &str = "req reqs hit hits view views calls count anzahl";
 
+const PER: &str = "per pro je par por /";
+
 /// Words next to which a number does not count requests.
 const OTHER: &str = "duration latency time ms zeit dauer antwortzeit size bytes byte kb mb gb \
                      bandwidth error errors fehler percent % ratio status code cpu memory disk \
                      load temperature droplets";
 
-/// What reports count beside requests, in the singular. Such columns are no servers.
-const MEASURES: &str = "request req hit view pageview call session user visitor visit besucher \
-                        besuch sitzung nutzer click event impression connection query order signup \
-                        purchase transaction download rate avg average min max total sum";
+/// Words for requests, in the singular.
+const REQUEST_NOUNS: &str = "request hit view pageview call";
+
+/// What reports count beside requests, in the singular. Services have such names, too.
+const THINGS: &str = "session user visitor visit besucher besuch sitzung nutzer click event \
+                      impression connection query order signup purchase transaction download";
+
+/// Words that tell a summary from the series that it is made of.
+const SUMMARIES: &str = "avg average min max total sum";
+
+/// Words that make a title the name of a service, as in `user-api`.
+const SERVICES: &str = "service svc api app server backend frontend pod";
+
+const TOP_LEVEL_DOMAINS: &str = "com net org dev app cloud shop internal local test example io co \
+                                 ai eu de uk fr nl ch at es it pl se ca au br jp";
 
 /// What is never traffic, even if a file has nothing else.
 const NO_TRAFFIC: &str = "bounce conversion engagement churn ctr revenue price cost score pct \
@@ -58,7 +71,8 @@ impl Meaning {
 
         let is_cache_hit_rate = has_any(&words, "hit") && has_any(&words, "rate");
         if is_cache_hit_rate || has_any(&words, OTHER) {
-            return Self::Other;
+            // `status.example.com` is a site like any other.
+            return if is_host_name(title.trim()) { Self::Unknown } else { Self::Other };
         }
         if let Some(time) = (0..words.len()).find_map(|start| rate(&words[start..])) {
             return Self::Rate(time);
@@ -103,30 +117,87 @@ fn is_prometheus_rate(title: &str, title_words: &[String]) -> bool {
     is_legend && !has_any(title_words, NO_TRAFFIC) && !has_any(title_words, SHARES)
 }
 
-/// Returns the words of a title that say what is measured. Series of one kind have the same.
-pub fn measures(title: &str) -> BTreeSet<String> {
-    let singular = |word: String| match word.strip_suffix("ies") {
-        Some(stem) => format!("{stem}y"),
-        None => word.trim_end_matches('s').to_owned(),
-    };
-    let mut found: BTreeSet<String> =
-        words(&without_labels(title)).into_iter().map(singular).collect();
-    found.retain(|word| is_in(word, MEASURES) || is_in(word, NO_TRAFFIC));
-
-    // In `users requests`, the first word names a service.
-    if found.contains("request") {
-        found.retain(|word| is_in(word, "request total sum"));
-    }
-    found
+/// The words of a title that say what is measured. Series of one kind have the same.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Measures {
+    /// Words such as "request", "total" or "bounce".
+    pub certain: BTreeSet<String>,
+    /// Words such as "user", which may as well name a service.
+    pub things: BTreeSet<String>,
 }
 
-pub fn names_no_traffic(title: &str) -> bool {
-    measures(title).iter().any(|word| is_in(word, NO_TRAFFIC))
+impl Measures {
+    pub fn of(title: &str) -> Self {
+        if title.starts_with('/') || title.contains("://") || is_host_name(title) {
+            return Self::default();
+        }
+        let all_words = words(&without_labels(title));
+        let nouns: Vec<String> = without_unit(&all_words).iter().map(|word| noun(word)).collect();
+        let those_in = |list: &str| -> BTreeSet<String> {
+            nouns.iter().filter(|noun| is_in(noun, list)).cloned().collect()
+        };
+
+        // In `users req/s`, the first word names a service.
+        let mut certain = those_in(SUMMARIES);
+        if has_any(&nouns, "request") {
+            certain.insert("request".to_owned());
+            return Self { certain, things: BTreeSet::new() };
+        }
+
+        certain.extend([REQUEST_NOUNS, NO_TRAFFIC, "rate"].into_iter().flat_map(those_in));
+        let names_service = has_any(&nouns, REQUEST_NOUNS) || has_any(&nouns, SERVICES);
+        Self { certain, things: if names_service { BTreeSet::new() } else { those_in(THINGS) } }
+    }
+
+    pub fn names_requests(&self) -> bool {
+        self.certain.contains("request")
+    }
+
+    pub fn names_no_traffic(&self) -> bool {
+        self.certain.iter().any(|word| is_in(word, NO_TRAFFIC))
+    }
+}
+
+/// Returns the singular of a word, with abbreviations of "request" spelled out.
+fn noun(word: &str) -> String {
+    if is_in(word, "req reqs rps rpm reqps reqpm") {
+        return "request".to_owned();
+    }
+    match word.strip_suffix("ies") {
+        Some(stem) => format!("{stem}y"),
+        None => word.trim_end_matches('s').to_owned(),
+    }
+}
+
+/// Removes words such as `per 5 min`.
+fn without_unit(title_words: &[String]) -> Vec<String> {
+    let starts_unit = |start: &usize| {
+        is_in(&title_words[*start], PER) && time(&title_words[start + 1..]).is_some()
+    };
+    let Some(start) = (0..title_words.len()).find(starts_unit) else { return title_words.to_vec() };
+
+    let has_count = title_words[start + 1].parse::<u32>().is_ok();
+    let end = start + if has_count { 3 } else { 2 };
+    [&title_words[..start], &title_words[end..]].concat()
+}
+
+/// Returns true for a name such as `download.example.com:443`.
+fn is_host_name(title: &str) -> bool {
+    let host = title.split(':').next().unwrap_or_default();
+    let Some((name, domain)) = host.rsplit_once('.') else { return false };
+    // A metric can have a name such as `disk.io`.
+    let is_long_enough = name.contains('.') || is_in(domain, "com org");
+    is_long_enough && !name.contains(' ') && is_in(domain, TOP_LEVEL_DOMAINS)
 }
 
 /// Returns true if plain numbers below this title may be a time.
 pub fn may_be_time(title: &str) -> bool {
     title.is_empty() || has_any(&words(title), "time t ts timestamp elapsed offset at zeit x")
+}
+
+/// Returns true if titles start with the same word, as `web-1` and `web-2` do.
+pub fn start_alike(title: &str, other: &str) -> bool {
+    words(title).first() == words(other).first()
 }
 
 /// Returns true if one of the words is in a list that is separated by spaces.
@@ -210,7 +281,7 @@ fn without_labels(title: &str) -> String {
 /// Parses the start of words such as `per 5 minutes` or `rpm`.
 fn rate(words: &[String]) -> Option<Duration> {
     match words.first()?.as_str() {
-        "per" | "pro" | "je" | "par" | "por" | "/" => time(&words[1..]),
+        word if is_in(word, PER) => time(&words[1..]),
         "rps" | "reqps" | "qps" => Some(Duration::from_secs(1)),
         "rpm" | "reqpm" | "qpm" => Some(Duration::from_secs(60)),
         _ => None,
