@@ -422,6 +422,72 @@ fn a_unit_does_not_make_different_things_alike() {
     }
 }
 
+/// Returns a table with the rows of each of 120 seconds. `@` stands for the time.
+fn seconds(titles: &str, rows: impl Fn(u32) -> String) -> String {
+    let rows = (0..120).map(|second| {
+        let at = 1_772_445_600 + second;
+        format!("{}\n", rows(second).replace('@', &at.to_string()))
+    });
+    format!("{titles}\n{}", rows.collect::<String>())
+}
+
+#[test]
+fn a_rate_is_read_rather_than_the_running_total_beside_it() {
+    for titles in [
+        "Timestamp,Requests/s,Total Request Count",
+        "time,rps,requests",
+        "time,Throughput,Total",
+        "time,HTTP rate (5m),http_requests_total",
+        "time,web req/s,count",
+    ] {
+        let text = seconds(titles, |second| format!("@,20,{}", second * 20));
+        let restarted = seconds(titles, |second| format!("@,20,{}", second % 50 * 20));
+        let mut newest_first: Vec<&str> = text.lines().collect();
+        newest_first[1..].reverse();
+        for text in [&text, &restarted, &newest_first.join("\n")] {
+            assert_eq!(rates(&read(text).unwrap()), [20.0; 120], "{titles}");
+        }
+    }
+
+    let hosts =
+        seconds("time,host,rps,total", |second| format!("@,a,19,{}\n@,b,1,{second}", second * 19));
+    assert_eq!(rates(&read(&hosts).unwrap()), [20.0; 120]);
+
+    let ramp = seconds("time,rps,total", |second| format!("@,{second},{}", second * second / 2));
+    assert_eq!(rates(&read(&ramp).unwrap())[..3], [0.0, 1.0, 2.0]);
+}
+
+#[test]
+fn the_history_of_locust_is_read() {
+    let titles = "Timestamp,User Count,Type,Name,Requests/s,Failures/s,50%,100%,Total Request \
+                  Count,Total Failure Count,Total Median Response Time,Total Average Content Size";
+    let row = |name: &str, rate: u32, second: u32| {
+        format!("@,{second},{name},{rate}.000000,1.000000,N/A,9,{},{second},5,80.5", second * rate)
+    };
+    let short = seconds(titles, |second| row(",Aggregated", 20, second));
+    let full = seconds(titles, |second| {
+        let names = [("GET,/", 15), ("POST,log in", 5), (",Aggregated", 20)];
+        names.map(|(name, rate)| row(name, rate, second)).join("\n")
+    });
+    let only_rates = seconds("Timestamp,User Count,Requests/s,Failures/s", |_| "@,5,20,1".into());
+    for text in [short, full, only_rates] {
+        assert_eq!(rates(&read(&text).unwrap()), [20.0; 120]);
+    }
+}
+
+#[test]
+fn a_running_total_alone_is_refused_but_rising_traffic_is_not() {
+    let rising = |titles| seconds(titles, |second| format!("@,{second}"));
+    let refusal = refusal(&rising("time,Total Request Count"));
+    assert!(refusal.contains("running total") && refusal.ends_with("Use --unit row"), "{refusal}");
+
+    let per_row = TraceOptions { unit: Some(RequestUnit::Row), ..TraceOptions::default() };
+    assert!(read_with(&rising("time,Total Request Count"), &per_row).is_ok());
+    assert!(read(&rising("time,requests")).is_ok());
+    assert!(read(&rising("time,total requests/s")).is_ok());
+    assert!(read(&seconds("time,Total requests", |second| format!("@,{}", second % 50))).is_ok());
+}
+
 #[test]
 fn missing_values_are_gaps() {
     for missing in ["", "null", "NaN", "n/a", "-"] {

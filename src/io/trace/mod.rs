@@ -15,6 +15,7 @@ mod rows;
 mod table;
 mod time;
 mod title;
+mod totals;
 
 use std::borrow::Cow;
 use std::fmt;

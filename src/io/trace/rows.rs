@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 use std::hash::Hasher as _;
 use std::io::Read;
+use std::iter;
 use std::time::Duration;
 
 use csv::StringRecord;
@@ -15,6 +16,7 @@ use super::options::{DecimalMark, TIME_ZONE, TraceError, TraceOptions, UNIT};
 use super::table::{Columns, Separators, TraceRow, TraceTable};
 use super::time::ClockFormat;
 use super::title::Meaning;
+use super::totals::RowFilter;
 use super::{Trace, TraceUnit, TraceZone, time_to_period_end, usual_step};
 use crate::model::cluster::{Sample, elapsed};
 
@@ -43,6 +45,12 @@ pub fn read(
         head.insert(0, TraceRow { line: 0, cells: comment_cells });
     }
 
+    let filter = RowFilter::find(&TraceTable::find(&head)?);
+    let is_wanted = |row: &TraceRow| filter.is_none_or(|filter| filter.keeps(row));
+    head.retain(is_wanted);
+    let rest = iter::from_fn(|| next_row(&mut reader).transpose())
+        .filter(|row| row.as_ref().map_or(true, is_wanted));
+
     let table = TraceTable::find(&head)?;
     let mut format = RowFormat::detect(&table, separators.cell, options)?;
     // The rows that revealed the format come first, then the rest of the file.
@@ -53,8 +61,8 @@ pub fn read(
     }
     drop(head);
 
-    while let Some(row) = next_row(&mut reader)? {
-        let point = format.read(&row)?;
+    for row in rest {
+        let point = format.read(&row?)?;
         points.extend(point);
         if points.len() > MAX_ROWS {
             return Err(TraceError::new("there are more than 5 million rows"));

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Cursor, Read};
+use std::ops::Range;
 
 use csv::{ReaderBuilder, StringRecord, Terminator, Trim};
 
@@ -28,6 +29,10 @@ impl TraceRow {
     /// Returns a cell. Rows may be too short.
     pub fn cell(&self, column: usize) -> &str {
         self.cells.get(column).unwrap_or_default()
+    }
+
+    pub fn cells_in(&self, columns: &[usize]) -> Vec<&str> {
+        columns.iter().map(|column| self.cell(*column)).collect()
     }
 }
 
@@ -158,6 +163,10 @@ impl<'a> TraceTable<'a> {
         (is_heading || has_titles) && names_requests && !is_data(comment)
     }
 
+    pub fn all_columns(&self) -> Range<usize> {
+        0..self.rows[0].cells.len()
+    }
+
     /// Returns everything that is written above a column.
     pub fn title(&self, column: usize) -> String {
         let titles =
@@ -190,11 +199,11 @@ impl<'a> TraceTable<'a> {
     pub fn columns(&self, options: &TraceOptions) -> Result<Columns, TraceError> {
         let time = self.time_columns();
         let others: Vec<usize> =
-            (0..self.rows[0].cells.len()).filter(|column| !time.contains(column)).collect();
+            self.all_columns().filter(|column| !time.contains(column)).collect();
 
         // An exported chart has requests per droplet, and the number of droplets under "serving".
         let droplets = others.iter().copied().find(|column| self.title(*column) == "serving");
-        let values = self.value_columns(&others)?;
+        let values = self.value_columns(&others, &time)?;
         let labels: Vec<usize> = others
             .into_iter()
             .filter(|column| !values.contains(column) && Some(*column) != droplets)
@@ -213,6 +222,9 @@ impl<'a> TraceTable<'a> {
         if meaning == Meaning::Unknown && measures.names_no_traffic() {
             return Err(no_requests());
         }
+        if options.unit.is_none() && !options.rows_are_minutes {
+            self.check_not_total(values[0], &labels)?;
+        }
         Ok(Columns { time, values, droplets, labels, meaning })
     }
 
@@ -221,7 +233,7 @@ impl<'a> TraceTable<'a> {
     fn time_columns(&self) -> Vec<usize> {
         let Some(time) = self.main_time_column() else { return Vec::new() };
 
-        let mut others = (0..self.rows[0].cells.len()).filter(|column| *column != time);
+        let mut others = self.all_columns().filter(|column| *column != time);
         if self.is_column_of(time, is_midnight)
             && let Some(time_of_day) = others.find(|column| self.has_times_of_day(*column))
         {
@@ -250,7 +262,7 @@ impl<'a> TraceTable<'a> {
     }
 
     fn columns_of(&self, is_kind: fn(&str) -> bool) -> Vec<usize> {
-        (0..self.rows[0].cells.len()).filter(|column| self.is_column_of(*column, is_kind)).collect()
+        self.all_columns().filter(|column| self.is_column_of(*column, is_kind)).collect()
     }
 
     fn has_times_of_day(&self, column: usize) -> bool {
@@ -262,24 +274,28 @@ impl<'a> TraceTable<'a> {
 
     /// Returns the columns with requests: those whose titles say so, or else those that may be
     /// servers.
-    fn value_columns(&self, others: &[usize]) -> Result<Vec<usize>, TraceError> {
+    fn value_columns(&self, others: &[usize], time: &[usize]) -> Result<Vec<usize>, TraceError> {
         let is_value = |cell: &str| is_number(cell) && !is_time(cell);
         let mut by_rank: BTreeMap<TitleRank, Vec<usize>> = BTreeMap::new();
+        let mut candidates = Vec::new();
+        let mut labels = Vec::new();
         for &column in others {
             let is_candidate = others.len() == 1 || self.is_column_of(column, is_value);
             if is_candidate && let Some(rank) = TitleRank::of(&self.title(column)) {
                 by_rank.entry(rank).or_default().push(column);
+                candidates.push(column);
+            } else if self.has_names(column, time) {
+                labels.push(column);
             }
         }
 
         let (best_rank, columns) = by_rank.pop_first().ok_or_else(no_requests)?;
         // Without titles, only the last column counts.
-        if best_rank == TitleRank::Untitled
-            && let Some(last) = columns.last()
-        {
-            return Ok(vec![*last]);
-        }
-        Ok(columns)
+        let chosen = match columns.last() {
+            Some(last) if best_rank == TitleRank::Untitled => vec![*last],
+            _ => columns,
+        };
+        Ok(self.prefer_rates(chosen, &candidates, &labels))
     }
 
     /// Returns true for text, and for codes that repeat while times do.
@@ -325,7 +341,7 @@ impl<'a> TraceTable<'a> {
     }
 
     /// Fails unless the titles of these columns all mean the same.
-    fn common_title_meaning(&self, columns: &[usize]) -> Result<Meaning, TraceError> {
+    pub fn common_title_meaning(&self, columns: &[usize]) -> Result<Meaning, TraceError> {
         let titles: Vec<String> = columns.iter().map(|column| self.title(*column)).collect();
         let first = &titles[0];
         let meaning = Meaning::of(first);

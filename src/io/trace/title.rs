@@ -220,14 +220,35 @@ fn is_calculated(words: &[String]) -> bool {
 
 /// Returns true for the title of all requests, next to titles of parts of them.
 pub fn is_general(title: &str) -> bool {
-    if title.is_empty() {
-        return false;
-    }
-    words(title).iter().all(|word| {
-        word.starts_with("request")
-            || is_in(word, SHORT_REQUESTS)
-            || is_in(word, "total all sum gesamt summe")
-    })
+    !title.is_empty() && words(title).iter().all(|word| is_general_word(word))
+}
+
+/// Returns true for the rate of all requests, such as `Requests/s`.
+pub fn is_general_rate(title: &str) -> bool {
+    let is_general = |word: &String| is_general_word(word) || is_in(word, "rate rps rpm current");
+    matches!(Meaning::of(title), Meaning::Rate(_))
+        && without_unit(&words(title)).iter().all(is_general)
+}
+
+fn is_general_word(word: &str) -> bool {
+    word.starts_with("request")
+        || is_in(word, SHORT_REQUESTS)
+        || is_in(word, "total all sum gesamt summe")
+}
+
+/// Returns true for a rate that can be the traffic, unlike `Failures/s` or `Orders/s`.
+pub fn is_traffic_rate(title: &str) -> bool {
+    let title_words = words(title);
+    let is_rate = matches!(Meaning::of(title), Meaning::Rate(_))
+        || has_any(&title_words, "throughput tps")
+        || title.eq_ignore_ascii_case("rate");
+    let counts_other_things =
+        Measures::of(title).things.iter().any(|thing| !is_in(thing, "transaction query"));
+    is_rate && !counts_other_things && !has_any(&title_words, "failure failures failed fails")
+}
+
+pub fn names_total(title: &str) -> bool {
+    has_any(&words(title), "total cumulative cumulated accumulated")
 }
 
 /// Returns the first unit of time in a title, such as the hour in `Nth hour`.
