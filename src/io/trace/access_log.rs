@@ -45,24 +45,37 @@ fn minute(line: &str) -> Option<i64> {
 
 /// Returns the requests in each minute. Lines without a time are no requests.
 pub fn read(reader: impl Read) -> Result<Trace, TraceError> {
-    let mut requests: BTreeMap<i64, u32> = BTreeMap::new();
+    let mut requests = RequestCounts::default();
     let mut reader = BufReader::new(reader);
     let mut line = Vec::new();
     while reader.read_until(b'\n', &mut line)? > 0 {
         if let Some(minute) = minute(&String::from_utf8_lossy(&line)) {
-            *requests.entry(minute).or_default() += 1;
+            requests.add(minute);
         }
         line.clear();
     }
+    requests.into_trace(TraceZone::Known)
+}
 
-    Ok(Trace {
-        samples: to_samples(requests)?,
-        step: MINUTE,
-        unit: TraceUnit::Per(MINUTE),
-        is_unit_assumed: false,
-        columns: 1,
-        zone: TraceZone::Known,
-    })
+/// The number of requests in each minute since 1970.
+#[derive(Default)]
+pub struct RequestCounts(BTreeMap<i64, u32>);
+
+impl RequestCounts {
+    pub fn add(&mut self, minute: i64) {
+        *self.0.entry(minute).or_default() += 1;
+    }
+
+    pub fn into_trace(self, zone: TraceZone) -> Result<Trace, TraceError> {
+        Ok(Trace {
+            samples: to_samples(self.0)?,
+            step: MINUTE,
+            unit: TraceUnit::Per(MINUTE),
+            is_unit_assumed: false,
+            columns: 1,
+            zone,
+        })
+    }
 }
 
 /// Converts the counts by minute to rates. A minute without lines has no requests.

@@ -1,7 +1,6 @@
 //! Converts the rows of a CSV file to requests per second: in the order of time, and added up over
 //! all series.
 
-use std::borrow::Cow;
 use std::hash::Hasher as _;
 use std::io::Read;
 use std::iter;
@@ -13,6 +12,7 @@ use jiff::Timestamp;
 
 use super::number::{self, find_mark, is_missing};
 use super::options::{DecimalMark, TIME_ZONE, TraceError, TraceOptions, UNIT};
+use super::request_table::RequestTable;
 use super::table::{Columns, Separators, TraceRow, TraceTable};
 use super::time::ClockFormat;
 use super::title::Meaning;
@@ -39,17 +39,28 @@ pub fn read(
     let mut head = read_head(&mut reader)?;
     let comment_cells: StringRecord =
         comment.split(char::from(separators.cell)).map(str::trim).collect();
-    let table_without_comment = TraceTable::find(&head)?;
-    if table_without_comment.is_described_by(&comment_cells) {
+    if TraceTable::find(&head).is_ok_and(|table| table.is_described_by(&comment_cells)) {
         // The comment becomes the first row of titles.
         head.insert(0, TraceRow { line: 0, cells: comment_cells });
     }
 
-    let filter = RowFilter::find(&TraceTable::find(&head)?);
+    let filter = TraceTable::find(&head).ok().and_then(|table| RowFilter::find(&table));
     let is_wanted = |row: &TraceRow| filter.is_none_or(|filter| filter.keeps(row));
     head.retain(is_wanted);
     let rest = iter::from_fn(|| next_row(&mut reader).transpose())
         .filter(|row| row.as_ref().map_or(true, is_wanted));
+
+    if let Some(table) = TraceTable::find_dated(&head)
+        && let Some(mut requests) = RequestTable::detect(&table, options)?
+    {
+        for row in table.rows {
+            requests.add(row);
+        }
+        for row in rest {
+            requests.add(&row?);
+        }
+        return requests.into_trace(options);
+    }
 
     let table = TraceTable::find(&head)?;
     let mut format = RowFormat::detect(&table, separators.cell, options)?;
@@ -96,14 +107,7 @@ fn to_trace(
     format: &RowFormat,
     options: &TraceOptions,
 ) -> Result<Trace, TraceError> {
-    let zone = if format.clock.has_no_dates() {
-        TraceZone::NoDates
-    } else if format.clock.is_local && options.time_zone.is_none() {
-        TraceZone::Assumed
-    } else {
-        TraceZone::Known
-    };
-
+    let zone = format.clock.trace_zone(options);
     let samples = combine(points, zone)?;
     let step = match usual_step(&samples) {
         Some(step) => step,
@@ -202,7 +206,7 @@ impl RowFormat {
 
     /// Reads a row. Returns `None` if it has no value.
     fn read(&mut self, row: &TraceRow) -> Result<Option<Point>, TraceError> {
-        let time = time_cell(row, &self.columns);
+        let time = row.time_cell(&self.columns.time);
         let at_ms = self.clock.read(&time);
         let value = match self.requests(row) {
             RowRequests::Number(value) => value,
@@ -273,21 +277,12 @@ fn detect_clock(
     columns: &Columns,
     options: &TraceOptions,
 ) -> Result<ClockFormat, TraceError> {
-    let cells: Vec<(u64, Cow<str>)> =
-        table.rows.iter().map(|row| (row.line, time_cell(row, columns))).collect();
-    let times: Vec<(u64, &str)> = cells
-        .iter()
-        .filter(|(_, cell)| !is_missing(cell))
-        .map(|(line, cell)| (*line, cell.as_ref()))
-        .collect();
-
-    let title = columns.time.first().map(|column| table.title(*column)).unwrap_or_default();
     let has_series = !columns.labels.is_empty();
     let period = match (options.unit.map(TraceUnit::from), columns.meaning) {
         (Some(TraceUnit::Per(period)), _) | (None, Meaning::Rate(period)) => Some(period),
         _ => None,
     };
-    ClockFormat::detect(&times, &title, has_series, period, options)
+    table.detect_clock(&columns.time, has_series, period, options)
 }
 
 /// Guesses the decimal mark from a cell that can be read both ways, such as `7.200`.
@@ -309,14 +304,6 @@ fn guess_mark(cell: &str, separator: u8, meaning: Meaning) -> Option<DecimalMark
 
     // The character in a whole number separates thousands, so the decimal mark is the other one.
     Some(if has_point { DecimalMark::Comma } else { DecimalMark::Point })
-}
-
-fn time_cell<'a>(row: &'a TraceRow, columns: &Columns) -> Cow<'a, str> {
-    match columns.time[..] {
-        [date, time] => format!("{} {}", row.cell(date), row.cell(time)).into(),
-        [time, ..] => row.cell(time).into(),
-        [] => Cow::default(),
-    }
 }
 
 /// Quotes the start of a cell.
@@ -367,15 +354,19 @@ fn combine(mut points: Vec<Point>, zone: TraceZone) -> Result<Vec<Sample>, Trace
 
 /// Returns an error if a series has two of the sorted points at the same time.
 fn check_repeated_times(points: &[Point], zone: TraceZone) -> Result<(), TraceError> {
-    let repeated = points
+    let mut repeated = points
         .windows(2)
-        .find(|pair| pair[0].at_ms == pair[1].at_ms && pair[0].series == pair[1].series);
-    let Some([first, second]) = repeated else { return Ok(()) };
+        .filter(|pair| pair[0].at_ms == pair[1].at_ms && pair[0].series == pair[1].series);
+    let Some([first, second]) = repeated.clone().next() else { return Ok(()) };
 
     let problem = format!("this row has the same time as line {}", first.line);
-    let error = TraceError::at(second.line.into(), problem);
-    // Without a time zone, an hour repeats when the clocks are set back.
-    Err(if zone == TraceZone::Assumed { error.with_choices(TIME_ZONE) } else { error })
+    // Without a time zone, an hour of the night repeats when the clocks are set back.
+    let is_at_night = |point: Point| !(5..22).contains(&(point.at_ms / 3_600_000 % 24));
+    if zone == TraceZone::Assumed && repeated.all(|pair| is_at_night(pair[0])) {
+        return Err(TraceError::at(second.line.into(), problem).with_choices(TIME_ZONE));
+    }
+    let fix = "Remove one of them. If each row is one request, export only the times";
+    Err(TraceError::at(second.line.into(), format!("{problem}. {fix}")))
 }
 
 /// Converts numbers to requests per second until their time.

@@ -1,16 +1,18 @@
 //! Finds the table in a CSV file, and its columns: the times, the requests and the names of series.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Cursor, Read};
 use std::ops::Range;
+use std::time::Duration;
 
 use csv::{ReaderBuilder, StringRecord, Terminator, Trim};
 
 use super::date::{is_date, is_midnight};
 use super::number::{is_missing, is_number};
 use super::options::{TraceError, TraceOptions};
-use super::time::is_time;
-use super::title::{Meaning, Measures, is_general};
+use super::time::{ClockFormat, is_time};
+use super::title::{Meaning, Measures, ends_with_any, is_general};
 
 /// How many cells show what a column contains.
 const SAMPLE_CELLS: usize = 50;
@@ -29,6 +31,15 @@ impl TraceRow {
     /// Returns a cell. Rows may be too short.
     pub fn cell(&self, column: usize) -> &str {
         self.cells.get(column).unwrap_or_default()
+    }
+
+    /// Returns the time, which can be split into a date and a time of day.
+    pub fn time_cell(&self, columns: &[usize]) -> Cow<'_, str> {
+        match *columns {
+            [date, time] => format!("{} {}", self.cell(date), self.cell(time)).into(),
+            [time, ..] => self.cell(time).into(),
+            [] => Cow::default(),
+        }
     }
 
     pub fn cells_in(&self, columns: &[usize]) -> Vec<&str> {
@@ -53,13 +64,15 @@ impl Separators {
         let candidates = [b'|', b'\t', b';', b','].map(|cell| Self { cell, row });
         candidates
             .into_iter()
-            .max_by_key(|candidate| candidate.count_data_rows(head))
+            .max_by_key(|candidate| {
+                (candidate.count_rows(head, is_data), candidate.count_rows(head, is_dated))
+            })
             .unwrap_or(Self::CSV)
     }
 
-    fn count_data_rows(self, head: &str) -> usize {
+    fn count_rows(self, head: &str, is_kind: fn(&StringRecord) -> bool) -> usize {
         let rows = self.reader(head.as_bytes()).into_records();
-        rows.take(SAMPLE_CELLS).flatten().filter(is_data).count()
+        rows.take(SAMPLE_CELLS).flatten().filter(is_kind).count()
     }
 
     /// Returns a reader of rows, which can have different lengths.
@@ -80,6 +93,10 @@ fn is_data(cells: &StringRecord) -> bool {
         Some(_) => numbers > 0,
         None => numbers > 0 && cells.iter().all(|cell| is_missing(cell) || is_number(cell)),
     }
+}
+
+fn is_dated(cells: &StringRecord) -> bool {
+    cells.iter().any(is_time)
 }
 
 fn has_time(row: &TraceRow) -> bool {
@@ -152,6 +169,15 @@ impl<'a> TraceTable<'a> {
         Ok(Self { titles, rows })
     }
 
+    /// Finds the first row with data, or else with a time. A list of requests needs no numbers.
+    pub fn find_dated(rows: &'a [TraceRow]) -> Option<Self> {
+        if let Ok(table) = Self::find(rows) {
+            return Some(table);
+        }
+        let (titles, rows) = rows.split_at(rows.iter().position(|row| is_dated(&row.cells))?);
+        Some(Self { titles, rows })
+    }
+
     /// Returns true if a comment names requests, and is a heading or has the titles that the table
     /// lacks.
     pub fn is_described_by(&self, comment: &StringRecord) -> bool {
@@ -183,7 +209,7 @@ impl<'a> TraceTable<'a> {
     }
 
     /// Returns true if at least half of the first cells of a column are like this.
-    fn is_column_of(&self, column: usize, is_kind: impl Fn(&str) -> bool) -> bool {
+    pub fn is_column_of(&self, column: usize, is_kind: impl Fn(&str) -> bool) -> bool {
         let sample: Vec<&str> =
             self.column(column).take(SAMPLE_CELLS).map(|(_, cell)| cell).collect();
         let matching = sample.iter().filter(|cell| is_kind(cell)).count();
@@ -230,7 +256,7 @@ impl<'a> TraceTable<'a> {
 
     /// Returns the column with the time, and the one with the time of day if the first only has
     /// dates.
-    fn time_columns(&self) -> Vec<usize> {
+    pub fn time_columns(&self) -> Vec<usize> {
         let Some(time) = self.main_time_column() else { return Vec::new() };
 
         let mut others = self.all_columns().filter(|column| *column != time);
@@ -242,8 +268,30 @@ impl<'a> TraceTable<'a> {
         vec![time]
     }
 
+    /// Finds out how the times in these columns are written.
+    pub fn detect_clock(
+        &self,
+        time: &[usize],
+        has_series: bool,
+        rate_period: Option<Duration>,
+        options: &TraceOptions,
+    ) -> Result<ClockFormat, TraceError> {
+        let cells: Vec<(u64, Cow<str>)> =
+            self.rows.iter().map(|row| (row.line, row.time_cell(time))).collect();
+        let times: Vec<(u64, &str)> = cells
+            .iter()
+            .filter(|(_, cell)| !is_missing(cell))
+            .map(|(line, cell)| (*line, cell.as_ref()))
+            .collect();
+
+        let title = time.first().map(|column| self.title(*column)).unwrap_or_default();
+        ClockFormat::detect(&times, &title, has_series, rate_period, options)
+    }
+
     fn main_time_column(&self) -> Option<usize> {
-        let times = self.columns_of(is_time);
+        let mut times = self.columns_of(is_time);
+        // A long ID looks like seconds since 1970.
+        times.sort_by_cached_key(|column| ends_with_any(&self.title(*column), "id"));
         if let Some(first) = times.first() {
             let varying = times.iter().find(|column| self.variety(**column) > 1);
             return Some(*varying.unwrap_or(first));

@@ -2,12 +2,14 @@
 //! as spreadsheets count them, or steps since the start of the file.
 
 use std::cmp::Ordering;
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use jiff::civil::{Date, DateTime};
 use jiff::tz::{Offset, TimeZone};
 
+use super::TraceZone;
 use super::date::{is_date, parse_date};
 use super::number::parse_any;
 use super::options::DateOrder::{self, DayFirst, MonthFirst};
@@ -31,7 +33,9 @@ const END_MS: i64 = 32_503_680_000_000;
 
 /// Returns true for a date and for a number of seconds since 1970.
 pub fn is_time(cell: &str) -> bool {
-    is_date(cell) || parse_any(cell).is_some_and(|number| unix_ms(number).is_some())
+    let is_unix_time = || parse_any(cell).is_some_and(|number| unix_ms(number).is_some());
+    // 10.1.20.3 is not 10 January 2020 at three.
+    (is_date(cell) || is_unix_time()) && cell.parse::<Ipv4Addr>().is_err()
 }
 
 /// Converts seconds since 1970, or thousandths, millionths or billionths of them. Small numbers are
@@ -70,7 +74,7 @@ pub struct ClockFormat {
     has_series: bool,
     previous_ms: Option<i64>,
     /// Whether any time did not name its zone.
-    pub is_local: bool,
+    is_local: bool,
 }
 
 impl ClockFormat {
@@ -101,9 +105,15 @@ impl ClockFormat {
         Ok(clock)
     }
 
-    /// Returns true if only the time since the start of the file is known.
-    pub fn has_no_dates(&self) -> bool {
-        matches!(self.format, TimeFormat::Steps(_) | TimeFormat::Rows(_))
+    /// Returns what is known about the times that were read.
+    pub fn trace_zone(&self, options: &TraceOptions) -> TraceZone {
+        if matches!(self.format, TimeFormat::Steps(_) | TimeFormat::Rows(_)) {
+            TraceZone::NoDates
+        } else if self.is_local && options.time_zone.is_none() {
+            TraceZone::Assumed
+        } else {
+            TraceZone::Known
+        }
     }
 
     /// Converts the next time.

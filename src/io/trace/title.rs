@@ -200,6 +200,16 @@ pub fn start_alike(title: &str, other: &str) -> bool {
     words(title).first() == words(other).first()
 }
 
+/// Returns true if a title has a word of a list that is separated by spaces.
+pub fn mentions_any(title: &str, list: &str) -> bool {
+    has_any(&words(title), list)
+}
+
+/// Returns true if the last word of a title is in such a list.
+pub fn ends_with_any(title: &str, list: &str) -> bool {
+    words(title).last().is_some_and(|word| is_in(word, list))
+}
+
 /// Returns true if one of the words is in a list that is separated by spaces.
 fn has_any(words: &[String], list: &str) -> bool {
     words.iter().any(|word| is_in(word, list))
