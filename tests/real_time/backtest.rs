@@ -139,6 +139,32 @@ fn an_ambiguous_file_is_refused_with_the_option_that_settles_it() {
 }
 
 #[test]
+fn the_columns_that_were_read_are_named() {
+    let home = tempfile::tempdir().unwrap();
+    let file = home.path().join("requests.csv");
+    for (text, expected) in [
+        (
+            "Timestamp,Requests/s,Total Request Count\n0,5,0\n60,5,300\n",
+            r#"Read the requests from "Requests/s", with the time from "Timestamp""#,
+        ),
+        (
+            "time,a,b\u{1b},cpu\n0,5,5,1\n60,5,5,1\n",
+            r#"Added up the requests in "a" and "b\u{1b}", with the time from "time""#,
+        ),
+        ("0,5\n60,5\n", "Read the requests from column 2, with the time from column 1"),
+        (
+            "at,path\n2026-03-02 10:00:01,/\n2026-03-02 10:01:07,/cart\n",
+            r#"Counted each line as one request, with the time from "at""#,
+        ),
+    ] {
+        std::fs::write(&file, text).unwrap();
+        let (code, _, err) = program(home.path(), None, &["--trace", file.to_str().unwrap()]);
+        assert_eq!(code, 0, "{err}");
+        assert!(err.contains(&format!("{expected}\n")), "{err}");
+    }
+}
+
+#[test]
 fn the_text_says_when_a_higher_target_would_change_nothing() {
     let home = tempfile::tempdir().unwrap();
     let path = |name: &str| home.path().join(name).to_str().unwrap().to_owned();

@@ -24,7 +24,7 @@ use crate::control::backtest::report::{
 use crate::control::backtest::savings::{assumed_policy, mean_price};
 use crate::control::backtest::{ReplayOutcome, Traffic, chart};
 use crate::control::observe::{PastTraffic, read_traffic};
-use crate::io::trace::{self, Trace, TraceOptions, TraceUnit};
+use crate::io::trace::{self, Trace, TraceOptions, TraceSource, TraceUnit};
 use crate::model::cluster::{Metric, Observation, Price, Sample, Series, format_duration, plural};
 use crate::model::policy::{ForecastMode, Policy, Refusal, capped_cpu_targets};
 
@@ -143,8 +143,9 @@ async fn replay_file(
     environment: &Environment,
     console: Console,
 ) -> Result<Report, Failure> {
-    let trace = read_file(file, &args.trace_options)?;
+    let (trace, source) = read_file(file, &args.trace_options)?;
     console.note(&format!("{}: {trace}", file.display()));
+    console.note(&source.to_string());
     if trace.is_unit_assumed {
         console.note("The file names no unit, so that one is assumed. --unit chooses another");
     }
@@ -186,12 +187,12 @@ fn has_config(global: &Global, environment: &Environment) -> bool {
     has_file || global.flags.config.is_some() || environment.variable("CLUSTER_TAG").is_some()
 }
 
-fn read_file(file: &Path, options: &TraceOptions) -> Result<Trace, Failure> {
+fn read_file(file: &Path, options: &TraceOptions) -> Result<(Trace, TraceSource), Failure> {
     let failure =
         |problem: String| Failure::new(Exit::Usage, format!("{}: {problem}", file.display()));
     let option = |name: &str, value: &str| format!("--{} {value}", name.replace('_', "-"));
     let input = File::open(file).map_err(|error| failure(error.to_string()))?;
-    trace::read(input, options).map_err(|error| failure(error.explain(option)))
+    trace::read_with_source(input, options).map_err(|error| failure(error.explain(option)))
 }
 
 /// Separates the last days from the requests before them that forecasts use.

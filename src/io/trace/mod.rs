@@ -14,6 +14,7 @@ mod options;
 mod report;
 mod request_table;
 mod rows;
+mod source;
 mod table;
 mod time;
 mod title;
@@ -28,6 +29,7 @@ use jiff::civil::Date;
 use jiff::tz::Offset;
 pub use options::{DateOrder, DecimalMark, RequestUnit, TraceChoices, TraceError, TraceOptions};
 use serde::{Serialize, Serializer};
+pub(crate) use source::TraceSource;
 use table::Separators;
 
 use crate::model::cluster::{Sample, elapsed, format_duration};
@@ -75,9 +77,18 @@ pub enum TraceZone {
 }
 
 pub fn read(input: impl Read, options: &TraceOptions) -> Result<Trace, TraceError> {
+    read_with_source(input, options).map(|(trace, _)| trace)
+}
+
+/// Reads a file, and also returns which of its columns were used.
+pub(crate) fn read_with_source(
+    input: impl Read,
+    options: &TraceOptions,
+) -> Result<(Trace, TraceSource), TraceError> {
     let text = decode(input)?;
     if access_log::is_access_log(&text.head) {
-        return access_log::read(LimitedReader::new(text.reader, usize::MAX, MAX_LINE_MIB));
+        let trace = access_log::read(LimitedReader::new(text.reader, usize::MAX, MAX_LINE_MIB))?;
+        return Ok((trace, TraceSource::default()));
     }
 
     if report::is_json(&text.head) {

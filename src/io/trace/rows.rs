@@ -13,6 +13,7 @@ use jiff::Timestamp;
 use super::number::{self, find_mark, is_missing};
 use super::options::{DecimalMark, TIME_ZONE, TraceError, TraceOptions, UNIT};
 use super::request_table::RequestTable;
+use super::source::TraceSource;
 use super::table::{Columns, Separators, TraceRow, TraceTable};
 use super::time::ClockFormat;
 use super::title::Meaning;
@@ -34,7 +35,7 @@ pub fn read(
     separators: Separators,
     comment: &str,
     options: &TraceOptions,
-) -> Result<Trace, TraceError> {
+) -> Result<(Trace, TraceSource), TraceError> {
     let mut reader = separators.reader(input);
     let mut head = read_head(&mut reader)?;
     let comment_cells: StringRecord =
@@ -59,11 +60,14 @@ pub fn read(
         for row in rest {
             requests.add(&row?);
         }
-        return requests.into_trace(options);
+        let source = TraceSource::of_lines(&table, &requests.time, filter);
+        return Ok((requests.into_trace(options)?, source));
     }
 
     let table = TraceTable::find(&head)?;
     let mut format = RowFormat::detect(&table, separators.cell, options)?;
+    let source = TraceSource::of_columns(&table, &format.columns, filter);
+
     // The rows that revealed the format come first, then the rest of the file.
     let mut points = Vec::new();
     for row in table.rows {
@@ -79,7 +83,7 @@ pub fn read(
             return Err(TraceError::new("there are more than 5 million rows"));
         }
     }
-    to_trace(points, &format, options)
+    Ok((to_trace(points, &format, options)?, source))
 }
 
 fn next_row(reader: &mut csv::Reader<impl Read>) -> Result<Option<TraceRow>, TraceError> {

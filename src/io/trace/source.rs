@@ -1,0 +1,77 @@
+//! Says which parts of a file were read, so that a wrong guess does not go unnoticed.
+
+use std::fmt;
+
+use super::table::{Columns, TraceTable};
+use super::totals::RowFilter;
+
+/// More names would fill the screen.
+const MAX_NAMES: usize = 20;
+
+/// The columns that were read, by their quoted titles or else by their numbers.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct TraceSource {
+    time: Vec<String>,
+    /// Empty if each line is one request.
+    values: Vec<String>,
+    droplets: Option<String>,
+    filter: Option<RowFilter>,
+}
+
+impl TraceSource {
+    pub(super) fn of_lines(table: &TraceTable, time: &[usize], filter: Option<RowFilter>) -> Self {
+        Self { time: names(table, time), filter, ..Self::default() }
+    }
+
+    pub(super) fn of_columns(
+        table: &TraceTable,
+        columns: &Columns,
+        filter: Option<RowFilter>,
+    ) -> Self {
+        Self {
+            time: names(table, &columns.time),
+            values: names(table, &columns.values),
+            droplets: columns.droplets.map(|column| name(table, column)),
+            filter,
+        }
+    }
+}
+
+impl fmt::Display for TraceSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.values[..] {
+            [] => f.write_str("Counted each line as one request")?,
+            [value] => write!(f, "Read the requests from {value}")?,
+            values => write!(f, "Added up the requests in {}", list(values))?,
+        }
+        if let Some(droplets) = &self.droplets {
+            write!(f, " times {droplets}")?;
+        }
+        if let Some(filter) = self.filter {
+            write!(f, " where {:?} is {:?}", filter.title, filter.cell)?;
+        }
+        if !self.time.is_empty() {
+            write!(f, ", with the time from {}", list(&self.time))?;
+        }
+        Ok(())
+    }
+}
+
+fn names(table: &TraceTable, columns: &[usize]) -> Vec<String> {
+    columns.iter().map(|column| name(table, *column)).collect()
+}
+
+fn name(table: &TraceTable, column: usize) -> String {
+    let title = table.title(column);
+    if title.is_empty() { format!("column {}", column + 1) } else { format!("{title:?}") }
+}
+
+fn list(names: &[String]) -> String {
+    if names.len() > MAX_NAMES {
+        return format!("{} and {} more", names[..MAX_NAMES].join(", "), names.len() - MAX_NAMES);
+    }
+    match names {
+        [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
+        _ => names.concat(),
+    }
+}
