@@ -394,6 +394,8 @@ fn services_are_added_up_whatever_their_names_are() {
         ("users,orders", &["1 req/s,2 req/s"]),
         ("user-service,order-service", &["3600,7200"]),
         ("www,download.example.com,status.example.com", &["3600,3600,3600"]),
+        ("www,price-api", &["3600,7200"]),
+        ("users qps,orders qps", &["1,2"]),
         ("/users,/orders", &["3600,7200"]),
         ("eu,us,asia", &["2,0.5,0.5"]),
         ("series,value", &["users req/s,1", "orders req/s,2"]),
@@ -404,7 +406,7 @@ fn services_are_added_up_whatever_their_names_are() {
     }
     assert_eq!(rates(&read(&hours("web-1,web-2", &["90,0.5"])).unwrap()), [90.5; 12]);
 
-    for titles in ["www,download", "web,canary"] {
+    for titles in ["www,download", "users,orders", "web,canary"] {
         let text = hours(titles, &["90,0.5"]);
         assert!(refusal(&text).contains("Use --unit second"), "{titles}");
         assert_eq!(rates(&read_with(&text, &per_second()).unwrap()), [90.5; 12], "{titles}");
@@ -413,9 +415,14 @@ fn services_are_added_up_whatever_their_names_are() {
 
 #[test]
 fn a_unit_does_not_make_different_things_alike() {
-    for titles in
-        ["web,bounce_rate", "users,sessions", "avg req/s,max req/s", "ga.users,ga.sessions"]
-    {
+    for titles in [
+        "web,bounce_rate",
+        "users,sessions",
+        "app users,app sessions",
+        "sessions,pages",
+        "avg req/s,max req/s",
+        "ga.users,ga.sessions",
+    ] {
         let error = read_with(&hours(titles, &["90,41"]), &per_second()).unwrap_err();
         assert!(error.problem.contains("measure different things"), "{titles}: {error}");
         assert!(error.choices.is_empty(), "{titles}");

@@ -27,17 +27,24 @@ const METRIC_TITLES: [&str; 9] = [
     "_measurement",
 ];
 
+/// What says that the numbers are requests in some time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum UnitOrigin {
+    Assumed,
+    File,
+    Option,
+}
+
 impl TraceTable<'_> {
-    /// Fails unless these columns are series of one kind. `has_unit` says whether the file or an
-    /// option names their unit.
+    /// Fails unless these columns are series of one kind.
     pub(super) fn check_columns(
         &self,
         columns: &[usize],
-        has_unit: bool,
+        unit: UnitOrigin,
     ) -> Result<(), TraceError> {
         let kinds: Vec<SeriesKind> = columns.iter().map(|column| self.kind_of(*column)).collect();
-        let mismatch = match find_mismatch(&kinds, has_unit) {
-            None if !has_unit && !kinds[0].measures.names_requests() => {
+        let mismatch = match find_mismatch(&kinds, unit) {
+            None if unit == UnitOrigin::Assumed && !kinds[0].measures.names_requests() => {
                 self.find_count_beside_mean(columns)
             }
             mismatch => mismatch,
@@ -48,7 +55,7 @@ impl TraceTable<'_> {
             "the columns {first:?} and {other:?} measure different things, so they cannot be added \
              up. Give the one with the traffic the title \"requests\""
         );
-        if find_mismatch(&kinds, true).is_some() {
+        if find_mismatch(&kinds, UnitOrigin::Option).is_some() {
             return Err(TraceError::new(problem));
         }
         let problem = format!("{problem}, or name their unit if both count requests");
@@ -56,7 +63,11 @@ impl TraceTable<'_> {
     }
 
     /// Fails unless the rows that these columns name are series of one kind.
-    pub(super) fn check_series(&self, labels: &[usize], has_unit: bool) -> Result<(), TraceError> {
+    pub(super) fn check_series(
+        &self,
+        labels: &[usize],
+        unit: UnitOrigin,
+    ) -> Result<(), TraceError> {
         for &label in labels {
             if !METRIC_TITLES.contains(&self.title(label).to_lowercase().as_str()) {
                 continue;
@@ -66,7 +77,7 @@ impl TraceTable<'_> {
             // A path is a part of the requests, whatever its words are.
             let names = names.into_iter().filter(|name| !name.starts_with('/'));
             let kinds: Vec<SeriesKind> = names.map(SeriesKind::of).collect();
-            if let Some((first, other)) = find_mismatch(&kinds, has_unit) {
+            if let Some((first, other)) = find_mismatch(&kinds, unit) {
                 return Err(TraceError::new(format!(
                     "the series {first:?} and {other:?} measure different things, so they cannot \
                      be added up. Export only the one with the traffic"
@@ -135,9 +146,13 @@ impl SeriesKind {
 }
 
 /// Returns the names of two series that cannot be added up.
-fn find_mismatch(kinds: &[SeriesKind], has_unit: bool) -> Option<(String, String)> {
-    // Beside "www", and with a unit of requests, "download" is a service too.
-    let are_services = has_unit && kinds.iter().any(|kind| kind.measures.things.is_empty());
+fn find_mismatch(kinds: &[SeriesKind], unit: UnitOrigin) -> Option<(String, String)> {
+    let are_services = match unit {
+        UnitOrigin::Assumed => false,
+        // Beside "www", "download" is a service too.
+        UnitOrigin::File => kinds.iter().any(|kind| kind.measures.things.is_empty()),
+        UnitOrigin::Option => true,
+    };
 
     let (first, others) = kinds.split_first()?;
     let other = others.iter().find(|other| {

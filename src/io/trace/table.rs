@@ -9,6 +9,7 @@ use std::time::Duration;
 use csv::{ReaderBuilder, StringRecord, Terminator, Trim};
 
 use super::date::{is_date, is_midnight};
+use super::kinds::UnitOrigin;
 use super::number::{is_missing, is_number};
 use super::options::{TraceError, TraceOptions};
 use super::time::{ClockFormat, is_time};
@@ -238,12 +239,16 @@ impl<'a> TraceTable<'a> {
 
         let meaning =
             if droplets.is_some() { Meaning::PER_SECOND } else { self.meaning(&values, &labels)? };
-        let has_unit = options.unit.is_some() || matches!(meaning, Meaning::Rate(_));
-        self.check_columns(&values, has_unit)?;
+        let unit = match (options.unit, meaning) {
+            (Some(_), _) => UnitOrigin::Option,
+            (None, Meaning::Rate(_)) => UnitOrigin::File,
+            (None, _) => UnitOrigin::Assumed,
+        };
+        self.check_columns(&values, unit)?;
         let measures = Measures::of(&self.title(values[0]));
         // Beside a column of requests, names can only say whose requests they are.
         if !measures.names_requests() {
-            self.check_series(&labels, has_unit)?;
+            self.check_series(&labels, unit)?;
         }
         if meaning == Meaning::Unknown && measures.names_no_traffic() {
             return Err(no_requests());

@@ -33,14 +33,17 @@ const OTHER: &str = "duration latency time ms zeit dauer antwortzeit size bytes 
 /// Words for requests, in the singular.
 const REQUEST_NOUNS: &str = "request hit view pageview call";
 
-/// What reports count beside requests, in the singular. Services have such names, too.
-const THINGS: &str = "session user visitor visit besucher besuch sitzung nutzer click event \
-                      impression connection query order signup purchase transaction download";
+/// What reports count beside requests, in the singular.
+const AUDIENCE: &str =
+    "session visitor visit besucher besuch sitzung nutzer click impression connection";
+
+/// What reports count too, but services are also named after.
+const THINGS: &str = "user event query order signup purchase transaction download";
 
 /// Words that tell a summary from the series that it is made of.
 const SUMMARIES: &str = "avg average min max total sum";
 
-/// Words that make a title the name of a service, as in `user-api`.
+/// Last words that make a title the name of a service, as in `user-api`.
 const SERVICES: &str = "service svc api app server backend frontend pod";
 
 const TOP_LEVEL_DOMAINS: &str = "com net org dev app cloud shop internal local test example io co \
@@ -144,9 +147,17 @@ impl Measures {
             return Self { certain, things: BTreeSet::new() };
         }
 
+        let last_word = nouns.iter().rfind(|noun| noun.starts_with(char::is_alphabetic));
+        if last_word.is_some_and(|word| is_in(word, SERVICES)) {
+            return Self { certain, things: BTreeSet::new() };
+        }
+
         certain.extend([REQUEST_NOUNS, NO_TRAFFIC, "rate"].into_iter().flat_map(those_in));
-        let names_service = has_any(&nouns, REQUEST_NOUNS) || has_any(&nouns, SERVICES);
-        Self { certain, things: if names_service { BTreeSet::new() } else { those_in(THINGS) } }
+        if has_any(&nouns, REQUEST_NOUNS) {
+            return Self { certain, things: BTreeSet::new() };
+        }
+        certain.extend(those_in(AUDIENCE));
+        Self { certain, things: those_in(THINGS) }
     }
 
     pub fn names_requests(&self) -> bool {
@@ -160,7 +171,7 @@ impl Measures {
 
 /// Returns the singular of a word, with abbreviations of "request" spelled out.
 fn noun(word: &str) -> String {
-    if is_in(word, "req reqs rps rpm reqps reqpm") {
+    if is_in(word, "req reqs rps rpm reqps reqpm qps qpm") {
         return "request".to_owned();
     }
     match word.strip_suffix("ies") {
@@ -252,8 +263,9 @@ pub fn is_traffic_rate(title: &str) -> bool {
     let is_rate = matches!(Meaning::of(title), Meaning::Rate(_))
         || has_any(&title_words, "throughput tps")
         || title.eq_ignore_ascii_case("rate");
-    let counts_other_things =
-        Measures::of(title).things.iter().any(|thing| !is_in(thing, "transaction query"));
+    let measures = Measures::of(title);
+    let counts_other_things = measures.certain.iter().any(|word| is_in(word, AUDIENCE))
+        || measures.things.iter().any(|thing| !is_in(thing, "transaction query"));
     is_rate && !counts_other_things && !has_any(&title_words, "failure failures failed fails")
 }
 

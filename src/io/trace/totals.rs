@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+use super::kinds::UnitOrigin;
 use super::number::{parse, parse_any};
 use super::options::DecimalMark::Comma;
 use super::options::TraceError;
@@ -71,7 +72,7 @@ impl TraceTable<'_> {
         }
 
         // `Requests/s` is the traffic beside `Failures/s` or `User Count`.
-        let is_mixed = self.check_columns(&chosen, true).is_err()
+        let is_mixed = self.check_columns(&chosen, UnitOrigin::File).is_err()
             || self.common_title_meaning(&chosen).is_err();
         if is_mixed && general.len() == 1 { general } else { chosen }
     }
