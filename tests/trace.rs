@@ -490,6 +490,9 @@ fn a_running_total_alone_is_refused_but_rising_traffic_is_not() {
 
     let per_row = TraceOptions { unit: Some(RequestUnit::Row), ..TraceOptions::default() };
     assert!(read_with(&rising("time,Total Request Count"), &per_row).is_ok());
+    assert!(read_with(&rising("time,Total requests"), &per_second()).is_ok());
+    let beside_server = seconds("time,web,Total requests", |second| format!("@,1,{second}"));
+    assert!(read_with(&beside_server, &per_second()).is_err());
     assert!(read(&rising("time,requests")).is_ok());
     assert!(read(&rising("time,total requests/s")).is_ok());
     assert!(read(&seconds("time,Total requests", |second| format!("@,{}", second % 50))).is_ok());

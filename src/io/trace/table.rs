@@ -11,7 +11,7 @@ use csv::{ReaderBuilder, StringRecord, Terminator, Trim};
 use super::date::{is_date, is_midnight};
 use super::kinds::UnitOrigin;
 use super::number::{is_missing, is_number};
-use super::options::{TraceError, TraceOptions};
+use super::options::{RequestUnit, TraceError, TraceOptions};
 use super::time::{ClockFormat, is_time};
 use super::title::{Meaning, Measures, ends_with_any, is_general};
 
@@ -253,7 +253,12 @@ impl<'a> TraceTable<'a> {
         if meaning == Meaning::Unknown && measures.names_no_traffic() {
             return Err(no_requests());
         }
-        if options.unit.is_none() && !options.rows_are_minutes {
+        // A unit that was passed for a rate may be meant for another column.
+        let is_unit_certain = match options.unit {
+            None => options.rows_are_minutes,
+            Some(unit) => unit == RequestUnit::Row || self.all_columns().len() == time.len() + 1,
+        };
+        if !is_unit_certain {
             self.check_not_total(values[0], &labels)?;
         }
         Ok(Columns { time, values, droplets, labels, meaning })
