@@ -239,7 +239,7 @@ mod tests {
         ] {
             assert_eq!(meant(typed).as_deref(), Some(expected), "{typed}");
         }
-        for typed in ["grow", "status --nothing", "scale many", "status --force", "pause 5s"] {
+        for typed in ["grow", "status --nothing", "scale many", "status --force", "pause 5"] {
             assert_eq!(meant(typed), None, "{typed}");
         }
     }

@@ -160,7 +160,7 @@ mod tests {
             vec!["dropscale", "auto", "--every", "10s"],
             vec!["dropscale", "up", "web001"],
             vec!["dropscale", "pause"],
-            vec!["dropscale", "pause", "5s"],
+            vec!["dropscale", "pause", "5"],
             vec!["dropscale", "limits", "--max", "9"],
             vec!["dropscale", "limits", "--end", "--until", "2h"],
             vec!["dropscale", "--token-file", "a", "--context", "b", "status"],

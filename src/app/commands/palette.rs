@@ -7,8 +7,8 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches};
 
 use super::{CliCommand, DeployArgs, DropletCount, LimitsArgs, LogsArgs, command_line, habits};
+use crate::config::When;
 use crate::config::keymap::{KeyAction, KeyOperation};
-use crate::config::{TimeUse, When};
 use crate::control::scaling::{Change, Selection};
 use crate::model::cluster::{DropletId, Image, Observation, Pause, TemporaryLimits, elapsed};
 use crate::tui::{CommandError, Context, Request, Tab, limits_until};
@@ -49,14 +49,7 @@ type Parsed<T> = Result<T, CommandError>;
 /// Returns the parser of the command line. Its help fits the palette, and only lists what works
 /// there.
 fn parser() -> clap::Command {
-    // Unlike the command, the palette has always taken pauses of less than a minute.
-    let allow_short_pause = |pause: clap::Command| {
-        pause.mut_arg("time", |time| time.value_parser(parse_any_pause_time))
-    };
-    command_line()
-        .mut_subcommand("pause", allow_short_pause)
-        .no_binary_name(true)
-        .mut_subcommands(with_palette_help)
+    command_line().no_binary_name(true).mut_subcommands(with_palette_help)
 }
 
 fn with_palette_help(command: clap::Command) -> clap::Command {
@@ -67,14 +60,6 @@ fn with_palette_help(command: clap::Command) -> clap::Command {
 
     let about = command.get_about().cloned().unwrap_or_default();
     command.override_help(format!("{about}\n\n{}", usage.join(" ")))
-}
-
-fn parse_any_pause_time(text: &str) -> Result<When, String> {
-    let when = When::parse(text, TimeUse::Pause)?;
-    if when.duration().is_some_and(|time| time > Pause::LONGEST) {
-        return Err("the pause must end within the next 30 days".to_owned());
-    }
-    Ok(when)
 }
 
 fn usable_arguments(command: &str) -> Option<&'static [&'static str]> {
@@ -330,6 +315,19 @@ fn pause(time: &When, context: &Context) -> Parsed<Change> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_palette_and_the_shell_take_the_same_pauses() {
+        let mut shell = command_line().no_binary_name(true);
+        let mut palette = parser();
+        let accepted = ["2m", "30s", "60", "3600", "30d", "18:00"];
+        for time in accepted.into_iter().chain(["2", "59", "0", "0s", "31d"]) {
+            for parser in [&mut shell, &mut palette] {
+                let parsed = parser.try_get_matches_from_mut(["pause", time]);
+                assert_eq!(parsed.is_ok(), accepted.contains(&time), "{time}");
+            }
+        }
+    }
 
     #[test]
     fn the_usable_commands_and_arguments_exist() {

@@ -30,9 +30,13 @@ pub struct PauseArgs {
 
 pub fn parse_pause_time(text: &str) -> Result<When, String> {
     let when = When::parse(text, TimeUse::Pause)?;
-    if let Some(time) = when.duration() {
-        duration_within(&format!("{}s", time.as_secs()), Duration::from_secs(60), Pause::LONGEST)?;
+    let Some(time) = when.duration() else { return Ok(when) };
+
+    // A number counts seconds, but nobody who types `pause 2` means those.
+    if let Ok(number @ 1..60) = text.trim().parse::<u64>() {
+        return Err(format!("add a unit, such as {number}m or {number}h"));
     }
+    duration_within(&format!("{}s", time.as_secs()), Duration::from_secs(1), Pause::LONGEST)?;
     Ok(when)
 }
 

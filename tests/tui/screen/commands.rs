@@ -220,6 +220,14 @@ fn scale_moves_towards_the_maximum_from_above() {
 }
 
 #[test]
+fn a_small_number_is_no_pause_of_seconds() {
+    let mut screen = typed(Fixture::new(4), "pause 2");
+    screen.expect("2m or 2h");
+    screen.press(KeyCode::Enter);
+    screen.expect_absent("[ Cancel ]");
+}
+
+#[test]
 fn a_pause_may_be_short_or_end_west_of_greenwich() {
     let tomorrow = fixtures::now() + SignedDuration::from_hours(24);
     let day = tomorrow.strftime("%Y-%m-%d");
