@@ -1,6 +1,8 @@
 //! What people type out of habit. A time of several words is read, and anything else is answered
 //! with the command that was meant. Nothing is run on a guess.
 
+use std::iter::successors;
+
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use super::line;
@@ -34,31 +36,25 @@ const FLAGS: [(&str, &[&str]); 4] = [
 
 /// Joins the words of a time that lacks its quotes. `words` are without the program's name.
 pub fn join_times(mut words: Vec<String>) -> Vec<String> {
-    let Some(TimeArgument { start, purpose, may_precede_name }) = find_time(&words) else {
+    let Some(TimeArgument { mut positions, purpose, may_precede_name }) = find_time(&words) else {
         return words;
     };
 
-    let following = words[start + 1..].iter().take_while(|word| !is_flag(word)).count();
-    let mut end = start + following;
+    let parts: Vec<&str> = positions.iter().map(|position| words[*position].as_str()).collect();
     if may_precede_name {
-        let is_time = |end: usize| {
-            let text = words[start..=end].join(" ");
-            When::parse(text.trim_start_matches("--since="), purpose).is_ok()
-        };
-        // One word that can be the name of a droplet has always been taken for that.
-        let may_be_name =
-            |end: usize| end == start + 1 && !continues_time(&words[start], &words[end]);
-        end = (start..=end).rfind(|end| is_time(*end) && !may_be_name(*end)).unwrap_or(start);
+        positions.truncate(count_words_of_time(&parts, purpose));
     }
 
-    let time = words[start..=end].join(" ");
-    words.splice(start..=end, [time]);
+    words[positions[0]] = parts[..positions.len()].join(" ");
+    for position in positions[1..].iter().rev() {
+        words.remove(*position);
+    }
     words
 }
 
 struct TimeArgument {
-    /// The position of its first word.
-    start: usize,
+    /// The positions of its first word, and of the later words that belong to no option.
+    positions: Vec<usize>,
     purpose: TimeUse,
     may_precede_name: bool,
 }
@@ -73,21 +69,31 @@ fn find_time(words: &[String]) -> Option<TimeArgument> {
 
     let position = find_command(words)?;
     let command = words[position].as_str();
-    let value_of = |flag: &str| {
-        let at = words.iter().position(|word| word.split('=').next() == Some(flag))?;
-        Some(if words[at] == flag { at + 1 } else { at })
-    };
+    let options = Options::of(command);
     let (start, purpose) = match command {
-        "pause" => (first_argument(words, position + 1)?, TimeUse::Pause),
-        "limits" => (value_of("--until")?, TimeUse::Until),
-        "history" | "logs" => (value_of("--since")?, TimeUse::Since),
+        "pause" => (options.first_argument(words, position + 1)?, TimeUse::Pause),
+        "limits" => (options.find_value("--until", words, position + 1)?, TimeUse::Until),
+        "history" | "logs" => (options.find_value("--since", words, position + 1)?, TimeUse::Since),
         _ => return None,
     };
-    (start < words.len()).then_some(TimeArgument {
-        start,
+
+    let positions = successors(Some(start), |last| options.first_argument(words, last + 1));
+    Some(TimeArgument {
+        positions: positions.collect(),
         purpose,
         may_precede_name: command == "logs",
     })
+}
+
+/// Returns how many of these words are the time, if the name of a droplet may follow it.
+fn count_words_of_time(words: &[&str], purpose: TimeUse) -> usize {
+    let is_time = |count: usize| {
+        let text = words[..count].join(" ");
+        When::parse(text.trim_start_matches("--since="), purpose).is_ok()
+    };
+    // One word that can be the name of a droplet has always been taken for that.
+    let may_be_name = |count: usize| count == 2 && !continues_time(words[0], words[1]);
+    (1..=words.len()).rfind(|count| is_time(*count) && !may_be_name(*count)).unwrap_or(1)
 }
 
 /// Returns true for `5 min`, `yesterday 6pm` and `18:00 UTC`, but not for `2h web`.
@@ -103,25 +109,69 @@ fn is_flag(word: &str) -> bool {
 }
 
 fn find_command(words: &[String]) -> Option<usize> {
-    first_argument(words, 0)
+    Options::global().first_argument(words, 0)
 }
 
-/// Returns the position of the first word from `start` on that is neither a global option nor the
-/// value of one.
-fn first_argument(words: &[String], start: usize) -> Option<usize> {
-    let program = line::command();
-    let takes_value = |word: &str| {
-        program.get_arguments().filter(|arg| arg.get_action().takes_values()).any(|arg| {
-            arg.get_long().is_some_and(|long| word == format!("--{long}"))
-                || arg.get_short().is_some_and(|short| word == format!("-{short}"))
-        })
-    };
+/// Returns the position of the first argument of the command at this position.
+fn find_argument(words: &[String], command: usize) -> Option<usize> {
+    Options::of(&words[command]).first_argument(words, command + 1)
+}
 
-    let mut position = start;
-    while is_flag(words.get(position)?) {
-        position += if takes_value(&words[position]) { 2 } else { 1 };
+/// The options that the parser knows. They tell an argument from the value of an option.
+struct Options(Vec<clap::Arg>);
+
+impl Options {
+    fn global() -> Self {
+        Self(line::command().get_arguments().cloned().collect())
     }
-    Some(position)
+
+    /// Returns the options of a command, with the global ones.
+    fn of(command: &str) -> Self {
+        let program = line::command();
+        let own =
+            program.find_subcommand(command).into_iter().flat_map(clap::Command::get_arguments);
+        Self(program.get_arguments().chain(own).cloned().collect())
+    }
+
+    /// Returns the position of the first word from `start` on that is neither an option nor the
+    /// value of one.
+    fn first_argument(&self, words: &[String], start: usize) -> Option<usize> {
+        let mut position = start;
+        while is_flag(words.get(position)?) {
+            position += self.length(&words[position]);
+        }
+        Some(position)
+    }
+
+    /// Returns the position of the word that has the value of a long option.
+    fn find_value(&self, option: &str, words: &[String], start: usize) -> Option<usize> {
+        let mut position = start;
+        while words.get(position)?.split('=').next() != Some(option) {
+            position += self.length(&words[position]);
+        }
+        let value = position + self.length(&words[position]) - 1;
+        (value < words.len()).then_some(value)
+    }
+
+    /// Returns 2 if the value of an option follows this word, and otherwise 1.
+    fn length(&self, word: &str) -> usize {
+        if self.takes_next_word(word) { 2 } else { 1 }
+    }
+
+    fn takes_next_word(&self, word: &str) -> bool {
+        let with_value = || {
+            let options = self.0.iter();
+            options.filter(|arg| arg.get_action().takes_values() && !arg.is_require_equals_set())
+        };
+        if let Some(long) = word.strip_prefix("--") {
+            return with_value().any(|arg| arg.get_long() == Some(long));
+        }
+
+        // In `-qojson`, the first letter that takes a value takes the rest of the word.
+        let Some(letters) = word.strip_prefix('-') else { return false };
+        let takes_value = |letter| with_value().any(|arg| arg.get_short() == Some(letter));
+        letters.split_once(takes_value).is_some_and(|(_, value)| value.is_empty())
+    }
 }
 
 /// Adds the command that was meant to an error, in place of guesses from the spelling.
@@ -184,7 +234,7 @@ fn replace_command(words: &mut Vec<String>, position: usize) {
         words.remove(position);
     }
 
-    let Some(argument) = first_argument(words, position + 1) else { return };
+    let Some(argument) = find_argument(words, position) else { return };
     let sign = match words[position].as_str() {
         "up" => '+',
         "down" => '-',
@@ -199,7 +249,7 @@ fn replace_command(words: &mut Vec<String>, position: usize) {
 /// Takes the first argument of a command for the name of a cluster, as in `status web`.
 fn with_cluster(mut words: Vec<String>) -> Option<Vec<String>> {
     let command = find_command(&words)?;
-    let argument = first_argument(&words, command + 1)?;
+    let argument = find_argument(&words, command)?;
     if !words[argument].starts_with(char::is_alphabetic) {
         return None;
     }
@@ -262,8 +312,49 @@ mod tests {
             ("logs --since 300 web", "logs --since 300 web"),
             ("run -- journalctl --since 2 days", "run -- journalctl --since 2 days"),
             ("limits --until", "limits --until"),
+            ("pause -qo json 2h", "pause -qo json 2h"),
+            ("limits --until tomorrow --min 2 6pm", "limits --until 'tomorrow 6pm' --min 2"),
+            ("logs --since 2h -fu nginx web", "logs --since 2h -fu nginx web"),
+            ("logs --since 5 --grep x min web", "logs --since '5 min' --grep x web"),
+            ("logs --grep --since 5 min", "logs --grep --since 5 min"),
         ] {
             assert_eq!(join_times(words(typed)), words(expected), "{typed}");
+        }
+    }
+
+    #[test]
+    fn options_in_any_form_may_stand_anywhere_around_and_inside_a_time() {
+        let options = [
+            "-q",
+            "-qo json",
+            "-vvo json",
+            "-ojson",
+            "-qojson",
+            "-o=json",
+            "--output=json",
+            "--output json",
+            "--cluster pause",
+        ];
+        let commands = [
+            ("pause", "2 hours"),
+            ("pause", "tomorrow 6pm -08:00"),
+            ("limits --min 2 --until", "tomorrow 6pm"),
+            ("history --since", "2 days ago"),
+            ("logs --since", "5 min"),
+        ];
+        let mut parser = line::command().no_binary_name(true);
+        let mut rng = fastrand::Rng::with_seed(1);
+        for (command, time) in commands {
+            for option in options {
+                let mut parts: Vec<String> = words(time);
+                parts[0] = format!("{command} {}", parts[0]);
+                parts.insert(rng.usize(..=parts.len()), option.to_owned());
+                let typed = parts.join(" ");
+
+                let joined = join_times(words(&typed));
+                assert!(joined.iter().any(|word| word == time), "{typed}: {joined:?}");
+                assert!(parser.try_get_matches_from_mut(&joined).is_ok(), "{typed}: {joined:?}");
+            }
         }
     }
 }

@@ -193,6 +193,7 @@ fn habits_get_an_answer_and_change_nothing() {
     assert!(site.api.is_unchanged());
 
     site.run("pause 2 hours", 0).says("paused for 2h");
+    site.run("pause -qo json 3h", 0).says("paused for 3h");
     site.run("limits --until tomorrow 6pm --min 2 --yes", 0).says("18:00");
 }
 
