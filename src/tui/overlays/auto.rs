@@ -32,27 +32,36 @@ const USUAL_PAUSE: usize = 1;
 
 /// Returns what the key for autoscaling does.
 pub fn toggle_auto(context: &Context) -> Vec<Effect> {
-    if stops_without_asking(context.cluster) {
-        return vec![Command::Auto { cluster: context.settings.cluster, on: false }.into()];
+    if !stops_without_asking(context.cluster) {
+        return vec![Effect::overlay(AutoDialog::new(!context.cluster.auto))];
     }
-    vec![Effect::overlay(AutoDialog::new(!context.cluster.auto))]
+
+    let mut effects = vec![Command::Auto { cluster: context.settings.cluster, on: false }.into()];
+    if is_paused(context.cluster) {
+        effects.push(Effect::overlay(AutoDialog::after_stop()));
+    }
+    effects
 }
 
 /// Returns the footer's words for that key.
 pub fn auto_hint(cluster: &ClusterState) -> Hint {
     let label = match Autoscaling::of(cluster) {
+        _ if stops_without_asking(cluster) => "stop auto",
         Autoscaling::Paused { .. } => "resume auto",
         _ if other_scaler(cluster).is_some() => "pause auto",
-        _ if cluster.auto => "stop auto",
         _ => "start auto",
     };
     (KeyAction::ToggleAuto, label)
 }
 
-/// Returns true if turning autoscaling off here is all that the key can mean.
+/// Returns true if the key turns autoscaling off here at once. While another machine is scaling,
+/// the user more likely wants to pause that one.
 pub fn stops_without_asking(cluster: &ClusterState) -> bool {
-    let is_paused = matches!(Autoscaling::of(cluster), Autoscaling::Paused { .. });
-    cluster.auto && !is_paused && other_scaler(cluster).is_none()
+    cluster.auto && (is_paused(cluster) || other_scaler(cluster).is_none())
+}
+
+fn is_paused(cluster: &ClusterState) -> bool {
+    matches!(Autoscaling::of(cluster), Autoscaling::Paused { .. })
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -84,6 +93,8 @@ impl Choice {
 pub struct AutoDialog {
     /// Whether confirming turns autoscaling on here, or off. It never becomes the opposite.
     turns_on: bool,
+    /// Whether the key that opened the dialog has turned autoscaling off here.
+    has_stopped: bool,
     /// An index into [`PAUSES`].
     pause: usize,
     /// The selected button, unless that is "Cancel".
@@ -97,6 +108,7 @@ impl AutoDialog {
     pub fn new(turns_on: bool) -> Self {
         Self {
             turns_on,
+            has_stopped: false,
             pause: USUAL_PAUSE,
             selected: None,
             scroll: 0,
@@ -105,13 +117,18 @@ impl AutoDialog {
         }
     }
 
+    fn after_stop() -> Self {
+        let turns_on = false;
+        Self { has_stopped: true, ..Self::new(turns_on) }
+    }
+
     /// Returns what is offered, in the order of the buttons.
     fn choices(&self, context: &Context) -> Vec<Choice> {
         let mut choices = Vec::new();
         if context.state.refusal().is_some() {
             return choices;
         }
-        if context.cluster.auto != self.turns_on {
+        if context.cluster.auto != self.turns_on && !self.has_stopped {
             choices.push(if self.turns_on { Choice::TurnOn } else { Choice::TurnOff });
         }
 
@@ -162,6 +179,10 @@ impl AutoDialog {
 
     fn lines(&self, context: &Context) -> Vec<Line<'static>> {
         let mut lines = describe_state(context);
+        if self.has_stopped && !context.cluster.auto {
+            let text = "This terminal no longer scales, also after the pause.";
+            lines.push(Line::from(vec![heading("off here"), text.into()]));
+        }
         if let Some(refusal) = context.state.refusal() {
             lines.extend([Line::default(), warning(&refusal.to_string(), context)]);
         }
@@ -237,7 +258,7 @@ impl AutoDialog {
     }
 
     fn way_out(&self) -> &'static str {
-        if self.drawn_choices().is_empty() { "close" } else { "cancel" }
+        if self.drawn_choices().is_empty() || self.has_stopped { "close" } else { "cancel" }
     }
 }
 
@@ -370,7 +391,7 @@ fn explain_start(context: &Context) -> Vec<Line<'static>> {
         plural(policy.max, "droplet"),
     );
     let mut lines = vec![explain(Choice::TurnOn, &text)];
-    if matches!(Autoscaling::of(cluster), Autoscaling::Paused { .. }) {
+    if is_paused(cluster) {
         lines.push(warning("it waits for the end of the pause", context));
     } else if let Some(decision) = &cluster.decision
         && decision.action != ScalingAction::NoChange

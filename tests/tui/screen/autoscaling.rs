@@ -48,6 +48,23 @@ fn a_pause_shows_its_end_and_can_be_ended() {
 }
 
 #[test]
+fn during_a_pause_the_key_stops_here_at_once_and_then_offers_to_resume() {
+    for mut screen in [Screen::new(Fixture::new(3)), beside_service()] {
+        screen.update(|state| state.clusters[0].auto = true);
+        screen.update_observation(|seen| seen.pauses = vec![pause_for(1)]);
+        screen.expect("a stop auto");
+        assert_eq!(screen.keys("a"), [turn(false)]);
+        screen.expect_absent("Stop here");
+
+        screen.update(|state| state.clusters[0].auto = false);
+        screen.expect("This terminal no longer scales");
+        screen.expect("[ Close ]");
+        assert_eq!(screen.keys("y"), []);
+        assert_eq!(screen.keys("p"), [run(Change::Pause(None))]);
+    }
+}
+
+#[test]
 fn auto_on_never_turns_it_off() {
     let mut screen = Screen::new(Fixture::new(3));
     screen.keys(":auto on");
