@@ -71,6 +71,40 @@ impl Binding {
     pub fn is_demo(&self) -> bool {
         self.group == table::DEMO
     }
+
+    fn precedence(&self, context: KeyContext, key: Key) -> Precedence {
+        if self.fixed_key == Some(key) {
+            return Precedence::Fixed;
+        }
+
+        let is_of_page = context == KeyContext::Number && self.contexts == [KeyContext::Page];
+        match (self.is_custom, is_of_page) {
+            (true, false) => Precedence::Custom,
+            (false, false) if context == KeyContext::Number && self.is_for_buttons() => {
+                Precedence::Button
+            }
+            (true, true) => Precedence::CustomOfPage,
+            (false, false) => Precedence::Default,
+            (false, true) => Precedence::DefaultOfPage,
+        }
+    }
+
+    fn is_for_buttons(&self) -> bool {
+        use KeyAction as A;
+        matches!(self.action, A::SwitchButton | A::Open | A::Accept | A::Back)
+    }
+}
+
+/// Of several bindings with the same key, the first one in this order gets it. The dialog for the
+/// number of droplets borrows keys of the page, which must not take those of its buttons.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Precedence {
+    Fixed,
+    Custom,
+    Button,
+    CustomOfPage,
+    Default,
+    DefaultOfPage,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -123,7 +157,7 @@ impl Keymap {
         Some(binding.action)
     }
 
-    /// Returns the binding of a key in this context. The user's own comes first.
+    /// Returns the binding of a key in this context.
     fn find(&self, context: KeyContext, demo: bool, key: Key) -> Option<&Binding> {
         if context == KeyContext::Text && key.is_text() {
             return None;
@@ -134,11 +168,7 @@ impl Keymap {
             .iter()
             .filter(|binding| binding.applies_in(context) && binding.keys.contains(&key))
             .filter(|binding| demo || !binding.is_demo());
-        candidates.min_by_key(|binding| {
-            let is_of_dialogs = binding.contexts.contains(&KeyContext::Dialog);
-            let gives_way = context == KeyContext::Number && !is_of_dialogs;
-            (!binding.is_custom, gives_way)
-        })
+        candidates.min_by_key(|binding| binding.precedence(context, key))
     }
 
     /// Returns the first key of an action in this context, as the screen shows it.

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use super::{Binding, Key, KeyAction, KeyContext, KeyOperation, Keymap};
+use super::{Binding, Key, KeyAction, KeyContext, KeyOperation, Keymap, table};
 
 /// The actions that have always opened a confirmation. The default keys of later ones give way to
 /// the user's key that confirms, so that old configurations keep working.
@@ -80,7 +80,34 @@ impl Keymap {
         free_confirmation_keys(&mut bindings);
         free_auto_keys(&mut bindings);
         let conflicts = remove_conflicts(&mut bindings);
-        (Self::new(bindings), conflicts)
+
+        let mut keymap = Self::new(bindings);
+        keymap.keep_buttons_reachable();
+        (keymap, conflicts)
+    }
+
+    /// Reserves Tab and Enter in dialogs if no key would press one of their buttons.
+    fn keep_buttons_reachable(&mut self) {
+        if self.reaches_buttons(KeyContext::Dialog) && self.reaches_buttons(KeyContext::Number) {
+            return;
+        }
+        for binding in table::BINDINGS {
+            if matches!(binding.action, KeyAction::SwitchButton | KeyAction::Open) {
+                self.bindings.push(Binding {
+                    keys: Cow::Borrowed(&binding.keys[..1]),
+                    contexts: &[KeyContext::Dialog],
+                    fixed_key: binding.keys.first().copied(),
+                    ..binding.clone()
+                });
+            }
+        }
+    }
+
+    fn reaches_buttons(&self, context: KeyContext) -> bool {
+        let has_key = |action| self.first_key(context, action).is_some();
+        let can_select = has_key(KeyAction::SwitchButton) && has_key(KeyAction::Open);
+        let lacks_pause = context == KeyContext::Dialog && !has_key(KeyAction::PauseAuto);
+        can_select || (has_key(KeyAction::Accept) && !lacks_pause)
     }
 }
 
@@ -354,7 +381,58 @@ mod tests {
         }
     }
 
+    #[test]
+    fn keys_of_the_page_give_way_to_those_of_the_buttons() {
+        let default = Keymap::default();
+        for name in ["scale_up", "scale_down", "limits"] {
+            for key in ["right", "left", "tab", "enter", "n"] {
+                let keymap = keymap(&[new_keys(name, &[key])]);
+                for context in [KeyContext::Dialog, KeyContext::Number] {
+                    let usual = press(&default, context, false, key);
+                    assert_eq!(press(&keymap, context, false, key), usual, "{name} = {key}");
+                }
+            }
+        }
+
+        let more = Some(KeyAction::Operate(KeyOperation::Up));
+        for key in ["up", "+", "w"] {
+            let keymap = keymap(&[new_keys("scale_up", &[key])]);
+            assert_eq!(press(&keymap, KeyContext::Number, false, key), more, "{key}");
+        }
+    }
+
+    #[test]
+    fn tab_and_enter_are_only_reserved_if_no_other_key_reaches_a_button() {
+        let no_selection = [new_keys("other_button", &[]), new_keys("move_down", &["tab"])];
+        let with_yes = keymap(&no_selection);
+        assert_eq!(press(&with_yes, KeyContext::Dialog, false, "tab"), Some(KeyAction::Down));
+
+        let without_yes = keymap(&[&no_selection[..], &[new_keys("yes", &[])]].concat());
+        for context in [KeyContext::Dialog, KeyContext::Number] {
+            assert_eq!(press(&without_yes, context, false, "tab"), Some(KeyAction::SwitchButton));
+            assert_eq!(press(&without_yes, context, false, "enter"), Some(KeyAction::Open));
+        }
+        assert_eq!(press(&without_yes, KeyContext::Page, false, "tab"), Some(KeyAction::Down));
+    }
+
     proptest! {
+        #[test]
+        fn buttons_can_be_reached_whatever_is_bound(
+            overrides in proptest::collection::btree_map(
+                "scale_up|limits|keep|move_up|move_down|yes|pause_auto|other_button|open|close",
+                proptest::collection::vec("tab|left|right|enter|y|p", 0..3),
+                0..10,
+            ),
+        ) {
+            let overrides: Vec<KeyOverride> = overrides
+                .iter()
+                .map(|(name, keys)| new_keys(name, &Vec::from_iter(keys.iter().map(String::as_str))))
+                .collect();
+            let (keymap, _) = Keymap::default().with_overrides(&overrides);
+            prop_assert!(keymap.reaches_buttons(KeyContext::Dialog));
+            prop_assert!(keymap.reaches_buttons(KeyContext::Number));
+        }
+
         #[test]
         fn custom_keys_do_what_they_are_bound_to_or_are_reported(
             overrides in proptest::collection::btree_map(

@@ -291,7 +291,8 @@ pub(super) fn draw_buttons(
     let buttons_from_right = match button {
         Some(label) => {
             let key = context.first_key(KeyContext::Dialog, KeyAction::Accept);
-            let accept = format!("{} ({key})", capitalize(label));
+            let label = capitalize(label);
+            let accept = if key.is_empty() { label } else { format!("{label} ({key})") };
             vec![(KeyAction::Accept, accept), (KeyAction::Back, "Cancel".to_owned())]
         }
         None => vec![(KeyAction::Back, "Close".to_owned())],

@@ -1,6 +1,7 @@
 //! The dialog for the number of droplets.
 
 use dropscale::cluster::{Presence, TemporaryLimits};
+use dropscale::config::parse_str;
 use jiff::SignedDuration;
 
 use super::*;
@@ -172,4 +173,17 @@ fn keys_that_arrive_at_once_delete_nothing_that_was_not_drawn() {
     for key in ['d', 'y'] {
         assert_eq!(screen.press_early(KeyCode::Char(key), KeyModifiers::NONE), []);
     }
+}
+
+#[test]
+fn an_arrow_that_opens_the_dialog_then_selects_its_button() {
+    let text = "[keys]\nscale_up = 'right'\n[clusters.web]\ntag = 'web'\nbase_droplet = \
+                'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
+    let keymap = parse_str(text, "config.toml").unwrap().keymap;
+    let options = Options { keymap, ..fixtures::options() };
+    let mut screen = Screen::with(cluster(4).build(), options, (80, 24));
+
+    screen.press(KeyCode::Right);
+    screen.press(KeyCode::Right);
+    assert_eq!(screen.press(KeyCode::Enter), [up_to(5)]);
 }

@@ -342,7 +342,7 @@ impl<'a> Text<'a> {
 
     fn way_to_limits(&self) -> String {
         match self.context.first_key(KeyContext::Number, KeyAction::Limits).as_str() {
-            "" => self.context.complete("run `dropscale limits`"),
+            "" => self.context.complete("cancel and run `dropscale limits`"),
             key => format!("press {key}"),
         }
     }
