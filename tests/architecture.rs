@@ -105,6 +105,41 @@ fn the_pure_modules_have_no_clock_and_no_io() {
     }
 }
 
+/// The files that may use the standard streams. All others print through `Console`, which makes
+/// their text safe, or draw into a frame of the interface.
+const WRITERS: [&str; 8] = [
+    "app/program/console.rs",
+    "app/program/journald.rs",
+    "app/program/printable.rs",
+    "app/program/printer.rs",
+    "app/program/screen/terminal.rs",
+    "lib.rs",
+    "tui/terminal/mod.rs",
+    "tui/terminal/tty.rs",
+];
+
+#[test]
+fn text_only_leaves_the_program_where_it_is_made_safe() {
+    let ways_out = [
+        "print!(",
+        "println!(",
+        "stdout()",
+        "stderr()",
+        "Stream::write",
+        "Stream::Out.write",
+        "Stream::Err.write",
+    ];
+    for (path, text) in sources(&root().join("src")) {
+        if WRITERS.iter().any(|file| path == root().join("src").join(file)) {
+            continue;
+        }
+        let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+        for way in ways_out {
+            assert!(!code.contains(way), "{} has {way}. Print through Console", path.display());
+        }
+    }
+}
+
 #[test]
 fn only_the_launcher_starts_the_binary() {
     let variable = concat!("CARGO_BIN_EXE", "_dropscale");

@@ -1,7 +1,6 @@
 //! Starts the terminal interface. It runs on the main thread, and the control loop on another one.
 
 use std::collections::BTreeSet;
-use std::io::{self, Write as _};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +15,7 @@ use crate::app::program::console::{Console, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::lookup::{Lookup, Opened};
 use crate::app::program::options::{ColorChoice, Global};
+use crate::app::program::printable::print_error;
 use crate::app::program::session::{Session, random_nonces, shut_down};
 use crate::app::program::subject::Unconfigured;
 use crate::app::program::unfinished::unfinished;
@@ -430,7 +430,7 @@ pub fn show(
     if matches!(exit, Ok(tui::TuiExit::Quit | tui::TuiExit::Signal(_))) {
         for line in unfinished(&before_stop, &state.borrow()) {
             // If this cannot be printed, `status` still reports it.
-            let _ = writeln!(io::stderr(), "{}", safe(&add_flags(&line, &command_flags), style));
+            print_error(&safe(&add_flags(&line, &command_flags), style));
         }
     }
     Ok(match exit?.code() {

@@ -76,6 +76,7 @@ pub use crate::app::program::console::{Console, Style};
 pub use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::lookup::{Lookup, Opened};
 pub use crate::app::program::options::{ColorChoice, Global, Output, OutputFormat};
+use crate::app::program::printable::print_error;
 use crate::app::program::session::{Session, block_on};
 use crate::app::program::settle::{change, settling};
 use crate::app::program::subject::Subject;
@@ -84,10 +85,14 @@ use crate::app::service;
 pub use crate::app::service::AutoArgs;
 use crate::config::Environment;
 use crate::control::scaling::Kind;
+use crate::util::text::is_safe;
 
 /// Runs the command line of this process.
 pub fn run_process() -> Exit {
-    let mut cli = parse_arguments();
+    let mut cli = match parse_arguments() {
+        Ok(cli) => cli,
+        Err(error) => return show_usage(&error),
+    };
     if matches!(cli.command, Some(CliCommand::Hosts(_))) && cli.global.output.is_none() {
         // Its output is for scripts, which would take a document with an error for addresses.
         cli.global.output = Some(Output::Text);
@@ -95,17 +100,27 @@ pub fn run_process() -> Exit {
     run(&cli)
 }
 
-/// Parses the command line of this process, or exits with its help or its mistake.
-fn parse_arguments() -> Cli {
+fn parse_arguments() -> Result<Cli, clap::Error> {
     let words: Result<Vec<String>, _> = env::args_os().map(OsString::into_string).collect();
     // A path need not be text.
     let Some((program, words)) = words.as_deref().ok().and_then(<[String]>::split_first) else {
-        return Cli::parse();
+        return Cli::try_parse();
     };
 
     let words = habits::join_times(words.to_vec());
     Cli::try_parse_from([program].into_iter().chain(&words))
-        .unwrap_or_else(|error| habits::add_tip(error, &words).exit())
+        .map_err(|error| habits::add_tip(error, &words))
+}
+
+/// Exits with the help, or with the mistake in the command line.
+fn show_usage(error: &clap::Error) -> Exit {
+    // The parser repeats arguments as they are, and a script may have taken them from the cloud.
+    let is_printable = env::args_os().all(|word| word.to_string_lossy().chars().all(is_safe));
+    if is_printable || error.exit_code() == 0 {
+        error.exit();
+    }
+    print_error(error.to_string().trim_end());
+    Exit::Usage
 }
 
 pub fn run(cli: &Cli) -> Exit {

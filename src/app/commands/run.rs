@@ -272,7 +272,7 @@ async fn check_logins(
     }
 
     let problem = "nothing was run, because a login failed. --on chooses droplets";
-    let list = describe(&unreachable, console.style);
+    let list = describe(&unreachable, Style { color: false, ..console.style });
     Err(Failure::new(Exit::Failed, format!("{problem}\n{}", list.trim_end())))
 }
 

@@ -1,5 +1,6 @@
 //! Prints results to standard output, and everything else to standard error, so that scripts get
-//! only the result.
+//! only the result. [`Console::output`] makes all text safe, so that no message can control the
+//! terminal.
 
 use std::future::pending;
 use std::io::{self, BufRead, IsTerminal};
@@ -11,6 +12,7 @@ use serde_json::{Value, json};
 use tracing::Level;
 
 use super::exit::{Exit, Failure};
+use super::printable::{escape_controls, escape_except};
 use super::printer::{Printer, Stream};
 use super::screen::{Activity, Board, PendingRequest, Screen, StepEnd};
 use super::signals;
@@ -78,6 +80,25 @@ pub enum Ink {
     Accent,
 }
 
+impl Ink {
+    const ALL: [Self; 6] =
+        [Self::Strong, Self::Faint, Self::Good, Self::Warning, Self::Bad, Self::Accent];
+
+    fn code(self) -> &'static str {
+        match self {
+            Self::Strong => "\x1b[1m",
+            Self::Faint => "\x1b[2m",
+            Self::Good => "\x1b[32m",
+            Self::Warning => "\x1b[33m",
+            Self::Bad => "\x1b[31m",
+            Self::Accent => "\x1b[36m",
+        }
+    }
+}
+
+const END_OF_INK: &str = "\x1b[0m";
+const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
+
 impl Style {
     fn detect(
         global: &Global,
@@ -102,15 +123,16 @@ impl Style {
         if !self.color {
             return text.to_owned();
         }
-        let code = match ink {
-            Ink::Strong => "1",
-            Ink::Faint => "2",
-            Ink::Good => "32",
-            Ink::Warning => "33",
-            Ink::Bad => "31",
-            Ink::Accent => "36",
-        };
-        format!("\x1b[{code}m{text}\x1b[0m")
+        format!("{}{text}{END_OF_INK}", ink.code())
+    }
+
+    /// Escapes everything that could control a terminal, except for the colours of this style.
+    fn escape(self, text: &str) -> String {
+        if !self.color {
+            return escape_controls(text);
+        }
+        let codes: Vec<&str> = Ink::ALL.into_iter().map(Ink::code).chain([END_OF_INK]).collect();
+        escape_except(text, &codes)
     }
 
     /// Breaks the lines of a text between words, if it goes to a terminal. Each line keeps its
@@ -334,8 +356,19 @@ impl Console {
         }
     }
 
+    /// Prints text, in which nothing but our own colours can control a terminal.
     pub fn output(self, stream: Stream, text: &str) -> io::Result<()> {
-        let text = if self.style.ascii { text_to_ascii(text) } else { text.to_owned() };
+        self.send(stream, self.printable(stream, text))
+    }
+
+    fn printable(self, stream: Stream, text: &str) -> String {
+        // Results in a pipe or a file are data, which another program expects unchanged.
+        let is_data = stream == Stream::Out && !self.out_is_terminal;
+        let text = if is_data { text.to_owned() } else { self.style.escape(text) };
+        if self.style.ascii { text_to_ascii(&text) } else { text }
+    }
+
+    fn send(self, stream: Stream, text: String) -> io::Result<()> {
         let is_terminal = match stream {
             Stream::Out => self.out_is_terminal,
             Stream::Err => self.err_is_terminal,
@@ -399,8 +432,9 @@ impl Console {
     /// Replaces the contents of the terminal. Without a terminal, prints the text below the last
     /// one.
     pub fn redraw(self, text: &str) -> Result<(), Failure> {
-        let clear = if self.out_is_terminal { "\x1b[H\x1b[2J" } else { "" };
-        self.print_next(&format!("{clear}{text}\n"))
+        let clear = if self.out_is_terminal { CLEAR_SCREEN } else { "" };
+        let text = self.printable(Stream::Out, text);
+        Ok(self.send(Stream::Out, format!("{clear}{text}\n"))?)
     }
 
     /// Prints a message to standard error, also if the program should be quiet.
@@ -435,6 +469,8 @@ impl Console {
     fn labelled(self, level: Level, text: &str) -> String {
         let (word, ink) =
             if level == Level::ERROR { ("error", Ink::Bad) } else { ("warning", Ink::Warning) };
+        // A name in the message must not even bring one of our own colours.
+        let text = &escape_controls(text);
         if !self.is_live() {
             // The journal needs the priority on each line.
             let priority = Stream::Err.priority(level);
@@ -524,6 +560,23 @@ mod tests {
         assert_eq!(safe("we\u{1b}[2Jb\n\u{202e}x\u{9b}", style), "we[2Jb x");
         assert_eq!(safe("wäb · → x", Style { ascii: true, ..style }), "w?b - -> x");
         assert_eq!(Style::default().paint(Ink::Bad, "x"), "x");
+    }
+
+    #[test]
+    fn only_our_own_colours_reach_a_terminal_and_piped_data_is_unchanged() {
+        let global = Global { color: ColorChoice::Always, ..Global::default() };
+        let console = Console::new(&global, &Environment::default());
+        let terminal = Console { out_is_terminal: true, ..console };
+        let pipe = Console { out_is_terminal: false, ..console };
+
+        let text = console.style.paint(Ink::Good, "a\x1b[2J\x1b[8m");
+        let shown = console.style.paint(Ink::Good, r"a\u001b[2J\u001b[8m");
+        assert_eq!(terminal.printable(Stream::Out, &text), shown);
+        assert_eq!(pipe.printable(Stream::Err, &text), shown);
+        assert_eq!(pipe.printable(Stream::Out, &text), text);
+
+        let without_colours = Console { style: Style::default(), ..terminal };
+        assert!(!without_colours.printable(Stream::Out, &text).contains('\x1b'));
     }
 
     #[test]

@@ -13,6 +13,7 @@ pub mod json;
 pub mod lookup;
 pub mod open_files;
 pub mod options;
+pub(crate) mod printable;
 mod printer;
 mod request_cache;
 pub mod screen;

@@ -24,6 +24,7 @@ pub use signals::{
 pub use tty::{TerminalOutput, Tty};
 
 use crate::io::ssh::SSH_FAILED;
+use crate::util::text::clean;
 
 /// An error that prevents or ends the interface.
 #[derive(Debug, thiserror::Error)]
@@ -111,6 +112,7 @@ impl TerminalSession {
             Err(error) => Some(format!("Cannot run ssh: {error}")),
         };
         if let Some(failure) = failure {
+            let failure = clean(&failure);
             writeln!(io::stdout(), "\n{failure}. Press Enter to return to dropscale.")?;
             self.tty.lend(|| io::stdin().read_line(&mut String::new()))?;
         }

@@ -3,7 +3,7 @@
 use dropscale::simulator::{ApiError, ApiFault};
 use serde_json::{Value, json};
 
-use super::{program, quick, run};
+use super::{program, quick, run, written_to_terminal};
 use crate::simulated_api::{Api, scenario};
 
 #[test]
@@ -239,4 +239,27 @@ fn a_part_that_cannot_be_read_does_not_void_the_rest() {
     assert!(
         run(&api.url, &["history", "--since", "1 hour ago"]).1.to_string().contains("elsewhere")
     );
+}
+
+const CONTROLLING_NAME: &str = "web\u{1b}]0;x\u{7}\u{1b}[31m\r\u{9b}2J\u{202e}";
+
+#[test]
+fn a_name_in_a_refusal_cannot_control_the_terminal() {
+    let api = Api::new(0, 0.25);
+    let id = api.id("base");
+    api.world.with(|world| world.rename(id, CONTROLLING_NAME));
+    let home = tempfile::tempdir().unwrap();
+    let id = id.to_string();
+
+    for arguments in [&["detach", &id, "--yes"][..], &[CONTROLLING_NAME]] {
+        for format in ["text", "json"] {
+            let mut command = program(home.path(), &api.url, arguments);
+            command.env("BASE_DROPLET", &id).args(["-o", format]);
+            let (code, written) = written_to_terminal(&command, "", 200);
+            assert!(code != 0 && written.contains("web"), "{written:?}");
+            for part in ["\u{1b}]", "\u{7}", "\u{1b}[31m\r", "\u{9b}", "\u{202e}"] {
+                assert!(!written.contains(part), "{written:?}");
+            }
+        }
+    }
 }

@@ -310,3 +310,13 @@ fn the_test_sends_every_name_of_the_certificate_to_the_load_balancer() {
     let resolve = "--resolve example.com:443:192.0.2.80 --resolve www.example.com:443:192.0.2.80";
     assert_eq!(document["test"], format!("curl -iL {resolve} https://example.com/"), "{err}");
 }
+
+#[test]
+fn the_name_of_a_certificate_cannot_control_the_terminal() {
+    let (api, home) = (account(PLAIN), Home::new());
+    add_certificate(&api, "shop", &["a\u{1b}[2j.example.com"], 1);
+    let (code, document, err) = home.run(&api, &with(&["--certificate", "shop"]));
+    assert_eq!(code, 2, "{err}");
+    assert!(err.contains(r"a\u001b[2j") && !err.contains('\u{1b}'), "{err:?}");
+    assert!(document["error"].as_str().unwrap().contains("a\u{1b}[2j"), "{document}");
+}
