@@ -7,7 +7,7 @@ use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::Change;
 use crate::model::cluster::{Droplet, DropletId, TemporaryLimits};
 use crate::model::findings::Level;
-use crate::util::text::add_flags;
+use crate::util::advice::add_flags;
 
 /// Reads a line as the command line does. That is defined above the interface, so it is passed in.
 pub type CommandParser = fn(&str, &Context) -> Result<Request, CommandError>;

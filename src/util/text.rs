@@ -176,21 +176,6 @@ pub fn capitalize(text: &str) -> String {
     first.to_uppercase().chain(characters).collect()
 }
 
-/// Adds flags to the `dropscale` commands in a message, so that they reach the same cluster.
-/// Commands are in backticks. Most modules write them without flags, since they do not know the
-/// command line.
-pub fn add_flags(message: &str, flags: &str) -> String {
-    let mut parts: Vec<String> = message.split('`').map(str::to_owned).collect();
-    // A name can contain a backtick, so a command may start after any of them.
-    for part in parts.iter_mut().skip(1) {
-        if part.starts_with("dropscale ") {
-            let end_of_options = part.find(" -- ").unwrap_or(part.len());
-            part.insert_str(end_of_options, flags);
-        }
-    }
-    parts.join("`")
-}
-
 /// Returns true if the locale uses UTF-8. Without a locale, as in a container, most terminals use
 /// it anyway.
 pub fn is_utf8(variable: impl Fn(&str) -> Option<String>) -> bool {
@@ -202,18 +187,6 @@ pub fn is_utf8(variable: impl Fn(&str) -> Option<String>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn commands_in_messages_get_the_flags() {
-        let message = "dropscale did not create it; run `dropscale adopt`, or see `doctl compute \
-                       droplet list`";
-        let complete = message.replace("adopt", "adopt --config 'my files/web.toml'");
-        assert_eq!(add_flags(message, " --config 'my files/web.toml'"), complete);
-        assert_eq!(
-            add_flags("`dropscale run -- id`", " --cluster a"),
-            "`dropscale run --cluster a -- id`"
-        );
-    }
 
     #[test]
     fn characters_that_drive_the_terminal_or_reorder_text_are_removed() {

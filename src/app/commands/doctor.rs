@@ -212,8 +212,8 @@ fn report_without_login(
     // among them.
     let mut document = document(&found, &[]);
     if let Some(base) = observation.base_member() {
-        let remedy =
-            session.command_flags.complete("Run `dropscale doctor --ssh`, which only reads");
+        let command = session.command_flags.command("doctor --ssh");
+        let remedy = format!("Run `{command}`, which only reads");
         let survey = Survey::without_login(&base.droplet, &remedy);
         document["surveys"] = json!([survey::document(&survey)]);
         found.extend(survey.notes());

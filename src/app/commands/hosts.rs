@@ -90,7 +90,7 @@ pub async fn run(
         Some(HostsFormat::Addresses) => console.print(&addresses()),
         Some(HostsFormat::Json) => console.document(&document()),
         Some(HostsFormat::Ansible) => console.print(&pretty(&inventory(subject, &hosts, ssh)?)),
-        Some(HostsFormat::SshConfig) => console.print(&ssh_config(&hosts, ssh, console)?),
+        Some(HostsFormat::SshConfig) => console.print(&ssh_config(subject, &hosts, ssh, console)?),
     }?;
     Ok(Exit::Done)
 }
@@ -353,7 +353,12 @@ fn ansible_variables(host: &ListedHost<'_>, ssh: &Ssh) -> Result<Value, Failure>
     }))
 }
 
-fn ssh_config(hosts: &[ListedHost<'_>], ssh: &Ssh, console: Console) -> Result<String, Failure> {
+fn ssh_config(
+    subject: Subject<'_>,
+    hosts: &[ListedHost<'_>],
+    ssh: &Ssh,
+    console: Console,
+) -> Result<String, Failure> {
     let mut routes = Routes::default();
     for host in hosts {
         routes
@@ -362,10 +367,11 @@ fn ssh_config(hosts: &[ListedHost<'_>], ssh: &Ssh, console: Console) -> Result<S
     }
 
     if routes.is_incomplete {
-        console.warn(
-            "`ssh -G` failed, so your jump hosts, ports and keys are missing. `dropscale ssh` \
-             shows the error",
-        );
+        let command = subject.command_flags().command("ssh");
+        console.warn(&format!(
+            "`ssh -G` failed, so your jump hosts, ports and keys are missing. `{command}` shows \
+             the error"
+        ));
     }
     Ok(routes.text())
 }

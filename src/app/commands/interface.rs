@@ -30,7 +30,7 @@ use crate::io::hook::{Hooks, Processes, SharedSettings};
 use crate::io::ssh::ConfiguredHooks;
 use crate::model::cluster::Group;
 use crate::tui::{self, Colors, Options, Theme, ThemeError, TuiError};
-use crate::util::text::add_flags;
+use crate::util::advice::add_flags;
 
 /// How long a running operation may take to release its lock when the user quits.
 const STOP_TIMEOUT: Duration = Duration::from_millis(800);

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::find::note_meaning;
 use super::operator::Operator;
 use super::pause::report;
-use super::scale::{CONFIRMED, Preview, result};
+use super::scale::{CONFIRMED, Preview, add_command_flags, result};
 use super::text::next_limits;
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
@@ -54,7 +54,8 @@ pub async fn run(args: &LimitsArgs, session: &Session, console: Console) -> Resu
 
     let change = Change::Limit(limits);
     let policy = session.policy().in_force(&observation);
-    let plan = change.plan(&observation, session.spec(), &policy, CONFIRMED)?;
+    let mut plan = change.plan(&observation, session.spec(), &policy, CONFIRMED)?;
+    add_command_flags(&mut plan, session);
     // Like `pause`, this command asks nothing: the options say everything.
     let yes = true;
     if !Preview::new(&plan, console.style).confirm(yes, "", Stream::Err, session, console)? {

@@ -141,7 +141,7 @@ pub fn run(cli: &Cli) -> Exit {
     let exit = match invocation.run_logged(cli.command.as_ref()) {
         Ok(exit) => exit,
         Err(failure) => {
-            let flags = ClusterFlags::with_cluster(global, global.flags.cluster.clone());
+            let flags = ClusterFlags::as_given(global);
             let message = failure.message.map(|message| flags.complete(&message));
             console.fail(&Failure { message, ..failure })
         }

@@ -186,13 +186,11 @@ fn note_new_clones(
     }
 
     let ran_on_base = observation.base.is_some_and(|base| reached.contains(&base));
-    let remedy = if ran_on_base {
-        "run `dropscale deploy`"
-    } else {
-        "make them on the base droplet and run `dropscale deploy`"
-    };
-    let text = format!("New clones will not have changes to files. To keep them, {remedy}");
-    console.note(&session.command_flags.complete(&text));
+    let preparation = if ran_on_base { "" } else { "make them on the base droplet and " };
+    let deploy = session.command_flags.command("deploy");
+    console.note(&format!(
+        "New clones will not have changes to files. To keep them, {preparation}run `{deploy}`"
+    ));
 }
 
 /// Prints the results. `failure` says why a rolling command has stopped early.

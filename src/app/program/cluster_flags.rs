@@ -5,8 +5,7 @@ use std::path::Path;
 
 use crate::app::program::options::Global;
 use crate::config::Config;
-use crate::util::advice;
-use crate::util::text::add_flags;
+use crate::util::advice::{self, add_flags};
 
 /// Command-line flags that select a cluster and its account, quoted for a shell.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -19,6 +18,11 @@ impl ClusterFlags {
         let has_several = config.clusters.len() > 1;
         let name = has_several.then(|| config.cluster().spec.name.clone());
         Self::with_cluster(global, name)
+    }
+
+    /// The flags that this command was called with.
+    pub(crate) fn as_given(global: &Global) -> Self {
+        Self::with_cluster(global, global.flags.cluster.clone())
     }
 
     /// The flags that this command was called with, but for this cluster.
@@ -40,7 +44,7 @@ impl ClusterFlags {
         format!("dropscale {command}{self}")
     }
 
-    /// Adds the flags to the commands in a message.
+    /// Adds the flags to the commands in a message of a module that does not know them.
     pub fn complete(&self, message: &str) -> String {
         add_flags(message, &self.to_string())
     }

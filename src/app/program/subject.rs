@@ -286,6 +286,14 @@ pub enum Subject<'a> {
 }
 
 impl<'a> Subject<'a> {
+    /// Returns the flags that a suggested command needs.
+    pub(crate) fn command_flags(self) -> &'a ClusterFlags {
+        match self {
+            Self::Cluster(session) => &session.command_flags,
+            Self::Group(watched) => &watched.account.command_flags,
+        }
+    }
+
     /// The settings. They may contain no cluster.
     pub fn config(self) -> &'a Config {
         match self {

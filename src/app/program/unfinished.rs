@@ -2,7 +2,7 @@
 
 use crate::control::scaling::{OperationState, Outcome};
 use crate::control::worker::{AppState, ClusterState, EventKind, cluster_flag};
-use crate::util::text::add_flags;
+use crate::util::advice::add_flags;
 
 /// Describes the operations that were running or waiting when the control loop was stopped.
 pub fn unfinished(before: &AppState, after: &AppState) -> Vec<String> {

@@ -25,7 +25,8 @@ use crate::tui::view::{Context, Effect, Hint, Target, Task, View};
 use crate::tui::widgets::{
     RunningOperation, boxed_panel, overlay_area, scrollbar, scrolled_text, wrap,
 };
-use crate::util::text::{add_flags, capitalize};
+use crate::util::advice::add_flags;
+use crate::util::text::capitalize;
 
 /// After the plan has changed, it cannot be confirmed for this long.
 pub(super) const TIME_TO_READ: Duration = Duration::from_secs(1);

@@ -3,7 +3,7 @@
 use dropscale::simulator::Flaw;
 use serde_json::Value;
 
-use super::{quick_config, run};
+use super::{in_terminal, program, quick_config, run};
 use crate::simulated_api::Api;
 
 const NAMES: [&str; 6] = ["--undo", "a`b", "it's $(id)", "a -- b", "3164001", "two words"];
@@ -60,4 +60,44 @@ fn advice_removes_the_right_one_of_two_droplets_with_one_name() {
     let (_, status, _) = run(&api.url, &["--config", &path, "status"]);
     let plan = follow(&api, &status.to_string(), "down").to_string();
     assert!(plan.contains(&format!("droplets/{id}")), "{plan}");
+}
+
+/// Returns the command that a text suggests.
+fn suggested(text: &str) -> &str {
+    text.split('`').find(|part| part.starts_with("dropscale ")).expect(text)
+}
+
+#[test]
+fn the_advice_for_the_version_in_use_runs_as_it_is_printed() {
+    let api = Api::new(1, 0.25);
+    let home = tempfile::tempdir().unwrap();
+    let path = quick_config(home.path(), "2s");
+    let deploy = ["deploy", "snap", "--config", &path];
+
+    let (_, document, _) = run(&api.url, &deploy);
+    let (_, on_terminal) = in_terminal(&api.url, &deploy, "");
+    let piped = program(home.path(), &api.url, &deploy).args(["-o", "text"]).output().unwrap();
+    let piped = String::from_utf8(piped.stdout).unwrap();
+
+    for text in [document["msg"].as_str().unwrap(), &on_terminal, &piped] {
+        assert_eq!(suggested(text), format!("dropscale deploy --renew --config {path}"));
+        assert!(follow(&api, text, "deploy")["plan"].is_object());
+    }
+}
+
+#[test]
+fn every_suggested_command_has_the_configuration_once_and_is_understood() {
+    let api = Api::new(1, 0.25);
+    let home = tempfile::tempdir().unwrap();
+    let path = quick_config(home.path(), "2s");
+    for line in ["deploy snap --dry-run", "rollback", "scale 99", "down 2", "pause 2h"] {
+        let mut command = program(home.path(), &api.url, &["--config", &path, "-o", "text"]);
+        let output = command.args(line.split(' ')).output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+
+        let words = shell_words::split(suggested(&text)).unwrap();
+        assert_eq!(words.iter().filter(|word| **word == path).count(), 1, "{line}: {text}");
+        let is_understood = dropscale::commands::command_line().try_get_matches_from(&words);
+        assert!(is_understood.is_ok(), "{line}: {text}");
+    }
 }

@@ -181,8 +181,8 @@ impl CurrentMonth<'_> {
             let count = plural(snapshots.len(), "snapshot");
             let _ = writeln!(
                 text,
-                "You also pay {cost} for {count} that the cluster does not need. `dropscale \
-                 doctor` lists them."
+                "You also pay {cost} for {count} that the cluster does not need. `{}` lists them.",
+                self.subject.command_flags().command("doctor")
             );
         }
         text

@@ -82,9 +82,11 @@ async fn find_obstacle(session: &Session) -> String {
         return error.to_string();
     }
 
-    let advice = "If the machine that ended the release has `release.keep_snapshots`, its log or \
-                  `dropscale history --details` says why";
-    session.command_flags.complete(advice)
+    format!(
+        "If the machine that ended the release has `release.keep_snapshots`, its log or `{}` says \
+         why",
+        session.command_flags.command("history --details")
+    )
 }
 
 /// Names the released snapshots that nothing uses, unless the configuration decides about them.

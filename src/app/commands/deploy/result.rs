@@ -70,21 +70,23 @@ impl DeployCommand<'_> {
     }
 
     /// Returns what a person may want to do after a release.
-    fn next_step(&self, exit: Exit, observation: &Observation) -> Option<&'static str> {
+    fn next_step(&self, exit: Exit, observation: &Observation) -> Option<String> {
+        let flags = &self.session.command_flags;
         let record = observation.release_record()?;
         if exit == Exit::Done {
             let can_go_back = record.kind == ReleaseKind::Release
                 && observation.renewal().is_none()
                 && Deployment::is_rollback_advisable(observation);
-            return can_go_back.then_some("To go back, run `dropscale rollback`");
+            return can_go_back.then(|| format!("To go back, run `{}`", flags.command("rollback")));
         }
 
         if !record.has_failed() {
             None
         } else if record.returns_base {
-            Some("Correct the base droplet, and run `dropscale deploy --retire-base` again")
+            let command = flags.command("deploy --retire-base");
+            Some(format!("Correct the base droplet, and run `{command}` again"))
         } else if !self.args.keep_logs {
-            Some("To see what a failing canary logs, pass --keep-logs")
+            Some("To see what a failing canary logs, pass --keep-logs".to_owned())
         } else {
             None
         }
@@ -125,14 +127,13 @@ impl DeployCommand<'_> {
         } else {
             why.to_string()
         };
-        let message = self.session.command_flags.complete(&text);
         if !self.session.dry_run {
-            return self.report(Exit::Done, &message, observation);
+            return self.report(Exit::Done, &text, observation);
         }
 
         let empty_plan = Plan {
             change: Change::Deploy(deployment.clone()),
-            text,
+            text: text.clone(),
             droplets: PlannedDroplets::Existing { clones: Vec::new() },
             count_after: observation.count(),
             warnings: Vec::new(),
@@ -140,7 +141,7 @@ impl DeployCommand<'_> {
             limit: None,
         };
         let preview = self.preview(empty_plan, deployment);
-        self.report_with(preview.document, Exit::Done, &message, observation)
+        self.report_with(preview.document, Exit::Done, &text, observation)
     }
 
     fn report(&self, exit: Exit, text: &str, observation: &Observation) -> Result<Exit, Failure> {
@@ -157,6 +158,7 @@ impl DeployCommand<'_> {
         let spec = self.session.spec();
         let progress =
             ReleaseProgress::new(observation, spec, &self.session.policy().in_force(observation));
+        let text = &self.session.command_flags.complete(text);
         document["success"] = json!(exit == Exit::Done);
         document["msg"] = json!(text);
         document["release"] = json!(observation.release);
@@ -166,16 +168,14 @@ impl DeployCommand<'_> {
             let mut lines = vec![start_sentence(text, Some(observation)), progress.serving()];
             lines.extend(describe_retired_base(observation));
             if self.signals.is_some() {
-                lines.extend(self.next_step(exit, observation).map(str::to_owned));
+                lines.extend(self.next_step(exit, observation));
             }
             let end = if exit == Exit::Done { StepEnd::Done } else { StepEnd::Failed };
-            self.console.conclude(end, &self.session.command_flags.complete(&lines.join("\n")))?;
+            self.console.conclude(end, &lines.join("\n"))?;
             return Ok(exit);
         }
 
-        let line = |text: &str| {
-            safe(&self.session.command_flags.complete(text), self.console.style) + "\n"
-        };
+        let line = |text: &str| safe(text, self.console.style) + "\n";
         self.console.show(|| document, || line(text) + &line(&progress.serving()))?;
         Ok(exit)
     }

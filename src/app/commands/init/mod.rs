@@ -188,7 +188,9 @@ pub async fn run(
 
     init.choices.ask_port(&mut proposal, console)?;
     let https = init.choose_https(&proposal).await?;
-    init.choices.review_snapshot(&mut proposal, &inventory, init.client.clock().now(), console)?;
+    let now = init.client.clock().now();
+    let flags = ClusterFlags::as_given(global);
+    init.choices.review_snapshot(&mut proposal, &inventory, now, &flags, console)?;
     let survey = Box::pin(init.survey(&proposal, &https)).await?;
 
     let cluster = init.choose_settings(&proposal, &inventory).await?;

@@ -7,6 +7,7 @@ use std::path::Path;
 use jiff::Timestamp;
 
 use super::InitArgs;
+use crate::app::program::cluster_flags::ClusterFlags;
 use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::options::Global;
@@ -175,6 +176,7 @@ impl Choices {
         proposal: &mut Proposal,
         inventory: &Inventory,
         now: Timestamp,
+        flags: &ClusterFlags,
         console: Console,
     ) -> Result<(), Failure> {
         let Wanted::Found(image) = &proposal.snapshot else { return Ok(()) };
@@ -192,8 +194,10 @@ impl Choices {
             .flat_map(|other| &other.tags)
             .any(|tag| owning_cluster(tag).is_some());
         if has_clones || self.wishes.snapshot.is_some() || !self.can_ask(console) {
-            let advice = "For a fresh one, pass --snapshot with a new name, or run `dropscale \
-                          deploy` afterwards";
+            let deploy = flags.command("deploy");
+            let advice = format!(
+                "For a fresh one, pass --snapshot with a new name, or run `{deploy}` afterwards"
+            );
             console.warn(&safe(&format!("the {problem}. {advice}"), console.style));
             return Ok(());
         }

@@ -4,6 +4,7 @@ use super::Init;
 use super::https::Https;
 use super::questions::ask_yes;
 use crate::app::commands::survey::{checklist, print_lines};
+use crate::app::program::cluster_flags::ClusterFlags;
 use crate::app::program::console::{Ink, safe};
 use crate::app::program::exit::Failure;
 use crate::control::doctor::{Balancer, CloneIdentity, Survey, Unchecked, check_access};
@@ -36,6 +37,11 @@ impl Init<'_> {
             survey.report.add_gap(Topic::Snapshot, &reason, "Take a new one with --snapshot NAME");
         }
         self.check_account(proposal, &mut survey.report).await;
+
+        let flags = ClusterFlags::as_given(self.global);
+        for gap in &mut survey.report.gaps {
+            gap.remedy = flags.complete(&gap.remedy);
+        }
 
         if self.console.is_interactive() {
             self.show_checklist(&survey)?;

@@ -27,6 +27,7 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     let mut series = choose(args, &evaluation.observation)?;
     let mut plan = plan(&series, args, evaluation, session)?;
+    scale::add_command_flags(&mut plan, session);
     scale::add_time(&mut plan, &evaluation.observation, session, console);
     let question = format!("Reboot {}?", plural(series.waiting.len(), "droplet"));
     let preview = Preview::new(&plan, console.style);

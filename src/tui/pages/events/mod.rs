@@ -31,7 +31,8 @@ use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::{
     RowSelection, Timeline, draw_moment, indented, note, panel, rows_of, sample_near, wrap,
 };
-use crate::util::text::{add_flags, contains_ignoring_case};
+use crate::util::advice::add_flags;
+use crate::util::text::contains_ignoring_case;
 
 #[derive(Default)]
 pub struct EventsPage {
