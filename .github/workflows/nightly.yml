@@ -17,6 +17,7 @@ jobs:
           - .ci/nightly seeds
           - .ci/nightly long
           - .ci/nightly library
+          - .ci/nightly compare
           # Advisories appear without a change on our side.
           - .ci/deny advisories
     name: ${{ matrix.script }}

@@ -1,0 +1,154 @@
+//! The simulated account of one run, and its API on a local port.
+
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+use dropscale::cloud::Clock;
+use dropscale::simulator::{SharedWorld, World, http};
+use jiff::Timestamp;
+use regex::{Captures, Regex};
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+
+use crate::situation::{Change, Situation};
+use crate::{Result, proxy};
+
+/// How long before the first command the droplets are changed, so that the metrics show it.
+const CHANGES_AGE: Duration = Duration::from_secs(30);
+
+/// Times in tags are rounded to this, because no two runs take equally long.
+const TAG_PRECISION_MINUTES: i64 = 10;
+
+pub struct Account {
+    pub url: String,
+    world: SharedWorld,
+    start: Timestamp,
+    /// They end when this is dropped.
+    _servers: JoinSet<std::io::Result<()>>,
+}
+
+impl Account {
+    pub async fn serve(situation: &Situation, start: Timestamp) -> Result<Self> {
+        let clock = Arc::new(CaseClock { start, started: OnceLock::new() });
+        let world = SharedWorld::new(&situation.scenario()?, 1, clock.clone())?;
+        for (name, change) in &situation.changes {
+            world.with(|world| apply(world, name, change, start))?;
+        }
+        for (name, domain) in &situation.certificates {
+            world.with(|world| world.add_certificate(name, &[domain], world.now_ms()));
+        }
+        clock.started.get_or_init(Instant::now);
+
+        let mut servers = JoinSet::new();
+        let mut listener = listen().await?;
+        let mut address = listener.local_addr()?;
+        servers.spawn(http::serve(world.clone(), listener, std::future::pending()));
+        if !situation.balancer.is_empty() {
+            listener = listen().await?;
+            let api = std::mem::replace(&mut address, listener.local_addr()?);
+            servers.spawn(proxy::serve(listener, api, serde_json::to_value(&situation.balancer)?));
+        }
+        Ok(Self { url: format!("http://{address}"), world, start, _servers: servers })
+    }
+
+    /// Returns one line for each droplet, tag on a droplet, snapshot and load balancer.
+    pub fn describe(&self) -> Result<BTreeSet<String>> {
+        let numbers = Regex::new("[0-9a-f]{10,}")?;
+        let mut facts = BTreeSet::new();
+        self.world.with(|world| {
+            for droplet in world.droplets() {
+                let name = &droplet.name;
+                let is_member =
+                    world.balancers().iter().any(|it| it.members.contains_key(&droplet.id));
+                let place = if is_member { "attached" } else { "detached" };
+                let image = world.droplet_image(droplet).name;
+                let size = droplet.size.slug;
+                facts.insert(format!(
+                    "droplet {name}: {}, {place}, {size}, {image}",
+                    droplet.status()
+                ));
+
+                for tag in droplet.tags.iter().filter(|tag| !is_record(tag)) {
+                    let tag = numbers.replace_all(tag, |found: &Captures| self.mask(&found[0]));
+                    facts.insert(format!("droplet {name} has the tag {tag}"));
+                }
+            }
+            facts.insert(format!("snapshots: {}", world.images().len()));
+            facts.extend(world.balancers().iter().map(|it| format!("load balancer {}", it.name)));
+        });
+        Ok(facts)
+    }
+
+    /// Replaces a time by its distance from the start, and hides a nonce.
+    fn mask(&self, number: &str) -> String {
+        match number.parse::<i64>() {
+            Ok(time) if number.len() == 10 => {
+                let minutes = (time - self.start.as_second()) / 60;
+                let steps = (minutes + TAG_PRECISION_MINUTES / 2).div_euclid(TAG_PRECISION_MINUTES);
+                format!("{{{:+}m}}", steps * TAG_PRECISION_MINUTES)
+            }
+            _ => "NONCE".to_owned(),
+        }
+    }
+}
+
+/// Returns true for the tags that contain the name of the machine or measured values.
+fn is_record(tag: &str) -> bool {
+    ["dropscale-log:", "dropscale-deploy:", "dropscale-seen:", "dropscale:prepare:"]
+        .iter()
+        .any(|start| tag.starts_with(start))
+}
+
+async fn listen() -> std::io::Result<TcpListener> {
+    TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await
+}
+
+fn apply(world: &mut World, name: &str, change: &Change, start: Timestamp) -> Result<()> {
+    let droplet = world.droplets().find(|droplet| droplet.name == name);
+    let id = droplet.ok_or_else(|| format!("there is no droplet {name:?}"))?.id;
+    match change {
+        Change::Tag(tag) => {
+            let tag = with_times(tag, start)?;
+            world.create_tag(&tag).map_err(|error| error.message)?;
+            world.tag_droplet(&tag, id).map_err(|error| error.message)?;
+        }
+        Change::Untag(tag) => world.untag_droplet(tag, id).map_err(|error| error.message)?,
+        Change::Rename(name) => world.rename(id, name),
+        Change::PowerOff => _ = world.power_off(id),
+        Change::FailHealthCheck => world.set_unhealthy(id, true),
+        Change::StopAgent => world.set_agent(id, false),
+        Change::Detach => world.detach_by_hand(id),
+        Change::Delete => world.delete_by_hand(id),
+    }
+    Ok(())
+}
+
+/// Replaces `{-20m}` by the time 20 minutes before the start, in seconds since 1970.
+fn with_times(tag: &str, start: Timestamp) -> Result<String> {
+    let mut parts = tag.split('{');
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let (offset, rest) = part.split_once('}').ok_or("a brace is not closed")?;
+        let time = start + offset.parse::<jiff::SignedDuration>()?;
+        text.extend([&time.as_second().to_string(), rest]);
+    }
+    Ok(text)
+}
+
+/// A clock that stands before the start of the case while the account is prepared.
+#[derive(Debug)]
+struct CaseClock {
+    start: Timestamp,
+    started: OnceLock<Instant>,
+}
+
+impl Clock for CaseClock {
+    fn now(&self) -> Timestamp {
+        match self.started.get() {
+            Some(started) => self.start + started.elapsed(),
+            None => self.start - CHANGES_AGE,
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! Runs two binaries of dropscale through the same cases, and reports what they do differently.
+//! `.ci/nightly compare` builds them and starts this. `tests/compare/README.md` explains the cases.
+//!
+//! `case` reads the cases, and `situation` what they are given. `account` serves the simulated
+//! account, `outcome` runs a binary against it, and `accepted` knows the intended differences.
+
+mod accepted;
+mod account;
+mod case;
+mod outcome;
+mod proxy;
+mod situation;
+mod text;
+
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Instant;
+
+use accepted::Accepted;
+use case::Case;
+use clap::Parser;
+use futures::{StreamExt, stream};
+use jiff::Timestamp;
+use outcome::Outcome;
+
+type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+/// Operations mostly wait, so more cases run at once than there are cores.
+const CASES_PER_CORE: usize = 2;
+
+/// Compare what two binaries of dropscale do
+#[derive(Debug, Parser)]
+struct Arguments {
+    /// The earlier binary
+    old: PathBuf,
+    /// The later binary
+    new: PathBuf,
+    /// Run only the cases whose line or file name contains one of these texts
+    filters: Vec<String>,
+    /// The file that lists the intended differences
+    #[arg(long, value_name = "FILE")]
+    accepted: Option<PathBuf>,
+    /// Also print what the later binary does and says in each case
+    #[arg(long)]
+    show: bool,
+}
+
+#[tokio::main]
+async fn main() -> ExitCode {
+    match compare(&Arguments::parse()).await {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::FAILURE,
+        Err(error) => {
+            eprintln!("error: {error}");
+            ExitCode::from(2)
+        }
+    }
+}
+
+/// Returns true if the binaries differ exactly as is accepted.
+async fn compare(arguments: &Arguments) -> Result<bool> {
+    let started = Instant::now();
+    let mut accepted = match &arguments.accepted {
+        Some(path) => Accepted::parse(&text::read(path)?)?,
+        None => Accepted::default(),
+    };
+    let mut cases = case::load_all()?;
+    if !arguments.filters.is_empty() {
+        cases.retain(|case| arguments.filters.iter().any(|filter| case.matches(filter)));
+        accepted.retain_cases(|line| cases.iter().any(|case| case.line == line));
+    }
+    if cases.is_empty() {
+        return Err("no case matches the filter".into());
+    }
+
+    let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
+    let mut runs = stream::iter(&cases)
+        .map(|case| async move { (case, run_both(case, arguments).await) })
+        .buffered(cores * CASES_PER_CORE);
+    let mut differing = 0;
+    let mut failed = 0;
+    while let Some((case, outcomes)) = runs.next().await {
+        let (old, new) = outcomes.map_err(|error| format!("{}: {error}", case.place))?;
+        if arguments.show {
+            println!("{}\n{new}", case.line);
+        }
+
+        let mut differences = old.differences(&new);
+        differing += usize::from(!differences.is_empty());
+        differences.retain(|difference| !accepted.accept(&case.line, difference));
+        if !differences.is_empty() {
+            failed += 1;
+            println!("{}\n  {}\n", case.line, differences.join("\n  "));
+        }
+    }
+
+    let unused = accepted.unused(arguments.filters.is_empty());
+    for entry in &unused {
+        println!("This is accepted, but no longer differs:\n{entry}\n");
+    }
+    println!(
+        "{} cases in {} seconds: {differing} differ, {failed} of them without an accepted reason.",
+        cases.len(),
+        started.elapsed().as_secs()
+    );
+    Ok(failed == 0 && unused.is_empty())
+}
+
+/// Gives each binary an account of its own. Both start at the same time, so their samples agree.
+async fn run_both(case: &Case, arguments: &Arguments) -> Result<(Outcome, Outcome)> {
+    let start = Timestamp::now();
+    tokio::try_join!(
+        Outcome::of(&arguments.old, case, start),
+        Outcome::of(&arguments.new, case, start)
+    )
+}
