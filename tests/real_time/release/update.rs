@@ -142,6 +142,7 @@ fn the_redirects_beside_passed_through_tls_are_not_trusted() {
         for pointer in ["/load_balancer", "/load_balancers/0"] {
             if let Some(balancer) = body.pointer_mut(pointer) {
                 balancer["forwarding_rules"] = rules.clone();
+                balancer["redirect_http_to_https"] = json!(true);
             }
         }
     });
