@@ -426,7 +426,10 @@ mod tests {
         ) {
             let overrides: Vec<KeyOverride> = overrides
                 .iter()
-                .map(|(name, keys)| new_keys(name, &Vec::from_iter(keys.iter().map(String::as_str))))
+                .map(|(name, keys)| {
+                    let keys: Vec<&str> = keys.iter().map(String::as_str).collect();
+                    new_keys(name, &keys)
+                })
                 .collect();
             let (keymap, _) = Keymap::default().with_overrides(&overrides);
             prop_assert!(keymap.reaches_buttons(KeyContext::Dialog));
