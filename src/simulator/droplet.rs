@@ -136,6 +136,7 @@ impl Droplet {
     pub fn is_ready(&self, now_ms: i64) -> bool {
         self.state == State::Active
             && !self.unhealthy
+            && !self.machine.conditions.is_down
             && self.ready_at_ms.is_some_and(|at| at <= now_ms)
     }
 

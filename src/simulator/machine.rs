@@ -2,6 +2,8 @@
 //! request takes [`CPU_SECONDS`] of one vCPU. Work beyond the capacity waits in a queue, and fails
 //! if the queue is full.
 
+use super::trouble::Conditions;
+
 /// The CPU time of a request.
 const CPU_SECONDS: f64 = 0.010;
 /// The size of a response, about 20 kB.
@@ -72,6 +74,9 @@ pub struct Machine {
     pub(super) own_vcpus: Option<f64>,
     /// When a program started that takes a vCPU as far as requests leave it, in seconds since 1970.
     pub(super) runaway_since_s: Option<i64>,
+    pub(super) conditions: Conditions,
+    /// The vCPUs that its requests and jobs need, apart from what only lasts for a moment.
+    demanded_vcpus: f64,
     metrics: Snapshot,
     response: Response,
 }
@@ -100,6 +105,8 @@ impl Machine {
             busy_vcpus: 0.0,
             own_vcpus: None,
             runaway_since_s: None,
+            conditions: Conditions::default(),
+            demanded_vcpus: 0.0,
             metrics: Snapshot {
                 memory_total,
                 disk_size,
@@ -118,8 +125,14 @@ impl Machine {
             return;
         }
 
-        let requested_vcpus = requests_per_second * CPU_SECONDS + self.own_vcpus.unwrap_or(0.0);
-        let needed_vcpus = requested_vcpus * self.variation + IDLE_VCPUS;
+        let Conditions { job_share, warm_up_share, slowness, work_factor, .. } = self.conditions;
+        let requested_vcpus = requests_per_second * CPU_SECONDS * slowness;
+        let own_vcpus = self.own_vcpus.unwrap_or(0.0);
+        let other_vcpus = job_share * self.vcpus + IDLE_VCPUS;
+        self.demanded_vcpus = (requested_vcpus + own_vcpus) * self.variation + other_vcpus;
+        let needed_vcpus = (requested_vcpus * work_factor + own_vcpus) * self.variation
+            + other_vcpus
+            + warm_up_share * self.vcpus;
 
         // Work is counted in CPU seconds. What is not done is queued, and what does not fit into
         // the queue is dropped.
@@ -134,19 +147,24 @@ impl Machine {
         self.update_cpu(seconds);
         self.update_memory(seconds);
 
-        let dropped_requests = dropped / CPU_SECONDS / self.variation;
+        let dropped_requests = dropped / CPU_SECONDS / self.variation / slowness.max(0.01);
         let failures_per_second = dropped_requests / seconds;
-        let responses = requests_per_second - failures_per_second.min(requests_per_second);
-        self.response = Response { per_second: responses, p95_s: self.p95_s(working_vcpus) };
+        let handled = requests_per_second - failures_per_second.min(requests_per_second);
+        let responses = handled * (1.0 - self.conditions.failing_share);
+        let p95_s = self.p95_s(working_vcpus) + self.conditions.delay_s;
+        self.response = Response { per_second: responses, p95_s };
         self.update_bandwidth(responses);
     }
 
     fn update_load(&mut self, seconds: f64, needed_vcpus: f64, working_vcpus: f64) {
-        let runaway_vcpus = if self.runaway_since_s.is_some() { 1.0 } else { 0.0 };
+        let has_runaway = self.runaway_since_s.is_some() || self.conditions.has_backup;
+        let runaway_vcpus = if has_runaway { 1.0 } else { 0.0 };
         self.busy_vcpus = (working_vcpus + runaway_vcpus).min(self.vcpus);
 
-        let load =
-            needed_vcpus.min(self.vcpus) + runaway_vcpus + self.queue * PROCESSES_PER_QUEUED_S;
+        let load = needed_vcpus.min(self.vcpus)
+            + runaway_vcpus
+            + self.queue * PROCESSES_PER_QUEUED_S
+            + self.conditions.waiting_programs;
         let old_weight = (-seconds / self.load_smoothing_s.max(0.1)).exp();
         self.metrics.load = self.metrics.load * old_weight + load * (1.0 - old_weight);
     }
@@ -195,6 +213,7 @@ impl Machine {
         self.queue = 0.0;
         self.busy_vcpus = 0.0;
         self.runaway_since_s = None;
+        self.conditions = Conditions::default();
         let Snapshot { memory_total, disk_free, disk_size, .. } = self.metrics;
         self.metrics = Snapshot { memory_total, disk_free, disk_size, ..Snapshot::default() };
         self.response = Response::default();
@@ -204,6 +223,13 @@ impl Machine {
     /// Returns the current metrics.
     pub fn snapshot(&self) -> Snapshot {
         self.metrics
+    }
+
+    /// Returns the share of its processors that it needs while the database works. Above 1,
+    /// requests fail.
+    #[doc(hidden)]
+    pub fn demand(&self) -> f64 {
+        self.demanded_vcpus / self.vcpus
     }
 
     pub fn response(&self) -> Response {

@@ -1,11 +1,11 @@
 //! A simulated DigitalOcean account: droplets boot, take load, report metrics late, and fail.
 //! `dropscale demo` runs on it, and so do the tests.
 //!
-//! A [`Scenario`] describes an account, and [`World`] is the account itself. `workload` and
-//! `machine` produce its load, `telemetry` records its metrics, and `logs` and `live` derive logs
-//! and programs from them. `first_minute` has the droplets' SSH servers. [`SimulatedCloud`] offers
-//! it in memory, and `http` over the real protocol. It shares no code with the real client, so that
-//! each checks the other.
+//! A [`Scenario`] describes an account, and [`World`] is the account itself. `workload`,
+//! `trouble` and `machine` produce its load, `telemetry` records its metrics, and `logs` and `live`
+//! derive logs and programs from them. `first_minute` has the droplets' SSH servers.
+//! [`SimulatedCloud`] offers it in memory, and `http` over the real protocol. It shares no code with
+//! the real client, so that each checks the other.
 
 mod balancer;
 mod clock;
@@ -26,6 +26,7 @@ mod scenario_file;
 mod shared;
 mod size;
 mod telemetry;
+mod trouble;
 mod workload;
 mod world;
 

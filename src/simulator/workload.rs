@@ -7,6 +7,7 @@ use jiff::fmt::serde::unsigned_duration::required;
 use serde::Deserialize;
 
 use super::recording::{Recording, Trace};
+use super::trouble::Trouble;
 
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -34,6 +35,8 @@ pub struct WorkloadConfig {
     /// The workload before the start, if different.
     #[serde(default)]
     pub before: Option<Box<WorkloadConfig>>,
+    #[serde(default)]
+    pub troubles: Vec<Trouble>,
 }
 
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -192,6 +195,9 @@ fn check(config: &WorkloadConfig) -> Result<(), String> {
     check_not_negative("base", config.base)?;
     check_not_negative("noise", config.noise)?;
     check_share("night", config.night)?;
+    for trouble in &config.troubles {
+        trouble.check()?;
+    }
     for ramp in &config.ramps {
         check_finite("ramps.add", ramp.add)?;
     }

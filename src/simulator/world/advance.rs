@@ -7,6 +7,7 @@ use super::{World, ms};
 use crate::simulator::balancer::Traffic;
 use crate::simulator::droplet::State;
 use crate::simulator::telemetry::{BalancerSample, DropletSample};
+use crate::simulator::trouble::{Conditions, Subject, Trouble};
 
 /// Load averages would not be smooth with larger steps.
 const MAX_STEP_MS: i64 = 15_000;
@@ -44,6 +45,7 @@ impl World {
 
         self.updated_ms = to_ms;
         self.update_droplets();
+        self.update_conditions();
         self.finish_images();
         self.update_members();
         let since_load_update_ms = to_ms - self.load_ms;
@@ -92,6 +94,25 @@ impl World {
         }
     }
 
+    fn update_conditions(&mut self) {
+        let seconds = |ms: i64| (ms - self.scenario_start_ms) as f64 / 1000.0;
+        let stall = self.is_database_stalled.then_some(Trouble::STALLED_DATABASE);
+        let troubles = self.scenario.workload.troubles.iter().chain(&stall);
+        let sample_seed = self.seed ^ self.next_sample_ms.cast_unsigned().rotate_left(24);
+
+        // A droplet with a load of its own runs another application.
+        for droplet in self.droplets.values_mut().filter(|it| it.machine.own_vcpus.is_none()) {
+            let subject = Subject {
+                name: &droplet.name,
+                now_s: seconds(self.now_ms),
+                created_at_s: seconds(droplet.created_at_ms),
+                ready_at_s: seconds(droplet.ready_at_ms.unwrap_or(self.now_ms)),
+                noise_seed: sample_seed.wrapping_add(droplet.id),
+            };
+            droplet.machine.conditions = Conditions::of(subject, troubles.clone());
+        }
+    }
+
     /// Selects the members of load balancers with a tag, and checks the health of all members.
     pub(super) fn update_members(&mut self) {
         let now = self.now_ms;
@@ -114,24 +135,31 @@ impl World {
         }
     }
 
-    /// Distributes the requests evenly over the healthy members of the cluster's load balancer.
-    /// Without a load balancer, users reach the droplets directly.
+    /// Distributes the requests over the healthy members of the cluster's load balancer. Without a
+    /// load balancer, users reach the droplets directly.
     fn distribute_requests(&mut self, seconds: f64) {
         let since_start = (self.now_ms - self.scenario_start_ms) as f64 / 1000.0;
         let total = self.workload.requests_per_second(since_start) * self.load_factor;
         let serving = self.serving_droplets();
-        let share = total / serving.len().max(1) as f64;
+        let of_serving = serving.iter().filter_map(|id| self.droplets.get(id));
+        let weights: f64 = of_serving.map(|droplet| droplet.machine.conditions.weight).sum();
 
         let mut responses = Vec::with_capacity(serving.len());
         for droplet in self.droplets.values_mut().filter(|droplet| droplet.is_on()) {
             let is_serving = serving.contains(&droplet.id);
+            let share = total * droplet.machine.conditions.weight / weights;
             droplet.machine.advance(seconds, if is_serving { share } else { 0.0 });
             if is_serving && !droplet.answers_errors {
                 responses.push(droplet.machine.response());
             }
         }
+
+        let traffic = Traffic::new(total, responses);
+        self.totals.requests += total * seconds;
+        self.totals.failed_requests += (total - traffic.responses_per_second).max(0.0) * seconds;
+        self.totals.droplet_hours += self.droplets.len() as f64 * seconds / 3600.0;
         if let Some(balancer) = self.balancers.last_mut() {
-            balancer.traffic = Traffic::new(total, responses);
+            balancer.traffic = traffic;
         }
     }
 

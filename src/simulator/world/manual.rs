@@ -27,6 +27,12 @@ impl World {
         self.has_outage = has_outage;
     }
 
+    /// Lets many requests fail while the droplets wait for the database, or ends that.
+    #[doc(hidden)]
+    pub fn stall_database(&mut self, is_stalled: bool) {
+        self.is_database_stalled = is_stalled;
+    }
+
     /// Powers a droplet off, as in a crash. Returns false if it was off.
     pub fn power_off(&mut self, id: u64) -> bool {
         let Some(droplet) = self.droplets.get_mut(&id) else { return false };

@@ -68,6 +68,14 @@ pub struct Admission {
     pub headers: LimitHeaders,
 }
 
+/// What has happened since the simulation started.
+#[derive(Debug, Clone, Copy, PartialEq, Default)]
+pub struct Totals {
+    pub requests: f64,
+    pub failed_requests: f64,
+    pub droplet_hours: f64,
+}
+
 type Injection = Box<dyn FnMut(&Call) -> ApiFault + Send>;
 type Meter = Box<dyn FnMut(&World) -> super::Traffic + Send>;
 type Observer = Box<dyn FnMut(&Call, &World) + Send>;
@@ -112,6 +120,9 @@ pub struct World {
     workload: Workload,
     load_factor: f64,
     has_outage: bool,
+    is_database_stalled: bool,
+    seed: u64,
+    totals: Totals,
     telemetry: Telemetry,
     next_sample_ms: i64,
     limits: Limits,
@@ -155,6 +166,11 @@ impl World {
     /// Returns the number of requests that were not rejected by a rate limit.
     pub fn requests(&self) -> u64 {
         self.limits.total
+    }
+
+    #[doc(hidden)]
+    pub fn totals(&self) -> Totals {
+        self.totals
     }
 
     /// Returns how much of the rate limits is used.

@@ -68,6 +68,9 @@ impl World {
             workload,
             load_factor: 1.0,
             has_outage: false,
+            is_database_stalled: false,
+            seed,
+            totals: super::Totals::default(),
             telemetry: Telemetry::new(
                 step_s,
                 ms(metrics.retention) / 1000,
