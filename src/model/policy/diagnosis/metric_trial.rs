@@ -1,0 +1,121 @@
+//! Response times or memory are above their target. More droplets may not improve them, so each
+//! added clone is a trial. Its scaling record tells every machine the value before it.
+
+use jiff::Timestamp;
+
+use super::retry::TrialStep;
+use super::{Evidence, mean};
+use crate::model::cluster::{LoadSample, Member, Metric, RecordedReason, Role, ScalingRecord};
+use crate::model::policy::stepwise;
+
+/// A clone is judged by this many samples from after it served.
+const JUDGED_SAMPLES: usize = 2;
+
+/// A clone has to remove this part of its share from the response time. Fewer requests make any
+/// droplet a little faster, even if most of the time is spent elsewhere.
+const LEAST_EFFECT: f64 = 0.4;
+
+/// If the requests have grown by this factor, the trial has shown nothing.
+const GROWN_TRAFFIC: f64 = 1.1;
+
+#[derive(Debug, Clone)]
+pub struct MetricTrial {
+    pub metric: Metric,
+    pub value: f64,
+    pub step: TrialStep,
+}
+
+impl MetricTrial {
+    /// Returns the trials that hold back an addition. Custom metrics are left to the rule.
+    pub(super) fn find_all(evidence: Evidence<'_>) -> Vec<Self> {
+        let targets = evidence.policy.targets.iter();
+        targets
+            .filter(|(metric, _)| stepwise::applies_to(**metric) && metric.own_kind().is_none())
+            .filter_map(|(metric, target)| Self::find(*metric, *target, evidence))
+            .collect()
+    }
+
+    fn find(metric: Metric, target: f64, evidence: Evidence<'_>) -> Option<Self> {
+        let value_of = |sample: &LoadSample| Some(sample.values.get(&metric)?.value);
+        let history = &evidence.observation.history;
+        let newest = history.iter().rfind(|sample| value_of(sample).is_some())?;
+        let value = value_of(newest).filter(|value| *value > target)?;
+        if !evidence.is_fresh(newest.at) {
+            return None;
+        }
+
+        let met_target = history.iter().rfind(|it| value_of(it).is_some_and(|old| old <= target));
+        let trouble_since = met_target.map(|sample| sample.at);
+        let step = match Trial::find(metric, trouble_since, evidence) {
+            Some(trial) => trial.judge(metric, evidence),
+            None => TrialStep::next(trouble_since, evidence),
+        };
+        (step != TrialStep::Due).then_some(Self { metric, value, step })
+    }
+}
+
+/// The newest clone, if it was added for the present trouble.
+struct Trial<'a> {
+    clone: &'a Member,
+    record: ScalingRecord,
+    value_before: f64,
+}
+
+impl<'a> Trial<'a> {
+    fn find(metric: Metric, since: Option<Timestamp>, evidence: Evidence<'a>) -> Option<Self> {
+        let Evidence { observation, spec, .. } = evidence;
+        let clones = observation.members.iter().filter(|member| member.role == Role::Clone);
+        let clone = clones.max_by_key(|clone| (clone.droplet.created_at, clone.droplet.id))?;
+        let record = clone.scaling_record(spec)?;
+        let RecordedReason::Target(recorded, value_before, _) = record.reason else { return None };
+
+        // Its first samples have to be among those that are read.
+        let oldest = observation.at - evidence.policy.metrics_step * 40;
+        let is_current = record.at >= since.unwrap_or(oldest).max(oldest);
+        let is_working = clone.serves() || clone.is_pending();
+        (recorded == metric && is_current && is_working).then_some(Self {
+            clone,
+            record,
+            value_before,
+        })
+    }
+
+    fn judge(&self, metric: Metric, evidence: Evidence<'_>) -> TrialStep {
+        let Evidence { observation, .. } = evidence;
+        let name = self.clone.droplet.name.clone();
+        let serving = observation.serving().count() as f64;
+
+        // The clone may have joined during the first sample that counts it.
+        let samples: Vec<&LoadSample> = observation
+            .history
+            .iter()
+            .filter(|sample| sample.at > self.clone.droplet.created_at)
+            .filter(|sample| sample.serving > serving - 0.01 && sample.values.contains_key(&metric))
+            .skip(1)
+            .take(JUDGED_SAMPLES)
+            .collect();
+        if self.clone.is_pending() || samples.len() < JUDGED_SAMPLES {
+            return TrialStep::Running { name };
+        }
+
+        let values: Vec<f64> =
+            samples.iter().filter_map(|sample| Some(sample.values.get(&metric)?.value)).collect();
+        let least_fall = match metric {
+            Metric::Memory => stepwise::HELPED,
+            _ => stepwise::HELPED.max(LEAST_EFFECT / serving),
+        };
+        let has_helped = mean(&values) <= self.value_before * (1.0 - least_fall);
+        if has_helped || self.has_traffic_grown(&samples, evidence) {
+            return TrialStep::Due;
+        }
+        TrialStep::Failed { id: self.clone.droplet.id, name }
+    }
+
+    fn has_traffic_grown(&self, samples: &[&LoadSample], evidence: Evidence<'_>) -> bool {
+        let requests = &evidence.observation.requests;
+        let earlier = requests.samples().iter().rev().filter(|sample| sample.at <= self.record.at);
+        let before = earlier.take(3).map(|sample| sample.value).reduce(f64::max);
+        let after = samples.iter().filter_map(|sample| requests.at(sample.at)).reduce(f64::min);
+        before.zip(after).is_some_and(|(before, after)| after >= before * GROWN_TRAFFIC)
+    }
+}
