@@ -1,0 +1,197 @@
+//! Asks what the load means, before the rule turns it into a number of droplets. The rule believes
+//! that load is traffic and that all droplets are alike. The diagnosis knows when more or fewer
+//! droplets would not help.
+//!
+//! `harm` finds errors and slow responses, `spread` compares the droplets, `steady` tells noise
+//! from change, and `outage` notices vanished traffic. `health_trial` and `metric_trial` try one
+//! clone where more may not help. `adjust` corrects the rule's count, and `text` has the words.
+//!
+//! Everything follows from what the API returns now, so a timer decides like the service. The
+//! metrics suggest causes but prove none, and a missing droplet costs more than a needless one. So
+//! each hold is as narrow as its evidence, and has an end.
+
+mod adjust;
+mod harm;
+mod health_trial;
+mod metric_trial;
+mod outage;
+mod retry;
+mod spread;
+mod steady;
+mod text;
+
+use std::collections::BTreeMap;
+
+use harm::Harm;
+pub(crate) use harm::RESPONSE_STEPS;
+pub(super) use health_trial::HealthTrial;
+use jiff::Timestamp;
+use metric_trial::MetricTrial;
+use outage::Outage;
+pub(super) use retry::{FIRST_WAIT, TrialStep};
+use serde::Serialize;
+pub(crate) use spread::cap_load_averages;
+use spread::{Busiest, Spread};
+use steady::Steady;
+pub(crate) use text::Report;
+
+use super::{Decision, Policy, ScalingAction};
+use crate::model::cluster::{
+    ClusterSpec, DropletId, Metric, Observation, Price, ScalingRecord, Series, elapsed,
+};
+
+/// What is known about the past besides the [`Observation`], which is released and cannot grow.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Past<'a> {
+    /// The samples of each droplet.
+    pub droplets: &'a BTreeMap<DropletId, BTreeMap<Metric, Series>>,
+    /// The scaling records, the newest last.
+    pub records: &'a [ScalingRecord],
+}
+
+impl Past<'_> {
+    pub const UNKNOWN: Past<'static> = Past { droplets: &BTreeMap::new(), records: &[] };
+
+    fn series(&self, id: DropletId, metric: Metric) -> Option<&Series> {
+        self.droplets.get(&id)?.get(&metric)
+    }
+}
+
+/// What the load means, in the one word that matters most.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Cause {
+    Traffic,
+    OneDroplet,
+    UnevenWork,
+    /// Something that all droplets depend on, such as a database or the health check.
+    Shared,
+    Unknown,
+}
+
+/// All that the evidence shows. Several things can be wrong at once.
+#[derive(Debug, Clone)]
+pub(crate) struct Diagnosis {
+    at: Timestamp,
+    min_droplets: usize,
+    clone_price: Option<Price>,
+    balancer_address: String,
+    /// Whether the responses were read, and the load has a recent sample.
+    is_measured: bool,
+    has_full_droplet: bool,
+    harm: Option<Harm>,
+    spread: Spread,
+    /// For each metric that only varies by noise.
+    steady: BTreeMap<Metric, Steady>,
+    outage: Option<Outage>,
+    pub(super) health_trial: Option<HealthTrial>,
+    metric_trials: Vec<MetricTrial>,
+}
+
+/// The inputs of a diagnosis.
+#[derive(Clone, Copy)]
+struct Evidence<'a> {
+    observation: &'a Observation,
+    spec: &'a ClusterSpec,
+    policy: &'a Policy,
+    past: Past<'a>,
+}
+
+impl Evidence<'_> {
+    fn counts_requests(&self) -> bool {
+        self.observation.load_balancer.as_ref().is_some_and(|balancer| balancer.forwards_http)
+    }
+
+    fn is_fresh(&self, at: Timestamp) -> bool {
+        elapsed(at, self.observation.at) <= self.policy.stale_after
+    }
+}
+
+pub(crate) fn diagnose(
+    observation: &Observation,
+    spec: &ClusterSpec,
+    policy: &Policy,
+    past: Past<'_>,
+) -> Diagnosis {
+    let evidence = Evidence { observation, spec, policy, past };
+    let has_sample = observation.history.last().is_some_and(|last| evidence.is_fresh(last.at));
+    let balancer = observation.load_balancer.as_ref();
+    let steady = Steady::find_all(evidence);
+    let spread = Spread::find(evidence, &steady);
+    let are_alike = !matches!(&spread, Spread::Busiest(busiest) if busiest.is_notable());
+    Diagnosis {
+        at: observation.at,
+        min_droplets: policy.min,
+        clone_price: observation.clone_price(spec),
+        balancer_address: balancer
+            .map(|it| it.ip.as_ref().unwrap_or(&it.name).clone())
+            .unwrap_or_default(),
+        is_measured: evidence.counts_requests() && has_sample && observation.responses.is_some(),
+        has_full_droplet: spread::is_one_full(evidence),
+        harm: Harm::find(evidence, are_alike),
+        spread,
+        steady,
+        outage: Outage::find(evidence),
+        health_trial: HealthTrial::find(evidence),
+        metric_trials: MetricTrial::find_all(evidence),
+    }
+}
+
+impl Diagnosis {
+    /// Returns true if errors and response times could change this decision.
+    pub fn depends_on_responses(&self, decision: &Decision) -> bool {
+        match decision.action {
+            ScalingAction::Down => decision.target().is_none(),
+            ScalingAction::Up => self.has_full_droplet,
+            ScalingAction::NoChange => false,
+        }
+    }
+
+    /// Returns false if a trouble may only be hidden by a gap in the metrics.
+    pub fn is_measured(&self) -> bool {
+        self.is_measured
+    }
+
+    /// Returns true if visitors suffer while the droplets seem to wait for something.
+    pub fn is_stall(&self) -> bool {
+        // An overloaded droplet explains the harm better.
+        self.harm.as_ref().is_some_and(|harm| harm.is_stall) && !self.has_overloaded_droplet()
+    }
+
+    /// Returns true if a droplet has more requests than it can serve, while others have room.
+    pub fn has_overloaded_droplet(&self) -> bool {
+        self.spread.has_overloaded_droplet()
+    }
+
+    /// Returns true if a metric stays above its target, and the last clone did not help.
+    pub fn has_failed_trial(&self) -> bool {
+        self.metric_trials.iter().any(|trial| !matches!(trial.step, TrialStep::Running { .. }))
+    }
+
+    fn busiest(&self) -> Option<&Busiest> {
+        if let Spread::Busiest(busiest) = &self.spread { Some(busiest) } else { None }
+    }
+}
+
+impl Policy {
+    /// Returns the metrics of this policy that show how busy a droplet's processors are.
+    pub(crate) fn processor_metrics(&self) -> Vec<Metric> {
+        self.metrics().filter(|metric| is_of_processors(*metric)).collect()
+    }
+}
+
+fn is_of_processors(metric: Metric) -> bool {
+    matches!(metric, Metric::Cpu | Metric::Load)
+}
+
+/// Turns CPU usage or a load average into a share of the processors, where 1 is full.
+fn processor_share(metric: Metric, value: f64) -> f64 {
+    if metric == Metric::Cpu { value / 100.0 } else { value }
+}
+
+/// From this share of its processors on, a droplet may be overloaded.
+const CROWDED_SHARE: f64 = 0.85;
+
+fn mean(values: &[f64]) -> f64 {
+    values.iter().sum::<f64>() / values.len().max(1) as f64
+}

@@ -1,0 +1,419 @@
+//! The words of a diagnosis. `status`, the interface, the log and notifications all take them from
+//! here. Causes are guesses, so they say "may" and come with their numbers.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::adjust::{Adjustment, Basis, needed_now};
+use super::harm::{Harm, HarmKind};
+use super::health_trial::HealthTrial;
+use super::metric_trial::MetricTrial;
+use super::outage::Outage;
+use super::spread::{Busiest, Spread, Uneven, Work};
+use super::{Cause, Diagnosis, TrialStep};
+use crate::model::cluster::{
+    DropletId, Metric, Observation, RecordedReason, dollars, elapsed, format_duration, plural,
+    short_list,
+};
+use crate::model::policy::explain::NAME_WIDTH;
+use crate::model::policy::{Decision, Explanation, Reason, ScalingAction};
+use crate::util::text::fit_name;
+
+/// A trouble, told in full.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Report {
+    pub cause: Cause,
+    pub droplet: Option<DropletId>,
+    /// Whether it is about a clone that was only tried.
+    pub is_trial: bool,
+    /// Whether it costs visitors or money.
+    pub needs_attention: bool,
+    /// The measurements, and what may have caused them.
+    pub evidence: String,
+    /// What autoscaling does about it, and until when.
+    pub effect: String,
+    pub advice: String,
+}
+
+/// Droplets that the diagnosis wants beyond what the metrics ask for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Floor {
+    pub droplets: usize,
+    /// In a few words.
+    pub why: &'static str,
+    /// Whether it stays however low the load gets.
+    pub ignores_load: bool,
+}
+
+impl Diagnosis {
+    pub fn floor(&self, decision: &Decision) -> Option<Floor> {
+        let Adjustment { droplets, basis } = self.adjustment(&decision.rules, decision.current)?;
+        if droplets <= needed_now(&decision.rules, decision.current)? {
+            return None;
+        }
+        let why = match basis {
+            Basis::Harm => "before the trouble",
+            Basis::Outage => "may be an outage",
+            Basis::Spread => "the busiest droplet",
+            Basis::Noise => "room for noise",
+            Basis::Trial(_) => return None,
+        };
+        Some(Floor { droplets, why, ignores_load: matches!(basis, Basis::Harm | Basis::Outage) })
+    }
+
+    pub fn cause(&self, decision: &Decision) -> Cause {
+        match self.report(decision) {
+            Some(report) => report.cause,
+            None if self.is_measured => Cause::Traffic,
+            None => Cause::Unknown,
+        }
+    }
+
+    /// Tells the trouble that decides the count, or else the worst one.
+    pub fn report(&self, decision: &Decision) -> Option<Report> {
+        self.reports(decision).into_iter().next()
+    }
+
+    /// Tells all troubles, in that order.
+    pub fn reports(&self, decision: &Decision) -> Vec<Report> {
+        let mut reports = Vec::new();
+        if let Some(trial) = &self.health_trial
+            && (decision.is_held_by_health_check()
+                || matches!(trial.step, TrialStep::Failed { .. }))
+        {
+            reports.push(self.report_health_trial(trial));
+        }
+
+        let deciding = self.deciding(decision).map(|adjustment| adjustment.basis);
+        let mut others = Vec::new();
+        if self.is_stall() {
+            others.push(Basis::Harm);
+        }
+        others.extend((0..self.metric_trials.len()).map(Basis::Trial));
+        if self.is_spread_notable() {
+            others.push(Basis::Spread);
+        }
+        others.retain(|basis| Some(*basis) != deciding);
+
+        let bases = deciding.into_iter().chain(others);
+        reports.extend(bases.filter_map(|basis| self.report_of(basis, decision)));
+        reports
+    }
+
+    /// Explains a decision. If the diagnosis has changed the count, it is the cause.
+    pub fn explain(&self, decision: &Decision, observation: Option<&Observation>) -> Explanation {
+        let mut explanation = decision.explain(observation);
+        if let Some(trial) = &self.health_trial {
+            trial.explain(decision, &mut explanation);
+        }
+        let Some(Adjustment { basis, .. }) = self.deciding(decision) else { return explanation };
+
+        explanation.cause = match self.report_of(basis, decision) {
+            Some(report) => report.evidence,
+            None => describe_noise(decision),
+        };
+        match decision.wanted {
+            ScalingAction::NoChange => explanation.keeps = Some(decision.current),
+            ScalingAction::Up => {
+                // The reason for a change has to fit one line.
+                if let Some(busiest) = self.busiest() {
+                    explanation.cause = compare(busiest);
+                }
+                explanation.recorded = RecordedReason::busiest();
+            }
+            ScalingAction::Down => explanation.recorded = RecordedReason::did_not_help(),
+        }
+        explanation
+    }
+
+    /// Returns the adjustment that is the reason for a decision. One that has only made a change
+    /// smaller is not.
+    fn deciding(&self, decision: &Decision) -> Option<Adjustment> {
+        if !matches!(decision.reason, Reason::Target { .. } | Reason::Busy { .. } | Reason::Calm) {
+            return None;
+        }
+        let current = decision.current;
+        let adjustment = self.adjustment(&decision.rules, current)?;
+        let is_reason = match decision.wanted {
+            ScalingAction::NoChange => adjustment.droplets == current,
+            ScalingAction::Up => Some(adjustment.droplets) > needed_now(&decision.rules, current),
+            ScalingAction::Down => matches!(adjustment.basis, Basis::Trial(_)),
+        };
+        is_reason.then_some(adjustment)
+    }
+
+    fn report_of(&self, basis: Basis, decision: &Decision) -> Option<Report> {
+        match basis {
+            Basis::Harm => Some(self.report_harm(self.harm.as_ref()?, decision)),
+            Basis::Outage => Some(self.report_outage(self.outage?)),
+            Basis::Trial(index) => Some(self.report_metric_trial(self.metric_trials.get(index)?)),
+            Basis::Noise => None,
+            Basis::Spread => match &self.spread {
+                Spread::Even => None,
+                Spread::Uneven(uneven) => Some(report_uneven(uneven)),
+                Spread::Busiest(busiest) => Some(self.report_busiest(busiest, decision)),
+            },
+        }
+    }
+
+    /// A backup that holds nothing back is not worth a word until it has lasted.
+    fn is_spread_notable(&self) -> bool {
+        self.busiest().is_none_or(|busiest| match busiest.work {
+            Work::Extra => busiest.is_notable(),
+            Work::Stuck => true,
+            Work::Yielding | Work::Direct => busiest.is_lasting,
+        })
+    }
+
+    fn report_harm(&self, harm: &Harm, decision: &Decision) -> Report {
+        let symptom = match (harm.kind, harm.has_ended) {
+            (HarmKind::Errors, false) => format!("{:.0}% of responses fail", harm.value * 100.0),
+            (HarmKind::Errors, true) => "many responses failed a moment ago".to_owned(),
+            (HarmKind::SlowResponses, false) => {
+                format!("responses take {}", Metric::ResponseTime.format(harm.value))
+            }
+            (HarmKind::SlowResponses, true) => "responses were slow a moment ago".to_owned(),
+        };
+        let is_stall = self.is_stall();
+        let evidence = if is_stall {
+            let state = if harm.is_idle { "are idle" } else { "have CPU to spare" };
+            format!("{symptom} while the droplets {state}. They may be waiting for a database")
+        } else {
+            format!("{symptom}, so the load may look lower than it is")
+        };
+
+        Report {
+            cause: if is_stall { Cause::Shared } else { Cause::Unknown },
+            droplet: None,
+            is_trial: false,
+            needs_attention: is_stall,
+            evidence,
+            effect: format!(
+                "Autoscaling keeps the {} that these requests needed before, for at most {}.",
+                plural(harm.needed.min(decision.current).max(1), "droplet"),
+                self.time_until(harm.hold_ends_at)
+            ),
+            advice: "check what the droplets share, and their errors with `dropscale logs`"
+                .to_owned(),
+        }
+    }
+
+    fn report_outage(&self, outage: Outage) -> Report {
+        Report {
+            cause: Cause::Shared,
+            droplet: None,
+            is_trial: false,
+            needs_attention: false,
+            evidence: format!(
+                "requests fell from {} to {}, far below the usual. That may be an outage",
+                Metric::Requests.format(outage.rate_before),
+                Metric::Requests.format(outage.rate)
+            ),
+            effect: format!(
+                "Everyone may return at once, so autoscaling removes nothing for {}.",
+                self.time_until(outage.hold_ends_at)
+            ),
+            advice: "check that visitors can reach the load balancer".to_owned(),
+        }
+    }
+
+    fn report_busiest(&self, busiest: &Busiest, decision: &Decision) -> Report {
+        let metric = busiest.metric;
+        let name = fit_name(&busiest.name, NAME_WIDTH);
+        let usage = format!("{} {}", metric.title(), metric.format(busiest.value));
+        let compared = |guess| format!("{}. It may {guess}", compare(busiest));
+        let find_program = "find the busy program with `dropscale top`";
+
+        let report = Report {
+            cause: Cause::OneDroplet,
+            droplet: Some(busiest.id),
+            is_trial: false,
+            needs_attention: busiest.work != Work::Yielding,
+            evidence: compared("be running a backup or a runaway program"),
+            effect: "Clones cannot take that work, so none are added for it while it lasts."
+                .to_owned(),
+            advice: find_program.to_owned(),
+        };
+        match busiest.work {
+            Work::Direct if busiest.is_base() && busiest.is_lasting => Report {
+                evidence: format!(
+                    "{name} is busy ({usage}) beside idle clones, so your domain may still point at it"
+                ),
+                advice: format!(
+                    "point the domain at the load balancer ({}), and check for an old AAAA record. \
+                     If that is done, {find_program}",
+                    self.balancer_address
+                ),
+                ..report
+            },
+            Work::Direct | Work::Yielding => Report { needs_attention: false, ..report },
+            Work::Stuck => Report {
+                evidence: compared("be waiting for a hanging mount or disk"),
+                advice: "find the waiting programs with `dropscale top`, or reboot it".to_owned(),
+                ..report
+            },
+            // Equal machines differ a little, too.
+            Work::Extra if !busiest.is_notable() => Report {
+                needs_attention: false,
+                evidence: compare(busiest),
+                effect: self.describe_cost(0),
+                advice: String::new(),
+                ..report
+            },
+            Work::Extra => {
+                let extra = extra_droplets(busiest, decision);
+                Report {
+                    needs_attention: extra > 0,
+                    evidence: compared("have other work, or be slower"),
+                    effect: self.describe_cost(extra),
+                    advice: format!(
+                        "{find_program}, and move it off the cluster. If there is none, {}",
+                        if busiest.is_base() {
+                            "resize the droplet"
+                        } else {
+                            "replace the droplet"
+                        }
+                    ),
+                    ..report
+                }
+            }
+        }
+    }
+
+    fn describe_cost(&self, extra: usize) -> String {
+        if extra == 0 {
+            return "While that lasts, no removal takes it past 90%.".to_owned();
+        }
+        let price = self.clone_price.map(|price| dollars(price.monthly * extra as f64));
+        let price = price.map(|amount| format!(" ({amount}/mo)")).unwrap_or_default();
+        format!("While that lasts, relieving it costs {}{price}.", plural(extra, "more droplet"))
+    }
+
+    fn report_metric_trial(&self, trial: &MetricTrial) -> Report {
+        let measured = format!("{} {}", trial.metric.title(), trial.metric.format(trial.value));
+        let (guess, advice) = match trial.metric {
+            Metric::Memory => ("A program may be leaking", "find it with `dropscale top`"),
+            _ => ("The droplets may be waiting for a database", "check what the droplets share"),
+        };
+        let evidence = match &trial.step {
+            TrialStep::Running { name } => format!("{measured}, and {name} is on trial"),
+            _ => format!("{measured}, and another droplet did not help. {guess}"),
+        };
+
+        let is_running = matches!(trial.step, TrialStep::Running { .. });
+        Report {
+            cause: if is_running { Cause::Unknown } else { Cause::Shared },
+            droplet: None,
+            is_trial: true,
+            needs_attention: !is_running,
+            evidence,
+            effect: self.describe_step(&trial.step),
+            advice: if is_running { String::new() } else { advice.to_owned() },
+        }
+    }
+
+    fn report_health_trial(&self, trial: &HealthTrial) -> Report {
+        Report {
+            cause: Cause::Shared,
+            droplet: None,
+            is_trial: true,
+            needs_attention: true,
+            evidence: "a new clone has failed the health check too, and the load is low".to_owned(),
+            effect: self.describe_step(&trial.step),
+            advice:
+                "correct the check or the application, or try another clone with `dropscale up`"
+                    .to_owned(),
+        }
+    }
+
+    fn describe_step(&self, step: &TrialStep) -> String {
+        match step {
+            TrialStep::Due => "Autoscaling tries one clone.".to_owned(),
+            TrialStep::Running { name } => {
+                format!("{name} leaves again if its first samples show no effect.")
+            }
+            TrialStep::Failed { name, .. } => {
+                format!("Autoscaling removes {name} again, unless the load needs it.")
+            }
+            TrialStep::Waiting { until } => {
+                format!("Autoscaling tries another clone in {}.", self.time_until(*until))
+            }
+        }
+    }
+
+    /// Longer times are given in whole minutes, so that the screen rarely changes.
+    fn time_until(&self, end: Timestamp) -> String {
+        let seconds = elapsed(self.at, end).as_secs().max(1);
+        let rounded = if seconds < 60 { seconds } else { seconds.next_multiple_of(60) };
+        format_duration(Duration::from_secs(rounded))
+    }
+}
+
+impl HealthTrial {
+    fn explain(&self, decision: &Decision, explanation: &mut Explanation) {
+        let is_addition = decision.wanted == ScalingAction::Up;
+        match &self.step {
+            TrialStep::Due if is_addition && self.limits(&decision.reason, &decision.rules) => {
+                "most droplets fail the health check, so one clone is tried"
+                    .clone_into(&mut explanation.cause);
+                explanation.recorded = RecordedReason::trial();
+            }
+            TrialStep::Failed { id, name } if decision.target() == Some(*id) => {
+                explanation.cause =
+                    format!("{} fails the health check too", fit_name(name, NAME_WIDTH));
+                explanation.recorded = RecordedReason::did_not_help();
+            }
+            _ => {}
+        }
+    }
+}
+
+fn compare(busiest: &Busiest) -> String {
+    let metric = busiest.metric;
+    format!(
+        "{} has {} {}, the others {}",
+        fit_name(&busiest.name, NAME_WIDTH),
+        metric.title(),
+        metric.format(busiest.value),
+        metric.format(busiest.others_value)
+    )
+}
+
+fn report_uneven(uneven: &Uneven) -> Report {
+    let group = |names: &[String], value| {
+        let verb = if names.len() == 1 { "has" } else { "have" };
+        let names = short_list(names, |name| fit_name(name, NAME_WIDTH));
+        format!("{names} {verb} {} {}", uneven.metric.title(), uneven.metric.format(value))
+    };
+    Report {
+        cause: Cause::UnevenWork,
+        droplet: None,
+        is_trial: false,
+        needs_attention: true,
+        evidence: format!(
+            "{}, but {}. Connections may stay on the busy ones, or bypass the load balancer",
+            group(&uneven.busy, uneven.busy_value),
+            group(&uneven.idle, uneven.idle_value)
+        ),
+        effect: "No clones are added for that load while two new ones idle.".to_owned(),
+        advice: "check for sticky sessions, long connections, and DNS records of single droplets"
+            .to_owned(),
+    }
+}
+
+/// Returns how many droplets are only there, or about to be, for the busiest one.
+fn extra_droplets(busiest: &Busiest, decision: &Decision) -> usize {
+    let needed = needed_now(&decision.rules, decision.current).unwrap_or(decision.current);
+    let planned = decision.current.max(decision.desired);
+    busiest.droplets_needed(planned).saturating_sub(needed.max(1))
+}
+
+fn describe_noise(decision: &Decision) -> String {
+    let load = if matches!(decision.reason, Reason::Target { .. }) {
+        decision.quote_load()
+    } else {
+        decision.why()
+    };
+    format!("{load}, but the load is steady and only varies by chance")
+}
