@@ -14,7 +14,7 @@ use crate::control::scaling::{Kind, Phase};
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{Absence, Health, LoadBalancer, Member, Stage, elapsed, plural};
-use crate::model::findings::{Finding, Level, SetupMistake, group_findings};
+use crate::model::findings::{Finding, Level, group_findings};
 use crate::model::policy::{Refusal, ScalingAction};
 use crate::util::sort::Sort;
 
@@ -148,9 +148,7 @@ impl Status {
 fn problem_levels(context: &Context) -> Vec<Level> {
     let mut levels: Vec<Level> = context.cluster.findings.iter().map(Finding::level).collect();
     levels.extend(context.certificate_problems().iter().map(|problem| problem.level));
-    if mistake(context.cluster).is_some() {
-        levels.push(SetupMistake::LEVEL);
-    }
+    levels.extend(context.cluster.notices().iter().map(|notice| notice.level));
     levels
 }
 
@@ -158,7 +156,7 @@ fn problem_levels(context: &Context) -> Vec<Level> {
 fn lacks_droplets(cluster: &ClusterState) -> bool {
     let Some(decision) = &cluster.decision else { return false };
     // More droplets would not help.
-    if mistake(cluster).is_some() {
+    if decision.is_held_by_health_check() {
         return false;
     }
     let is_stuck = !Autoscaling::of(cluster).is_on()
@@ -207,10 +205,6 @@ pub fn connection_problem(cluster: &ClusterState) -> Option<(Level, String)> {
     Some((Level::Error, error.clone()))
 }
 
-fn mistake(cluster: &ClusterState) -> Option<SetupMistake> {
-    SetupMistake::find(cluster.observation.as_ref()?, cluster.decision.as_ref()?, &cluster.policy)
-}
-
 /// Returns the problems of a cluster, the most important first: each with its level and text.
 pub fn problems(context: &Context) -> Vec<(Level, String)> {
     let groups = group_findings(context.cluster.findings.iter());
@@ -218,8 +212,12 @@ pub fn problems(context: &Context) -> Vec<(Level, String)> {
         context.certificate_problems().iter().map(|problem| (problem.level, problem.text()));
     let mut all: Vec<_> =
         groups.iter().map(|group| (group.level(), group.text())).chain(certificates).collect();
-    if let Some(mistake) = mistake(context.cluster) {
-        all.push((SetupMistake::LEVEL, mistake.text()));
+    if let Some(evaluation) = context.cluster.evaluation() {
+        // An operation or a lost connection takes the headline from the decision.
+        let is_live = context.cluster.connection == ConnectionState::Live;
+        let is_in_headline = is_live && !context.cluster.is_operating();
+        let cause = if is_in_headline { evaluation.explanation().cause } else { String::new() };
+        all.extend(evaluation.notices().iter().map(|it| (it.level, it.text_below(&cause))));
     }
     all.stable_sort_by_key(|(level, _)| std::cmp::Reverse(*level));
     all

@@ -25,7 +25,7 @@ fn cluster(settings: &str, configure: impl FnOnce(&mut Policy)) -> Bench {
     let policy = Arc::make_mut(&mut bench.policy);
     policy.max = MAX;
     policy.metrics_step = MINUTE;
-    policy.scaling_interval = Duration::ZERO;
+    policy.scaling_interval = Duration::from_secs(1);
     configure(policy);
     bench
 }
@@ -42,7 +42,7 @@ async fn autoscale(bench: &Bench, rounds: usize, interval: Duration) -> Evaluati
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_wrong_health_check_costs_one_addition() {
+async fn a_wrong_health_check_costs_one_clone_at_a_time() {
     let policies: [fn(&mut Policy); 5] = [
         |_| {},
         |policy| policy.replace_unhealthy_after = Some(MINUTE),
@@ -58,15 +58,18 @@ async fn a_wrong_health_check_costs_one_addition() {
     ];
     for configure in crate::sample::sample(2, policies) {
         let bench = cluster(WRONG_CHECK, configure);
-        autoscale(&bench, 2, Duration::ZERO).await;
-        // The start of the failure is no longer among the samples that are read.
-        let decision = autoscale(&bench, 3, MINUTE * 20).await.decision;
-        assert_eq!(bench.creates(), bench.policy.min, "{decision}: {:?}", bench.policy);
-        assert_eq!(bench.count(), 2 + bench.policy.min);
+        let decision = autoscale(&bench, 3, Duration::ZERO).await.decision;
+        assert_eq!((bench.creates(), bench.count()), (1, 2), "{decision}: {:?}", bench.policy);
         assert!(
-            decision.to_string().contains("the newest clone fails it too, and the load is low"),
+            decision.to_string().contains("a new clone has failed it too, and the load is low"),
             "{decision}"
         );
+
+        // The start of the failure is no longer among the samples that are read.
+        for count in [3, 2, 3, 2] {
+            let decision = autoscale(&bench, 1, MINUTE * 31).await.decision;
+            assert_eq!(bench.count(), count, "{decision}: {:?}", bench.policy);
+        }
     }
 }
 

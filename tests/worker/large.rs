@@ -214,7 +214,13 @@ async fn requests_of_clusters_of_all_sizes() {
 async fn the_first_status_of_fifty_droplets_takes_at_most_five_round_trips() {
     let account = Account::new(50);
     let start = Instant::now();
-    let shown = [Metric::Load, Metric::FreeMemory, Metric::OutboundBandwidth];
+    let shown = [
+        Metric::Load,
+        Metric::FreeMemory,
+        Metric::OutboundBandwidth,
+        Metric::Errors,
+        Metric::ResponseTime,
+    ];
     let evaluation = account.controller(&shown).evaluate().await.unwrap();
     let trips = start.elapsed().div_duration_f64(LATENCY);
     assert!(

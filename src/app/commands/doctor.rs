@@ -325,6 +325,9 @@ async fn check(session: &Session, evaluation: &Evaluation, checks: Checks) -> Ve
     let warnings =
         session.config.warnings.iter().map(|warning| Diagnosis::of_configuration(warning));
     let mut found: Vec<Diagnosis> = warnings.chain(diagnose(&facts)).collect();
+    for report in evaluation.diagnosis.reports(&evaluation.decision) {
+        found.push(Diagnosis::of_notice(report.into()));
+    }
     found.extend(check_capacity(observation, &evaluation.policy));
     found.extend(scopes.refusal.as_ref().map(Diagnosis::of_refused_change));
 

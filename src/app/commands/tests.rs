@@ -21,7 +21,7 @@ use crate::model::cluster::{
     Member, Membership, Metric, Observation, Problem, Reading, Role,
 };
 use crate::model::findings::findings;
-use crate::model::policy::{Policy, ScalingAction, decide};
+use crate::model::policy::{Past, Policy, ScalingAction, decide, diagnose};
 
 const CONFIG: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = \
                       'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
@@ -95,7 +95,9 @@ impl Scene {
     }
 
     fn with<T>(&self, show: impl FnOnce(StatusValues<'_>) -> T) -> T {
+        let diagnosis = diagnose(&self.observation, self.spec(), self.policy(), Past::UNKNOWN);
         let evaluation = Evaluation {
+            diagnosis: Arc::new(diagnosis),
             policy: Arc::clone(self.policy()),
             decision: Arc::new(decide(&self.observation, self.spec(), self.policy())),
             findings: Arc::new(findings(&self.observation, self.spec(), self.policy())),

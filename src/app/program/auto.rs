@@ -26,11 +26,8 @@ impl AutoResult {
     /// plan.
     pub fn plan(evaluation: &Evaluation, spec: &ClusterSpec, refusal: Refusal) -> Self {
         if refusal == Refusal::ReadOnly {
-            return if evaluation.change().is_some() {
-                Self::Refused(refusal)
-            } else {
-                Self::NoChange
-            };
+            let is_change = evaluation.decision.action != ScalingAction::NoChange;
+            return if is_change { Self::Refused(refusal) } else { Self::NoChange };
         }
         match plan_dry_run(&evaluation.decision, evaluation.situation(spec)) {
             None => Self::NoChange,

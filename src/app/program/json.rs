@@ -8,13 +8,13 @@ use serde_json::{Map, Number, Value, json};
 
 use super::cluster_flags::ClusterFlags;
 use crate::config::Config;
-use crate::control::next::{is_held_by_base, outlook};
+use crate::control::next::outlook;
 use crate::control::scaling::{OperationState, Outcome};
 use crate::control::worker::Evaluation;
 use crate::io::cloud::Usage;
 use crate::model::cluster::{ClusterSpec, Member, Metric, Observation, Reading, seconds_left};
-use crate::model::findings::{CertificateProblem, SetupMistake};
-use crate::model::policy::{Policy, ScalingAction, Thresholds};
+use crate::model::findings::CertificateProblem;
+use crate::model::policy::{Explanation, Policy, ScalingAction, Thresholds};
 use crate::model::release::ReleaseProgress;
 
 /// The metrics of `scale.go`, with its names.
@@ -94,15 +94,16 @@ pub fn status(values: StatusValues<'_>) -> Value {
     let situation = evaluation.situation(spec);
     let next = outlook(decision, situation);
     // Scripts may look for the action at the start of this text, where it has always been.
+    let sentence = decision.sentence(&Explanation { keeps: None, ..evaluation.explanation() });
     let recommendation = match decision.action {
-        ScalingAction::NoChange => decision.describe(observation),
-        action => format!("{action}: {}", decision.describe(observation)),
+        ScalingAction::NoChange => sentence,
+        action => format!("{action}: {sentence}"),
     };
 
     json!({
         "dropletMetrics": observation.members.iter().map(droplet_metrics).collect::<Vec<_>>(),
         "clusterMetrics": cluster_metrics(observation, policy),
-        "scaleUp": decision.action == ScalingAction::Up && !is_held_by_base(decision, situation),
+        "scaleUp": decision.action == ScalingAction::Up,
         "scaleDown": decision.action == ScalingAction::Down,
         "recommendation": recommendation,
         "dropletCount": observation.count(),
@@ -110,6 +111,7 @@ pub fn status(values: StatusValues<'_>) -> Value {
         "nextLimits": next_limits(policy, observation),
         "pauseRemaining": observation.pause().map_or(0, seconds_left),
         "decision": **decision,
+        "diagnosis": evaluation.diagnosis.cause(decision),
         "next": { "state": next.key(), "text": command_flags.complete(&next.describe(situation)) },
         "findings": findings(&values),
         "release": ReleaseProgress::new(observation, spec, &evaluation.policy),
@@ -171,11 +173,11 @@ fn findings(values: &StatusValues<'_>) -> Vec<Value> {
     }
     documents.extend(certificates.iter().map(CertificateProblem::to_json));
 
-    if let Some(mistake) = evaluation.mistake() {
+    for notice in evaluation.notices() {
         documents.push(json!({
-            "level": SetupMistake::LEVEL,
-            "text": command_flags.complete(&mistake.text()),
-            "droplet": mistake.droplet,
+            "level": notice.level,
+            "text": command_flags.complete(&notice.text()),
+            "droplet": notice.droplet,
             "is_wasted": false,
             "monthly": null,
         }));

@@ -95,12 +95,7 @@ pub async fn auto(
 }
 
 fn evaluation(cluster: &ClusterState) -> Result<Evaluation, String> {
-    Ok(Evaluation {
-        observation: cluster.observation.clone().ok_or(NOT_READ)?,
-        decision: cluster.decision.clone().ok_or(NOT_READ)?,
-        findings: Arc::clone(&cluster.findings),
-        policy: Arc::clone(&cluster.policy),
-    })
+    cluster.evaluation().ok_or_else(|| NOT_READ.to_owned())
 }
 
 /// Returns true from the start of an operation until its end. `is_operating` is only true after its

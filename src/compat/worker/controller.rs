@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
+use super::Evaluation;
 use crate::compat::scaling::Operation;
 use crate::control::journal::JournalWriter;
+use crate::control::next::Goal;
 use crate::control::observe::{CachedMetrics, Samples};
 use crate::control::scaling::{ConfirmedRelease, Nonces, OperationState, Reporter};
 use crate::control::worker::{
-    ClusterController, Driver, Evaluation, RebootSeries, ReleaseEnd, ReleaseError, cancelled_by,
+    ClusterController, Driver, RebootSeries, ReleaseEnd, ReleaseError, cancelled_by,
 };
 use crate::io::cloud::{Cloud, CloudError, RebootMethod};
 use crate::model::cluster::{ClusterSpec, Metric, Observation, Series};
@@ -83,7 +85,7 @@ impl<C: Cloud> Controller<C> {
     /// Reads the cluster and decides. Changes nothing but the tags of clones that
     /// [`Self::with_upgrade`] adopts.
     pub async fn evaluate(&mut self) -> Result<Evaluation, CloudError> {
-        self.0.evaluate().await
+        self.0.evaluate().await.map(Evaluation::describing)
     }
 
     /// Reads what the start of a release is checked against. Like [`Self::evaluate`], but without
@@ -117,15 +119,14 @@ impl<C: Cloud> Controller<C> {
         report: Reporter,
         stop: impl Future<Output = ()>,
     ) -> Option<OperationState> {
-        self.0.start_round(&evaluation.observation).await;
+        let Evaluation { observation, decision, policy, .. } = evaluation;
+        let why = self.0.diagnose(observation, policy).explain(decision, Some(observation));
+        let goal = Goal::Autoscale(Arc::clone(decision), why);
+
+        self.0.start_round(observation).await;
         let act = async |stop| {
             let driver = Driver::new(&mut self.0, &|_| {}, report, stop);
-            driver
-                .with_observation(Some(Arc::clone(&evaluation.observation)))
-                .pursue(&evaluation.goal())
-                .await
-                .1
-                .pop()
+            driver.with_observation(Some(Arc::clone(observation))).pursue(&goal).await.1.pop()
         };
         cancelled_by(stop, act).await
     }

@@ -4,9 +4,8 @@ use super::load_balancer::foreign_tag;
 use super::{Diagnosis, Facts, Fix, Topic, missing};
 use crate::model::cluster::{Problem, Stage};
 use crate::model::findings::{
-    Finding, FindingGroup, FindingKind, MistakeKind, ReleaseFinding, SetupMistake, group_findings,
+    Finding, FindingGroup, FindingKind, Notice, NoticeKind, ReleaseFinding, group_findings,
 };
-use crate::model::policy::decide;
 use crate::util::text::capitalize;
 
 pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
@@ -16,25 +15,26 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
     let groups = group_findings(facts.findings.iter().filter(is_real));
 
     let mut found: Vec<_> = groups.iter().map(|group| explain(group, facts)).collect();
-    found.extend(explain_mistake(facts));
+    found.extend(
+        Notice::of_setup(facts.observation, facts.policy).into_iter().map(Diagnosis::of_notice),
+    );
     found
 }
 
-fn explain_mistake(facts: &Facts<'_>) -> Option<Diagnosis> {
-    let policy = facts.policy.in_force(facts.observation);
-    let decision = decide(facts.observation, facts.spec, &policy);
-    let mistake = SetupMistake::find(facts.observation, &decision, &policy)?;
-
-    let solution = capitalize(&mistake.solution);
-    let topic = match mistake.kind {
-        MistakeKind::HealthCheck | MistakeKind::BusyBase => Topic::LoadBalancer,
-        MistakeKind::UntriedSnapshot => Topic::Snapshot,
-        MistakeKind::PartialCounts => Topic::Targets,
-    };
-    Some(Diagnosis {
-        droplets: mistake.droplet.into_iter().collect(),
-        ..Diagnosis::new(SetupMistake::LEVEL, topic, mistake.what, mistake.consequence, solution)
-    })
+impl Diagnosis {
+    pub(crate) fn of_notice(notice: Notice) -> Self {
+        let solution = capitalize(&notice.solution);
+        let topic = match notice.kind {
+            NoticeKind::Diagnosis(_) if notice.droplet.is_some() => Topic::Droplet,
+            NoticeKind::Diagnosis(_) | NoticeKind::Trial => Topic::LoadBalancer,
+            NoticeKind::UntriedSnapshot => Topic::Snapshot,
+            NoticeKind::PartialCounts => Topic::Targets,
+        };
+        Self {
+            droplets: notice.droplet.into_iter().collect(),
+            ..Self::new(notice.level, topic, notice.what, &notice.consequence, solution)
+        }
+    }
 }
 
 /// Explains the same finding on one or more droplets.

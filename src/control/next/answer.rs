@@ -66,8 +66,8 @@ pub(crate) enum BlockReason {
     NotDrained(Finding),
     /// Scaling or a backoff may still end this one.
     Release(Blockage),
-    /// Only the base droplet is busy, and clones cannot take its work.
-    BusyBase,
+    /// A metric asks for more droplets, but the diagnosis says that they would not help.
+    InVain,
     /// A series cannot take out its next droplet.
     Overloaded(Overload),
 }
@@ -85,9 +85,7 @@ impl fmt::Display for BlockReason {
             Self::NotDrained(finding) => f.write_str(&finding.text()),
             Self::Release(blockage) => blockage.fmt(f),
             Self::Overloaded(overload) => overload.fmt(f),
-            Self::BusyBase => {
-                f.write_str("only the base droplet is busy, so more clones would not help")
-            }
+            Self::InVain => f.write_str("more clones would not help"),
         }
     }
 }
@@ -111,9 +109,7 @@ impl Next {
                 Some(format!("Next: {}", self.describe(situation)))
             }
             Self::Wait(Delay::HealthChecks(_))
-            | Self::Blocked(BlockReason::Refused(Some(_), _) | BlockReason::BusyBase) => {
-                Some(self.describe(situation))
-            }
+            | Self::Blocked(BlockReason::Refused(Some(_), _)) => Some(self.describe(situation)),
             Self::Blocked(BlockReason::Refused(None, refusal)) => {
                 refusal.describe_leavers(situation.observation)
             }

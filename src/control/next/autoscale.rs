@@ -8,11 +8,12 @@ use super::{Attempts, BlockReason, Delay, Next, NextOperation, Situation, releas
 use crate::control::scaling::{Change, Operation, Plan, Selection};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{DropletId, Member, OperationTag, short_list};
-use crate::model::policy::{BusyBase, Decision, Refusal, ScalingAction, ScalingMode};
+use crate::model::policy::{Decision, Explanation, Refusal, ScalingAction, ScalingMode};
 use crate::model::release::{Rollout, StepAction};
 
 pub(super) fn next(
     decision: &Arc<Decision>,
+    why: Option<&Explanation>,
     situation: Situation<'_>,
     attempts: &Attempts,
 ) -> Next {
@@ -20,7 +21,10 @@ pub(super) fn next(
         return Next::Done;
     }
 
-    if let Some(operation) = due_operation(decision, situation) {
+    if let Some(mut operation) = due_operation(decision, situation) {
+        if operation.why.is_some() && why.is_some() {
+            operation.why = why.cloned();
+        }
         let is_removal = operation.kind().direction == ScalingAction::Down;
         if is_removal && let Some(wait) = situation.wait_for_checks() {
             return wait;
@@ -28,8 +32,8 @@ pub(super) fn next(
         return situation.attempt(operation);
     }
 
-    if is_held_by_base(decision, situation) {
-        return Next::Blocked(BlockReason::BusyBase);
+    if decision.is_addition_in_vain() {
+        return Next::Blocked(BlockReason::InVain);
     }
     if let Some(wait) = ask_queue_workers(situation, attempts) {
         return wait;
@@ -39,14 +43,7 @@ pub(super) fn next(
 
 /// Returns what comes next for autoscaling, to show it. The drain commands run beside it.
 pub(crate) fn outlook(decision: &Arc<Decision>, situation: Situation<'_>) -> Next {
-    next(decision, situation, &Attempts::WHILE_DRAINING)
-}
-
-/// Returns true if a decision would add clones for work that only reaches the base droplet.
-pub(crate) fn is_held_by_base(decision: &Decision, situation: Situation<'_>) -> bool {
-    decision.action == ScalingAction::Up
-        && BusyBase::find(situation.observation, situation.policy)
-            .is_some_and(|busy| busy.is_only_cause(decision))
+    next(decision, None, situation, &Attempts::WHILE_DRAINING)
 }
 
 /// Says why the change that the metrics ask for is not made. There is none to make at the minimum,
@@ -132,8 +129,7 @@ pub(crate) fn due_operation(
 
 /// Prefers a possible scale-up to a step of a release, and that to any other change.
 fn due_change(decision: &Decision, situation: Situation<'_>) -> Option<Change> {
-    let decided =
-        if is_held_by_base(decision, situation) { None } else { decided_change(decision) };
+    let decided = decided_change(decision);
     if matches!(decided, Some(Change::Up(_))) && can_scale_up(situation) {
         return decided;
     }
@@ -164,7 +160,7 @@ pub(crate) fn release_operation(
 /// Returns true if the old droplets of a release work, and a scale-up only waits for the cooldown.
 fn needs_old_droplets(decision: &Decision, situation: Situation<'_>) -> bool {
     let Situation { observation, spec, policy } = situation;
-    let needs_more = decision.wanted == ScalingAction::Up && !is_held_by_base(decision, situation);
+    let needs_more = decision.wanted == ScalingAction::Up;
     let only_cools_down =
         decision.blocked_by.iter().all(|refusal| matches!(refusal, Refusal::Cooldown { .. }));
     let old_droplets_work =
@@ -201,7 +197,7 @@ pub(crate) fn plan_dry_run(
 
 /// Plans the operation of one round, if it has one.
 fn plan_round(decision: &Arc<Decision>, situation: Situation<'_>) -> Option<Result<Plan, Refusal>> {
-    match next(decision, situation, &Attempts::default()) {
+    match next(decision, None, situation, &Attempts::default()) {
         Next::Do(NextOperation { operation, .. })
         | Next::Blocked(BlockReason::Refused(Some(operation), _)) => {
             Some(situation.plan(&operation))

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 pub(crate) use answer::{BlockReason, Delay, Next, NextOperation};
 pub(crate) use autoscale::{
-    decided_change, due_operation, is_held_by_base, outlook, plan_dry_run, release_operation,
+    decided_change, due_operation, outlook, plan_dry_run, release_operation,
 };
 pub(crate) use finish::clones_to_drain;
 pub(crate) use idle::awaited_clones;
@@ -30,14 +30,14 @@ use crate::control::scaling::{
     ConfirmedRelease, Operation, OperationState, Outcome, Plan, PlanOptions, RollingTask,
 };
 use crate::model::cluster::{ClusterSpec, DropletId, Health, Observation, Problem};
-use crate::model::policy::{Decision, Policy, Refusal, ScalingMode};
+use crate::model::policy::{Decision, Explanation, Policy, Refusal, ScalingMode};
 use crate::model::release::Deployment;
 
 /// What a command or the service wants to achieve.
 #[derive(Debug, Clone)]
 pub(crate) enum Goal {
-    /// One round of autoscaling.
-    Autoscale(Arc<Decision>),
+    /// One round of autoscaling, and the reason for its change.
+    Autoscale(Arc<Decision>, Explanation),
     /// An operation that a person has confirmed.
     Request(Operation),
     /// The end of the operations on these droplets.
@@ -89,7 +89,7 @@ impl Attempts {
 
 pub(crate) fn next(goal: &Goal, situation: Situation<'_>, attempts: &Attempts) -> Next {
     match goal {
-        Goal::Autoscale(decision) => autoscale::next(decision, situation, attempts),
+        Goal::Autoscale(decision, why) => autoscale::next(decision, Some(why), situation, attempts),
         Goal::Request(operation) => request::next(operation, situation, attempts),
         Goal::Finish(droplets) => finish::next(droplets, situation),
         Goal::Repair => finish::repair(situation, attempts),
@@ -110,7 +110,7 @@ impl Goal {
         let is_done = matches!(state.outcome, Some(Outcome::Done(_)));
         let is_refused = matches!(state.outcome, Some(Outcome::Refused(_)));
         match self {
-            Self::Autoscale(_) => true,
+            Self::Autoscale(..) => true,
             Self::Request(requested) => operation == requested || !allows_next(state),
             Self::Finish(_) => !is_done && !is_refused,
             Self::Roll(_) if is_done => !operation.kind().id().is_recovery(),
@@ -128,7 +128,7 @@ impl Goal {
             Next::Do(_)
             | Next::Wait(Delay::DrainCommand(_))
             | Next::Blocked(BlockReason::Refused(Some(_), _)) => false,
-            Next::Wait(_) | Next::Blocked(_) => matches!(self, Self::Autoscale(_)),
+            Next::Wait(_) | Next::Blocked(_) => matches!(self, Self::Autoscale(..)),
         }
     }
 
@@ -136,7 +136,7 @@ impl Goal {
     /// next.
     pub fn asks_queue_workers(&self, situation: Situation<'_>, attempts: &Attempts) -> bool {
         match self {
-            Self::Autoscale(_) => {
+            Self::Autoscale(..) => {
                 situation.policy.mode != ScalingMode::Advise && !attempts.has_asked_queue_workers
             }
             Self::Finish(_) | Self::Discard(..) | Self::Release(_) => true,

@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use super::{Situation, is_held_by_base};
+use super::Situation;
 use crate::model::cluster::{DropletId, Metric};
 use crate::model::policy::{Decision, Policy, Reason, Refusal, Rule, ScalingAction, Vote};
 
@@ -73,7 +73,7 @@ pub(crate) fn turn(
 
     match find_scaler(situation, configured) {
         Ok(host) => {
-            if overload.is_some() || is_scale_up_due(decision, situation) {
+            if overload.is_some() || is_scale_up_due(decision) {
                 return Turn::AwaitScaleUp { host, load: overload };
             }
         }
@@ -94,9 +94,8 @@ pub(crate) fn turn(
     }
 }
 
-fn is_scale_up_due(decision: &Decision, situation: Situation<'_>) -> bool {
-    let is_in_vain = is_held_by_base(decision, situation) || decision.is_held_by_health_check();
-    decision.wanted == ScalingAction::Up && !is_in_vain
+fn is_scale_up_due(decision: &Decision) -> bool {
+    decision.wanted == ScalingAction::Up && !decision.is_held_by_health_check()
 }
 
 /// Returns the rules that can show overload. A restart is the usual remedy for full memory or

@@ -1,5 +1,5 @@
-//! The account's tags that no droplet has: the history of releases, and what the base droplet has
-//! lost. They are read when the state on the base droplet changes, and otherwise rarely.
+//! The account's tags that no droplet has: the history of releases and scalings, and what the base
+//! droplet has lost. They are read when the cluster's state changes, and otherwise rarely.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use super::resolve::CACHE_DURATION;
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
-use crate::model::cluster::{ClusterSpec, Droplet, Sign, Tag, elapsed};
+use crate::model::cluster::{ClusterSpec, Droplet, Observation, ScalingRecord, Sign, Tag, elapsed};
 
 const TIMEOUT: Duration = Duration::from_secs(4);
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
@@ -23,6 +23,10 @@ pub struct AccountTags {
     attached: BTreeSet<String>,
     /// All state in the account, with whether a droplet has it.
     all: Arc<BTreeMap<String, bool>>,
+    /// The scaling records, the newest last.
+    records: Arc<Vec<ScalingRecord>>,
+    /// The last scaling whose record was looked for, and whether it was still running.
+    searched_scaling: Option<(Timestamp, bool)>,
 }
 
 impl AccountTags {
@@ -55,10 +59,37 @@ impl AccountTags {
         self.tried_at = Some(cloud.clock().now());
         self.is_known = false;
 
-        let state = cloud.tags().await?.into_iter().filter(|tag| is_state(&tag.name, spec));
+        let tags = cloud.tags().await?;
+        let names = tags.iter().map(|tag| tag.name.as_str());
+        self.records = Arc::new(ScalingRecord::parse_all(&spec.clone_prefix, names));
+
+        let state = tags.into_iter().filter(|tag| is_state(&tag.name, spec));
         self.all = Arc::new(state.map(|tag| (tag.name, tag.droplets > 0)).collect());
         self.is_known = true;
         Ok(())
+    }
+
+    /// Reads them again if they lack the record of the last scaling: while that runs, and once more
+    /// after its end. `refresh_start` tells whether they were just read.
+    pub async fn catch_up(
+        &mut self,
+        cloud: &ConsistentCloud,
+        spec: &ClusterSpec,
+        observation: &Observation,
+        refresh_start: Timestamp,
+    ) {
+        let Some(scaled_at) = observation.last_scaled_at() else { return };
+        let scaling = (scaled_at, observation.lock().is_some());
+        let was_searched = self.searched_scaling.replace(scaling) == Some(scaling);
+        let is_recorded = self.records.last().is_some_and(|record| record.at >= scaled_at);
+        let was_just_read = self.tried_at.is_some_and(|at| at >= refresh_start);
+        if !was_searched && !is_recorded && !was_just_read {
+            self.try_read(cloud, spec).await;
+        }
+    }
+
+    pub fn records(&self) -> &Arc<Vec<ScalingRecord>> {
+        &self.records
     }
 
     /// Remembers the state on these droplets. Returns true if it has changed.

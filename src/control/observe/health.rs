@@ -92,6 +92,9 @@ impl HealthChecks {
         now: Timestamp,
         step: Duration,
     ) -> BTreeMap<DropletId, Checked> {
+        let first_results = self.results.values().filter_map(|results| results.samples().first());
+        let known_since = first_results.map(|result| result.at).min();
+
         let mut latest = BTreeMap::new();
         for droplet in droplets {
             let Some(results) = self.results(droplet) else { continue };
@@ -101,7 +104,12 @@ impl HealthChecks {
             }
 
             let failures = results.samples().iter().rev().take_while(|result| result.value <= 0.0);
-            let failing_since = failures.last().map(|earliest| earliest.at);
+            let mut failing_since = failures.last().map(|earliest| earliest.at);
+            let has_never_passed = results.samples().iter().all(|result| result.value <= 0.0)
+                && known_since.is_some_and(|since| since <= droplet.created_at);
+            if has_never_passed {
+                failing_since = Some(droplet.created_at);
+            }
             let health = if failing_since.is_some() { Health::Unhealthy } else { Health::Healthy };
             latest.insert(droplet.id, Checked { health, at: newest.at, failing_since });
         }

@@ -2,13 +2,17 @@
 //! observer gets the same result as one that has run for an hour.
 
 use std::collections::BTreeMap;
+use std::iter;
 use std::time::Duration;
 
 use jiff::Timestamp;
 
 use super::Samples;
 use crate::io::cloud::Window;
-use crate::model::cluster::{Estimate, LoadSample, Member, Metric, Observation, Scope, Series};
+use crate::model::cluster::{
+    Estimate, LoadSample, Member, Metric, Observation, Scope, Series, quantile,
+};
+use crate::model::policy::cap_load_averages;
 use crate::model::policy::target::is_saturated;
 
 /// Returns the load in each step between two times. Droplets that were deleted since count as
@@ -84,8 +88,11 @@ impl Past<'_> {
             sampled.iter().copied().filter(|checked| self.served(checked, start)).collect();
         let measured = if settled.is_empty() { &sampled } else { &settled };
 
-        let reported = self.estimates(metrics, measured, at);
-        let serving = self.mean_count(start, at, &reported, earlier);
+        let reported = self.estimates(metrics, measured, start, at);
+        let serving = match self.count_beside_full_droplet(&sampled, measured, at) {
+            Some(count) => count,
+            None => self.mean_count(start, at, &reported, earlier),
+        };
         let values = Self::with_requests_per_droplet(reported, serving);
         if values.is_empty() {
             return None;
@@ -114,12 +121,13 @@ impl Past<'_> {
         &self,
         metrics: &[Metric],
         measured: &[&CheckedMember<'_>],
+        start: Timestamp,
         at: Timestamp,
     ) -> BTreeMap<Metric, Estimate> {
         let mut estimates = BTreeMap::new();
         for &metric in metrics {
             let estimate = match metric.scope() {
-                Scope::Droplet => self.estimate_mean(metric, measured, at),
+                Scope::Droplet => self.estimate_mean(metric, measured, start, at),
                 Scope::LoadBalancer => {
                     let value = self.samples.balancer(metric).and_then(|series| series.at(at));
                     value.map(Estimate::exact)
@@ -139,15 +147,50 @@ impl Past<'_> {
         &self,
         metric: Metric,
         measured: &[&CheckedMember<'_>],
+        start: Timestamp,
         at: Timestamp,
     ) -> Option<Estimate> {
-        let values: Vec<f64> =
+        let mut values: Vec<f64> =
             measured.iter().filter_map(|checked| self.value(checked.member, metric, at)).collect();
+        if metric == Metric::Load && self.observation.load_balancer.is_some() {
+            cap_load_averages(&mut values);
+        }
+        if !self.reads_all() {
+            return Estimate::from_sample(&values, self.count(at));
+        }
 
-        // If all droplets are read, there is no larger population and so no margin of error.
-        let reads_all = self.members.iter().all(|checked| checked.member.is_sampled);
-        let population = if reads_all { 0 } else { self.count(at) };
-        Estimate::from_sample(&values, population)
+        // Deleted droplets have no samples. They count as usual ones, because the mean of the rest
+        // would give them a part of one droplet's own work.
+        let deleted = self.count(start).min(self.count(at)).saturating_sub(measured.len());
+        if let Some(usual) = quantile(values.iter().copied(), 50) {
+            values.extend(iter::repeat_n(usual, deleted));
+        }
+        // There is no larger population, and so no margin of error.
+        Estimate::from_sample(&values, 0)
+    }
+
+    fn reads_all(&self) -> bool {
+        self.members.iter().all(|checked| checked.member.is_sampled)
+    }
+
+    /// Returns how many droplets a single full CPU stands for, while new ones are not in the mean.
+    /// They may be idle, as beside a backup, so they only count once they have shown much work.
+    fn count_beside_full_droplet(
+        &self,
+        sampled: &[&CheckedMember<'_>],
+        measured: &[&CheckedMember<'_>],
+        at: Timestamp,
+    ) -> Option<f64> {
+        let usages = |droplets: &[&CheckedMember<'_>]| -> Vec<f64> {
+            droplets.iter().filter_map(|it| self.value(it.member, Metric::Cpu, at)).collect()
+        };
+        let [usage] = usages(measured)[..] else { return None };
+        let has_new_droplets = sampled.len() > 1 && sampled.len() == self.count(at);
+        if !is_saturated(Metric::Cpu, usage) || !has_new_droplets {
+            return None;
+        }
+        let busy = usages(sampled).into_iter().filter(|other| *other >= usage / 2.0);
+        Some(busy.sum::<f64>() / usage)
     }
 
     fn reports_all(&self, member: &Member, metrics: &[Metric], at: Timestamp) -> bool {

@@ -81,7 +81,28 @@ impl ClusterObserver {
         let mut jobs =
             self.schedule.due(observation, &self.selection, coverage, &self.spec.timing, usage);
         self.memory.request(&mut jobs, observation);
+        self.fetch(jobs, observation).await
+    }
 
+    /// Adds errors and response times to an observation. Returns false if they were current.
+    pub(crate) async fn add_responses(&mut self, observation: &mut Observation) -> bool {
+        let Some(balancer) = observation.load_balancer.as_ref().filter(|it| it.forwards_http)
+        else {
+            return false;
+        };
+        let jobs = self.schedule.response_jobs(balancer, observation.at, &self.spec.timing);
+        if jobs.is_empty() {
+            return false;
+        }
+
+        // Without them, the rule decides alone.
+        self.fetch(jobs, observation).await;
+        self.tidy_samples(observation.at);
+        self.fill_in_responses(observation);
+        true
+    }
+
+    async fn fetch(&mut self, jobs: Vec<Job>, observation: &Observation) -> Vec<FailedJob> {
         let mut failures = Vec::new();
         for FinishedJob { job, response, .. } in fetch_all(&*self.cloud, jobs).await {
             match response {
@@ -246,7 +267,7 @@ impl ClusterObserver {
     }
 
     fn fill_in_responses(&self, observation: &mut Observation) {
-        observation.responses.clone_from(&self.samples.responses);
+        observation.responses = self.samples.timed_responses();
         // Errors matter right after scaling, too.
         if let Some([.., newest]) = observation.recent_responses(&self.spec.timing) {
             let reading = Reading { value: newest.error_share() * 100.0, at: newest.at };

@@ -72,7 +72,7 @@ pub(crate) use watched::{Interest, MetricResponses, WatchedMetrics};
 
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, Window};
 use crate::io::hook::{Hooks, SharedSettings};
-use crate::model::cluster::{ClusterSpec, DropletId, Metric, Observation, Series};
+use crate::model::cluster::{ClusterSpec, DropletId, Metric, Observation, ScalingRecord, Series};
 
 /// Requests for metrics that run in parallel. With fewer, the first refresh of a cluster would take
 /// many round trips.
@@ -224,6 +224,11 @@ impl ClusterObserver {
         &self.samples
     }
 
+    /// The scaling records of all machines, the newest last.
+    pub fn records(&self) -> &Arc<Vec<ScalingRecord>> {
+        self.tags.records()
+    }
+
     /// Changes how much history is fetched and kept, from the next refresh on.
     pub fn set_range(&mut self, range: Duration) {
         if range > self.selection.range {
@@ -262,7 +267,9 @@ impl ClusterObserver {
     /// Reads everything, including metrics that can have new samples.
     pub fn observe(&mut self) -> BoxFuture<'_, Result<Observation, CloudError>> {
         Box::pin(async move {
+            let start = self.cloud.clock().now();
             let mut observation = self.read().await?;
+            Box::pin(self.tags.catch_up(&self.cloud, &self.spec, &observation, start)).await;
             Box::pin(self.run_own_checks(&mut observation)).await;
             // The checks can take long, and the decision needs current values.
             Box::pin(self.read_custom_metrics(observation.at)).await;

@@ -9,12 +9,13 @@ use super::health::HealthChecks;
 use crate::model::cluster::{
     DropletId, DropletSeries, Metric, Reading, Responses, Sample, Series, Source, last,
 };
+use crate::model::policy::RESPONSE_STEPS;
 use crate::util::sort::Sort;
 
 /// Traffic below this can end between two samples. Busier traffic does not.
 const FADED_REQUESTS_PER_SECOND: f64 = 1.0;
 
-const KEPT_RESPONSES: usize = 5;
+const KEPT_RESPONSES: usize = RESPONSE_STEPS as usize;
 
 /// The samples of all droplets and of the load balancer.
 #[derive(Debug, Clone, Default)]
@@ -27,6 +28,8 @@ pub struct Samples {
     pub(super) checks: HealthChecks,
     /// The last responses of the load balancer, once they were read.
     pub(super) responses: Option<Vec<Responses>>,
+    /// The response times, kept for as long as the responses.
+    response_times: Series,
     serving_counts: Series,
     first_refresh: Option<Timestamp>,
     /// When the metrics of each droplet's agent were last fetched.
@@ -57,6 +60,12 @@ impl Samples {
     }
 
     pub(super) fn add_balancer(&mut self, metric: Metric, samples: Vec<Sample>) {
+        if metric == Metric::ResponseTime {
+            self.response_times.merge(samples.iter().copied());
+            if let Some(oldest) = last(self.response_times.samples(), KEPT_RESPONSES).first() {
+                self.response_times.forget_before(oldest.at);
+            }
+        }
         let changed = self.balancer.entry(metric).or_default().merge(samples);
         if changed {
             self.revision += 1;
@@ -85,6 +94,13 @@ impl Samples {
             known.into_iter().chain(fetched).map(|step| (step.at, step)).collect();
         let steps: Vec<Responses> = by_time.into_values().collect();
         self.responses = Some(last(&steps, KEPT_RESPONSES).to_vec());
+    }
+
+    /// Returns the responses with their times, as far as those were read.
+    pub(super) fn timed_responses(&self) -> Option<Vec<Responses>> {
+        let with_time =
+            |step: &Responses| Responses { p95_ms: self.response_times.at(step.at), ..*step };
+        Some(self.responses.as_ref()?.iter().map(with_time).collect())
     }
 
     /// Adds zeros for the times without requests, for which DigitalOcean reports no samples. A gap

@@ -20,8 +20,8 @@ use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, LoadBalancer, LoadBalancerSeries, Metric, Observation,
     Source, Timing, elapsed,
 };
-use crate::model::policy::FORECAST_RANGE;
 use crate::model::policy::target::LOOKBACK_STEPS;
+use crate::model::policy::{FORECAST_RANGE, RESPONSE_STEPS};
 use crate::util::sort::Sort;
 
 /// The share of the hourly requests that metrics may use. The rest is for droplets and operations.
@@ -55,6 +55,8 @@ const MAX_DISKS: usize = 50;
 pub(super) const OVERLAP_STEPS: u32 = 3;
 
 const EVERY_STEP: u32 = 1;
+
+const RESPONSE_METRICS: [Metric; 2] = [Metric::Errors, Metric::ResponseTime];
 
 pub(super) const HOUR: Duration = Duration::from_secs(3600);
 
@@ -438,7 +440,9 @@ impl FetchSchedule {
             for span in Span::ALL {
                 let fetched_at =
                     self.fetched_at.get(&FetchKey::LoadBalancer(metric, span)).copied();
-                let Some(window) = due.window(span, fetched_at, EVERY_STEP) else { continue };
+                let Some(window) = due.of(metric, span).window(span, fetched_at, EVERY_STEP) else {
+                    continue;
+                };
 
                 let job =
                     Job::LoadBalancer { id: balancer.id.clone(), metric, series, window, span };
@@ -448,6 +452,18 @@ impl FetchSchedule {
             }
         }
         jobs
+    }
+
+    /// Returns the jobs for errors and response times, as far as they are due.
+    pub fn response_jobs(
+        &self,
+        balancer: &LoadBalancer,
+        now: Timestamp,
+        timing: &Timing,
+    ) -> Vec<Job> {
+        let due = Due { now, range: Duration::ZERO, timing };
+        let jobs = self.balancer_metric_jobs(balancer, RESPONSE_METRICS.to_vec(), &due);
+        jobs.into_iter().map(|due| due.job).collect()
     }
 
     fn forecast_jobs(&self, balancer: &LoadBalancer, due: &Due<'_>) -> Vec<DueJob> {
@@ -645,6 +661,14 @@ struct Due<'a> {
 }
 
 impl Due<'_> {
+    /// The diagnosis compares responses with those of hours ago. That takes no further request.
+    fn of(&self, metric: Metric, span: Span) -> Self {
+        if span != Span::Recent || !RESPONSE_METRICS.contains(&metric) {
+            return *self;
+        }
+        Self { range: self.range.max(self.timing.metrics_step * RESPONSE_STEPS), ..*self }
+    }
+
     fn is_due(&self, fetched_at: Option<Timestamp>, steps: u32) -> bool {
         let period = |at| period(at, steps, self.timing);
         fetched_at.is_none_or(|fetched_at| period(fetched_at) != period(self.now))

@@ -20,16 +20,20 @@ use crate::control::scaling::{
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{ClusterSpec, LiveLoad, Metric, Observation, parse_releasing};
-use crate::model::findings::{Finding, SetupMistake, findings, other_limits};
-use crate::model::policy::{Decision, ForecastMode, Policy, ScalingAction, ScalingMode, decide};
+use crate::model::findings::{Finding, Notice, findings, other_limits};
+use crate::model::policy::{
+    Decision, Diagnosis, Explanation, ForecastMode, Past, Policy, ScalingAction, ScalingMode,
+    decide_after, diagnose,
+};
 
 /// How often the whole account is searched for unused tags.
 const TAG_SEARCH_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// A cluster at one moment, and what to do about it.
 #[derive(Debug, Clone)]
-pub struct Evaluation {
+pub(crate) struct Evaluation {
     pub observation: Arc<Observation>,
+    pub diagnosis: Arc<Diagnosis>,
     pub decision: Arc<Decision>,
     pub findings: Arc<Vec<Finding>>,
     /// The policy with the limits that apply now.
@@ -41,13 +45,17 @@ impl Evaluation {
         Situation { observation: &self.observation, spec, policy: &self.policy }
     }
 
-    pub(crate) fn mistake(&self) -> Option<SetupMistake> {
-        SetupMistake::find(&self.observation, &self.decision, &self.policy)
+    pub(crate) fn notices(&self) -> Vec<Notice> {
+        Notice::find_all(&self.observation, &self.decision, &self.diagnosis, &self.policy)
+    }
+
+    pub(crate) fn explanation(&self) -> Explanation {
+        self.diagnosis.explain(&self.decision, Some(&self.observation))
     }
 
     /// Returns the goal of autoscaling after this evaluation.
     pub(crate) fn goal(&self) -> Goal {
-        Goal::Autoscale(Arc::clone(&self.decision))
+        Goal::Autoscale(Arc::clone(&self.decision), self.explanation())
     }
 }
 
@@ -187,11 +195,12 @@ impl ClusterController {
             observation.live = self.live.take();
 
             let policy = Arc::new(self.policy.in_force(&observation));
-            let decision = self.decide_within_account(&mut observation, &policy).await;
+            let (diagnosis, decision) = self.decide(&mut observation, &policy).await;
 
             let mut findings = findings(&observation, &self.spec, &policy);
             findings.extend(other_limits(&observation, &self.policy));
             Ok(Evaluation {
+                diagnosis: Arc::new(diagnosis),
                 decision: Arc::new(decision),
                 findings: Arc::new(findings),
                 observation: Arc::new(observation),
@@ -200,24 +209,39 @@ impl ClusterController {
         })
     }
 
-    /// The account's limit also counts the droplets outside the cluster. They are only read if the
-    /// cluster wants to grow, and has room.
-    async fn decide_within_account(
+    /// Decides, and again after reading what only matters for such a decision.
+    async fn decide(
         &mut self,
         observation: &mut Observation,
         policy: &Policy,
-    ) -> Decision {
-        let decision = decide(observation, &self.spec, policy);
-        if decision.wanted != ScalingAction::Up {
-            return decision;
-        }
-        let (room, _) = policy.room(observation, &self.spec);
-        if room == 0 {
-            return decision;
+    ) -> (Diagnosis, Decision) {
+        let mut diagnosis = self.diagnose(observation, policy);
+        let mut decision = decide_after(&diagnosis, observation, &self.spec, policy);
+
+        if diagnosis.depends_on_responses(&decision)
+            && Box::pin(self.observer.add_responses(observation)).await
+        {
+            diagnosis = self.diagnose(observation, policy);
+            decision = decide_after(&diagnosis, observation, &self.spec, policy);
         }
 
-        Box::pin(self.observer.count_other_droplets(observation)).await;
-        decide(observation, &self.spec, policy)
+        // The account's limit also counts the droplets outside the cluster.
+        let (room, _) = policy.room(observation, &self.spec);
+        if decision.wanted == ScalingAction::Up && room > 0 {
+            Box::pin(self.observer.count_other_droplets(observation)).await;
+            decision = decide_after(&diagnosis, observation, &self.spec, policy);
+        }
+        (diagnosis, decision)
+    }
+
+    pub(crate) fn diagnose(&self, observation: &Observation, policy: &Policy) -> Diagnosis {
+        let droplets = self.observer.samples().droplets();
+        diagnose(
+            observation,
+            &self.spec,
+            policy,
+            Past { droplets, records: self.observer.records() },
+        )
     }
 
     /// Reads the cluster, and again if the result shows that one reading is not enough.

@@ -32,7 +32,7 @@ mod upgrade;
 pub use account::{AccountSetup, AccountState};
 pub use command::{Command, DemoCommand};
 pub(crate) use controller::ClusterController;
-pub use controller::Evaluation;
+pub(crate) use controller::Evaluation;
 #[doc(hidden)]
 pub use driver::reboots::RebootSeries;
 pub(crate) use driver::{Driver, DriverError, cancelled_by};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{AccountState, Event, Retry};
+use super::{AccountState, Evaluation, Event, Retry};
 use crate::compat::scaling as released;
 use crate::control::next::{Attempts, Goal, Next, Situation, next, outlook};
 use crate::control::observe::Samples;
@@ -17,8 +17,8 @@ use crate::model::cluster::{
     Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, ScalingRecord,
     Series, Unit,
 };
-use crate::model::findings::Finding;
-use crate::model::policy::{Decision, Policy, Refusal};
+use crate::model::findings::{Finding, Notice};
+use crate::model::policy::{Decision, Diagnosis, Explanation, Past, Policy, Refusal, diagnose};
 use crate::util::advice;
 use crate::util::text::clean;
 
@@ -200,7 +200,36 @@ impl ClusterState {
 
     /// Returns the reason of a decision, with the droplets that are its cause.
     pub(crate) fn why(&self, decision: &Decision) -> String {
-        decision.explain(self.observation.as_deref()).cause
+        self.explanation(decision).cause
+    }
+
+    pub(crate) fn explanation(&self, decision: &Decision) -> Explanation {
+        match self.diagnosis() {
+            Some(diagnosis) => diagnosis.explain(decision, self.observation.as_deref()),
+            None => decision.explain(self.observation.as_deref()),
+        }
+    }
+
+    /// Returns the diagnosis behind the decision. This type has no field for it, but all its inputs.
+    pub(crate) fn diagnosis(&self) -> Option<Diagnosis> {
+        let Situation { observation, spec, policy } = self.situation()?;
+        let past = Past { droplets: &self.history.droplets, records: &self.log };
+        Some(diagnose(observation, spec, policy, past))
+    }
+
+    /// Returns the last evaluation, once there is one.
+    pub(crate) fn evaluation(&self) -> Option<Evaluation> {
+        Some(Evaluation {
+            observation: self.observation.clone()?,
+            decision: self.decision.clone()?,
+            diagnosis: Arc::new(self.diagnosis()?),
+            findings: Arc::clone(&self.findings),
+            policy: Arc::clone(&self.policy),
+        })
+    }
+
+    pub(crate) fn notices(&self) -> Vec<Notice> {
+        self.evaluation().map(|evaluation| evaluation.notices()).unwrap_or_default()
     }
 
     /// Describes a refusal, with the droplets that are its cause.

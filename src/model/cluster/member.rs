@@ -6,7 +6,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::{
-    Droplet, DropletId, DropletStatus, Health, LoadBalancer, Metric, Reading, Role, Stage, elapsed,
+    ClusterSpec, Droplet, DropletId, DropletStatus, Health, LoadBalancer, Metric, Reading,
+    RecordedReason, Role, ScalingRecord, Stage, elapsed,
 };
 
 /// How long DigitalOcean may take to create a droplet. Restoring a large snapshot takes up to half
@@ -23,7 +24,8 @@ pub struct Member {
     pub attached: bool,
     /// The result of the load balancer's health check.
     pub health: Health,
-    /// Since when the health check has failed without a break; `None` unless it fails now.
+    /// Since when the health check has failed without a break, or the creation of a droplet that has
+    /// never passed it. `None` unless it fails now.
     pub failing_since: Option<Timestamp>,
     /// During a release, the droplet whose place it takes, as long as that exists.
     pub replaces: Option<DropletId>,
@@ -90,6 +92,19 @@ impl Member {
     /// Returns true if it handles requests: in rotation and not failing the health check.
     pub fn serves(&self) -> bool {
         self.is_in_rotation() && self.health != Health::Unhealthy
+    }
+
+    /// Returns the record of the scaling that has created it, while that is kept.
+    pub(crate) fn scaling_record(&self, spec: &ClusterSpec) -> Option<ScalingRecord> {
+        self.droplet.tags.iter().find_map(|tag| ScalingRecord::parse(&spec.clone_prefix, tag))
+    }
+
+    /// Returns true if it was only added to try the health check, and does not pass it. No other
+    /// clone is removed automatically while most droplets fail.
+    pub(crate) fn is_failing_trial(&self, spec: &ClusterSpec) -> bool {
+        self.role == Role::Clone
+            && self.health != Health::Healthy
+            && self.scaling_record(spec).is_some_and(|it| it.reason == RecordedReason::trial())
     }
 
     pub fn is_active(&self) -> bool {

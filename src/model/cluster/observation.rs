@@ -68,7 +68,7 @@ pub struct Observation {
     pub trial: Option<Trial>,
     /// The metrics of the load balancer, and the user's own.
     pub cluster_readings: BTreeMap<Metric, Reading>,
-    /// The last responses of the load balancer, if they were read.
+    /// The responses of the load balancer in up to twelve hours, if they were read.
     pub responses: Option<Vec<super::Responses>>,
     /// The load of the recent past, oldest first: an hour and a half as far as it is known.
     pub history: Vec<LoadSample>,

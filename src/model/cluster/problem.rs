@@ -10,8 +10,8 @@ use super::{Metric, UNPREPARED_TAG, parse_preparation, short_list};
 /// Something that is missing from an observation. In JSON it is its text.
 ///
 /// This enum is released and cannot grow, because other programs match on all of its variants. Do
-/// not give a variant a second meaning either. A new warning is a `MistakeKind` in
-/// `findings::mistake`, and a new reader returns its own error type, such as `SnapshotUsesError`.
+/// not give a variant a second meaning either. A new warning is a `NoticeKind` in
+/// `findings::notice`, and a new reader returns its own error type, such as `SnapshotUsesError`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Problem {
     /// No droplet has the cluster's tag.

@@ -11,7 +11,7 @@ use crate::model::policy::Limits;
 /// A problem of a cluster or droplet.
 ///
 /// This enum is released and cannot grow, because other programs match on all of its variants. A
-/// new finding is a `MistakeKind` in `findings::mistake`, or has a type of its own if it needs more
+/// new finding is a `NoticeKind` in `findings::notice`, or has a type of its own if it needs more
 /// than an observation, as `CertificateProblem` does.
 #[derive(Debug, Clone, PartialEq)]
 pub enum FindingKind {

@@ -2,7 +2,7 @@
 //!
 //! `kind` lists the problems, `check` and `droplet` find them, and `text` has their words.
 //! `release` has all three for releases, and `end` knows when a problem is over. These types are
-//! released and cannot grow, so newer findings are in `mistake` and `certificate`.
+//! released and cannot grow, so newer findings are in `notice` and `certificate`.
 
 mod certificate;
 mod check;
@@ -10,7 +10,7 @@ mod droplet;
 mod end;
 mod finding;
 mod kind;
-mod mistake;
+mod notice;
 mod release;
 mod text;
 
@@ -20,9 +20,7 @@ pub(crate) use check::{firewall_gaps, watched_findings};
 pub(crate) use droplet::{attach_command, power_on_command};
 pub use finding::{Finding, FindingKey, Level};
 pub use kind::FindingKind;
-#[cfg(test)]
-pub(crate) use mistake::tests as mistake_examples;
-pub(crate) use mistake::{MistakeKind, SetupMistake};
+pub(crate) use notice::{Notice, NoticeKind};
 pub use release::ReleaseFinding;
 pub use text::{FindingGroup, group_findings};
 pub(crate) use text::{GONE, RESOLVED};

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use super::diagnosis::{Diagnosis, HealthTrial, Past, TrialStep, diagnose};
 use super::evaluate::{
     compare_with_target, compare_with_thresholds, fresh_reading, will_be_relieved,
 };
-use super::in_vain::failure_without_load;
 use super::{
     Decision, Forecast, ForecastMode, Policy, Reason, Refusal, Rule, ScalingAction, ScalingMode,
     Surge, Vote, forecast, stepwise, target,
@@ -46,8 +46,20 @@ impl Recommendation {
 
 /// Decides what to do with a cluster, and why.
 pub fn decide(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Decision {
+    decide_after(&diagnose(observation, spec, policy, Past::UNKNOWN), observation, spec, policy)
+}
+
+/// Like [`decide`], with a diagnosis that also knows each droplet's samples and earlier scalings.
+pub(crate) fn decide_after(
+    diagnosis: &Diagnosis,
+    observation: &Observation,
+    spec: &ClusterSpec,
+    policy: &Policy,
+) -> Decision {
     let current = available_count(observation);
-    let tracked = target::recommend(observation, current, policy);
+    let mut tracked = target::recommend(observation, current, policy);
+    diagnosis.hold_for_trials(&mut tracked.needs, current);
+    tracked.choose(current);
     let rules: Vec<Rule> = policy
         .metrics()
         .map(|metric| match policy.targets.get(&metric) {
@@ -59,10 +71,19 @@ pub fn decide(observation: &Observation, spec: &ClusterSpec, policy: &Policy) ->
         .collect();
     let forecast = separate_forecast(observation, current, policy);
 
-    let Recommendation { action: wanted, desired, reason } =
-        recommend(&rules, &tracked, forecast, observation, spec, policy);
+    if !policy.targets.is_empty() {
+        tracked.desired = diagnosis.adjust(tracked.desired, &rules, current);
+    }
+    let recommendation =
+        recommend(&rules, &tracked, forecast, diagnosis, observation, spec, policy);
+    let trial =
+        diagnosis.health_trial.as_ref().filter(|it| it.limits(&recommendation.reason, &rules));
+    let Recommendation { action: wanted, desired, reason } = match trial {
+        Some(trial) => follow_trial(trial, recommendation, observation),
+        None => recommendation,
+    };
     let blocked_by = match wanted {
-        ScalingAction::Up => refusals_up(&rules, &reason, observation, spec, policy),
+        ScalingAction::Up => refusals_up(&rules, &reason, trial, observation, spec, policy),
         ScalingAction::Down => refusals_down(&rules, &reason, observation, spec, policy),
         ScalingAction::NoChange => Vec::new(),
     };
@@ -80,6 +101,22 @@ pub fn decide(observation: &Observation, spec: &ClusterSpec, policy: &Policy) ->
         count: observation.count(),
         serving: observation.serving().count(),
     }
+}
+
+/// While most droplets fail their health check, one clone is added, and leaves if it fails too.
+fn follow_trial(
+    trial: &HealthTrial,
+    other: Recommendation,
+    observation: &Observation,
+) -> Recommendation {
+    let current = available_count(observation);
+    if let TrialStep::Failed { id, name } = &trial.step {
+        let failing_since = observation.member(*id).and_then(|clone| clone.failing_since);
+        let failing_for = elapsed(failing_since.unwrap_or(observation.at), observation.at);
+        let reason = Reason::Unhealthy { droplet: *id, name: name.clone(), failing_for };
+        return Recommendation { action: ScalingAction::Down, desired: current, reason };
+    }
+    Recommendation { desired: other.desired.min(current + 1), ..other }
 }
 
 /// Returns the forecast that needs the most droplets, in the modes that keep it apart from what the
@@ -131,6 +168,7 @@ fn recommend(
     rules: &[Rule],
     tracked: &target::TargetRecommendation,
     forecast: Option<Forecast>,
+    diagnosis: &Diagnosis,
     observation: &Observation,
     spec: &ClusterSpec,
     policy: &Policy,
@@ -142,7 +180,7 @@ fn recommend(
     }
 
     let by_metrics = if policy.targets.is_empty() {
-        step_by_thresholds(rules, observation, spec, policy)
+        step_by_thresholds(rules, diagnosis, observation, spec, policy)
     } else {
         recommend_by_targets(tracked, forecast, observation, spec, policy)
     };
@@ -165,6 +203,7 @@ fn recommend(
 /// Thresholds add or remove one droplet at a time.
 fn step_by_thresholds(
     rules: &[Rule],
+    diagnosis: &Diagnosis,
     observation: &Observation,
     spec: &ClusterSpec,
     policy: &Policy,
@@ -176,6 +215,9 @@ fn step_by_thresholds(
         ScalingAction::Down => current.saturating_sub(1),
         ScalingAction::NoChange => current,
     };
+    if matches!(reason, Reason::Busy { .. } | Reason::Calm) {
+        return Recommendation::resize(current, diagnosis.adjust(desired, rules, current), reason);
+    }
     Recommendation { action, desired, reason }
 }
 
@@ -454,6 +496,7 @@ fn refusals(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> V
 fn refusals_up(
     rules: &[Rule],
     reason: &Reason,
+    trial: Option<&HealthTrial>,
     observation: &Observation,
     spec: &ClusterSpec,
     policy: &Policy,
@@ -467,12 +510,7 @@ fn refusals_up(
             found.push(Refusal::BeingCreated { droplets });
         }
     }
-    // Live samples are newer than those that show a low load.
-    if !matches!(reason, Reason::Surge { .. })
-        && let Some(failure) = failure_without_load(rules, observation, spec, policy)
-    {
-        found.push(Refusal::MassFailure(failure));
-    }
+    found.extend(trial.and_then(HealthTrial::refusal));
 
     let (room, limit) = policy.room_for_clones(observation, spec);
     if room == 0 {
@@ -504,7 +542,9 @@ pub(super) fn refusals_down(
         Some(clone) => observation.mass_failure_without(clone.droplet.id),
         None => observation.mass_failure(),
     };
-    if let Some(failure) = mass_failure {
+    if let Some(failure) = mass_failure
+        && !ends_trial(reason, observation, spec)
+    {
         found.push(Refusal::MassFailure(failure));
     }
     found.extend(Refusal::of_drains(observation, spec));
@@ -523,6 +563,12 @@ pub(super) fn refusals_down(
         found.extend(general);
     }
     found
+}
+
+/// Returns true if a removal only takes back the clone that has tried the health check.
+fn ends_trial(reason: &Reason, observation: &Observation, spec: &ClusterSpec) -> bool {
+    let Reason::Unhealthy { droplet, .. } = reason else { return false };
+    observation.member(*droplet).is_some_and(|clone| clone.is_failing_trial(spec))
 }
 
 /// Returns the hold after a surge, if it applies to this removal and outlasts the cooldown.

@@ -304,6 +304,20 @@ impl Decision {
         if let Reason::Unhealthy { droplet, .. } = self.reason { Some(droplet) } else { None }
     }
 
+    /// Returns true if no clone is added because the last one has failed the health check, too.
+    pub(crate) fn is_held_by_health_check(&self) -> bool {
+        let is_mass_failure =
+            self.blocked_by.iter().any(|refusal| matches!(refusal, Refusal::MassFailure(_)));
+        self.wanted == ScalingAction::Up && is_mass_failure
+    }
+
+    /// Returns true if a metric asks for more droplets, but the diagnosis holds them back.
+    pub(crate) fn is_addition_in_vain(&self) -> bool {
+        self.wanted == ScalingAction::NoChange
+            && matches!(self.reason, Reason::Busy { .. } | Reason::Target { .. })
+            && self.rules.iter().any(|rule| rule.vote == Vote::Up)
+    }
+
     /// How many droplets to add or remove now.
     pub fn change(&self) -> usize {
         // Removing a clone that does not serve changes nothing else.

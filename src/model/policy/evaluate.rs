@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use super::stepwise::NO_SAY;
 use super::target::TargetRecommendation;
-use super::{Policy, Projected, Rule, Thresholds, Vote};
+use super::{Policy, Projected, Rule, Thresholds, Vote, cap_load_averages};
 use crate::model::cluster::{
     Busy, Estimate, Member, Metric, Observation, Projection, Reading, Scope,
 };
@@ -36,7 +36,10 @@ fn measure_droplets(metric: Metric, observation: &Observation, policy: &Policy) 
         .iter()
         .filter_map(|member| fresh_reading(member, metric, observation.at, policy))
         .collect();
-    let values: Vec<f64> = readings.iter().map(|reading| reading.value).collect();
+    let mut values: Vec<f64> = readings.iter().map(|reading| reading.value).collect();
+    if metric == Metric::Load && observation.load_balancer.is_some() {
+        cap_load_averages(&mut values);
+    }
 
     // Only sampling causes a margin of error. Failed readings prevent scaling down instead.
     let serving = observation.serving().count();

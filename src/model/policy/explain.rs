@@ -24,9 +24,11 @@ pub(super) const NAME_WIDTH: usize = 24;
 pub(crate) struct Explanation {
     /// The numbers of droplets before and after. As in a scaling record, they include droplets that
     /// do not serve.
-    counts: [usize; 2],
+    pub counts: [usize; 2],
     pub cause: String,
     pub recorded: RecordedReason,
+    /// The droplets that stay because of the diagnosis, although the rule asks for a change.
+    pub keeps: Option<usize>,
 }
 
 impl fmt::Display for Explanation {
@@ -87,10 +89,10 @@ impl Decision {
         if let Some(observation) = observation
             && let Some((cause, recorded)) = self.explain_loss(observation)
         {
-            return Explanation { counts, cause, recorded };
+            return Explanation { counts, cause, recorded, keeps: None };
         }
         let cause = self.cause(observation, &Metric::format);
-        Explanation { counts, cause, recorded: self.logged_reason() }
+        Explanation { counts, cause, recorded: self.logged_reason(), keeps: None }
     }
 
     fn cause(
@@ -199,6 +201,9 @@ impl Decision {
     }
 
     pub(crate) fn sentence(&self, explanation: &Explanation) -> String {
+        if let Some(droplets) = explanation.keeps {
+            return format!("Keeping {droplets}: {}", explanation.cause);
+        }
         match self.explain_refusals() {
             // What prevents the action comes first, because narrow screens cut off the end.
             Some(refusals) => format!("{refusals} (would {}: {})", self.wanted, explanation.cause),
@@ -217,7 +222,7 @@ impl Decision {
 
         let explain = |refusal: &Refusal| match refusal {
             Refusal::MassFailure(_) if self.is_held_by_health_check() => {
-                format!("{refusal}; the newest clone fails it too, and the load is low")
+                format!("{refusal}; a new clone has failed it too, and the load is low")
             }
             _ => refusal.to_string(),
         };

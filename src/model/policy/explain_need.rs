@@ -263,6 +263,10 @@ impl Need {
             return without_target(", but most droplets sent no data");
         }
 
+        if needed_now > decision.current {
+            return without_target(", but more droplets may not help");
+        }
+
         let is_kept_higher = needed_recently > needed_now;
         let is_rise_unconfirmed = needed_by_sample > decision.current;
         let needed = plural(needed_now, "droplet");

@@ -54,7 +54,7 @@ const SAMPLE_SPACING: Duration = Duration::from_secs(2 * 60);
 const COVERED: f64 = 0.9;
 const COVERED_AFTER_REMOVAL: f64 = 0.95;
 /// Keeps one-off events out of the forecast.
-const MIN_OCCURRENCES: usize = 3;
+pub(super) const MIN_OCCURRENCES: usize = 3;
 /// With fewer earlier moments, the plain target counts as well.
 const ENOUGH_MOMENTS: f64 = 24.0;
 
@@ -74,12 +74,9 @@ const REQUEST_ALLOWANCE: f64 = 1.05;
 
 /// The smallest rise over the previous hour's mean that can count as a spike.
 const MIN_SPIKE_RISE: f64 = 0.2;
-/// A fall below this share of the hour before may be an outage, after which everyone returns at
-/// once. A fall to a third is ordinary when an event ends.
-const OUTAGE: f64 = 0.25;
 /// Droplets are added only if they are needed by this margin, so that noise changes little. A plan
 /// for 80% CPU tolerates 85%.
-const TOLERANCE: f64 = 0.06;
+pub(super) const TOLERANCE: f64 = 0.06;
 /// Nothing is removed until the newest clone is this old.
 const SETTLED_AFTER: Duration = Duration::from_secs(16 * 60);
 
@@ -227,6 +224,7 @@ struct WorkSample {
     serving: f64,
     /// The requests per second, if known.
     rate: Option<f64>,
+    previous_rate: Option<f64>,
 }
 
 impl WorkSample {
@@ -283,6 +281,8 @@ impl WorkSample {
     /// Returns the work beyond what requests and noise explain, such as that of a job.
     fn unexplained_work(&self, to_work: f64, per_request: f64, noise: f64) -> f64 {
         let Some(rate) = self.rate else { return 0.0 };
+        // If the requests fell during the step, a part of its work was for the earlier ones.
+        let rate = rate.max(self.previous_rate.unwrap_or(0.0));
         let visible = self.mean.value * to_work;
         let by_requests = rate * per_request * REQUEST_ALLOWANCE;
         (visible - by_requests - noise).max(0.0)
@@ -315,6 +315,7 @@ impl Work {
                 mean,
                 serving: sample.serving,
                 rate: past.rate(step),
+                previous_rate: past.rate(step - 1),
             });
         }
 
@@ -406,9 +407,16 @@ struct RunningTotal {
 }
 
 /// An earlier moment that the present is compared with.
-struct Moment {
-    steps_back: i64,
-    weight: f64,
+#[derive(Clone, Copy)]
+pub(super) struct Moment {
+    pub steps_back: i64,
+    pub is_same_time_of_day: bool,
+}
+
+impl Moment {
+    fn weight(self) -> f64 {
+        if self.is_same_time_of_day { DAY_WEIGHT } else { 1.0 }
+    }
 }
 
 /// How the work went on after an earlier moment.
@@ -522,33 +530,18 @@ impl PastRequests {
                 extra_jump: self.jump(step_then, rate_then, per_request) - jump_now,
                 // Dividing by the spread makes rises from different levels of work comparable.
                 rise: added_work / spread(rate_then * per_request),
-                weight: moment.weight,
+                weight: moment.weight(),
             });
         }
         cases
     }
 
-    /// Returns false right after a change, and after what may be an outage.
+    /// Returns false right after a change.
     fn may_remove(&self, last: &WorkLevel, observation: &Observation) -> bool {
         let is_new = |created_at: Timestamp| elapsed(created_at, observation.at) < SETTLED_AFTER;
         let mut members =
             observation.members.iter().filter(|member| Some(member.droplet.id) != observation.base);
-        self.rate(last.step).is_some()
-            && !members.any(|member| is_new(member.droplet.created_at))
-            && !(last.step - self.steps(HOUR_BEFORE)..=last.step).any(|step| self.is_outage(step))
-    }
-
-    /// Returns true if the requests fell very far, and hardly ever did at earlier moments.
-    fn is_outage(&self, step: i64) -> bool {
-        let fall =
-            |step: i64| Some(self.rate(step)? / self.hourly_mean(step).max(f64::MIN_POSITIVE));
-        let Some(now) = fall(step).filter(|share| *share < OUTAGE) else { return false };
-        let as_low = self
-            .moments
-            .iter()
-            .filter_map(|moment| fall(step - moment.steps_back))
-            .filter(|share| *share <= now);
-        as_low.count() < MIN_OCCURRENCES
+        self.rate(last.step).is_some() && !members.any(|member| is_new(member.droplet.created_at))
     }
 }
 
@@ -567,9 +560,9 @@ fn running_totals(rates: &[f64]) -> Vec<RunningTotal> {
     totals
 }
 
-/// Returns the steps back to each earlier moment, with its weight. The time of day follows the
+/// Returns the steps back to each earlier moment. The time of day follows the
 /// clocks of the time zone.
-fn moments(now: Timestamp, step_s: i64, policy: &Policy) -> Vec<Moment> {
+pub(super) fn moments(now: Timestamp, step_s: i64, policy: &Policy) -> Vec<Moment> {
     let offset = |at: Timestamp| i64::from(policy.schedule.time_zone.to_offset(at).seconds());
 
     let mut moments = Vec::new();
@@ -579,10 +572,12 @@ fn moments(now: Timestamp, step_s: i64, policy: &Policy) -> Vec<Moment> {
         if is_same_time_of_day {
             let Ok(then) = Timestamp::from_second(now.as_second() - seconds) else { continue };
             let clock_change = offset(then) - offset(now);
-            moments
-                .push(Moment { steps_back: (seconds + clock_change) / step_s, weight: DAY_WEIGHT });
+            moments.push(Moment {
+                steps_back: (seconds + clock_change) / step_s,
+                is_same_time_of_day,
+            });
         } else if hours <= HOURS {
-            moments.push(Moment { steps_back: seconds / step_s, weight: 1.0 });
+            moments.push(Moment { steps_back: seconds / step_s, is_same_time_of_day });
         }
     }
     moments

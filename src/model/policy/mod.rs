@@ -3,12 +3,12 @@
 
 mod decide;
 mod decision;
+mod diagnosis;
 mod estimate;
 mod evaluate;
 mod explain;
 mod explain_need;
 mod forecast;
-mod in_vain;
 mod limits;
 mod quiet;
 mod refusal;
@@ -20,12 +20,15 @@ mod thresholds;
 mod trend;
 
 pub use decide::decide;
+pub(crate) use decide::decide_after;
 pub use decision::{Decision, Need, Projected, Reason, Rule, ScalingAction, Vote};
+pub(crate) use diagnosis::{
+    Cause, Diagnosis, Past, RESPONSE_STEPS, Report, cap_load_averages, diagnose,
+};
 pub(crate) use estimate::{LoadEstimate, LoadLevel};
 pub(crate) use explain::Explanation;
 pub(crate) use forecast::capped_cpu_targets;
 pub use forecast::{FORECAST_RANGE, Forecast, forecast};
-pub(crate) use in_vain::BusyBase;
 pub use refusal::{NotChanged, NotReleased, NotRemovable, Refusal};
 pub use schedule::{Limits, Schedule, ScheduleEntry, SchedulePeriod};
 pub use surge::Surge;

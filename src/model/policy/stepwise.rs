@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use super::diagnosis::FIRST_WAIT;
 use super::{Need, Policy};
 use crate::model::cluster::{Estimate, LoadSample, Metric, OwnKind, elapsed};
 
 /// An added droplet has helped if the metric fell by at least this share.
-const HELPED: f64 = 0.05;
+pub(super) const HELPED: f64 = 0.05;
 
 /// The metric must be below this share of its target before a droplet is removed because of it.
 const CALM: f64 = 0.5;
@@ -48,6 +49,8 @@ pub(super) fn need(
     let last_mean = last.values.get(&metric)?;
 
     let droplets = match choose_step(&known, last, metric, target, policy) {
+        // No sample shows the effect of the newest droplet yet.
+        Step::Add if current as f64 > last.serving + 0.01 => current,
         Step::Add => current + 1,
         // Memory only ever adds droplets.
         Step::Keep | Step::Remove if metric == Metric::Memory => NO_SAY,
@@ -112,12 +115,24 @@ fn choose_step(
         return match last_addition(samples, metric, target, policy.paced(COMPARED)) {
             Addition::None | Addition::Helped => Step::Add,
             Addition::Pending => Step::Keep,
-            Addition::Useless => Step::GiveUp,
+            // A later trial may help, because the cause can change.
+            Addition::Useless { at } if is_time_to_retry(at, last, metric, policy) => Step::Add,
+            Addition::Useless { .. } => Step::GiveUp,
         };
     }
 
     let was_calm = estimates_during(policy.stabilization_down).all(|mean| is_calm(mean, target));
     if was_calm { Step::Remove } else { Step::Keep }
+}
+
+/// Clones for a custom metric are not on trial, and would pile up.
+fn is_time_to_retry(
+    added_at: Timestamp,
+    last: &LoadSample,
+    metric: Metric,
+    policy: &Policy,
+) -> bool {
+    metric.own_kind().is_none() && elapsed(added_at, last.at) >= policy.paced(FIRST_WAIT)
 }
 
 /// The effect of the last added droplets.
@@ -127,7 +142,9 @@ enum Addition {
     /// There is no sample yet that shows the effect.
     Pending,
     Helped,
-    Useless,
+    Useless {
+        at: Timestamp,
+    },
 }
 
 fn last_addition(
@@ -152,7 +169,7 @@ fn last_addition(
     let before = earlier.iter().filter(|sample| elapsed(sample.at, last_before.at) < compared);
     let after = later.iter().filter(|sample| elapsed(first_after.at, sample.at) < compared);
     let has_helped = mean(after.copied(), metric) <= mean(before.copied(), metric) * (1.0 - HELPED);
-    if has_helped { Addition::Helped } else { Addition::Useless }
+    if has_helped { Addition::Helped } else { Addition::Useless { at: first_after.at } }
 }
 
 /// Returns the last run of samples that each have more serving droplets than the one before.

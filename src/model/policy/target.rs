@@ -12,7 +12,7 @@ use jiff::Timestamp;
 
 use super::stepwise::NO_SAY;
 use super::{ForecastMode, Need, Policy, forecast, stepwise};
-use crate::model::cluster::{LoadSample, Metric, Observation, OwnKind, elapsed};
+use crate::model::cluster::{LoadSample, Metric, Observation, OwnKind, Scope, elapsed};
 use crate::util::sort::Sort;
 
 /// The period that decisions are based on.
@@ -71,17 +71,26 @@ pub fn recommend(
         }
     }
 
-    let needed_now = needs.iter().map(|need| need.droplets).max().unwrap_or(NO_SAY);
-    if needed_now > current {
-        needs.stable_sort_by_key(|need| Reverse(need.droplets));
-        return TargetRecommendation { desired: needed_now, needs, unknown };
-    }
+    let mut recommendation = TargetRecommendation { desired: current, needs, unknown };
+    recommendation.choose(current);
+    recommendation
+}
 
-    let needed_recently = needs.iter().map(|need| need.recent).max().unwrap_or(NO_SAY);
-    let can_shrink = unknown.is_empty() && needed_recently != NO_SAY;
-    let desired = if can_shrink { needed_recently.min(current) } else { current };
-    needs.stable_sort_by_key(|need| Reverse((need.recent, need.droplets)));
-    TargetRecommendation { desired, needs, unknown }
+impl TargetRecommendation {
+    /// Sets the desired number from the needs, and sorts them.
+    pub(super) fn choose(&mut self, current: usize) {
+        let needed_now = self.needs.iter().map(|need| need.droplets).max().unwrap_or(NO_SAY);
+        if needed_now > current {
+            self.desired = needed_now;
+            self.needs.stable_sort_by_key(|need| Reverse(need.droplets));
+            return;
+        }
+
+        let needed_recently = self.needs.iter().map(|need| need.recent).max().unwrap_or(NO_SAY);
+        let can_shrink = self.unknown.is_empty() && needed_recently != NO_SAY;
+        self.desired = if can_shrink { needed_recently.min(current) } else { current };
+        self.needs.stable_sort_by_key(|need| Reverse((need.recent, need.droplets)));
+    }
 }
 
 /// Returns the samples that decisions are based on.
@@ -101,7 +110,7 @@ fn fresh_need(
     policy: &Policy,
 ) -> Option<Need> {
     let history = recent_history(observation, policy);
-    let need = if stepwise::applies_to(metric) {
+    let mut need = if stepwise::applies_to(metric) {
         stepwise::need(history, metric, target, current, policy)?
     } else if policy.forecast == ForecastMode::Full && metric.own_kind().is_none() {
         let forecast = forecast(observation, metric, target, current, policy);
@@ -111,8 +120,23 @@ fn fresh_need(
         shared_need(history, metric, target, policy)?
     };
 
+    // The load that one droplet had beside removed ones may have been its own.
+    if current == 1 && need.is_shared() && history.last().is_some_and(|last| is_guess(last, metric))
+    {
+        need.droplets = need.droplets.min(current);
+    }
+
     let is_fresh = elapsed(need.at, observation.at) <= policy.stale_after;
     is_fresh.then_some(need)
+}
+
+/// Returns true if a sample describes several droplets by the only one that still exists.
+fn is_guess(sample: &LoadSample, metric: Metric) -> bool {
+    let is_full = sample.values.get(&metric).is_some_and(|mean| is_saturated(metric, mean.value));
+    metric.scope() == Scope::Droplet
+        && sample.reporting + sample.missing == 1
+        && sample.serving > 1.01
+        && !is_full
 }
 
 fn has_enough_data(
@@ -173,6 +197,7 @@ struct Load {
     /// The same without and with the margin of error.
     low: f64,
     high: f64,
+    is_guess: bool,
 }
 
 fn load(sample: &LoadSample, metric: Metric) -> Option<Load> {
@@ -185,6 +210,7 @@ fn load(sample: &LoadSample, metric: Metric) -> Option<Load> {
         total: value * scale,
         low: (value - margin) * scale,
         high: (value + margin) * scale,
+        is_guess: is_guess(sample, metric),
     })
 }
 
@@ -194,7 +220,11 @@ fn change_within(reaction_time: Duration, load: &Load, loads: &[Load]) -> Option
     let before = loads[..old_enough].last()?;
     // After a gap, nothing is known about the change within the reaction time.
     let is_after_gap = elapsed(before.at, load.at) >= reaction_time * 2;
-    if is_after_gap { None } else { Some(load.total - before.total) }
+    if is_after_gap || before.is_guess != load.is_guess {
+        None
+    } else {
+        Some(load.total - before.total)
+    }
 }
 
 /// The loads of a metric, oldest first, and how to turn them into droplets.

@@ -396,7 +396,8 @@ fn explain_start(context: &Context) -> Vec<Line<'static>> {
     } else if let Some(decision) = &cluster.decision
         && decision.action != ScalingAction::NoChange
     {
-        lines.push(warning(&format!("it starts immediately: {decision}"), context));
+        let change = decision.sentence(&context.cluster.explanation(decision));
+        lines.push(warning(&format!("it starts immediately: {change}"), context));
     }
     lines
 }

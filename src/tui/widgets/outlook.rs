@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use ratatui::style::Style;
 
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
-use crate::control::next::{BlockReason, Next};
+use crate::control::next::Next;
 use crate::model::cluster::{elapsed, format_duration, format_time_left, plural};
 use crate::model::policy::{Decision, Reason, Refusal, ScalingAction};
 use crate::tui::autoscaling::Autoscaling;
@@ -59,6 +59,12 @@ impl Outlook {
 
     fn without_change(decision: &Decision, context: &Context) -> Self {
         let cluster = context.cluster;
+        let explanation = cluster.explanation(decision);
+        let reason = context.sentence(&explanation.cause);
+        if let Some(droplets) = explanation.keeps {
+            return Self::changing(format!("Keeping {droplets}"), context.theme().capacity, reason);
+        }
+
         if Autoscaling::of(cluster).is_on()
             && let Some(observation) = &cluster.observation
             && let Some(at) = decision.removal_if_quiet(observation, &cluster.spec, &cluster.policy)
@@ -67,7 +73,6 @@ impl Outlook {
             return Self::changing(title, context.theme().label, decision.quote_load());
         }
 
-        let reason = context.sentence(&cluster.why(decision));
         let steady = Self::changing("No change".to_owned(), context.theme().label, reason);
         Self { is_steady: true, ..steady }
     }
@@ -148,9 +153,7 @@ fn ask_person(decision: &Decision, context: &Context) -> String {
 
     // The key removes the selected clone, which need not be the failing one.
     let is_other_droplet = decision.target().is_some();
-    let is_useless =
-        matches!(context.cluster.outlook(), Some(Next::Blocked(BlockReason::BusyBase)));
-    if key.is_empty() || is_other_droplet || is_useless || context.state.refusal().is_some() {
+    if key.is_empty() || is_other_droplet || context.state.refusal().is_some() {
         return need;
     }
     format!("{need}: press {key}")

@@ -3,8 +3,8 @@
 mod adopt;
 mod advice;
 mod auto;
+mod bad_days;
 mod errors;
-mod first_day;
 mod habits;
 mod hosts;
 mod init;

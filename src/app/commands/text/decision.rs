@@ -4,24 +4,23 @@ use std::time::Duration;
 
 use super::{Cell, TextTable, age, colored, or_unknown, plain};
 use crate::app::program::console::{Ink, Style, safe};
-use crate::model::cluster::{Metric, Observation, Scope, format_duration};
-use crate::model::policy::{Decision, Rule, ScalingAction, Vote};
+use crate::model::cluster::{Metric, Scope, format_duration};
+use crate::model::policy::{Decision, Explanation, Rule, ScalingAction, Vote};
 
 /// Returns one line, and a second one if something prevents the change.
-pub fn sentence(decision: &Decision, observation: &Observation, style: Style) -> String {
+pub fn sentence(decision: &Decision, explanation: &Explanation, style: Style) -> String {
     let ink = match decision.action {
         ScalingAction::Up => Ink::Warning,
         ScalingAction::Down => Ink::Good,
         ScalingAction::NoChange => Ink::Strong,
     };
-    let explanation = decision.explain(Some(observation));
 
     if let Some(refusals) = decision.explain_refusals() {
         let refusals = style.paint(ink, &safe(&refusals, style));
         let cause = safe(&explanation.cause, style);
         return format!("{refusals}\nwould {}: {cause}\n", decision.wanted);
     }
-    format!("{}\n", style.paint(ink, &safe(&decision.sentence(&explanation), style)))
+    format!("{}\n", style.paint(ink, &safe(&decision.sentence(explanation), style)))
 }
 
 /// Says why the values of the droplets do not add up to those of the decision, if they don't.
@@ -129,7 +128,9 @@ mod tests {
 
     use super::*;
     use crate::control::scaling::tests::spec;
-    use crate::model::cluster::{Droplet, Estimate, LoadSample, Member, Reading, Role};
+    use crate::model::cluster::{
+        Droplet, Estimate, LoadSample, Member, Observation, Reading, Role,
+    };
     use crate::model::policy::{Policy, decide};
 
     /// Returns the table and the note for two droplets whose mean is 69%, after a sample of 51%

@@ -21,7 +21,7 @@ use crate::model::cluster::{
     ClusterSpec, Cost, Health, Member, Metric, Observation, Price, Scope, elapsed, format_duration,
     plural,
 };
-use crate::model::findings::{Level, SetupMistake, group_findings};
+use crate::model::findings::{Level, group_findings};
 use crate::model::policy::{Policy, Rule};
 use crate::model::release::{NextStep, ReleaseProgress};
 
@@ -57,7 +57,7 @@ pub fn status(values: StatusValues<'_>, style: Style) -> String {
     text += &style.wrap(&decision::note_on_values(decision, spec.timing.metrics_window, style));
     text.push('\n');
 
-    text += &style.wrap(&decision::sentence(decision, observation, style));
+    text += &style.wrap(&decision::sentence(decision, &evaluation.explanation(), style));
     text += &style.wrap(&remarks(values, style));
     text += &findings(values, style);
 
@@ -132,8 +132,9 @@ fn findings(values: StatusValues<'_>, style: Style) -> String {
     for group in group_findings(values.evaluation.findings.iter()) {
         text += &line(group.level(), &group.text());
     }
-    if let Some(mistake) = values.evaluation.mistake() {
-        text += &line(SetupMistake::LEVEL, &mistake.text());
+    let cause = values.evaluation.explanation().cause;
+    for notice in values.evaluation.notices() {
+        text += &line(notice.level, &notice.text_below(&cause));
     }
     text
 }

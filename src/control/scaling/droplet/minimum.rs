@@ -28,7 +28,10 @@ impl Removal<'_> {
             return self.check_others(observation);
         }
         let is_listed = observation.load_balancer.as_ref().is_some_and(|balancer| balancer.has(id));
-        if is_listed { self.check_mass_failure(observation) } else { Ok(()) }
+        if !is_listed || member.is_failing_trial(&self.work.run.spec) {
+            return Ok(());
+        }
+        self.check_mass_failure(observation)
     }
 
     /// Refuses unless enough healthy droplets serve without this one.

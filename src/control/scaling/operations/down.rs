@@ -43,7 +43,9 @@ pub fn plan(selection: &Selection, context: &PlanContext<'_>) -> Result<Plan, Re
         if let Some(refusal) = Refusal::of_drains(observation, spec) {
             return Err(refusal);
         }
-        if let Some(failure) = observation.mass_failure() {
+        if let Some(failure) = observation.mass_failure()
+            && !ends_trial(selection, context)
+        {
             return Err(Refusal::MassFailure(failure));
         }
     }
@@ -72,6 +74,13 @@ pub fn plan(selection: &Selection, context: &PlanContext<'_>) -> Result<Plan, Re
         },
         limit,
     })
+}
+
+/// Returns true if only the clone that has tried the health check is selected.
+fn ends_trial(selection: &Selection, context: &PlanContext<'_>) -> bool {
+    let Selection::Droplets(ids) = selection else { return false };
+    let [id] = ids[..] else { return false };
+    context.observation.member(id).is_some_and(|clone| clone.is_failing_trial(context.spec))
 }
 
 /// The clones to remove, at least one.
@@ -158,6 +167,7 @@ fn choose<'a>(target: Option<DropletId>, context: &PlanContext<'a>) -> Result<&'
         return Err(Refusal::AtMinimum { min: policy.min });
     }
     if !options.force
+        && !clone.is_failing_trial(spec)
         && let Some(failure) = observation.mass_failure_without(clone.droplet.id)
     {
         return Err(Refusal::MassFailure(failure));

@@ -22,7 +22,7 @@ use crate::model::cluster::{
     ClusterSpec, Cost, Droplet, Image, Intake, MAX_NEW_DROPLETS, Membership, Observation,
     OperationTag, UNPREPARED_TAG, elapsed, format_duration, free_clone_names,
 };
-use crate::model::findings::{SetupMistake, firewall_gaps};
+use crate::model::findings::{Notice, firewall_gaps};
 use crate::model::policy::Refusal;
 
 /// Plans to add this many clones, or as many as possible. Refuses if none is possible.
@@ -134,7 +134,7 @@ fn setup_warnings(
     }
 
     warnings.extend(firewall_gaps(context.observation, context.spec).map(|gap| gap.text()));
-    warnings.extend(SetupMistake::untried_snapshot(context.observation).map(|found| found.text()));
+    warnings.extend(Notice::untried_snapshot(context.observation).map(|found| found.text()));
     if !context.spec.clone.monitoring {
         let text = "clones get no metrics agent, so their load and memory will be unknown";
         warnings.push(text.to_owned());

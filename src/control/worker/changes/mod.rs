@@ -1,23 +1,25 @@
 //! Finds what is new in a refresh, so that each change is reported once.
 
+mod notices;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::mem::{self, Discriminant, discriminant};
 use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
+use notices::ReportedNotices;
 
 use super::{Evaluation, EventKind};
-use crate::control::next::{BlockReason, Situation, is_held_by_base};
+use crate::control::next::Situation;
 use crate::io::cloud::{Usage, WrongClock};
 use crate::model::cluster::{
     ClusterSpec, DropletId, Member, Observation, Problem, Role, elapsed, short_list,
 };
 use crate::model::findings::{
-    Finding, FindingGroup, FindingKey, FindingKind, GONE, Level, MistakeKind, SetupMistake,
-    group_findings,
+    Finding, FindingGroup, FindingKey, FindingKind, GONE, Level, group_findings,
 };
-use crate::model::policy::{BusyBase, Decision, Refusal, ScalingAction};
+use crate::model::policy::{Decision, Refusal, ScalingAction};
 
 /// Requests that fail again and again are reported after this time, and resolved after this time
 /// without a failure.
@@ -25,7 +27,6 @@ const CALM: Duration = Duration::from_secs(300);
 
 /// The reported state, to find changes.
 #[derive(Debug, Default)]
-#[expect(clippy::struct_excessive_bools, reason = "each is reported independently")]
 pub struct Changes {
     /// The droplets of the last refresh.
     droplets: Option<BTreeMap<DropletId, Member>>,
@@ -41,8 +42,7 @@ pub struct Changes {
     findings: Vec<Finding>,
     failed_requests: HashMap<FindingKey, FailedRequest>,
     recommendation: Option<Recommendation>,
-    mistake: Option<MistakeKind>,
-    is_held_by_base: bool,
+    notices: ReportedNotices,
     is_clock_off: bool,
     are_requests_low: bool,
 }
@@ -99,10 +99,7 @@ impl Changes {
         let mut events = self.compare_droplets(observation, spec);
         let findings = self.without_single_failures(&evaluation.findings, observation.at);
         events.extend(self.compare_findings(&findings, situation));
-        events.extend(self.compare_mistake(evaluation));
-        if is_autoscaling {
-            events.extend(self.compare_hold(decision, situation));
-        }
+        events.extend(self.notices.compare(evaluation));
 
         if let Some(recommendation) = self.compare_decision(decision, is_autoscaling) {
             events.push(recommendation);
@@ -300,60 +297,6 @@ impl Changes {
             });
         }
         events
-    }
-
-    /// Reports a mistake once. A gap in the metrics does not end it.
-    fn compare_mistake(&mut self, evaluation: &Evaluation) -> Option<EventKind> {
-        if let Some(mistake) = evaluation.mistake() {
-            if self.mistake == Some(mistake.kind) {
-                return None;
-            }
-            self.mistake = Some(mistake.kind);
-            return Some(EventKind::Finding {
-                level: SetupMistake::LEVEL,
-                droplet: mistake.droplet,
-                text: mistake.text(),
-            });
-        }
-
-        let Evaluation { observation, policy, .. } = evaluation;
-        let reported = self.mistake?;
-        match reported {
-            // The end of the mass failure has an event of its own.
-            MistakeKind::HealthCheck if observation.mass_failure().is_none() => {
-                self.mistake = None;
-                None
-            }
-            MistakeKind::UntriedSnapshot | MistakeKind::PartialCounts => {
-                self.mistake = None;
-                None
-            }
-            MistakeKind::BusyBase if BusyBase::has_ended(observation, policy) => {
-                self.mistake = None;
-                let text = "the base droplet is no longer busy beside idle clones".to_owned();
-                Some(EventKind::FindingResolved { droplet: observation.base, text })
-            }
-            MistakeKind::HealthCheck | MistakeKind::BusyBase => None,
-        }
-    }
-
-    /// Reports that no clone is added for a busy base droplet, before that counts as a mistake.
-    fn compare_hold(&mut self, decision: &Decision, situation: Situation<'_>) -> Option<EventKind> {
-        let was_held = self.is_held_by_base;
-        self.is_held_by_base = is_held_by_base(decision, situation);
-        let is_newly_held = self.is_held_by_base && !was_held;
-        let is_explained =
-            matches!(self.mistake, Some(MistakeKind::HealthCheck | MistakeKind::BusyBase));
-        if !is_newly_held || is_explained {
-            return None;
-        }
-
-        let text = BlockReason::BusyBase.to_string();
-        Some(EventKind::Finding {
-            level: Level::Warning,
-            droplet: situation.observation.base,
-            text,
-        })
     }
 
     /// Reports a recommendation that nothing acts on. It is not repeated if only its numbers

@@ -8,8 +8,7 @@ use crate::model::cluster::{
     Droplet, DropletStatus, Health, LoadBalancer, Lock, Marker, Membership, Nonce, OperationTag,
     REBOOTING_TAG,
 };
-use crate::model::findings::{findings, mistake_examples};
-use crate::model::policy::decide;
+use crate::model::findings::findings;
 
 fn droplet(id: u64) -> Droplet {
     Droplet::example(id, &format!("web{id:03}"))
@@ -193,28 +192,4 @@ fn few_requests_are_reported_once_until_there_are_clearly_more() {
     let reports = [600, 499, 600, 500, 1500, 400]
         .map(|hour_left| changes.check_requests(Usage { hour_left, ..Usage::default() }).is_some());
     assert_eq!(reports, [false, true, false, false, false, true]);
-}
-
-#[test]
-fn a_busy_base_droplet_is_reported_once_and_only_resolved_by_measurements() {
-    let mut changes = Changes::default();
-    let mut report = |observation: Observation| {
-        let policy = Arc::new(mistake_examples::policy());
-        let decision = Arc::new(decide(&observation, &spec(), &policy));
-        let evaluation = Evaluation {
-            observation: Arc::new(observation),
-            decision,
-            findings: Arc::default(),
-            policy,
-        };
-        texts(&changes.find(&evaluation, &spec(), true)).concat()
-    };
-    let busy = mistake_examples::cluster(98.0, 2.0);
-    let mut silent = busy.clone();
-    silent.members[0].readings.clear();
-
-    assert!(report(busy.clone()).contains("base is busy (CPU 98%) beside idle clones"));
-    assert_eq!(report(silent), "");
-    assert_eq!(report(busy), "");
-    assert!(report(mistake_examples::cluster(50.0, 50.0)).contains("no longer busy"));
 }

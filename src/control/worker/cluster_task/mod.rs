@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use fast_path::FastPath;
 use futures::future::OptionFuture;
-use jiff::Timestamp;
 use operations::mark_crashed;
 pub(super) use resize::ResizeQueue;
 use tokio::sync::mpsc;
@@ -34,10 +33,10 @@ use crate::control::scaling::{
     ConfirmedRelease, Operation, OperationEnd, OperationState, Reporter,
 };
 use crate::control::setup::SetupError;
-use crate::io::cloud::{CloudError, TagSummary};
+use crate::io::cloud::CloudError;
 use crate::io::live::LoadWatch;
 use crate::model::cluster::{
-    Bill, DropletId, INVOICE_INTERVAL, Image, InvoiceItem, Metric, Observation, ScalingRecord,
+    Bill, DropletId, INVOICE_INTERVAL, Image, InvoiceItem, Metric, Observation,
 };
 use crate::model::findings::Level;
 use crate::model::policy::{Policy, ScalingMode};
@@ -64,7 +63,6 @@ enum ClusterJob {
     Refreshed(Box<ClusterController>, Result<Evaluation, CloudError>),
     CleanedUp(Box<ClusterController>),
     FetchedDetail(DropletDetail),
-    ReadScalings(Result<Vec<TagSummary>, CloudError>),
     ReadInvoice(Result<Vec<InvoiceItem>, CloudError>),
     TookSnapshot(String, Result<Image, SetupError>),
 }
@@ -89,8 +87,6 @@ pub(super) struct ClusterTask<'a> {
     must_refresh: bool,
     must_clear_name_cache: bool,
     outage: Outage,
-    /// The last scaling that had a record when the records were read.
-    recorded_until: Option<Timestamp>,
     /// The invoice, if the token may read it.
     invoice: Option<Vec<InvoiceItem>>,
     next_invoice_read: Option<Instant>,
@@ -155,7 +151,6 @@ impl<'a> ClusterTask<'a> {
             must_refresh: false,
             must_clear_name_cache: false,
             outage: Outage::default(),
-            recorded_until: None,
             invoice: None,
             next_invoice_read: None,
             history_range: range,
@@ -303,12 +298,12 @@ impl<'a> ClusterTask<'a> {
         }
 
         let mut metrics = Metric::WATCHED.to_vec();
-        // Without these, the recording could not tell slow responses or a rise in traffic.
+        // Without them, the recording could not tell a rise in traffic.
         if let Some(observation) = &self.state.observation
             && let Some(balancer) = &observation.load_balancer
             && balancer.forwards_http
         {
-            metrics.extend([Metric::Requests, Metric::ResponseTime]);
+            metrics.push(Metric::Requests);
         }
         metrics
     }
@@ -339,8 +334,6 @@ impl<'a> ClusterTask<'a> {
                 let detail = self.details.finish(detail, &self.state.spec.timing, usage);
                 self.show_detail(detail);
             }
-            // After an error, the next scaling leads to another attempt.
-            ClusterJob::ReadScalings(tags) => self.update_scalings(&tags.unwrap_or_default()),
             ClusterJob::ReadInvoice(invoice) => {
                 self.invoice = invoice.ok();
                 self.update_bill();
@@ -385,10 +378,12 @@ impl<'a> ClusterTask<'a> {
         Arc::make_mut(&mut self.state.policy).schedule = controller.policy.explicit_schedule();
         self.state.decision = Some(Arc::clone(&evaluation.decision));
         self.state.findings = Arc::clone(&evaluation.findings);
+        if self.state.log != *controller.observer.records() {
+            self.state.log = Arc::clone(controller.observer.records());
+        }
 
         self.update_history(&controller);
         self.update_fast_path();
-        self.read_scalings(observation.last_scaled_at().unwrap_or_default());
         self.read_invoice();
         tokio::spawn(self.announce(Autoscaling::On));
 
@@ -399,9 +394,10 @@ impl<'a> ClusterTask<'a> {
         let decision = &evaluation.decision;
         tracing::debug!(
             cluster = self.state.spec.name,
-            "{} of {} serving. {decision}",
+            "{} of {} serving. {}",
             decision.serving,
-            decision.count
+            decision.count,
+            decision.sentence(&evaluation.explanation())
         );
 
         let is_autoscaling = self.is_autoscaling();
@@ -464,28 +460,6 @@ impl<'a> ClusterTask<'a> {
             controller.clean_up(&observation).await;
             ClusterJob::CleanedUp(controller)
         });
-    }
-
-    fn update_scalings(&mut self, tags: &[TagSummary]) {
-        let names = tags.iter().map(|tag| tag.name.as_str());
-        let records = ScalingRecord::parse_all(&self.state.spec.clone_prefix, names);
-        if records != *self.state.log {
-            self.state.log = Arc::new(records);
-            self.needs_publish = true;
-        }
-    }
-
-    /// Reads the scaling records at the start, and after others have scaled the cluster.
-    fn read_scalings(&mut self, last_scaled_at: Timestamp) {
-        // The time can go backwards, because old markers are deleted.
-        let is_recorded = self.recorded_until.is_some_and(|until| last_scaled_at <= until);
-        if self.operation.is_some() || is_recorded {
-            return;
-        }
-
-        self.recorded_until = Some(last_scaled_at);
-        let cloud = Arc::clone(&self.shared.cloud);
-        self.jobs.spawn(async move { ClusterJob::ReadScalings(cloud.tags().await) });
     }
 
     /// Calculates the bill, and reads the invoice if it can be a new one.

@@ -193,7 +193,7 @@ impl<'a> Driver<'a> {
         let request = async {
             match goal {
                 Goal::Deploy(_) => controller.read_for_release().await,
-                Goal::Autoscale(_) | Goal::Roll(_) | Goal::Release(_) => {
+                Goal::Autoscale(..) | Goal::Roll(_) | Goal::Release(_) => {
                     controller.observer.read_with_health().await
                 }
                 Goal::Request(_)
@@ -535,7 +535,7 @@ fn operation_to_run(
     answer: &Next,
     just_ran: Option<&NextOperation>,
 ) -> Option<NextOperation> {
-    let is_autoscaling = matches!(goal, Goal::Autoscale(_));
+    let is_autoscaling = matches!(goal, Goal::Autoscale(..));
     match answer {
         // An operation that has not changed anything is repeated only after a wait.
         Next::Do(due) if just_ran != Some(due) => Some(due.clone()),

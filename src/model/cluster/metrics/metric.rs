@@ -148,7 +148,7 @@ impl Metric {
     ];
 
     /// The metrics that can be a problem, and never a reason to scale.
-    pub(crate) const WATCHED: [Self; 2] = [Self::Errors, Self::Disk];
+    pub(crate) const WATCHED: [Self; 3] = [Self::Errors, Self::ResponseTime, Self::Disk];
 
     /// Its name in configuration files and JSON.
     pub fn key(self) -> &'static str {

@@ -44,7 +44,7 @@ pub enum RecordedReason {
 }
 
 /// The fixed words of this version and of earlier ones, and what they mean.
-const WORDS: [(&str, &str); 10] = [
+const WORDS: [(&str, &str); 13] = [
     ("manual", "requested by hand"),
     ("release", "a new version was released"),
     ("calm", "all metrics are beyond their scale-down thresholds"),
@@ -54,6 +54,9 @@ const WORDS: [(&str, &str); 10] = [
     ("minimum", "below the minimum"),
     ("maximum", "above the maximum"),
     ("unhealthy", "a clone failed its health check"),
+    ("busiest", "one droplet was overloaded"),
+    ("trial", "most droplets failed the health check, so one clone was tried"),
+    ("did-not-help", "the last clone did not help"),
     ("other", "unknown reason"),
 ];
 
@@ -100,6 +103,21 @@ impl RecordedReason {
         } else {
             Self::Word(format!("a-droplet{one}"))
         }
+    }
+
+    /// The reason for clones that relieve one overloaded droplet.
+    pub(crate) fn busiest() -> Self {
+        Self::word("busiest")
+    }
+
+    /// The reason for a clone that tries a health check which most droplets fail.
+    pub(crate) fn trial() -> Self {
+        Self::word("trial")
+    }
+
+    /// The reason for the removal of a clone that was only tried.
+    pub(crate) fn did_not_help() -> Self {
+        Self::word("did-not-help")
     }
 
     /// A reason in one of the known words.

@@ -1,0 +1,87 @@
+//! Reports each notice once, and the end of a diagnosed trouble.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+
+use crate::control::worker::{Evaluation, EventKind};
+use crate::model::cluster::{DropletId, elapsed};
+use crate::model::findings::{Level, NoticeKind};
+use crate::model::policy::Cause;
+
+/// A notice ends after this many steps of the metrics without it, so that a value near a limit is
+/// not reported again and again.
+const CALM_STEPS: u32 = 5;
+
+#[derive(Debug, Default)]
+pub struct ReportedNotices {
+    by_subject: BTreeMap<(NoticeKind, Option<DropletId>), Reported>,
+}
+
+#[derive(Debug)]
+struct Reported {
+    /// The highest level so far.
+    level: Level,
+    seen_at: Timestamp,
+}
+
+impl ReportedNotices {
+    pub fn compare(&mut self, evaluation: &Evaluation) -> Vec<EventKind> {
+        let now = evaluation.observation.at;
+        let mut events = Vec::new();
+        for notice in evaluation.notices() {
+            // Such a hold only lasts until its cause is clear.
+            if notice.kind == NoticeKind::Diagnosis(Cause::Unknown) {
+                continue;
+            }
+            let subject = (notice.kind, notice.droplet);
+            let level_before = self.by_subject.get(&subject).map(|reported| reported.level);
+            if level_before < Some(notice.level) {
+                let text = notice.text();
+                events.push(EventKind::Finding {
+                    level: notice.level,
+                    droplet: notice.droplet,
+                    text,
+                });
+            }
+            let level = level_before.unwrap_or(notice.level).max(notice.level);
+            self.by_subject.insert(subject, Reported { level, seen_at: now });
+        }
+
+        events.extend(self.find_ended(evaluation));
+        events
+    }
+
+    fn find_ended(&mut self, evaluation: &Evaluation) -> Vec<EventKind> {
+        let Evaluation { observation, policy, diagnosis, .. } = evaluation;
+        let mut events = Vec::new();
+        self.by_subject.retain(|&(kind, droplet), reported| {
+            if elapsed(reported.seen_at, observation.at) < policy.metrics_step * CALM_STEPS {
+                return true;
+            }
+            let NoticeKind::Diagnosis(cause) = kind else { return false };
+            // A gap in the metrics ends nothing.
+            if !diagnosis.is_measured() {
+                return true;
+            }
+
+            if reported.level >= Level::Warning {
+                let name =
+                    droplet.and_then(|id| observation.droplet(id)).map(|it| it.name.as_str());
+                let text = describe_end(cause, name);
+                events.push(EventKind::FindingResolved { droplet, text });
+            }
+            false
+        });
+        events
+    }
+}
+
+fn describe_end(cause: Cause, droplet: Option<&str>) -> String {
+    match (cause, droplet) {
+        (Cause::OneDroplet, Some(name)) => format!("{name} no longer stands out"),
+        (Cause::OneDroplet, None) => "the busiest droplet is gone".to_owned(),
+        (Cause::UnevenWork, _) => "the droplets share the work again".to_owned(),
+        _ => "autoscaling follows the load again".to_owned(),
+    }
+}

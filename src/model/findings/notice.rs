@@ -1,0 +1,141 @@
+//! What is worth knowing besides the findings. [`super::FindingKind`] is released and cannot grow,
+//! so every new kind of finding goes here.
+
+use super::Level;
+use crate::model::cluster::{DropletId, Metric, Observation, Problem, Role, Scope, short_list};
+use crate::model::policy::{Cause, Decision, Diagnosis, Policy, Report};
+use crate::model::release::deploy_command;
+use crate::util::text::capitalize;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum NoticeKind {
+    /// The load is not what it seems.
+    Diagnosis(Cause),
+    /// A clone is tried, or did not help.
+    Trial,
+    /// Scaling would add a version that no release has tried.
+    UntriedSnapshot,
+    /// The policy scales by metrics that leave out the encrypted requests.
+    PartialCounts,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Notice {
+    pub kind: NoticeKind,
+    pub level: Level,
+    pub droplet: Option<DropletId>,
+    pub what: String,
+    pub consequence: String,
+    pub solution: String,
+}
+
+impl From<Report> for Notice {
+    fn from(report: Report) -> Self {
+        Self {
+            kind: if report.is_trial {
+                NoticeKind::Trial
+            } else {
+                NoticeKind::Diagnosis(report.cause)
+            },
+            level: if report.needs_attention { Level::Warning } else { Level::Info },
+            droplet: report.droplet,
+            what: report.evidence,
+            consequence: report.effect,
+            solution: report.advice,
+        }
+    }
+}
+
+impl Notice {
+    pub fn find_all(
+        observation: &Observation,
+        decision: &Decision,
+        diagnosis: &Diagnosis,
+        policy: &Policy,
+    ) -> Vec<Self> {
+        let reports = diagnosis.reports(decision);
+        let mut notices: Vec<Self> = reports.into_iter().map(Self::from).collect();
+        notices.extend(Self::of_setup(observation, policy));
+        notices
+    }
+
+    /// Finds those that do not depend on the load.
+    pub fn of_setup(observation: &Observation, policy: &Policy) -> Vec<Self> {
+        let mut notices = Vec::from_iter(Self::untried_snapshot(observation));
+        notices.extend(Self::partial_counts(observation, policy));
+        notices
+    }
+
+    /// Finds a newer snapshot with the configured name than the one that droplets run.
+    pub fn untried_snapshot(observation: &Observation) -> Option<Self> {
+        let newest = observation.snapshot.as_ref()?;
+        if observation.release.is_some() {
+            return None;
+        }
+
+        let clones = observation.serving().filter(|member| member.role == Role::Clone);
+        let is_namesake = |id: &u64| *id != newest.id && observation.image_name(*id) == newest.name;
+        let of_clones = clones.filter_map(|clone| observation.image_of(clone)).find(is_namesake);
+        let older = of_clones.or_else(|| observation.superseded_image())?;
+        let who = if of_clones.is_some() { "the clones run" } else { "the cluster has used" };
+
+        Some(Self {
+            kind: NoticeKind::UntriedSnapshot,
+            level: Level::Warning,
+            droplet: None,
+            what: format!(
+                "new clones get the newest snapshot {:?} (ID {}), but {who} an older one \
+                 (ID {older})",
+                newest.name, newest.id
+            ),
+            consequence: "Scaling gives users that version without a canary.".to_owned(),
+            solution: format!(
+                "try it on a canary with `{}`, or set `snapshot = \"{older}\"`",
+                deploy_command(newest.id, observation)
+            ),
+        })
+    }
+
+    fn partial_counts(observation: &Observation, policy: &Policy) -> Option<Self> {
+        let balancer = observation.load_balancer.as_ref()?;
+        let metrics: Vec<Metric> =
+            policy.metrics().filter(|metric| metric.scope() == Scope::LoadBalancer).collect();
+        let mut problems = observation.problems.iter();
+        let counts_none = problems.any(|problem| matches!(problem, Problem::NoHttpMetrics { .. }));
+        if balancer.forwards_http || counts_none || metrics.is_empty() {
+            return None;
+        }
+
+        Some(Self {
+            kind: NoticeKind::PartialCounts,
+            level: Level::Warning,
+            droplet: None,
+            what: format!(
+                "the load balancer {:?} passes TLS through, so scaling by {} leaves out those \
+                 requests",
+                balancer.name,
+                short_list(&metrics, |metric| metric.key())
+            ),
+            consequence: "The cluster may be too small for the visitors who use HTTPS.".to_owned(),
+            solution: "scale by `cpu` instead, or give the load balancer a certificate".to_owned(),
+        })
+    }
+
+    pub fn text(&self) -> String {
+        match self.kind {
+            NoticeKind::Diagnosis(_) | NoticeKind::Trial => {
+                format!("{}. {}", self.what, self.effect_and_advice())
+            }
+            _ => format!("{}: {}", self.what, self.solution),
+        }
+    }
+
+    /// Like [`Self::text`], without repeating a cause that stands right above it.
+    pub fn text_below(&self, cause: &str) -> String {
+        if self.what == cause { self.effect_and_advice() } else { self.text() }
+    }
+
+    fn effect_and_advice(&self) -> String {
+        format!("{} {}", self.consequence, capitalize(&self.solution)).trim_end().to_owned()
+    }
+}

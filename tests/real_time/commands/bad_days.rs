@@ -1,0 +1,78 @@
+//! The commands tell the diagnosis, and follow it.
+
+use std::fmt::Write;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dropscale::simulator::{Scenario, SharedWorld, World};
+
+use crate::common::NAMES;
+use crate::release::site::Site;
+use crate::simulated_api::{Api, SkippingClock, scenario};
+
+const HALF_AN_HOUR: Duration = Duration::from_secs(1800);
+
+/// Returns a cluster in which something has happened half an hour ago.
+fn site(mut scenario: Scenario, target: u32, happen: impl FnOnce(&mut World, u64)) -> Site {
+    scenario.metrics.step = Duration::from_secs(120);
+    scenario.metrics.past = HALF_AN_HOUR * 2;
+    let clock = SkippingClock::late_by(HALF_AN_HOUR);
+    let api =
+        Api::serve(SharedWorld::new(&scenario, 1, Arc::<SkippingClock>::clone(&clock)).unwrap());
+    let base = api.id("base");
+    api.world.with(|world| happen(world, base));
+    clock.skip(HALF_AN_HOUR);
+
+    let site = Site { api, home: tempfile::tempdir().unwrap() };
+    let mut settings = NAMES.replace("scale_up = { load = 90.0 }", "max = 8");
+    writeln!(settings, "target.cpu = {target}").unwrap();
+    site.configure(&settings);
+    site
+}
+
+#[test]
+fn a_busy_base_droplet_is_named_and_adds_no_clone() {
+    let site = site(scenario(1, 0.03), 30, World::toggle_runaway);
+    for (line, code) in [("status -o text", 0), ("status -o json", 0), ("doctor -o json", 1)] {
+        site.run(line, code)
+            .says("so your domain may still point at it")
+            .says("the domain at the load balancer");
+    }
+
+    let status = &site.run("auto -o json", 0).document["status"];
+    assert_eq!((&status["scaleUp"], &status["next"]["state"]), (&false.into(), &"blocked".into()));
+    assert_eq!(site.api.droplets().len(), 2);
+}
+
+#[test]
+fn a_stalled_database_keeps_the_droplets() {
+    let site = site(scenario(3, 0.55), 60, |world, _| world.stall_database(true));
+    for line in ["status -o text", "auto -o text"] {
+        site.run(line, 0).says(
+            "Keeping 4: 40% of responses fail while the droplets are idle. They may be waiting for a database",
+        );
+    }
+    assert_eq!(site.api.droplets().len(), 4);
+
+    let status = site.run("status -o json", 0).document;
+    assert_eq!(status["diagnosis"], "shared");
+    assert!(status["recommendation"].as_str().unwrap().starts_with("no change: "), "{status}");
+}
+
+#[test]
+fn a_backtest_counts_the_overload_of_the_busiest_droplet() {
+    let text = r#"
+        description = "a job on the base droplet"
+        history = "3h"
+        cluster = { base = "base", snapshot = "snap", size = "s-1vcpu-2gb", clones = 2 }
+        load_balancer = { name = "lb" }
+        workload = { base = 190.0, troubles = [{ kind = "job", cpu = 0.3, droplet = "base" }] }
+    "#;
+    let site = Site::unconfigured(Scenario::parse(text, "test").unwrap());
+    site.configure(NAMES);
+
+    site.run("backtest --targets 80 -o text", 0).says("so it is overloaded first");
+    let report = site.run("backtest --targets 80 -o json", 0).document;
+    assert!(report["actual"]["overloaded_s"].as_u64().unwrap() > 10_000, "{report}");
+    assert_eq!(report["results"][0]["outcome"]["overloaded_s"], 0, "{report}");
+}
