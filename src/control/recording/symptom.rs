@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::control::worker::ClusterState;
 use crate::io::live::Anomaly;
 use crate::model::findings::FindingKind;
-use crate::model::policy::Refusal;
+use crate::model::policy::{Cause, Decision, Diagnosis, Refusal};
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
@@ -29,6 +29,12 @@ pub enum Symptom {
     },
     OutOfMemory,
     StolenCpu,
+    /// Visitors suffer while the droplets have CPU to spare.
+    Stall,
+    /// Old droplets are full, and new ones idle.
+    UnevenWork,
+    /// One droplet is overloaded, and the others are not.
+    Busiest,
     /// One of a later version.
     #[serde(other)]
     Unknown,
@@ -74,6 +80,7 @@ pub(super) fn sightings(cluster: &ClusterState) -> Vec<Sighting> {
     }
 
     let Some(decision) = &cluster.decision else { return sightings };
+    sightings.extend(cluster.diagnosis().and_then(|diagnosis| diagnosed(&diagnosis, decision)));
     for refusal in &decision.blocked_by {
         let symptom = match refusal {
             Refusal::AtMaximum { max, .. } => Symptom::AtMaximum { droplets: *max },
@@ -83,6 +90,17 @@ pub(super) fn sightings(cluster: &ClusterState) -> Vec<Sighting> {
         sightings.push(Sighting { droplet: None, symptom });
     }
     sightings
+}
+
+fn diagnosed(diagnosis: &Diagnosis, decision: &Decision) -> Option<Sighting> {
+    let report = diagnosis.report(decision).filter(|report| report.needs_attention)?;
+    let symptom = match report.cause {
+        Cause::OneDroplet if diagnosis.has_overloaded_droplet() => Symptom::Busiest,
+        Cause::UnevenWork => Symptom::UnevenWork,
+        Cause::Shared if diagnosis.is_stall() => Symptom::Stall,
+        _ => return None,
+    };
+    Some(Sighting { droplet: report.droplet.map(|id| id.0), symptom })
 }
 
 #[cfg(test)]

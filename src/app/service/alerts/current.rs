@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use super::AlertKey;
 use crate::config::AlertEvent;
 use crate::control::next::{BlockReason, Next};
-use crate::control::worker::{ClusterState, ConnectionState};
+use crate::control::worker::{ClusterState, ConnectionState, Evaluation};
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{Observation, Problem, ReleaseKind, ReleaseState, Verdict};
-use crate::model::findings::{CertificateProblem, Finding, FindingKind};
+use crate::model::findings::{CertificateProblem, Finding, FindingKind, Notice};
 use crate::model::policy::{Decision, Reason, Refusal};
 use crate::model::release::{remark_on_share, remark_on_times};
 
@@ -53,6 +53,9 @@ impl CurrentAlerts {
     }
 
     fn add_evaluation(&mut self, cluster: &ClusterState, known_release: Option<u32>) {
+        if let Some(evaluation) = cluster.evaluation() {
+            self.add_diagnosis(&evaluation);
+        }
         for finding in cluster.findings.iter() {
             self.add_finding(finding);
         }
@@ -61,6 +64,27 @@ impl CurrentAlerts {
         }
         if let Some(decision) = &cluster.decision {
             self.add_decision(decision, cluster);
+        }
+    }
+
+    /// A diagnosis is sent as the event that it explains. It says more than the finding would.
+    fn add_diagnosis(&mut self, evaluation: &Evaluation) {
+        let Evaluation { diagnosis, decision, findings, .. } = evaluation;
+        let Some(report) = diagnosis.report(decision).filter(|it| it.needs_attention) else {
+            return;
+        };
+        let text = Notice::from(report).text();
+
+        let errors = findings.iter().find(|it| matches!(it.kind, FindingKind::ServerErrors { .. }));
+        if let Some(errors) = errors {
+            if diagnosis.is_stall() {
+                self.add(AlertEvent::ServerErrors, None, text.clone());
+            } else if diagnosis.has_overloaded_droplet() {
+                self.add(AlertEvent::ServerErrors, None, format!("{}. {text}", errors.text()));
+            }
+        }
+        if decision.is_addition_in_vain() || diagnosis.has_failed_trial() {
+            self.add(AlertEvent::CannotScale, None, text);
         }
     }
 

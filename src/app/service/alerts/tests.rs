@@ -2,8 +2,10 @@
 
 use super::*;
 use crate::io::cloud::CloudErrorKind;
-use crate::model::cluster::{Droplet, Release, ReleaseState, Version};
-use crate::model::findings::{Finding, FindingKind};
+use crate::model::cluster::{
+    Droplet, Estimate, LoadSample, Metric, Release, ReleaseState, Responses, Version,
+};
+use crate::model::findings::{Finding, FindingKind, findings};
 use crate::tui::fixtures::{Fixture, now};
 
 /// Reports what is sent over an hour, in minutes.
@@ -67,6 +69,31 @@ fn the_droplet_limit_of_the_account_is_reported_until_there_is_room() {
         state
     };
     assert_eq!(sent(state), [(5, "cannot_scale"), (24, "recovered")]);
+}
+
+#[test]
+fn the_notification_of_errors_has_the_diagnosis() {
+    let mut state = cluster(Fixture::new(3).load(0.05));
+    let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
+    let at = |age: u32| now() - state.spec.timing.metrics_step * age;
+    let responses = (0..10).rev().map(|age| {
+        let server_errors = if age < 3 { 400.0 } else { 0.0 };
+        Responses { at: at(age), all: 1000.0, server_errors, ..Responses::default() }
+    });
+    observation.responses = Some(responses.collect());
+    let idle = |age| LoadSample {
+        at: at(age),
+        serving: 3.0,
+        reporting: 3,
+        missing: 0,
+        values: [Metric::Cpu, Metric::Load].map(|metric| (metric, Estimate::exact(0.05))).into(),
+    };
+    observation.history = vec![idle(1), idle(0)];
+    state.findings = findings(observation, &state.spec, &state.policy).into();
+
+    let sent = Alerts::default().update(&state, now());
+    assert_eq!(sent[0].event.key(), "server_errors");
+    assert!(sent[0].text.contains("may be waiting for a database"), "{}", sent[0].text);
 }
 
 #[test]

@@ -107,8 +107,18 @@ pub fn find_episodes(evidence: &Evidence) -> Vec<Episode> {
     all.extend(evidence.recording.releases.values().map(episode_of_release));
 
     all.retain(|episode| episode.symptom() != Some(&Symptom::Unknown));
+    remove_explained_load(&mut all);
     all.stable_sort_by_key(|episode| episode.start);
     all
+}
+
+/// Leaves out that a droplet was the busiest one, if the program that caused it is known.
+fn remove_explained_load(episodes: &mut Vec<Episode>) {
+    let runaways =
+        episodes.iter().filter(|it| matches!(it.symptom(), Some(Symptom::Runaway { .. })));
+    let explained: BTreeSet<Option<u64>> = runaways.map(|episode| episode.droplet).collect();
+    episodes
+        .retain(|it| it.symptom() != Some(&Symptom::Busiest) || !explained.contains(&it.droplet));
 }
 
 /// Returns an episode for a failed operation or an anomaly.

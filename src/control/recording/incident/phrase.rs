@@ -167,6 +167,14 @@ fn describe_symptom(
         Symptom::DiskFull => who.with("had a nearly full disk"),
         Symptom::OutOfMemory => who.with("ran out of memory"),
         Symptom::StolenCpu => who.with("lost CPU time to the host"),
+        Symptom::Stall => Phrase::plain(
+            "the droplets had CPU to spare, so they may have been waiting for a database"
+                .to_owned(),
+        ),
+        Symptom::UnevenWork => {
+            Phrase::plain("old droplets were full while new ones idled".to_owned())
+        }
+        Symptom::Busiest => who.with("had far more load than the other droplets"),
         Symptom::Runaway { program } => {
             Phrase::named(format!("{program} ran away with the CPU on {}", who.text))
         }

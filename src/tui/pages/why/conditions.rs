@@ -96,7 +96,13 @@ fn obstacle(context: &Context, decision: &Decision, is_up: bool) -> Option<&'sta
     if decision.current <= policy.min.max(1) {
         return Some("the minimum is reached");
     }
-    matches!(policy.mode, ScalingMode::UpOnly).then_some("scaling down is off")
+    if matches!(policy.mode, ScalingMode::UpOnly) {
+        return Some("scaling down is off");
+    }
+
+    let floor = context.cluster.diagnosis()?.floor(decision)?;
+    (floor.ignores_load && floor.droplets >= decision.current)
+        .then_some("not for a low load during this trouble")
 }
 
 /// Returns the parts of one sentence, with a part for each metric.

@@ -268,6 +268,33 @@ async fn a_database_outage_on_all_droplets() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_stalled_database() {
+    let night = Night::start("").await;
+    night.change("web-base", 12, |world, _| world.stall_database(true)).await;
+    night.change("web-base", 8, |world, _| world.stall_database(false)).await;
+    night.check("stall").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_tab_tells_why_a_stall_keeps_the_droplets() {
+    let night = Night::new(SCENARIO, &CONFIG.replace("min = 4", "min = 1").replace("60", "50"), 1);
+    night.change("web-base", 12, |world, _| world.stall_database(true)).await;
+
+    let state = AppState::clone(&night.service.as_ref().unwrap().0.state.borrow());
+    let options = Options { clock: Arc::clone(night.world.clock()), ..fixtures::options() };
+    let mut screen = Screen::with(state, options, (120, 36));
+    for key in ["i", "w"] {
+        screen.keys(key);
+        screen.expect(
+            "Keeping 4  40% of responses fail while the droplets are idle. They may be waiting for a database",
+        );
+        screen.expect("for at most 5h 5");
+    }
+    screen.expect("before the trouble");
+    screen.expect("not for a low load during this trouble");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_wave_at_the_maximum() {
     let night = Night::start("").await;
     night.change("web-base", 24, |world, _| world.set_load_factor(4.0)).await;
