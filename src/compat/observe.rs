@@ -93,5 +93,5 @@ pub async fn read_past_traffic(
     spec: &ClusterSpec,
     range: Duration,
 ) -> Result<PastTraffic, CloudError> {
-    read_traffic(cloud, observation, spec, range).await
+    Ok(read_traffic(cloud, observation, spec, range).await?.traffic)
 }

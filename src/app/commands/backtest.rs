@@ -23,7 +23,7 @@ use crate::control::backtest::report::{
 };
 use crate::control::backtest::savings::{assumed_policy, mean_price};
 use crate::control::backtest::{ReplayOutcome, Traffic, chart};
-use crate::control::observe::{PastTraffic, read_traffic};
+use crate::control::observe::{Imbalance, PastLoad, PastTraffic, read_traffic};
 use crate::io::trace::{self, Trace, TraceOptions, TraceSource, TraceUnit};
 use crate::model::cluster::{Metric, Observation, Price, Sample, Series, format_duration, plural};
 use crate::model::policy::{ForecastMode, Policy, Refusal, capped_cpu_targets};
@@ -72,30 +72,36 @@ const MIN_KNOWN: Duration = Duration::from_secs(3600);
 /// The part of the API's history that is read to measure what a droplet can handle.
 const MEASURED_PERIOD: Duration = Duration::from_secs(12 * 3600);
 
+struct Backtest {
+    report: Report,
+    imbalance: Imbalance,
+}
+
 pub async fn run(
     args: &BacktestArgs,
     global: &Global,
     environment: &Environment,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let report = if let Some(file) = &args.trace {
+    let Backtest { report, imbalance } = if let Some(file) = &args.trace {
         replay_file(file, args, global, environment, console).await?
     } else {
         let opened = Box::pin(Opened::find(Lookup::Cluster, global, environment, console)).await?;
         replay_cluster(args, opened.subject()).await?
     };
-    console.show(|| report.to_json(), || text(&report, console.style))?;
+    console.show(|| report.to_json(), || text(&report, &imbalance, console.style))?;
     Ok(Exit::Done)
 }
 
 /// Replays the cluster's own traffic.
-async fn replay_cluster(args: &BacktestArgs, subject: Subject<'_>) -> Result<Report, Failure> {
+async fn replay_cluster(args: &BacktestArgs, subject: Subject<'_>) -> Result<Backtest, Failure> {
     let learning = if subject.policy().forecast == ForecastMode::Off {
         Duration::ZERO
     } else {
         LEARNING_PERIOD
     };
-    let (observation, past) = observe(subject, DAY * args.days + learning).await?;
+    let (observation, PastLoad { traffic: past, imbalance }) =
+        observe(subject, DAY * args.days + learning).await?;
 
     let (policy, price) = match subject {
         Subject::Cluster(session) => (Policy::clone(session.policy()), price(&observation)),
@@ -119,7 +125,8 @@ async fn replay_cluster(args: &BacktestArgs, subject: Subject<'_>) -> Result<Rep
     let (earlier, traffic) = split(past.requests.samples(), args.days);
     let traffic = require_enough_traffic(traffic)?;
     let input = BacktestInput { earlier, ..input(args, traffic, None, past, price, &policy) };
-    Ok(Report::new(input, &args.targets, subject.spec(), &policy))
+    let report = Report::with_imbalance(input, &imbalance, &args.targets, subject.spec(), &policy);
+    Ok(Backtest { report, imbalance })
 }
 
 fn require_enough_traffic(traffic: Option<Traffic>) -> Result<Traffic, Failure> {
@@ -142,7 +149,7 @@ async fn replay_file(
     global: &Global,
     environment: &Environment,
     console: Console,
-) -> Result<Report, Failure> {
+) -> Result<Backtest, Failure> {
     let (trace, source) = read_file(file, &args.trace_options)?;
     console.note(&format!("{}: {trace}", file.display()));
     console.note(&source.to_string());
@@ -172,14 +179,15 @@ async fn replay_file(
         policy.forecast = ForecastMode::Off;
     }
 
-    let (price, past) = if has_config {
+    let (price, PastLoad { traffic: past, imbalance }) = if has_config {
         read_droplets(Session::open(global, environment, console), console).await
     } else {
-        (None, PastTraffic::default())
+        (None, PastLoad::default())
     };
     let input =
         BacktestInput { earlier, ..input(args, traffic, Some(trace.unit), past, price, &policy) };
-    Ok(Report::new(input, &args.targets, &cluster.spec, &policy))
+    let report = Report::with_imbalance(input, &imbalance, &args.targets, &cluster.spec, &policy);
+    Ok(Backtest { report, imbalance })
 }
 
 fn has_config(global: &Global, environment: &Environment) -> bool {
@@ -213,7 +221,7 @@ fn start_of_last(period: Duration, samples: &[Sample]) -> usize {
 async fn observe(
     subject: Subject<'_>,
     range: Duration,
-) -> Result<(Observation, PastTraffic), Failure> {
+) -> Result<(Observation, PastLoad), Failure> {
     let with_health = false;
     let observation = subject.read(with_health).await?;
     let past = read_traffic(subject.client(), &observation, subject.spec(), range).await?;
@@ -224,20 +232,21 @@ async fn observe(
 async fn read_droplets(
     session: Result<Session, Failure>,
     console: Console,
-) -> (Option<Price>, PastTraffic) {
+) -> (Option<Price>, PastLoad) {
     let observed = match session {
         Ok(session) => observe(Subject::Cluster(&session), MEASURED_PERIOD).await,
         Err(failure) => Err(failure),
     };
     match observed {
         // The cluster's number of droplets has nothing to do with the file.
-        Ok((observation, past)) => {
-            (price(&observation), PastTraffic { healthy: Series::default(), ..past })
+        Ok((observation, mut past)) => {
+            past.traffic.healthy = Series::default();
+            (price(&observation), past)
         }
         Err(failure) => {
             let error = failure.message.unwrap_or_default();
             console.warn(&format!("cannot read the price and the capacity of a droplet: {error}"));
-            (None, PastTraffic::default())
+            (None, PastLoad::default())
         }
     }
 }
@@ -271,7 +280,7 @@ fn input(
     }
 }
 
-fn text(report: &Report, style: Style) -> String {
+fn text(report: &Report, imbalance: &Imbalance, style: Style) -> String {
     let traffic = &report.input.traffic;
     let time = |at: Timestamp| at.strftime("%Y-%m-%d %H:%M").to_string();
     let cluster = style.paint(Ink::Strong, &safe(&report.cluster, style));
@@ -282,10 +291,12 @@ fn text(report: &Report, style: Style) -> String {
         let _ = writeln!(text, "\n{advice}");
     }
     if let Some(row) = report.main_row() {
-        text += &chart_section(row, &report.input, style);
+        text += &chart_section(row, &report.input, imbalance, style);
     }
 
-    for (title, notes) in [("Measured", measured(report)), ("Estimated", estimated(report))] {
+    for (title, notes) in
+        [("Measured", measured(report, imbalance)), ("Estimated", estimated(report))]
+    {
         let _ = writeln!(text, "\n{}", style.paint(Ink::Strong, title));
         text.extend(notes.into_iter().map(|note| format!("  {}\n", safe(&note, style))));
     }
@@ -293,13 +304,24 @@ fn text(report: &Report, style: Style) -> String {
 }
 
 /// Draws the chart of one replay, and says for how long a limit has held it back.
-fn chart_section(row: &ReportRow, input: &BacktestInput, style: Style) -> String {
+fn chart_section(
+    row: &ReportRow,
+    input: &BacktestInput,
+    imbalance: &Imbalance,
+    style: Style,
+) -> String {
     let title = style.paint(Ink::Strong, &row.title);
     let legend = style.paint(Ink::Faint, chart::legend(style.ascii));
     let mut text = format!("\n{title}   {legend}\n");
 
     let BacktestInput { traffic, droplets, .. } = input;
-    let columns = chart::columns(traffic, droplets.capacity, &row.outcome.serving, chart::WIDTH);
+    let columns = chart::columns_with(
+        traffic,
+        droplets.capacity,
+        imbalance,
+        &row.outcome.serving,
+        chart::WIDTH,
+    );
     text += &chart::draw(&columns, traffic.start, traffic.end(), style.ascii);
 
     let at_maximum = row.outcome.overloaded_at_maximum;
@@ -372,7 +394,7 @@ fn sole_cpu_target(row: &ReportRow) -> Option<f64> {
     if targets.len() == 1 { targets.get(&Metric::Cpu).copied() } else { None }
 }
 
-fn measured(report: &Report) -> Vec<String> {
+fn measured(report: &Report, imbalance: &Imbalance) -> Vec<String> {
     let BacktestInput { traffic, unit, capacity_origin, .. } = &report.input;
     let every = format_duration(traffic.resolution);
     let mut notes = vec![match unit {
@@ -394,6 +416,12 @@ fn measured(report: &Report) -> Vec<String> {
     if let CapacityOrigin::Measured(cpu) = capacity_origin {
         notes.push(format!("CPU usage of the current droplets: {cpu:.0}% at busy times."));
     }
+    if let Some(name) = &imbalance.droplet {
+        let percent = imbalance.busiest_share(0.5) * 100.0;
+        notes.push(format!(
+            "{name} needs {percent:.0}% CPU when the others use 50%, so it is overloaded first."
+        ));
+    }
     notes
 }
 
@@ -406,7 +434,7 @@ fn estimated(report: &Report) -> Vec<String> {
     };
     let mut notes = vec![
         format!("A droplet can handle {} ({origin}).", Metric::Requests.format(droplets.capacity)),
-        "Overloaded means that droplets are more than 90% busy.".to_owned(),
+        "Overloaded means that a droplet is more than 90% busy.".to_owned(),
         format!(
             "A new droplet serves after {}s, and a removal takes {}s. No operation fails.",
             replay::START_TIME.as_secs(),
@@ -428,7 +456,7 @@ fn estimated(report: &Report) -> Vec<String> {
     let uses_forecast = report.rows.iter().any(|row| row.policy.forecast != ForecastMode::Off);
     if uses_forecast && !report.input.can_forecast() {
         notes.push(
-            "The forecast does nothing here: it needs two more weeks of earlier traffic."
+            "The forecast knows less than two weeks of earlier traffic, so it still learns."
                 .to_owned(),
         );
     }

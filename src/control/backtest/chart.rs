@@ -6,6 +6,7 @@ use jiff::Timestamp;
 
 use super::outcome::OVERLOAD;
 use super::traffic::Traffic;
+use crate::control::observe::Imbalance;
 
 /// The width of the chart without its labels.
 pub const WIDTH: usize = 72;
@@ -30,21 +31,41 @@ pub fn columns(
     serving: &[Option<usize>],
     count: usize,
 ) -> Vec<Option<ChartColumn>> {
+    columns_with(traffic, capacity, &Imbalance::default(), serving, count)
+}
+
+/// Like [`columns`], if one droplet is busier than the others.
+pub(crate) fn columns_with(
+    traffic: &Traffic,
+    capacity: f64,
+    imbalance: &Imbalance,
+    serving: &[Option<usize>],
+    count: usize,
+) -> Vec<Option<ChartColumn>> {
     let ticks: Vec<Option<ChartColumn>> = traffic
         .rates
         .iter()
         .zip(serving)
-        .map(|(rate, serving)| column_of_tick(*rate, *serving, capacity))
+        .map(|(rate, serving)| column_of_tick(*rate, *serving, capacity, imbalance))
         .collect();
 
     let first_tick = |column: usize| column * ticks.len() / count;
     (0..count).map(|column| merge(&ticks[first_tick(column)..first_tick(column + 1)])).collect()
 }
 
-fn column_of_tick(rate: Option<f64>, serving: Option<usize>, capacity: f64) -> Option<ChartColumn> {
+fn column_of_tick(
+    rate: Option<f64>,
+    serving: Option<usize>,
+    capacity: f64,
+    imbalance: &Imbalance,
+) -> Option<ChartColumn> {
     let busy = rate? / capacity;
     let serving = serving? as f64;
-    Some(ChartColumn { busy, serving, is_overloaded: busy > OVERLOAD * serving })
+    Some(ChartColumn {
+        busy,
+        serving,
+        is_overloaded: imbalance.busiest_share(busy / serving) > OVERLOAD,
+    })
 }
 
 /// Merges ticks into one column, unless all of them are unknown.

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::replay::{Count, Droplets};
 use super::traffic::{TICK, Traffic, duration};
+use crate::control::observe::Imbalance;
 use crate::model::cluster::Price;
 
 /// Droplets that are busier than this count as overloaded.
@@ -17,7 +18,7 @@ const SECONDS_PER_HOUR: f64 = 3600.0;
 /// The result of a replay. Times without known traffic are left out.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct ReplayOutcome {
-    /// For how long the droplets were more than 90% busy.
+    /// For how long a droplet was more than 90% busy.
     #[serde(rename = "overloaded_s", serialize_with = "in_seconds")]
     pub overloaded: Duration,
     /// For how long of that the cluster was at its maximum.
@@ -46,6 +47,17 @@ impl ReplayOutcome {
         ticks: &[Count],
         changes: Option<usize>,
     ) -> Self {
+        Self::with_imbalance(traffic, droplets, &Imbalance::default(), ticks, changes)
+    }
+
+    /// Like [`Self::new`]. The cluster is overloaded as soon as its busiest droplet is.
+    pub(crate) fn with_imbalance(
+        traffic: &Traffic,
+        droplets: Droplets,
+        imbalance: &Imbalance,
+        ticks: &[Count],
+        changes: Option<usize>,
+    ) -> Self {
         let mut serving = Vec::new();
         let mut billed = Vec::new();
         let mut overloaded = 0;
@@ -57,7 +69,8 @@ impl ReplayOutcome {
             };
             serving.push(Some(count.serving));
             billed.push(count.billed);
-            if rate > OVERLOAD * droplets.capacity * count.serving as f64 {
+            if imbalance.busiest_share(rate / (droplets.capacity * count.serving as f64)) > OVERLOAD
+            {
                 overloaded += 1;
                 if count.is_at_maximum {
                     overloaded_at_maximum += 1;

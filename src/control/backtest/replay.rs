@@ -1,8 +1,8 @@
 //! Lets a policy scale a modelled cluster through past traffic.
 //!
-//! All droplets are alike and share the requests evenly. CPU usage grows with the requests until a
-//! droplet is fully busy, and the requests beyond that are lost. Nothing fails. The constants below
-//! are the rest of the model.
+//! The droplets share the requests evenly, and are alike unless the first one was measured to be
+//! busier. CPU usage grows with the requests until a droplet is fully busy, and the requests beyond
+//! that are lost. Nothing fails. The constants below are the rest of the model.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -12,11 +12,14 @@ use jiff::Timestamp;
 
 use super::traffic::{TICK, Traffic, duration};
 use super::{ReplayOutcome, cluster};
+use crate::control::observe::Imbalance;
 use crate::model::cluster::{
-    CloneSpec, ClusterSpec, Estimate, LoadSample, Marker, Metric, Observation, Price, Sample,
-    Scope, Series,
+    CloneSpec, ClusterSpec, DropletId, Estimate, LoadSample, Marker, Metric, Observation, Price,
+    Role, Sample, Scope, Series,
 };
-use crate::model::policy::{ForecastMode, Policy, ScalingAction, ScalingMode, Thresholds, decide};
+use crate::model::policy::{
+    ForecastMode, Past, Policy, ScalingAction, ScalingMode, Thresholds, decide_after, diagnose,
+};
 
 /// The time from the request for a droplet until it serves. Several start at the same time.
 pub const START_TIME: Duration = Duration::from_secs(90);
@@ -101,7 +104,19 @@ pub fn replay(
     spec: &ClusterSpec,
     policy: &Policy,
 ) -> ReplayOutcome {
-    let mut replay = Replay::new(traffic, droplets, spec, policy);
+    replay_with(traffic, earlier, droplets, &Imbalance::default(), spec, policy)
+}
+
+/// Like [`replay`], if one droplet is busier than the others.
+pub(super) fn replay_with(
+    traffic: &Traffic,
+    earlier: &[Sample],
+    droplets: Droplets,
+    imbalance: &Imbalance,
+    spec: &ClusterSpec,
+    policy: &Policy,
+) -> ReplayOutcome {
+    let mut replay = Replay::new(traffic, droplets, imbalance, spec, policy);
     if policy.forecast != ForecastMode::Off {
         let start = replay.observation.at;
         let earlier = earlier.iter().take_while(|sample| sample.at <= start);
@@ -122,7 +137,7 @@ pub fn replay(
         }
         ticks.push(replay.count());
     }
-    ReplayOutcome::new(traffic, droplets, &ticks, Some(changes))
+    ReplayOutcome::with_imbalance(traffic, droplets, imbalance, &ticks, Some(changes))
 }
 
 /// How many droplets there are during a tick.
@@ -152,6 +167,9 @@ enum ReplayedOperation {
 
 struct Replay<'a> {
     droplets: Droplets,
+    imbalance: &'a Imbalance,
+    /// The CPU usage of each droplet, if they differ.
+    usages: BTreeMap<DropletId, BTreeMap<Metric, Series>>,
     spec: ClusterSpec,
     policy: &'a Policy,
     observation: Observation,
@@ -166,8 +184,13 @@ struct Replay<'a> {
 }
 
 impl<'a> Replay<'a> {
-    fn new(traffic: &Traffic, droplets: Droplets, spec: &ClusterSpec, policy: &'a Policy) -> Self {
-        // All droplets are alike.
+    fn new(
+        traffic: &Traffic,
+        droplets: Droplets,
+        imbalance: &'a Imbalance,
+        spec: &ClusterSpec,
+        policy: &'a Policy,
+    ) -> Self {
         // The model has a load balancer, whatever the cluster has.
         let spec = ClusterSpec {
             clone: CloneSpec::default(),
@@ -181,6 +204,8 @@ impl<'a> Replay<'a> {
 
         Self {
             droplets,
+            imbalance,
+            usages: BTreeMap::new(),
             policy,
             observation: cluster::observe(&spec, start, count, droplets.price),
             operation: None,
@@ -218,10 +243,22 @@ impl<'a> Replay<'a> {
 
     /// Adds a tick to the current step. A complete step becomes a sample.
     fn measure_tick(&mut self, rate: Option<f64>, tick_end: Timestamp) {
-        self.step.add(rate, self.observation.members.len(), self.droplets.capacity);
+        self.step.add(rate, self.observation.members.len(), self.droplets.capacity, self.imbalance);
         if self.step.ticks == TICKS_PER_STEP {
             let completed = std::mem::take(&mut self.step);
+            self.record_usages(&completed, tick_end);
             self.delayed.extend(completed.sample(tick_end));
+        }
+    }
+
+    fn record_usages(&mut self, step: &ReplayStep, at: Timestamp) {
+        if self.imbalance.droplet.is_none() {
+            return;
+        }
+        for member in &self.observation.members {
+            let sum = if member.role == Role::Base { step.busiest_cpu } else { step.usual_cpu };
+            let series = self.usages.entry(member.droplet.id).or_default().entry(Metric::Cpu);
+            series.or_default().merge([Sample { at, value: sum / step.ticks as f64 * 100.0 }]);
         }
     }
 
@@ -273,7 +310,9 @@ impl<'a> Replay<'a> {
             self.update_readings(&policy);
         }
 
-        let decision = decide(&self.observation, &self.spec, &policy);
+        let past = Past { droplets: &self.usages, records: &[] };
+        let diagnosis = diagnose(&self.observation, &self.spec, &policy, past);
+        let decision = decide_after(&diagnosis, &self.observation, &self.spec, &policy);
         match decision.action {
             ScalingAction::NoChange => return false,
             ScalingAction::Up => {
@@ -355,20 +394,25 @@ struct ReplayStep {
     known: usize,
     serving: f64,
     cpu: f64,
+    busiest_cpu: f64,
+    usual_cpu: f64,
     load: f64,
     requests: f64,
 }
 
 impl ReplayStep {
-    fn add(&mut self, rate: Option<f64>, serving: usize, capacity: f64) {
+    fn add(&mut self, rate: Option<f64>, serving: usize, capacity: f64, imbalance: &Imbalance) {
         self.ticks += 1;
         let Some(rate) = rate else { return };
         let serving = serving as f64;
         let load = rate / (capacity * serving);
         self.known += 1;
         self.serving += serving;
-        self.cpu += load.min(1.0);
-        self.load += load;
+        let busiest = imbalance.busiest_share(load);
+        self.cpu += load.min(1.0) + (busiest.min(1.0) - load.min(1.0)) / serving;
+        self.busiest_cpu += busiest.min(1.0);
+        self.usual_cpu += load.min(1.0);
+        self.load += load + (busiest - load) / serving;
         self.requests += load.min(1.0) * capacity;
     }
 

@@ -5,8 +5,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::chart::{ChartColumn, columns};
-use super::replay::{self, Count, Droplets, replay, replayable};
+use super::replay::{self, Count, Droplets, replay_with, replayable};
 use super::{ReplayOutcome, Traffic};
+use crate::control::observe::Imbalance;
 use crate::io::trace::TraceUnit;
 use crate::model::cluster::{ClusterSpec, Metric, Sample, Series, elapsed};
 use crate::model::policy::{ForecastMode, Policy, Thresholds};
@@ -73,6 +74,17 @@ pub fn assumed_capacity(traffic: &Traffic, policy: &Policy) -> f64 {
 impl Report {
     /// Replays the traffic with each of these CPU targets, and with the configured policy.
     pub fn new(input: BacktestInput, targets: &[f64], spec: &ClusterSpec, policy: &Policy) -> Self {
+        Self::with_imbalance(input, &Imbalance::default(), targets, spec, policy)
+    }
+
+    /// Like [`Self::new`], if one droplet is busier than the others.
+    pub(crate) fn with_imbalance(
+        input: BacktestInput,
+        imbalance: &Imbalance,
+        targets: &[f64],
+        spec: &ClusterSpec,
+        policy: &Policy,
+    ) -> Self {
         let ignored = policy.metrics().filter(|metric| !replay::METRICS.contains(metric)).collect();
         let mut policy = policy.clone();
         if input.droplets.price.is_none() {
@@ -86,11 +98,18 @@ impl Report {
             rows.push(ReportRow {
                 title: title(&compared),
                 is_configured: configured.as_ref() == Some(&compared),
-                outcome: replay(&input.traffic, &input.earlier, input.droplets, spec, &compared),
+                outcome: replay_with(
+                    &input.traffic,
+                    &input.earlier,
+                    input.droplets,
+                    imbalance,
+                    spec,
+                    &compared,
+                ),
                 policy: compared,
             });
         }
-        Self { cluster: spec.name.clone(), actual: input.actual(), input, rows, ignored }
+        Self { cluster: spec.name.clone(), actual: input.actual(imbalance), input, rows, ignored }
     }
 
     /// Returns the most interesting row: the configured one, or the one in the middle.
@@ -219,7 +238,7 @@ impl BacktestInput {
     }
 
     /// Returns what the cluster really did, if its number of droplets is known.
-    fn actual(&self) -> Option<ReplayOutcome> {
+    fn actual(&self, imbalance: &Imbalance) -> Option<ReplayOutcome> {
         let samples = self.healthy.samples();
         let first = samples.first()?;
 
@@ -235,7 +254,7 @@ impl BacktestInput {
             let serving = newest.value as usize;
             counts.push(Count { serving, billed: serving, is_at_maximum: false });
         }
-        Some(ReplayOutcome::new(&self.traffic, self.droplets, &counts, None))
+        Some(ReplayOutcome::with_imbalance(&self.traffic, self.droplets, imbalance, &counts, None))
     }
 }
 

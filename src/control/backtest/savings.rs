@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::replay::Droplets;
 use super::report::{BacktestInput, CapacityOrigin, Report};
 use super::{ReplayOutcome, Traffic};
-use crate::control::observe::PastTraffic;
+use crate::control::observe::PastLoad;
 use crate::model::cluster::{
     ClusterSpec, Cost, Metric, Observation, Price, Timing, dollars, format_duration,
 };
@@ -66,7 +66,8 @@ pub fn mean_price(observation: &Observation) -> Option<Price> {
 
 impl Savings {
     /// Replays the traffic of a group.
-    pub fn estimate(observation: &Observation, past: PastTraffic) -> Result<Self, NoEstimate> {
+    pub(crate) fn estimate(observation: &Observation, past: PastLoad) -> Result<Self, NoEstimate> {
+        let PastLoad { traffic: past, imbalance } = past;
         let traffic = Traffic::new(past.requests.samples()).ok_or(NoEstimate::TooShort)?;
         let known = traffic.known();
         if known < MIN_KNOWN || traffic.peak() <= 0.0 {
@@ -85,7 +86,8 @@ impl Savings {
         };
         let spec = ClusterSpec::watched("", Timing::default());
         // Without further targets, the assumed policy is the only row.
-        let mut report = Report::new(input, &[], &spec, &assumed_policy(observation));
+        let mut report =
+            Report::with_imbalance(input, &imbalance, &[], &spec, &assumed_policy(observation));
         let row = report.rows.pop().ok_or(NoEstimate::NoCapacity)?;
         let monthly = row.outcome.monthly_cost.ok_or(NoEstimate::NoPrice)?;
 

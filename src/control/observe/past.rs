@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use super::health::HealthChecks;
 use super::job::{Job, Span, fetch};
 use super::schedule::FINE_STEPS;
-use super::{PARALLEL_REQUESTS, convert};
+use super::{Imbalance, PARALLEL_REQUESTS, convert};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
     ClusterSpec, Droplet, LoadBalancerId, LoadBalancerSeries, Metric, Observation, Sample, Series,
@@ -34,6 +34,13 @@ pub struct PastTraffic {
     pub capacity: Option<Capacity>,
 }
 
+/// The traffic, and how evenly the droplets have carried it.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct PastLoad {
+    pub traffic: PastTraffic,
+    pub imbalance: Imbalance,
+}
+
 /// What a droplet can handle.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Capacity {
@@ -44,32 +51,43 @@ pub struct Capacity {
 }
 
 /// Reads the traffic of this much time before an observation.
-pub async fn read_traffic(
+pub(crate) async fn read_traffic(
     cloud: &dyn DynCloud,
     observation: &Observation,
     spec: &ClusterSpec,
     range: Duration,
-) -> Result<PastTraffic, CloudError> {
+) -> Result<PastLoad, CloudError> {
     let Ok(balancer) = observation.require_load_balancer(spec) else {
-        return Ok(PastTraffic::default());
+        return Ok(PastLoad::default());
     };
     if !balancer.forwards_http {
-        return Ok(PastTraffic::default());
+        return Ok(PastLoad::default());
     }
     let windows = windows(observation.at, range, spec.timing.metrics_step);
-    let Some(&newest) = windows.last() else { return Ok(PastTraffic::default()) };
+    let Some(&newest) = windows.last() else { return Ok(PastLoad::default()) };
     let whole = Window { start: windows[0].start, end: newest.end };
 
     let requests = read_requests(cloud, &balancer.id, &windows).await?;
     // The number of droplets rarely changes, so a few old samples are enough. The newest ones are
     // needed to compare requests and CPU usage.
     let healthy = read_healthy_counts(cloud, &balancer.id, observation, &[whole, newest]).await?;
-    let cpu = read_cpu(cloud, observation, newest).await?;
+    let by_droplet = read_cpu(cloud, observation, newest).await?;
 
+    // The capacity is that of a usual droplet.
+    let imbalance = Imbalance::find(&by_droplet);
+    let mut cpu: BTreeMap<Timestamp, Vec<f64>> = BTreeMap::new();
+    for (name, series) in &by_droplet {
+        if imbalance.droplet.as_ref() != Some(name) {
+            for sample in series.samples() {
+                cpu.entry(sample.at).or_default().push(sample.value);
+            }
+        }
+    }
     let capacity =
         estimate_capacity(&requests, &cpu, |at| count_serving(observation, &healthy, at));
     let counts = healthy.into_iter().map(|(at, count)| Sample { at, value: count as f64 });
-    Ok(PastTraffic { requests, healthy: Series::new(counts), capacity })
+    let traffic = PastTraffic { requests, healthy: Series::new(counts), capacity };
+    Ok(PastLoad { traffic, imbalance })
 }
 
 async fn read_requests(
@@ -138,12 +156,12 @@ fn requests_job(id: &LoadBalancerId, window: Window) -> Job {
     Job::LoadBalancer { id: id.clone(), metric: Metric::Requests, series, window, span: Span::Past }
 }
 
-/// Returns the CPU usage of a few serving droplets.
+/// Returns the CPU usage of a few serving droplets, by their names.
 async fn read_cpu(
     cloud: &dyn DynCloud,
     observation: &Observation,
     window: Window,
-) -> Result<BTreeMap<Timestamp, Vec<f64>>, CloudError> {
+) -> Result<BTreeMap<String, Series>, CloudError> {
     let Source::Droplet(series) = Metric::Cpu.source() else { return Ok(BTreeMap::new()) };
     let droplets: Vec<Droplet> = observation
         .serving()
@@ -160,15 +178,10 @@ async fn read_cpu(
             span: Span::Past,
         };
         let fetched = fetch(cloud, &job).await?;
-        Ok::<_, CloudError>(convert::droplet(Metric::Cpu, &fetched, &droplet.size))
+        let usage = Series::new(convert::droplet(Metric::Cpu, &fetched, &droplet.size));
+        Ok((droplet.name, usage))
     });
-    let responses: Vec<Vec<Sample>> = fetches.buffered(MEASURED_DROPLETS).try_collect().await?;
-
-    let mut cpu: BTreeMap<Timestamp, Vec<f64>> = BTreeMap::new();
-    for sample in responses.into_iter().flatten() {
-        cpu.entry(sample.at).or_default().push(sample.value);
-    }
-    Ok(cpu)
+    fetches.buffered(MEASURED_DROPLETS).try_collect().await
 }
 
 /// Returns the number of droplets that served at a time. Without health checks, it is known since
