@@ -30,6 +30,7 @@ pub struct DemoVersions {
 pub struct Demo {
     traffic_steps: i32,
     has_outage: bool,
+    is_database_stalled: bool,
     runaways: BTreeSet<DropletId>,
 }
 
@@ -44,6 +45,7 @@ impl App {
             KeyAction::MoreLoad => self.change_traffic(1),
             KeyAction::LessLoad => self.change_traffic(-1),
             KeyAction::ToggleOutage => self.toggle_outage(),
+            KeyAction::StallDatabase => self.toggle_database(),
             KeyAction::CrashDroplet | KeyAction::BreakDroplet | KeyAction::Runaway => {
                 self.disturb_droplet(action, droplet)
             }
@@ -67,6 +69,17 @@ impl App {
             "The API works again"
         };
         send_with_toast(DemoCommand::Outage(self.demo.has_outage), text.to_owned())
+    }
+
+    fn toggle_database(&mut self) -> Vec<Effect> {
+        self.demo.is_database_stalled = !self.demo.is_database_stalled;
+        let text = if self.demo.is_database_stalled {
+            let key = self.context().first_key(KeyContext::Page, KeyAction::StallDatabase);
+            format!("The database stalls. Press {key} again to end it")
+        } else {
+            "The database works again".to_owned()
+        };
+        vec![Command::StallDatabase(self.demo.is_database_stalled).into(), Effect::info(text)]
     }
 
     fn disturb_droplet(&mut self, action: KeyAction, selected: Option<DropletId>) -> Vec<Effect> {

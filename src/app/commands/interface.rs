@@ -385,7 +385,7 @@ pub fn runtime() -> Result<Runtime, Failure> {
 
 /// What the interface shows.
 pub struct Sources {
-    handle: Handle,
+    pub handle: Handle,
     reviews: watch::Receiver<Reviews>,
 }
 

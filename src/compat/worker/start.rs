@@ -104,6 +104,10 @@ impl Command {
                 Self::ReportConfiguration { cluster, problem }
             }
             New::Demo(command) => Self::Demo(command),
+            New::StallDatabase(_) => {
+                let problem = "This simulated cloud has no database".to_owned();
+                Self::ReportConfiguration { cluster: 0, problem }
+            }
         }
     }
 }

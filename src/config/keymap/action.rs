@@ -60,6 +60,7 @@ pub(crate) enum KeyAction {
     BreakDroplet,
     Runaway,
     ToggleOutage,
+    StallDatabase,
     /// Releases a version that works, or one that does not.
     Release {
         works: bool,

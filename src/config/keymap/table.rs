@@ -249,6 +249,13 @@ pub(super) const BINDINGS: &[Binding] = &[
         "Start or end an outage of the API",
     ),
     bind(
+        "stall_database",
+        KeyAction::StallDatabase,
+        &[ch('%')],
+        SIMULATION,
+        "Stall the database, or end that",
+    ),
+    bind(
         "good_release",
         KeyAction::Release { works: true },
         &[ch('v')],

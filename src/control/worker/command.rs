@@ -49,6 +49,8 @@ pub enum Command {
     ReportConfiguration { cluster: usize, problem: String },
     /// Changes the simulated cloud of the demo.
     Demo(DemoCommand),
+    /// Stalls the demo's database, or ends that. [`DemoCommand`] is released and cannot grow.
+    StallDatabase(bool),
 }
 
 /// A change to the simulated cloud of the demo.

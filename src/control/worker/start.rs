@@ -344,7 +344,7 @@ fn recipients<'a>(
     has_account: bool,
 ) -> &'a [mpsc::UnboundedSender<Command>] {
     match *command {
-        Command::Demo(_) | Command::Show { .. } => &[],
+        Command::Demo(_) | Command::StallDatabase(_) | Command::Show { .. } => &[],
         // All other clusters lose the focus.
         Command::Focus { cluster } => {
             let is_known = cluster < tasks.len() || has_account;

@@ -19,7 +19,7 @@ use crate::app::program::session::random_nonces;
 use crate::app::program::signals::Signals;
 use crate::config::keymap::PageName;
 use crate::config::{self, Environment};
-use crate::control::worker::{AccountSetup, ClusterSetup, DemoCommand, Setup};
+use crate::control::worker::{AccountSetup, ClusterSetup, Command, DemoCommand, Setup};
 use crate::io::cloud::SystemClock;
 use crate::io::cloud::digitalocean::{ApiUrl, Client, ClientOptions};
 use crate::io::hook::{Hooks, Processes, SharedSettings};
@@ -75,8 +75,6 @@ pub fn run(
     let client = connect(&scenario, port)?;
 
     let range = if scenario.watched || is_slow(&scenario) { RANGE } else { FAST_RANGE };
-    let (demo, commands) = mpsc::channel(16);
-    runtime.spawn(handle_commands(world.clone(), commands));
     let timing = cluster.spec.timing.clone();
     let clusters = if scenario.watched { Vec::new() } else { vec![cluster] };
     let setup = Setup {
@@ -84,7 +82,6 @@ pub fn run(
         read_only: global.flags.read_only,
         dry_run: global.dry_run,
         is_demo: true,
-        demo: Some(demo),
         range,
         ..Setup::new(clusters, random_nonces())
     };
@@ -94,7 +91,7 @@ pub fn run(
         first_page: (args.scenario == NIGHT_SCENARIO).then_some(PageName::Events.word()),
         demo_versions,
         demo_samples: Some(Arc::new(world.clone())),
-        demo_logs: Some(Arc::new(world)),
+        demo_logs: Some(Arc::new(world.clone())),
         ..interface::options(global, None, environment, console)?
     };
     // With `--config` the demo uses the keys, columns and mouse setting of that configuration.
@@ -103,7 +100,10 @@ pub fn run(
         options = interface::with_config(&config, options);
     }
 
-    let sources = interface::start(&runtime, Arc::new(client), hooks, settings, setup);
+    let mut sources = interface::start(&runtime, Arc::new(client), hooks, settings, setup);
+    let (sender, commands) = mpsc::channel(sources.handle.commands.max_capacity());
+    let control_loop = std::mem::replace(&mut sources.handle.commands, sender);
+    runtime.spawn(handle_commands(world, commands, control_loop));
     let (_sender, options) = watch::channel(options);
     let exit = interface::show(runtime, sources, options, recorder.clone());
     if let Some(recorder) = recorder {
@@ -226,18 +226,36 @@ fn client_image(image: &simulator::Image) -> Image {
     }
 }
 
-/// Changes the simulated cloud.
-async fn handle_commands(world: SharedWorld, mut commands: mpsc::Receiver<DemoCommand>) {
+/// Carries out the commands for the simulated cloud, and passes the others on.
+async fn handle_commands(
+    world: SharedWorld,
+    mut commands: mpsc::Receiver<Command>,
+    control_loop: mpsc::Sender<Command>,
+) {
     while let Some(command) = commands.recv().await {
-        world.with(|world| match command {
-            DemoCommand::Load(factor) => world.set_load_factor(factor),
-            DemoCommand::KillDroplet(id) => {
-                world.power_off(id.0);
+        match command {
+            Command::Demo(command) => world.with(|world| change_world(world, command)),
+            Command::StallDatabase(is_stalled) => {
+                world.with(|world| world.stall_database(is_stalled));
             }
-            DemoCommand::BreakDroplet(id) => world.set_unhealthy(id.0, true),
-            DemoCommand::Runaway(id) => world.toggle_runaway(id.0),
-            DemoCommand::Outage(outage) => world.set_outage(outage),
-        });
+            other => {
+                if control_loop.send(other).await.is_err() {
+                    return;
+                }
+            }
+        }
+    }
+}
+
+fn change_world(world: &mut World, command: DemoCommand) {
+    match command {
+        DemoCommand::Load(factor) => world.set_load_factor(factor),
+        DemoCommand::KillDroplet(id) => {
+            world.power_off(id.0);
+        }
+        DemoCommand::BreakDroplet(id) => world.set_unhealthy(id.0, true),
+        DemoCommand::Runaway(id) => world.toggle_runaway(id.0),
+        DemoCommand::Outage(outage) => world.set_outage(outage),
     }
 }
 

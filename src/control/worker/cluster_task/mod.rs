@@ -246,7 +246,7 @@ impl<'a> ClusterTask<'a> {
             Command::ReportConfiguration { problem, .. } => {
                 self.log(EventKind::ConfigurationProblem(problem));
             }
-            Command::Show { .. } | Command::Demo(_) => {}
+            Command::Show { .. } | Command::Demo(_) | Command::StallDatabase(_) => {}
         }
     }
 

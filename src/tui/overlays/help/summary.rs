@@ -65,6 +65,7 @@ const SECTIONS: [Section; 6] = [
             ),
             (&[KeyAction::CrashDroplet, KeyAction::BreakDroplet], "Crash, break a droplet"),
             (&[KeyAction::Runaway, KeyAction::ToggleOutage], "Runaway, API outage"),
+            (&[KeyAction::StallDatabase], "Stall the database"),
         ],
     ),
     (
