@@ -14,6 +14,7 @@ mod architecture;
 mod backtest;
 mod common;
 mod config;
+mod days;
 mod docs;
 mod jobs;
 mod logs;

@@ -1,0 +1,135 @@
+//! Random days. A failing seed prints its day, and the command that repeats it.
+
+use std::ops::Range;
+use std::sync::Mutex;
+use std::{env, thread};
+
+use fastrand::Rng;
+
+use super::checker::check;
+use super::day::{Day, Driver, Kind, Rule, Trouble};
+use super::run::run;
+use crate::sample::sample;
+
+/// A day goes on for this long after its last change.
+const CALM_MINUTES: u32 = 135;
+
+const RULES: [Rule; 7] = [
+    Rule::Forecast,
+    Rule::Cpu,
+    Rule::Forecast,
+    Rule::ResponseTime,
+    Rule::Forecast,
+    Rule::Load,
+    Rule::DefaultThresholds,
+];
+
+fn between(rng: &mut Rng, range: Range<f64>) -> f64 {
+    range.start + rng.f64() * (range.end - range.start)
+}
+
+fn draw(seed: u64) -> Day {
+    let rng = &mut Rng::with_seed(seed);
+    let rule = rng.choice(RULES).unwrap();
+    let driver = if seed.is_multiple_of(2) { Driver::Service } else { Driver::Timer };
+    let mut day = Day::new(rng.u32(1..=6), between(rng, 35.0..75.0), 0).by(rule, driver);
+    day.seed = seed;
+    if rule == Rule::DefaultThresholds {
+        // They add a droplet at 16 requests a second.
+        day.rate /= 4.0;
+    }
+
+    day.troubles.extend(draw_peculiarity(rng));
+    if rng.bool() {
+        day.troubles.push(Trouble::always(Kind::Noise(between(rng, 0.0..0.1))));
+    }
+    if rng.bool() {
+        day.troubles.push(Trouble::always(Kind::WarmUp(between(rng, 0.0..0.3))));
+    }
+
+    let from = rng.u32(10..30);
+    let until = from + rng.u32(10..100);
+    day.troubles.extend(draw_incident(rng, from, until));
+    if rng.u8(0..3) > 0 {
+        let add = day.rate * between(rng, -0.6..0.7);
+        day = day.with_step(rng.u32(5..until), add);
+    }
+    day.minutes = day.last_change(u32::MAX) + CALM_MINUTES;
+    day
+}
+
+/// Returns something that is there all day.
+fn draw_peculiarity(rng: &mut Rng) -> Option<Trouble> {
+    match rng.u8(0..6) {
+        0 => Some(Trouble::always(Kind::Job(between(rng, 0.1..0.4))).on("web-base")),
+        1 => Some(Trouble::always(Kind::Slow(between(rng, 1.1..1.6))).on("web-base")),
+        2 => Some(Trouble::always(Kind::Slow(between(rng, 1.1..1.6))).on("web001")),
+        _ => None,
+    }
+}
+
+fn draw_incident(rng: &mut Rng, from: u32, until: u32) -> Option<Trouble> {
+    let during = |kind| Trouble::between(kind, from, until);
+    match rng.u8(0..7) {
+        0 => Some(during(Kind::FailingDatabase(between(rng, 0.15..0.9)))),
+        1 => Some(during(Kind::SlowDatabase)),
+        2 => Some(during(Kind::Backup).on("web-base")),
+        3 => Some(during(Kind::Hang).on("web001")),
+        4 => Some(during(Kind::Sticky)),
+        5 => Some(during(Kind::Crash)),
+        _ => None,
+    }
+}
+
+/// Returns the faults of a seed, and what happened.
+fn try_seed(seed: u64) -> Option<String> {
+    let day = draw(seed);
+    let outcome = run(&day);
+    let faults = check(&day, &outcome);
+    (!faults.is_empty()).then(|| format!("seed {seed}: {}\n{day:?}\n{outcome}", faults.join("; ")))
+}
+
+fn try_seeds(seeds: impl Iterator<Item = u64> + Send) {
+    let seeds = Mutex::new(seeds);
+    let failures = Mutex::new(Vec::new());
+    let next_seed = || seeds.lock().unwrap().next();
+    thread::scope(|scope| {
+        for _ in 0..thread::available_parallelism().unwrap().get() {
+            scope.spawn(|| {
+                while let Some(seed) = next_seed() {
+                    if let Some(failure) = try_seed(seed) {
+                        println!("{failure}");
+                        failures.lock().unwrap().push(seed);
+                    }
+                }
+            });
+        }
+    });
+
+    let failures = failures.into_inner().unwrap();
+    assert!(
+        failures.is_empty(),
+        "{} seeds fail: {failures:?}. To repeat one, run `DROPSCALE_TEST_SEEDS=N cargo test -- \
+         --ignored thousands_of_random_days`",
+        failures.len()
+    );
+}
+
+#[test]
+fn random_days_come_to_rest_without_overload() {
+    try_seeds(sample(21, 0..42).collect::<Vec<_>>().into_iter());
+}
+
+#[test]
+#[ignore = "takes many minutes"]
+fn thousands_of_random_days() {
+    let text = env::var("DROPSCALE_TEST_SEEDS").unwrap_or_else(|_| "0..2000".to_owned());
+    let mut seeds = Vec::new();
+    for part in text.split(',').map(str::trim) {
+        match part.split_once("..") {
+            Some((first, end)) => seeds.extend(first.parse::<u64>().unwrap()..end.parse().unwrap()),
+            None => seeds.push(part.parse().unwrap()),
+        }
+    }
+    try_seeds(seeds.into_iter());
+}

@@ -1,0 +1,219 @@
+//! Lives through a day in virtual time, and keeps what really happened.
+
+use std::fmt;
+use std::future::pending;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use dropscale::cluster::{Metric, Nonce, RecordedReason, ScalingRecord, Series};
+use dropscale::findings::Level;
+use dropscale::scaling::Nonces;
+use dropscale::simulator::{SharedWorld, SimulatedCloud, TokioClock, World};
+use dropscale::worker::{ClusterSetup, Controller, EventKind, Setup, start};
+use jiff::Timestamp;
+use tokio::time::sleep;
+
+use super::day::{Day, Driver};
+
+const EPOCH_S: i64 = 1_780_000_020;
+pub const MINUTE: Duration = Duration::from_secs(60);
+
+/// The truth at the end of a minute.
+#[derive(Debug, Clone, Copy)]
+pub struct Minute {
+    pub droplets: usize,
+    pub serving: usize,
+    /// The shares of their processors that the serving droplets need while the database works.
+    pub busiest: f64,
+    pub total: f64,
+}
+
+#[derive(Debug, Clone)]
+pub struct Scaling {
+    pub minute: u32,
+    pub from: usize,
+    pub to: usize,
+    pub reason: RecordedReason,
+}
+
+impl Scaling {
+    /// Returns true if it starts or ends the trial of a clone.
+    pub fn is_trial(&self) -> bool {
+        match &self.reason {
+            RecordedReason::Target(metric, ..) => {
+                matches!(metric, Metric::ResponseTime | Metric::Memory)
+            }
+            RecordedReason::Word(word) => ["trial", "did-not-help"].contains(&word.as_str()),
+            RecordedReason::Threshold(..) => false,
+        }
+    }
+}
+
+/// Something that the service has reported.
+#[derive(Debug, Clone)]
+pub struct Statement {
+    pub minute: u32,
+    pub level: Level,
+    pub text: String,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Outcome {
+    pub minutes: Vec<Minute>,
+    pub scalings: Vec<Scaling>,
+    pub statements: Vec<Statement>,
+    pub failed_requests: f64,
+    pub droplet_hours: f64,
+}
+
+impl Outcome {
+    /// Returns the number of droplets at the start, and after each scaling.
+    pub fn counts(&self) -> Vec<usize> {
+        let first = self.scalings.first().map_or(self.minutes[0].droplets, |first| first.from);
+        [first].into_iter().chain(self.scalings.iter().map(|scaling| scaling.to)).collect()
+    }
+
+    pub fn says(&self, text: &str) -> bool {
+        self.statements.iter().any(|statement| statement.text.contains(text))
+    }
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for Scaling { minute, from, to, reason } in &self.scalings {
+            let Minute { busiest, total, .. } = self.minutes[*minute as usize];
+            writeln!(
+                f,
+                "{minute:4}m {from} → {to}: {reason} (truth: {total:.2}, busiest {busiest:.2})"
+            )?;
+        }
+        for Statement { minute, level, text } in &self.statements {
+            writeln!(f, "{minute:4}m {level:?}: {text}")?;
+        }
+        Ok(())
+    }
+}
+
+/// The simulated account of a day, for whatever scales it.
+pub struct Stage {
+    pub cloud: Arc<SimulatedCloud>,
+    pub setup: ClusterSetup,
+    nonces: Nonces,
+    statements: Mutex<Vec<Statement>>,
+}
+
+impl Stage {
+    pub fn controller(&self) -> Controller<SimulatedCloud> {
+        let ClusterSetup { spec, policy, .. } = self.setup.clone();
+        Controller::new(self.cloud.clone(), spec, policy, &[], Duration::ZERO, self.nonces.clone())
+    }
+
+    async fn run_service(&self) {
+        let mut handle =
+            start(self.cloud.clone(), Setup::new(vec![self.setup.clone()], self.nonces.clone()));
+        while handle.state.changed().await.is_ok() {
+            let events = Arc::clone(&handle.state.borrow().clusters[0].events);
+            let statements = events.iter().filter_map(|event| match &event.kind {
+                EventKind::Finding { level, text, .. } => Some(Statement {
+                    minute: minute_of(event.at),
+                    level: *level,
+                    text: text.clone(),
+                }),
+                _ => None,
+            });
+            *self.statements.lock().unwrap() = statements.collect();
+        }
+    }
+
+    async fn run_timer(&self) {
+        let cache = Arc::new(Mutex::new(Series::default()));
+        loop {
+            let known = cache.lock().unwrap().clone();
+            let cache = Arc::clone(&cache);
+            let save = move |requests: &Series| cache.lock().unwrap().clone_from(requests);
+            let mut controller = self.controller().with_requests(known, save);
+
+            let evaluation = controller.evaluate().await.unwrap();
+            controller.act(&evaluation, Arc::new(|_| {}), pending()).await;
+            sleep(MINUTE * 2).await;
+        }
+    }
+}
+
+fn minute_of(at: Timestamp) -> u32 {
+    u32::try_from((at.as_second() - EPOCH_S) / 60).unwrap()
+}
+
+pub fn run(day: &Day) -> Outcome {
+    match day.driver {
+        Driver::Service => run_with(day, Stage::run_service),
+        Driver::Timer => run_with(day, Stage::run_timer),
+    }
+}
+
+/// Lets `scale` work on the cluster until the day has ended.
+pub fn run_with(day: &Day, scale: impl AsyncFnOnce(&Stage)) -> Outcome {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()
+        .unwrap();
+    runtime.block_on(async {
+        let clock = Arc::new(TokioClock::starting_at(Timestamp::from_second(EPOCH_S).unwrap()));
+        let world = SharedWorld::new(&day.scenario(), day.seed, clock.clone()).unwrap();
+        let counter = AtomicU64::new(1);
+        let stage = Stage {
+            cloud: Arc::new(SimulatedCloud::new(world.clone(), clock)),
+            setup: day.setup(),
+            nonces: Arc::new(move || Nonce::new(counter.fetch_add(1, Ordering::Relaxed))),
+            statements: Mutex::default(),
+        };
+
+        let minutes = tokio::select! {
+            biased;
+            minutes = watch(&world, day.minutes) => minutes,
+            () = Box::pin(scale(&stage)) => panic!("scaling has ended"),
+        };
+        let statements = stage.statements.lock().unwrap().clone();
+        world.with(|world| Outcome {
+            minutes,
+            scalings: scalings(world),
+            statements,
+            failed_requests: world.totals().failed_requests,
+            droplet_hours: world.totals().droplet_hours,
+        })
+    })
+}
+
+async fn watch(world: &SharedWorld, length: u32) -> Vec<Minute> {
+    let mut minutes = Vec::new();
+    for _ in 0..length {
+        sleep(MINUTE).await;
+        minutes.push(world.with(|world| truth(world)));
+    }
+    minutes
+}
+
+fn truth(world: &World) -> Minute {
+    let members = &world.balancers().last().unwrap().members;
+    let serving = world.droplets().filter(|it| members.get(&it.id).is_some_and(|it| it.healthy));
+    let demands: Vec<f64> = serving.map(|droplet| droplet.machine.demand()).collect();
+    Minute {
+        droplets: world.droplets().count(),
+        serving: demands.len(),
+        busiest: demands.iter().copied().fold(0.0, f64::max),
+        total: demands.iter().sum(),
+    }
+}
+
+fn scalings(world: &World) -> Vec<Scaling> {
+    let records = ScalingRecord::parse_all("web", world.tags().into_iter().map(|(tag, _)| tag));
+    let scaling = |ScalingRecord { at, from, to, reason, .. }| Scaling {
+        minute: minute_of(at),
+        from,
+        to,
+        reason,
+    };
+    records.into_iter().map(scaling).collect()
+}
