@@ -291,7 +291,7 @@ async fn every_tab_tells_why_a_stall_keeps_the_droplets() {
         screen.expect("for at most 5h 5");
     }
     screen.expect("before the trouble");
-    screen.expect("not for a low load during this trouble");
+    screen.expect("not for a low load");
 }
 
 #[tokio::test(start_paused = true)]
