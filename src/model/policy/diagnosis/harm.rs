@@ -132,11 +132,13 @@ impl Harm {
                 .all(|it| was_bad_at(it.at) && it.serving >= 1.0);
         // The canary of a release is the likelier cause.
         let is_unexplained = observation.releasing.is_none() && has_processors_to_spare(evidence);
+        let is_waiting = kind == HarmKind::SlowResponses
+            || (is_idle && onset.has_usual_work_fallen(responses_now, evidence));
         Some(Self {
             kind,
             value: kind.measure(last_bad),
             has_ended,
-            is_stall: is_lasting && is_unexplained && (is_idle || kind == HarmKind::SlowResponses),
+            is_stall: is_lasting && is_unexplained && is_waiting,
             is_idle,
             needed: round_up(
                 onset.droplets_per_response(steps, are_alike, evidence) * responses_now,
@@ -194,6 +196,16 @@ fn recent_shares(evidence: Evidence<'_>) -> Vec<f64> {
         .unwrap_or_default()
 }
 
+/// Returns the median share of the droplets. Of two in the middle, the higher one counts.
+fn usual_share(evidence: Evidence<'_>) -> Option<f64> {
+    let metric = *evidence.policy.processor_metrics().first()?;
+    let at = evidence.observation.history.last()?.at;
+    let serving = evidence.observation.serving();
+    let negated =
+        serving.filter_map(|it| Some(-evidence.past.series(it.droplet.id, metric)?.at(at)?));
+    Some(processor_share(metric, -quantile(negated, 50)?))
+}
+
 fn has_processors_to_spare(evidence: Evidence<'_>) -> bool {
     let shares = recent_shares(evidence);
     !shares.is_empty() && shares.iter().all(|share| *share < CROWDED_SHARE)
@@ -235,6 +247,15 @@ impl Onset {
 
     fn has_work_fallen(&self, responses_now: f64, evidence: Evidence<'_>) -> bool {
         let Some(&share) = recent_shares(evidence).last() else { return false };
+        self.is_below_expected(share, responses_now, evidence)
+    }
+
+    /// One droplet that answers with errors lowers the mean too, but the others work as before.
+    fn has_usual_work_fallen(&self, responses_now: f64, evidence: Evidence<'_>) -> bool {
+        usual_share(evidence).is_none_or(|it| self.is_below_expected(it, responses_now, evidence))
+    }
+
+    fn is_below_expected(&self, share: f64, responses_now: f64, evidence: Evidence<'_>) -> bool {
         let Some((metric, work)) = self.work else { return share < IDLE_SHARE };
 
         let serving = evidence.observation.history.last().map_or(0.0, |sample| sample.serving);

@@ -558,6 +558,12 @@ impl Checker<'_> {
                     >= count.parse().unwrap_or(1)
             });
         }
+        // The cause is marked as a guess, so only the harm has to be true.
+        if self.says(text, "the droplets had CPU to spare, so they may have been waiting for a .+")
+        {
+            let samples = truth.samples(near);
+            return samples.iter().any(|it| it.error_percent > 5.0 || it.response_ms > SLOW_MS);
+        }
         if let Some([from, to]) = self.read(text, "requests rose from NUMBER/s to NUMBER/s") {
             let samples = truth.samples(self.widened(RISE_S, 0));
             let Some(peak) = samples.iter().rfind(|it| is_rounded(&to, it.requests_per_s)) else {
