@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dropscale::cluster::{
-    RecordedReason, Release, ReleaseState, ScalingRecord, elapsed, parse_replaces,
-};
+use dropscale::cluster::{Release, ReleaseState, elapsed, parse_replaces};
 use dropscale::simulator::Call;
 use jiff::Timestamp;
 
@@ -127,18 +125,11 @@ impl Checker {
             before.get(&leaving).is_some_and(|d| !d.answers && d.tags.iter().any(has_predecessor));
         let others = || checked.iter().filter(|d| !is_bad(d));
         let is_explained = is_discarded
-            || before.get(&leaving).is_some_and(|d| self.is_trial(d))
+            || before.get(&leaving).is_some_and(|d| d.is_trial)
             || before.values().any(is_additional)
             || others().filter(|d| !d.answers).count() * 2 <= others().count();
         (failing * 2 > checked.len() && !is_explained && self.is_health_known(now))
             .then(|| format!("a removal starts while {failing} of {} droplets fail", checked.len()))
-    }
-
-    /// Returns true for a clone that was only added to try the health check.
-    fn is_trial(&self, droplet: &Seen) -> bool {
-        let tags = droplet.tags.iter().map(String::as_str);
-        let records = ScalingRecord::parse_all(&self.spec.clone_prefix, tags);
-        records.iter().any(|record| record.reason == RecordedReason::word("trial"))
     }
 
     /// Returns the droplet that the last request has given a draining tag.

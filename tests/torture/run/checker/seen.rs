@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dropscale::cluster::OperationTag;
+use dropscale::cluster::{OperationTag, RecordedReason, ScalingRecord};
 use dropscale::simulator::{Droplet, World};
 use jiff::Timestamp;
 
@@ -20,6 +20,8 @@ pub(super) struct Seen {
     /// Whether it responds to requests, which the load balancer notices later, or passes
     /// `clone.check`.
     pub answers: bool,
+    /// Whether it was only added to try the health check.
+    pub is_trial: bool,
     /// Its price in dollars.
     pub monthly: u32,
     pub image: u64,
@@ -95,6 +97,10 @@ impl Checker {
             // Each machine that scales has one on the base droplet.
             let is_record =
                 |tag: &str| tag.starts_with("dropscale-seen:") || tag.starts_with("dropscale-log:");
+            let records = ScalingRecord::parse_all(
+                &self.spec.clone_prefix,
+                d.tags.iter().map(String::as_str),
+            );
             let tags = d.tags.iter().filter(|tag| !is_record(tag)).cloned().collect();
             #[expect(
                 clippy::cast_possible_truncation,
@@ -105,6 +111,7 @@ impl Checker {
             Seen {
                 name: d.name.clone(),
                 tags,
+                is_trial: records.iter().any(|it| it.reason == RecordedReason::word("trial")),
                 status: d.status(),
                 attached,
                 answers,
