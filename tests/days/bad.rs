@@ -136,7 +136,9 @@ fn connections_that_stay_are_named() {
         .with(Trouble::always(Kind::Sticky))
         .with_step(2, 160.0);
     for (driver, outcome) in outcomes(&day) {
-        assert!(outcome.counts().iter().all(|count| *count <= 8), "{outcome}");
+        // The first new droplets can be compared eight minutes after their boot.
+        let mut additions = outcome.scalings.iter().filter(|it| it.to > it.from);
+        assert!(additions.all(|it| it.minute <= 14), "{outcome}");
         let words = "web-base, web001, web002 have CPU 100%, but";
         assert!(driver == Driver::Timer || outcome.says(words), "{outcome}");
     }
