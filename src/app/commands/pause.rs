@@ -32,7 +32,7 @@ pub fn parse_pause_time(text: &str) -> Result<When, String> {
     let when = When::parse(text, TimeUse::Pause)?;
     let Some(time) = when.duration() else { return Ok(when) };
 
-    // A number counts seconds, but nobody who types `pause 2` means those.
+    // A bare number means seconds, which is unlikely to be intended in `pause 2`.
     if let Ok(number @ 1..60) = text.trim().parse::<u64>() {
         return Err(format!("add a unit, such as {number}m or {number}h"));
     }

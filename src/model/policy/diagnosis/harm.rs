@@ -153,7 +153,7 @@ pub(super) fn are_visitors_fine(evidence: Evidence<'_>) -> Option<bool> {
     let Evidence { observation, spec, .. } = evidence;
     let steps = observation.responses.as_deref()?;
     let Some(newest) = observation.recent_responses(&spec.timing)?.last() else {
-        // Without visitors, nobody suffers.
+        // There were no responses, so none has failed.
         return Some(true);
     };
 
@@ -231,7 +231,7 @@ struct Onset {
 
 impl Onset {
     fn new(steps: &[Responses], start: usize, evidence: Evidence<'_>) -> Option<Self> {
-        // The trouble may have begun during the last good step, so several count.
+        // The last good step may already be affected, so several steps are used.
         let before = last(&steps[..start], MIN_USUAL_SAMPLES);
         let period = before.first()?.at..=before.last()?.at;
 

@@ -20,7 +20,7 @@ use crate::model::policy::explain::NAME_WIDTH;
 use crate::model::policy::{Decision, Explanation, Reason, ScalingAction};
 use crate::util::text::fit_name;
 
-/// A trouble, told in full.
+/// The description of one problem: its evidence, its effect and the advice.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Report {
     pub cause: Cause,
