@@ -102,7 +102,7 @@ fn obstacle(context: &Context, decision: &Decision, is_up: bool) -> Option<&'sta
 
     let floor = context.cluster.diagnosis()?.floor(decision)?;
     (floor.ignores_load && floor.droplets >= decision.current)
-        .then_some("not for a low load during this trouble")
+        .then_some("not for a low load right now")
 }
 
 /// Returns the parts of one sentence, with a part for each metric.
