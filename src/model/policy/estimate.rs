@@ -103,15 +103,15 @@ fn shared_metrics(observation: &Observation, policy: &Policy) -> impl Iterator<I
 }
 
 /// The mean of a metric, and the number of droplets that shared the load when it was measured.
-struct SharedLoad {
+pub(super) struct SharedLoad {
     metric: Metric,
-    mean: f64,
-    serving: f64,
+    pub mean: f64,
+    pub serving: f64,
     target: Option<f64>,
 }
 
 impl SharedLoad {
-    fn measure(metric: Metric, observation: &Observation, policy: &Policy) -> Option<Self> {
+    pub fn measure(metric: Metric, observation: &Observation, policy: &Policy) -> Option<Self> {
         let targets = if policy.targets.is_empty() { &policy.scale_up } else { &policy.targets };
         let target = targets.get(&metric).copied();
 
@@ -134,7 +134,7 @@ impl SharedLoad {
         Some(Self { metric, mean: readings.value?, serving, target })
     }
 
-    fn mean_with(&self, droplets: usize) -> f64 {
+    pub fn mean_with(&self, droplets: usize) -> f64 {
         self.mean * self.serving / droplets as f64
     }
 
