@@ -53,6 +53,10 @@ pub fn expired_tags(observation: &Observation, spec: &ClusterSpec, policy: &Poli
             tags.push(limits.tag(prefix));
         }
     }
+    // An earlier version of dropscale may have finished the release, and does not know this tag.
+    if observation.releasing.is_none() {
+        tags.extend(observation.busy_releases(spec).map(|busy| busy.tag(prefix)));
+    }
 
     tags.extend(expired_presences(observation, prefix));
     tags.extend(abandoned_last_checks(observation));

@@ -4,8 +4,8 @@ use super::result::OperationError;
 use super::run::{DropletWork, Run};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
-    Backoff, DropletId, Observation, Release, ReleaseRecord, SnapshotProof, SnapshotRequest, Tag,
-    TagValue, elapsed, parse_releasing, parse_replaces,
+    Backoff, BusyRelease, DropletId, Observation, Release, ReleaseRecord, SnapshotProof,
+    SnapshotRequest, Tag, TagValue, elapsed, parse_releasing, parse_replaces,
 };
 use crate::model::policy::Refusal;
 use crate::util::sort::Sort;
@@ -157,7 +157,10 @@ pub async fn end_release(
 
     let prefix = &spec.clone_prefix;
     for AccountTag { name, .. } in &tags {
-        if is_obsolete_proof(name, observation, prefix) || is_approval(name, observation, prefix) {
+        let is_obsolete = is_obsolete_proof(name, observation, prefix)
+            || is_approval(name, observation, prefix)
+            || BusyRelease::parse(prefix, name).is_some();
+        if is_obsolete {
             work.run.attempt(work.run.cloud.delete_tag(name)).await;
         }
     }

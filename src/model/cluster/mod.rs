@@ -68,6 +68,7 @@ pub use resources::load_balancer::{
 pub use spec::{CloneSpec, ClusterSpec, LogSource, Timing};
 pub(crate) use stage::{Absence, Stage};
 pub use tags::backoff::{Backoff, FailureClass};
+pub(crate) use tags::busy::BusyRelease;
 pub use tags::cooldown::{Marker, Pause};
 pub(crate) use tags::fields::MAX_TAG_LENGTH;
 #[doc(hidden)]

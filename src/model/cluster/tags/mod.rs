@@ -11,6 +11,7 @@
 //! ones. [`legacy`] has the tags that only version `2f7c62e` wrote.
 
 pub(super) mod backoff;
+pub(super) mod busy;
 pub(super) mod cooldown;
 pub(super) mod fields;
 pub(super) mod kind;

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use super::busy::{self, BusyRelease};
 use super::fields::parse_unix_seconds;
 use super::kind::{Carrier, Remover, Sign, TagKind, TagScope};
 use super::preparation;
@@ -352,6 +353,20 @@ const RELEASES: &[TagKind] = &[
         carrier: Carrier::Base,
         meaning: "Steps of the release have failed. This does not delay scaling",
         end: "at `<until>`, or with the release",
+        removers: &[Remover::CleanUp, Remover::Undo],
+        signs: &[],
+    },
+    TagKind {
+        start: busy::START,
+        scope: TagScope::Prefix,
+        fields: "<number>:<time>",
+        read: |fields| {
+            let (release, at) = running_from_fields(fields)?;
+            Some(TagValue::BusyRelease(BusyRelease { release, at }))
+        },
+        carrier: Carrier::Base,
+        meaning: "The release no longer [waits for less load](release-rules.md#under-load)",
+        end: "with the release",
         removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[],
     },

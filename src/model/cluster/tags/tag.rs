@@ -6,8 +6,8 @@ use jiff::Timestamp;
 
 use super::kind::{Remover, Sign, TagKind, TagScope};
 use crate::model::cluster::{
-    Backoff, ClusterSpec, DropletId, Lock, Marker, OperationTag, Pause, Presence, Release,
-    ReleaseRecord, ScalingRecord, SnapshotProof, SnapshotRequest, TemporaryLimits,
+    Backoff, BusyRelease, ClusterSpec, DropletId, Lock, Marker, OperationTag, Pause, Presence,
+    Release, ReleaseRecord, ScalingRecord, SnapshotProof, SnapshotRequest, TemporaryLimits,
 };
 
 /// The start of the tags that stop a version that cannot read them.
@@ -57,6 +57,7 @@ pub(crate) enum TagValue<'a> {
     /// The number with which a running release began, and when.
     Releasing(u32, Timestamp),
     ReleaseBackoff(Backoff),
+    BusyRelease(BusyRelease),
     Replaces(DropletId, Timestamp),
     ScalingRecord(ScalingRecord),
     ReleaseRecord(ReleaseRecord),
@@ -130,6 +131,7 @@ impl TagValue<'_> {
             | Self::Marker(Marker { at })
             | Self::Presence(Presence { at, .. })
             | Self::Releasing(_, at)
+            | Self::BusyRelease(BusyRelease { at, .. })
             | Self::Replaces(_, at) => Some(TagTime::Written(*at)),
             Self::Pause(Pause { until })
             | Self::Limits(TemporaryLimits { until, .. })
