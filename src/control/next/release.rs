@@ -1,11 +1,13 @@
-//! Starts a release and follows it. `release::next_step` decides, and this turns its steps into
+//! Starts a release and follows it. `model::release` decides, and this turns its steps into
 //! operations.
 
 use super::finish::recovery;
 use super::{BlockReason, Delay, Next, NextOperation, Situation};
 use crate::control::scaling::{Change, ConfirmedRelease, Operation};
 use crate::model::cluster::{Observation, Verdict};
-use crate::model::release::{Deployment, NextStep, ReleaseStart, Rollout, StepAction, next_step};
+use crate::model::release::{
+    Deployment, NextStep, PacedStep, ReleaseStart, Rollout, StepAction, next_paced_step,
+};
 
 pub(super) fn start(confirmed: &ConfirmedRelease, situation: Situation<'_>) -> Next {
     match confirmed.deployment.check(situation.observation, situation.spec, situation.policy) {
@@ -27,25 +29,25 @@ pub(super) fn next(wanted: Option<&Deployment>, situation: Situation<'_>) -> Nex
         return Next::Done;
     }
 
-    match next_step(observation, spec, policy, None) {
-        NextStep::Do(step) => attempt_step(step, situation),
-        NextStep::Wait(waiting) => Next::Wait(Delay::Release(waiting)),
-        NextStep::Blocked(blockage) => Next::Blocked(BlockReason::Release(blockage)),
-        NextStep::Ended => Next::Done,
+    let paced = next_paced_step(observation, spec, policy, None);
+    let announcement = || Some(paced.describe(observation, spec));
+    match paced.clone() {
+        PacedStep::Go(NextStep::Do(step)) if is_quick(&step) => attempt_step(step, None, situation),
+        PacedStep::Go(NextStep::Do(step)) | PacedStep::Forced(step, _) => {
+            attempt_step(step, announcement(), situation)
+        }
+        PacedStep::Go(NextStep::Wait(waiting)) => Next::Wait(Delay::Release(waiting)),
+        PacedStep::Go(NextStep::Blocked(blockage)) => Next::Blocked(BlockReason::Release(blockage)),
+        PacedStep::Go(NextStep::Ended) => Next::Done,
+        PacedStep::Held(hold) => Next::Wait(Delay::Load(hold)),
     }
 }
 
-fn attempt_step(step: StepAction, situation: Situation<'_>) -> Next {
-    let Situation { observation, spec, .. } = situation;
+fn attempt_step(step: StepAction, announcement: Option<String>, situation: Situation<'_>) -> Next {
     if let Some(wait) = situation.wait_for_checks() {
         return wait;
     }
-
-    let operation = operation_for(&step, observation);
-    let mut announcement = None;
-    if is_announced(&step) {
-        announcement = Some(NextStep::Do(step.clone()).describe(observation, spec));
-    }
+    let operation = operation_for(&step, situation.observation);
     Next::Do(NextOperation { operation, step: Some(step), announcement })
 }
 
@@ -58,9 +60,9 @@ fn operation_for(step: &StepAction, observation: &Observation) -> Operation {
     Operation::requested(Change::Replace)
 }
 
-/// Returns false for steps that are quick, so that their result says enough.
-fn is_announced(step: &StepAction) -> bool {
-    !matches!(
+/// Returns true for steps that need no announcement, because their result says enough.
+fn is_quick(step: &StepAction) -> bool {
+    matches!(
         step,
         StepAction::Judge(_) | StepAction::Keep(_) | StepAction::Restore | StepAction::Finish
     )

@@ -8,7 +8,8 @@
 //! health checks, `load` calculates the past load. `own` reads the metrics of other sources, and
 //! `own_check` the health of droplets without a load balancer. `resolve` finds the resources that
 //! the configuration names, and `budget` limits how often detail pages are updated. `snapshots`
-//! reads what in the account uses them, and `certificates` those of the load balancer.
+//! reads what in the account uses them, and `certificates` those of the load balancer. `trial` and
+//! `release_load` read what a release needs.
 //!
 //! `account` lists a whole account, `watched` reads the metrics of its groups, and `allowance`
 //! limits the requests of both.
@@ -35,6 +36,7 @@ mod past;
 mod preparation;
 mod read;
 mod rebuild;
+mod release_load;
 mod resolve;
 mod samples;
 mod sampling;

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use super::convert;
 use super::health::{self, HealthChecks, OUTAGE_PATIENCE};
 use super::job::{self, Job, Span};
+use super::release_load::ReleaseLoadReader;
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, DropletSeries, Health, LabelledSeries, LoadBalancerSeries,
@@ -52,6 +53,10 @@ impl Unread {
         Self { title: "response times", error }
     }
 
+    fn load(error: CloudError) -> Self {
+        Self { title: "its droplets' CPU usage", error }
+    }
+
     /// Returns the problem, which has to be the last one of its observation: the release looks for
     /// it there.
     pub fn problem(&self) -> Problem {
@@ -66,6 +71,7 @@ pub struct CanaryReader {
     baseline: Option<Baseline>,
     last: Option<LastReading>,
     unread_times: Option<UnreadTimes>,
+    load: ReleaseLoadReader,
 }
 
 /// The responses before the start of a release, once they are complete.
@@ -125,6 +131,13 @@ impl CanaryReader {
             own_trial(observation, spec)
         };
         observation.trial = Some(trial);
+        if spec.has_load_balancer()
+            && let Err(error) = self.load.fill_in(cloud, observation, spec).await
+        {
+            // Without the load, no step can be chosen.
+            observation.trial = None;
+            return Err(Unread::load(error));
+        }
         if let Some(times) = &self.unread_times {
             observation.problems.push(times.unread.problem());
         }

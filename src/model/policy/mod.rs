@@ -32,6 +32,6 @@ pub(crate) use forecast::capped_cpu_targets;
 pub use forecast::{FORECAST_RANGE, Forecast, forecast};
 pub use refusal::{NotChanged, NotReleased, NotRemovable, Refusal};
 pub use schedule::{Limits, Schedule, ScheduleEntry, SchedulePeriod};
-pub(crate) use spare::{RemainingLoad, TIGHT_CPU_PERCENT};
+pub(crate) use spare::{RemainingLoad, TIGHT_CPU_PERCENT, usage_of_smallest};
 pub use surge::Surge;
 pub use thresholds::{ForecastMode, Policy, ReleasePolicy, ScalingMode, Thresholds};

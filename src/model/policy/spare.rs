@@ -119,3 +119,8 @@ fn size_factor(measured: &[&Member], staying: &[&Member]) -> f64 {
     let mean = measured.iter().map(slowness).sum::<f64>() / measured.len() as f64;
     staying.iter().map(slowness).fold(0.0, f64::max) / mean
 }
+
+/// Returns the CPU usage of the smallest of these droplets, given their mean.
+pub(crate) fn usage_of_smallest(mean_percent: f64, droplets: &[&Member]) -> f64 {
+    if droplets.is_empty() { mean_percent } else { mean_percent * size_factor(droplets, droplets) }
+}

@@ -172,7 +172,7 @@ impl Policy {
 
     /// Adapts a window of the rule to a cloud with another pace than DigitalOcean's, such as that
     /// of the demo.
-    pub(super) fn paced(&self, window: Duration) -> Duration {
+    pub(crate) fn paced(&self, window: Duration) -> Duration {
         let step = self.metrics_step.as_millis();
         let usual = Timing::default().metrics_step.as_millis();
         Duration::from_millis(u64::try_from(window.as_millis() * step / usual).unwrap_or(u64::MAX))

@@ -9,6 +9,9 @@ use crate::model::cluster::Timing;
 const FIRST_BATCH: BatchSize = BatchSize { part: 20, least: 3 };
 const LATER_BATCHES: BatchSize = BatchSize { part: 5, least: 6 };
 
+/// The first of the three samples of a trial ends half a step after the droplets serve, on average.
+pub(super) const TRIAL_HALF_STEPS: u32 = 7;
+
 struct BatchSize {
     /// The number of clones is divided by this.
     part: usize,
@@ -39,9 +42,9 @@ pub(super) fn batches_within(clones: usize, room: usize) -> Vec<usize> {
 }
 
 /// Returns about how long a step of a release takes. Droplets start and stop in a fraction of their
-/// timeouts, and the first of the three samples ends half a step after they serve, on average.
+/// timeouts.
 pub fn release_step_duration(timing: &Timing) -> Duration {
-    let trial = timing.metrics_step * 7 / 2;
+    let trial = timing.metrics_step * TRIAL_HALF_STEPS / 2;
     timing.boot / 6 + trial + timing.drain + timing.shutdown / 6
 }
 

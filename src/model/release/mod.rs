@@ -3,15 +3,16 @@
 //!
 //! `request` checks what a person asks for, before anything is written. `step` is the state
 //! machine, `rollout` knows which droplets it has to replace, and `verdict` judges the new ones
-//! against a `baseline`, or holds a `suspicion`. `rollback` hurries after a failure, and `effort`
-//! estimates the time. `blockage`
-//! finds the way out where it cannot go on, and `progress` has the words.
+//! against a `baseline`, or holds a `suspicion`. `pace` holds steps back that the load does not
+//! allow, `rollback` hurries after a failure, and `effort` estimates the time. `blockage` finds the
+//! way out where it cannot go on, and `progress` has the words.
 
 mod baseline;
 pub(crate) mod batches;
 mod blame;
 mod blockage;
 mod effort;
+mod pace;
 mod progress;
 mod renewal;
 mod request;
@@ -26,6 +27,7 @@ pub(crate) use blame::{Aftermath, RejectingErrors, find_rise, remark_on_share};
 pub use blockage::Blockage;
 pub(crate) use blockage::{command_to_retire_base, deploy_command};
 pub(crate) use effort::Effort;
+pub(crate) use pace::{LoadHold, PacedStep, next_paced_step};
 pub use progress::ReleaseProgress;
 pub(crate) use progress::{
     PastRelease, describe_end, describe_end_briefly, describe_rejection, describe_verdict,

@@ -6,7 +6,8 @@ use serde::Serialize;
 
 use super::verdict::{CHECKS, passed_checks, remark_on_times};
 use super::{
-    Deployment, NextStep, StepAction, Waiting, command_to_retire_base, next_step, remark_on_share,
+    Deployment, NextStep, StepAction, Waiting, command_to_retire_base, next_paced_step,
+    remark_on_share,
 };
 use crate::model::cluster::{
     ClusterSpec, DropletId, Observation, ReleaseFailure, ReleaseKind, ReleaseRecord, ReleaseState,
@@ -39,11 +40,11 @@ struct ServedVersion {
 impl ReleaseProgress {
     /// Describes a cluster under the limits that apply now.
     pub fn new(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Self {
-        let step = next_step(observation, spec, policy, None);
+        let step = next_paced_step(observation, spec, policy, None);
         let verdict = observation.release_record().and_then(|record| record.verdict);
         Self {
             text: step.describe(observation, spec),
-            step,
+            step: step.into(),
             verdict,
             versions: served_versions(observation),
         }

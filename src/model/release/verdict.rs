@@ -209,11 +209,11 @@ impl Rollout<'_> {
 
         let baseline = Baseline::new(trial, self);
         let limits = &self.policy.release;
-        let suspicion =
-            Suspicion::find(&trial.since, &baseline, limits.min_requests.unwrap_or(1.0));
+        let responses = self.without_overload(&trial.since);
+        let suspicion = Suspicion::find(&responses, &baseline, limits.min_requests.unwrap_or(1.0));
         let Some(Suspicion { since, failure, .. }) = suspicion else { return Evidence::Fine };
 
-        let recent = last(&trial.since, CHECKS);
+        let recent = last(&responses, CHECKS);
         if recent.len() == CHECKS && recent.iter().all(|sample| baseline.is_clearly_worse(sample)) {
             return Evidence::Against(failure);
         }

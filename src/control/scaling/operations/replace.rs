@@ -16,25 +16,34 @@ use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run, StepResult, batch};
 use crate::control::scaling::{Change, Phase, Plan, release_tags};
 use crate::model::cluster::{
-    DropletId, FailureClass, Member, Observation, OperationTag, RETIRED_TAG, ReleaseFailure,
-    ReleaseRecord, Verdict, replaces_tag,
+    BusyRelease, DropletId, FailureClass, Member, Observation, OperationTag, RETIRED_TAG,
+    ReleaseFailure, ReleaseRecord, Verdict, replaces_tag,
 };
 use crate::model::policy::{NotReleased, Refusal};
 use crate::model::release::{
-    NextStep, Rollout, StepAction, Waiting, describe_end_briefly, describe_verdict, droplet_names,
-    next_step,
+    NextStep, PacedStep, Rollout, StepAction, Waiting, describe_end_briefly, describe_verdict,
+    droplet_names, next_paced_step,
 };
 use crate::util::text::capitalize;
 
+/// The step to make now.
+struct DueStep {
+    action: StepAction,
+    /// Whether the release stops waiting for less load with it.
+    is_forced: bool,
+}
+
 /// Returns the step to make now, or why there is none.
-fn next_action(context: &PlanContext<'_>) -> Result<StepAction, Refusal> {
+fn due_step(context: &PlanContext<'_>) -> Result<DueStep, Refusal> {
     let PlanContext { observation, spec, policy, options } = *context;
-    match next_step(observation, spec, policy, options.own) {
+    let paced = next_paced_step(observation, spec, policy, options.own);
+    let is_forced = matches!(paced, PacedStep::Forced(..));
+    match paced.into() {
         NextStep::Do(StepAction::Recover) => {
             let names = observation.unfinished().map(|member| member.droplet.name.clone());
             Err(Refusal::Unfinished { droplets: names.collect() })
         }
-        NextStep::Do(action) => Ok(action),
+        NextStep::Do(action) => Ok(DueStep { action, is_forced }),
         NextStep::Wait(Waiting::Pause(remaining)) => Err(Refusal::Paused { remaining }),
         NextStep::Wait(Waiting::Lock(refusal)) => Err(refusal),
         NextStep::Wait(_) => Err(NotReleased::Waiting.into()),
@@ -46,7 +55,7 @@ fn next_action(context: &PlanContext<'_>) -> Result<StepAction, Refusal> {
 /// Plans the next step.
 pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, policy, .. } = *context;
-    let action = next_action(context)?;
+    let action = due_step(context)?.action;
     let base = observation.require_base(spec)?;
     let intake = observation.require_intake(spec)?;
 
@@ -119,8 +128,8 @@ impl Run {
         let observation = &*observation;
         let spec = &*self.spec;
         let policy = &self.policy.in_force(observation);
-        let action =
-            next_action(&PlanContext { observation, spec, policy, options: self.plan_options() })?;
+        let DueStep { action, is_forced } =
+            due_step(&PlanContext { observation, spec, policy, options: self.plan_options() })?;
         let base = observation.require_base(spec).map_err(Refusal::from)?;
         let rollout = Rollout::running(observation, spec, policy);
         let require_running = || rollout.as_ref().ok_or(Refusal::from(NotReleased::NotRunning));
@@ -139,7 +148,7 @@ impl Run {
             StepAction::Finish => {
                 vec![self.finish(rollout.as_ref(), base.droplet.id, observation).await]
             }
-            // `next_action` has refused this: an operation of its own finishes what was left.
+            // `due_step` has refused this: an operation of its own finishes what was left.
             StepAction::Recover => return Err(Refusal::from(NotReleased::NotRunning).into()),
             StepAction::Add { replaced, leaving, .. } => {
                 self.add_and_remove(&replaced, &leaving, require_running()?).await?
@@ -165,14 +174,32 @@ impl Run {
                 vec![outside::put_back(&self.start(), observation, base, HealthResults::Any).await]
             }
         };
+
+        if is_forced && results.iter().all(Result::is_ok) {
+            self.mark_busy(require_running()?, base.droplet.id).await;
+        }
         Ok(results)
+    }
+
+    /// A failure is harmless: without the tag, the release waits once more.
+    async fn mark_busy(&self, rollout: &Rollout<'_>, base: DropletId) {
+        if rollout.is_marked_busy() {
+            return;
+        }
+        let busy = BusyRelease { release: rollout.record.id, at: rollout.observation.at };
+        let _ = self.start().tag(&busy.tag(&self.spec.clone_prefix), base).await;
     }
 
     async fn keep_successors(&self, ids: &[DropletId], observation: &Observation) -> DropletResult {
         let is_kept = |successor, _| ids.contains(&successor);
         release_tags::unpair(&self.start(), observation, is_kept).await?;
         let names = droplet_names(ids, observation);
-        Ok(Done::sentence(format!("{names} stays as an additional clone")))
+        let stay = if ids.len() > 1 {
+            "stay as additional clones"
+        } else {
+            "stays as an additional clone"
+        };
+        Ok(Done::sentence(format!("{names} {stay}")))
     }
 
     async fn retire_base(&self, base: &Member, observation: &Observation) -> DropletResult {

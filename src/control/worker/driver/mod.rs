@@ -475,7 +475,8 @@ impl<'a> Driver<'a> {
             Delay::Autoscaling(_)
             | Delay::Creation(_)
             | Delay::HealthChecks(_)
-            | Delay::Release(_) => self.sleep(observation.refresh_interval(timing.poll)).await,
+            | Delay::Release(_)
+            | Delay::Load(_) => self.sleep(observation.refresh_interval(timing.poll)).await,
         }
     }
 
@@ -596,7 +597,8 @@ fn is_progress(delay: &Delay, observation: &Observation) -> bool {
         | Delay::Creation(_)
         | Delay::Continuation(_)
         | Delay::DrainCommand(_)
-        | Delay::Jobs(_) => true,
+        | Delay::Jobs(_)
+        | Delay::Load(_) => true,
     }
 }
 
@@ -605,6 +607,7 @@ fn topic(delay: &Delay) -> Option<&'static str> {
     match delay {
         Delay::Lock(_) | Delay::Release(Waiting::Lock(_)) => Some("lock"),
         Delay::Release(Waiting::Pause(_)) => Some("pause"),
+        Delay::Load(_) => Some("load"),
         _ => None,
     }
 }

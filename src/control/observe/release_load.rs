@@ -1,0 +1,160 @@
+//! Reads the CPU usage by which a release is paced, where autoscaling does not read it anyway.
+
+use std::collections::BTreeMap;
+
+use futures::future;
+use jiff::Timestamp;
+
+use super::health::OUTAGE_PATIENCE;
+use super::job::{self, Job, Span};
+use super::schedule::before;
+use super::{Samples, convert, load};
+use crate::io::cloud::{CloudError, DynCloud, Window};
+use crate::model::cluster::{
+    ClusterSpec, Droplet, DropletId, DropletSeries, LoadBalancerSeries, LoadSample, Member, Metric,
+    Observation, Reading, elapsed,
+};
+use crate::model::policy::Policy;
+use crate::model::policy::target::LOOKBACK_STEPS;
+use crate::model::release::Rollout;
+
+/// This many droplets stand for all, so that a long wait leaves requests for scaling.
+const MOST_DROPLETS: usize = 8;
+
+/// Operations get a copy, so that they plan with the load that has led to them.
+#[derive(Debug, Clone, Default)]
+pub struct ReleaseLoadReader {
+    last: Option<CpuUsage>,
+    failing_since: Option<Timestamp>,
+}
+
+#[derive(Debug, Clone)]
+struct CpuUsage {
+    read_at: Timestamp,
+    history: Vec<LoadSample>,
+    readings: BTreeMap<DropletId, Reading>,
+}
+
+impl ReleaseLoadReader {
+    /// Adds the CPU usage to an observation if the release depends on it. Fails while an error may
+    /// still pass. After that, the release goes on without it.
+    pub async fn fill_in(
+        &mut self,
+        cloud: &dyn DynCloud,
+        observation: &mut Observation,
+        spec: &ClusterSpec,
+    ) -> Result<(), CloudError> {
+        let now = observation.at;
+        if observation.history.iter().any(|sample| sample.values.contains_key(&Metric::Cpu)) {
+            self.last = Some(CpuUsage::of(observation));
+            return Ok(());
+        }
+
+        let policy = Policy::default();
+        let rollout = Rollout::running(observation, spec, &policy);
+        if !rollout.is_some_and(|rollout| rollout.depends_on_load()) {
+            return Ok(());
+        }
+
+        let interval = spec.timing.metrics_step / 2;
+        if self.last.as_ref().is_none_or(|last| elapsed(last.read_at, now) >= interval) {
+            match read(cloud, observation, spec).await {
+                Ok(usage) => *self = Self { last: Some(usage), failing_since: None },
+                Err(error) => self.tolerate(error, now)?,
+            }
+        }
+        if let Some(usage) = &self.last {
+            usage.add_to(observation);
+        }
+        Ok(())
+    }
+
+    fn tolerate(&mut self, error: CloudError, now: Timestamp) -> Result<(), CloudError> {
+        let failing_since = *self.failing_since.get_or_insert(now);
+        if error.is_transient() && elapsed(failing_since, now) < OUTAGE_PATIENCE {
+            return Err(error);
+        }
+        Ok(())
+    }
+}
+
+impl CpuUsage {
+    fn of(observation: &Observation) -> Self {
+        let reading = |it: &Member| Some((it.droplet.id, *it.readings.get(&Metric::Cpu)?));
+        Self {
+            read_at: observation.at,
+            history: observation.history.clone(),
+            readings: observation.members.iter().filter_map(reading).collect(),
+        }
+    }
+
+    /// The history of other metrics keeps its samples, since autoscaling decides by them.
+    fn add_to(&self, observation: &mut Observation) {
+        for member in &mut observation.members {
+            if let Some(reading) = self.readings.get(&member.droplet.id) {
+                member.readings.entry(Metric::Cpu).or_insert(*reading);
+            }
+        }
+
+        if observation.history.is_empty() {
+            observation.history.clone_from(&self.history);
+            return;
+        }
+        for sample in &mut observation.history {
+            if let Some(same) = self.history.iter().find(|other| other.at == sample.at)
+                && let Some(cpu) = same.values.get(&Metric::Cpu)
+            {
+                sample.values.insert(Metric::Cpu, *cpu);
+            }
+        }
+    }
+}
+
+async fn read(
+    cloud: &dyn DynCloud,
+    observation: &Observation,
+    spec: &ClusterSpec,
+) -> Result<CpuUsage, CloudError> {
+    let now = observation.at;
+    let step = spec.timing.metrics_step;
+    let window = Window { start: before(now, step * LOOKBACK_STEPS), end: now };
+    let sampled = Observation { members: choose(observation), ..observation.clone() };
+    let droplets: Vec<&Droplet> = sampled.members.iter().map(|member| &member.droplet).collect();
+
+    // The health checks tell how many droplets have shared the load at each time.
+    let mut samples = Samples::default();
+    if let Some(balancer) = &observation.load_balancer {
+        let series = LoadBalancerSeries::HealthChecks;
+        let checks = cloud.load_balancer_series(&balancer.id, series, window).await?;
+        samples.checks.add(&checks, &droplets);
+    }
+
+    let reads = droplets.iter().map(|droplet| async {
+        let job = Job::Droplet {
+            id: droplet.id,
+            metrics: Vec::new(),
+            series: &[DropletSeries::Cpu],
+            window,
+            span: Span::Recent,
+        };
+        job::fetch(cloud, &job).await
+    });
+    let mut readings = BTreeMap::new();
+    for (droplet, fetched) in droplets.iter().zip(future::try_join_all(reads).await?) {
+        let usage = convert::droplet(Metric::Cpu, &fetched, &droplet.size);
+        if let Some(newest) = usage.last() {
+            readings.insert(droplet.id, Reading { value: newest.value, at: newest.at });
+        }
+        samples.add_droplet(droplet.id, Metric::Cpu, usage, now);
+    }
+
+    let history = load::calculate(&sampled, &samples, &[Metric::Cpu], step, window);
+    Ok(CpuUsage { read_at: now, history, readings })
+}
+
+/// Returns serving droplets of all ages. The old ones know the load before the release.
+fn choose(observation: &Observation) -> Vec<Member> {
+    let distance = observation.serving().count().div_ceil(MOST_DROPLETS).max(1);
+    let chosen = observation.serving().step_by(distance);
+    chosen.map(|member| Member { is_sampled: true, ..member.clone() }).collect()
+}

@@ -1,0 +1,276 @@
+//! Paces a release by the load. New droplets carry their share as soon as they serve, so if the
+//! traffic has risen meanwhile, the cluster cannot give the old ones back.
+//!
+//! A release therefore takes out only as many droplets as the rest can do without, and waits with
+//! the others. That wait has an end, after which it swaps one droplet at a time. A tag says so to
+//! every machine.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::batches::TRIAL_HALF_STEPS;
+use super::rollout::{LASTING, TEMPORARY};
+use super::verdict::{CHECKS, Evidence, passed_checks};
+use super::{NextStep, Rollout, StepAction, Waiting, droplet_names, next_step};
+use crate::model::cluster::{
+    ClusterSpec, DropletId, LoadSample, Member, Metric, Nonce, Observation, Responses, elapsed,
+    format_time_left,
+};
+use crate::model::policy::{Policy, RemainingLoad, TIGHT_CPU_PERCENT, usage_of_smallest};
+
+const LONGEST_WAIT: Duration = Duration::from_secs(3600);
+
+/// Samples of a steady load differ by this much.
+const NOISE_PERCENT: f64 = 3.0;
+
+/// The next step of a release, as far as the load allows it.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum PacedStep {
+    Go(NextStep),
+    /// The cluster is too busy, but the release does not wait for that to end.
+    Forced(StepAction, RemainingLoad),
+    Held(LoadHold),
+}
+
+/// Droplets that have been replaced, and stay because the load needs them.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct LoadHold {
+    droplets: Vec<DropletId>,
+    /// What the first of them would leave behind.
+    load: RemainingLoad,
+    time_left: Duration,
+    /// Whether a clone could be added, and no machine is going to do that.
+    awaits_person: bool,
+}
+
+/// Like [`next_step`], for those who make the step or announce it.
+pub(crate) fn next_paced_step(
+    observation: &Observation,
+    spec: &ClusterSpec,
+    policy: &Policy,
+    own_lock: Option<&Nonce>,
+) -> PacedStep {
+    let step = next_step(observation, spec, policy, own_lock);
+    match (step, Rollout::running(observation, spec, policy)) {
+        // Requests fail until a rollback has ended, so it never waits.
+        (NextStep::Do(action), Some(rollout)) if !rollout.is_rolling_back() => rollout.pace(action),
+        (step, _) => PacedStep::Go(step),
+    }
+}
+
+impl PacedStep {
+    /// Describes it in sentences, without the last full stop.
+    pub fn describe(&self, observation: &Observation, spec: &ClusterSpec) -> String {
+        match self {
+            Self::Go(step) => step.describe(observation, spec),
+            Self::Forced(action, load) => {
+                let step = NextStep::Do(action.clone()).describe(observation, spec);
+                format!("{step}. The release goes on one droplet at a time, because {load}")
+            }
+            Self::Held(hold) => hold.describe(observation),
+        }
+    }
+}
+
+/// The released type has no word for a hold, which it shows as a removal that is awaited.
+impl From<PacedStep> for NextStep {
+    fn from(paced: PacedStep) -> Self {
+        match paced {
+            PacedStep::Go(step) => step,
+            PacedStep::Forced(action, _) => Self::Do(action),
+            PacedStep::Held(hold) => Self::Wait(Waiting::Removal(hold.droplets)),
+        }
+    }
+}
+
+impl LoadHold {
+    pub fn describe(&self, observation: &Observation) -> String {
+        let mut text = format!(
+            "Waiting for less load before taking out {}: {}. In {}, the release goes on anyway",
+            droplet_names(&self.droplets, observation),
+            self.load,
+            format_time_left(self.time_left)
+        );
+        if self.awaits_person {
+            text.push_str(". To make room now, run `dropscale up`");
+        }
+        text
+    }
+}
+
+impl Rollout<'_> {
+    fn pace(&self, action: StepAction) -> PacedStep {
+        match action {
+            StepAction::Remove(leaving) => self.pace_departure(&leaving, StepAction::Remove),
+            StepAction::RetireBase => {
+                self.pace_departure(self.observation.base.as_slice(), |_| StepAction::RetireBase)
+            }
+            StepAction::Add { version, mut replaced, leaving } => {
+                if self.is_marked_busy() && self.is_tight_now() {
+                    replaced.truncate(1);
+                }
+                PacedStep::Go(NextStep::Do(StepAction::Add { version, replaced, leaving }))
+            }
+            other => PacedStep::Go(NextStep::Do(other)),
+        }
+    }
+
+    fn pace_departure(
+        &self,
+        leaving: &[DropletId],
+        depart: fn(Vec<DropletId>) -> StepAction,
+    ) -> PacedStep {
+        let spared = self.spared(leaving);
+        let first = leaving.get(..1).unwrap_or_default();
+        let Some(load) = self.shortage_without(first).filter(|_| spared.is_empty()) else {
+            return PacedStep::Go(NextStep::Do(depart(spared)));
+        };
+
+        let was_busy = self.is_marked_busy()
+            || self.usage_at_start().is_some_and(|percent| percent >= TIGHT_CPU_PERCENT);
+        let time_left = self.time_left_to_wait();
+        if !was_busy && !time_left.is_zero() {
+            let awaits_person =
+                self.observation.scaled_by().is_none() && self.room(LASTING).is_ok();
+            return PacedStep::Held(LoadHold {
+                droplets: leaving.to_vec(),
+                load,
+                time_left,
+                awaits_person,
+            });
+        }
+
+        // The load needs the new droplets too, so they stay. One place is enough for swapping.
+        let mut kept: Vec<DropletId> =
+            self.observation.replacements().map(|clone| clone.droplet.id).collect();
+        if was_busy || self.room(LASTING).is_err() {
+            kept.pop();
+        }
+        if kept.is_empty() {
+            return PacedStep::Forced(depart(first.to_vec()), load);
+        }
+        PacedStep::Forced(StepAction::Keep(kept), load)
+    }
+
+    /// Returns those of the droplets that may leave now.
+    fn spared(&self, leaving: &[DropletId]) -> Vec<DropletId> {
+        if self.shortage_without(leaving).is_none() {
+            return leaving.to_vec();
+        }
+
+        let (mut spared, needed): (Vec<DropletId>, Vec<DropletId>) =
+            leaving.iter().partition(|id| self.is_never_held(**id));
+        for id in needed {
+            let is_beyond_limit = spared.len() < self.droplets_beyond_limits();
+            spared.push(id);
+            if !is_beyond_limit && self.shortage_without(&spared).is_some() {
+                spared.pop();
+                break;
+            }
+        }
+        spared
+    }
+
+    /// Returns true for a droplet that gets no requests, and for a canary that is no longer wanted.
+    fn is_never_held(&self, id: DropletId) -> bool {
+        let Some(member) = self.observation.member(id) else { return true };
+        let is_untried = member.replaces.is_some()
+            && self.observation.image_of(member) != Some(self.release.in_use.image);
+        !member.serves() || is_untried
+    }
+
+    /// Returns how many droplets have to leave whatever the load, such as the one of `--extra`.
+    fn droplets_beyond_limits(&self) -> usize {
+        let above_maximum = self.observation.count().saturating_sub(self.policy.max);
+        let has_used_extra = self.release.has_extra && self.room(TEMPORARY).is_err();
+        above_maximum.max(usize::from(has_used_extra))
+    }
+
+    /// Returns the load of the rest if that is too high, and higher than before the release.
+    fn shortage_without(&self, leaving: &[DropletId]) -> Option<RemainingLoad> {
+        let load = RemainingLoad::without(leaving, self.observation, self.policy)?;
+        let is_as_before = self.usage_at_start().is_some_and(|percent| {
+            percent < TIGHT_CPU_PERCENT && load.after_percent <= percent + NOISE_PERCENT
+        });
+        (load.is_tight() && !is_as_before).then_some(load)
+    }
+
+    /// Returns true once a step of this release was [forced](PacedStep::Forced).
+    pub fn is_marked_busy(&self) -> bool {
+        self.observation.busy_releases(self.spec).any(|busy| busy.release == self.record.id)
+    }
+
+    fn is_tight_now(&self) -> bool {
+        let Some(sample) = self.cpu_sample_before(self.observation.at) else { return false };
+        let serving: Vec<&Member> = self.observation.serving().collect();
+        let share = sample.serving / serving.len().max(1) as f64;
+        cpu(sample)
+            .is_some_and(|mean| usage_of_smallest(mean * share, &serving) >= TIGHT_CPU_PERCENT)
+    }
+
+    fn usage_at_start(&self) -> Option<f64> {
+        let started_at = self.record.at;
+        let mean = cpu(self.cpu_sample_before(started_at)?)?;
+        let old: Vec<&Member> =
+            self.observation.serving().filter(|it| it.droplet.created_at < started_at).collect();
+        Some(usage_of_smallest(mean, &old))
+    }
+
+    /// Returns the last one, unless it was stale at that time.
+    fn cpu_sample_before(&self, at: Timestamp) -> Option<&LoadSample> {
+        let history = &self.observation.history;
+        let sample = history.iter().rfind(|sample| sample.at <= at && cpu(sample).is_some())?;
+        (elapsed(sample.at, at) <= self.policy.stale_after).then_some(sample)
+    }
+
+    /// The wait begins with the verdict on the newest droplets.
+    fn time_left_to_wait(&self) -> Duration {
+        let observation = self.observation;
+        let newest = observation.replacements().map(|clone| observation.booted_at(clone)).max();
+        let age = elapsed(newest.unwrap_or(self.record.at), observation.at);
+        let trial = self.spec.timing.metrics_step * TRIAL_HALF_STEPS / 2;
+        let waited = age.saturating_sub(observation.preparation_time() + trial);
+        self.policy.paced(LONGEST_WAIT).saturating_sub(waited)
+    }
+
+    /// Returns the responses that say something about the version. After its canary has passed,
+    /// those around a time at which the whole cluster was overloaded do not.
+    pub(super) fn without_overload(&self, responses: &[Responses]) -> Vec<Responses> {
+        if self.is_trial() {
+            return responses.to_vec();
+        }
+
+        let step = self.spec.timing.metrics_step;
+        let history = self.observation.history.iter();
+        let overloads: Vec<Timestamp> = history
+            .filter(|sample| cpu(sample).is_some_and(|percent| percent >= TIGHT_CPU_PERCENT))
+            .map(|sample| sample.at)
+            .collect();
+        let is_near = |at: Timestamp, overload: Timestamp| {
+            elapsed(at.min(overload), at.max(overload)) <= step
+        };
+        let mut telling = responses.to_vec();
+        telling.retain(|sample| !overloads.iter().any(|overload| is_near(sample.at, *overload)));
+        telling
+    }
+
+    /// Returns true if the CPU usage can change the next step, so that it is worth its requests.
+    pub fn depends_on_load(&self) -> bool {
+        if self.is_rolling_back() {
+            return false;
+        }
+
+        let observation = self.observation;
+        let may_hand_over = |clone: &Member| {
+            let is_proven = !self.is_judged() || passed_checks(clone, observation) >= CHECKS;
+            !self.has_target(clone) || (is_proven && !self.is_trial())
+        };
+        let is_suspected = !self.is_trial() && !matches!(self.evidence(), Evidence::Fine);
+        self.is_marked_busy() || is_suspected || observation.replacements().any(may_hand_over)
+    }
+}
+
+fn cpu(sample: &LoadSample) -> Option<f64> {
+    Some(sample.values.get(&Metric::Cpu)?.value)
+}
