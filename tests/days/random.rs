@@ -1,8 +1,6 @@
 //! Random days. A failing seed prints its day, and the command that repeats it.
 
 use std::ops::Range;
-use std::sync::Mutex;
-use std::{env, thread};
 
 use fastrand::Rng;
 
@@ -10,6 +8,7 @@ use super::checker::check;
 use super::day::{Day, Driver, Kind, Rule, Trouble};
 use super::run::run;
 use crate::sample::sample;
+use crate::seeds::{chosen_seeds, try_seeds};
 
 /// A day goes on for this long after its last change.
 const CALM_MINUTES: u32 = 135;
@@ -89,47 +88,13 @@ fn try_seed(seed: u64) -> Option<String> {
     (!faults.is_empty()).then(|| format!("seed {seed}: {}\n{day:?}\n{outcome}", faults.join("; ")))
 }
 
-fn try_seeds(seeds: impl Iterator<Item = u64> + Send) {
-    let seeds = Mutex::new(seeds);
-    let failures = Mutex::new(Vec::new());
-    let next_seed = || seeds.lock().unwrap().next();
-    thread::scope(|scope| {
-        for _ in 0..thread::available_parallelism().unwrap().get() {
-            scope.spawn(|| {
-                while let Some(seed) = next_seed() {
-                    if let Some(failure) = try_seed(seed) {
-                        println!("{failure}");
-                        failures.lock().unwrap().push(seed);
-                    }
-                }
-            });
-        }
-    });
-
-    let failures = failures.into_inner().unwrap();
-    assert!(
-        failures.is_empty(),
-        "{} seeds fail: {failures:?}. To repeat one, run `DROPSCALE_TEST_SEEDS=N cargo test -- \
-         --ignored thousands_of_random_days`",
-        failures.len()
-    );
-}
-
 #[test]
 fn random_days_come_to_rest_without_overload() {
-    try_seeds(sample(21, 0..42).collect::<Vec<_>>().into_iter());
+    try_seeds(sample(21, 0..42).collect(), try_seed, "thousands_of_random_days");
 }
 
 #[test]
 #[ignore = "takes many minutes"]
 fn thousands_of_random_days() {
-    let text = env::var("DROPSCALE_TEST_SEEDS").unwrap_or_else(|_| "0..2000".to_owned());
-    let mut seeds = Vec::new();
-    for part in text.split(',').map(str::trim) {
-        match part.split_once("..") {
-            Some((first, end)) => seeds.extend(first.parse::<u64>().unwrap()..end.parse().unwrap()),
-            None => seeds.push(part.parse().unwrap()),
-        }
-    }
-    try_seeds(seeds.into_iter());
+    try_seeds(chosen_seeds(), try_seed, "thousands_of_random_days");
 }

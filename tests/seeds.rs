@@ -1,0 +1,44 @@
+//! Tries the seeds of a random test on all cores.
+
+use std::sync::Mutex;
+use std::{env, thread};
+
+/// Returns the seeds in `DROPSCALE_TEST_SEEDS`, such as `7,100..200`, or else the first 2,000.
+pub fn chosen_seeds() -> Vec<u64> {
+    let text = env::var("DROPSCALE_TEST_SEEDS").unwrap_or_else(|_| "0..2000".to_owned());
+    let mut seeds = Vec::new();
+    for part in text.split(',').map(str::trim) {
+        match part.split_once("..") {
+            Some((first, end)) => seeds.extend(first.parse::<u64>().unwrap()..end.parse().unwrap()),
+            None => seeds.push(part.parse().unwrap()),
+        }
+    }
+    seeds
+}
+
+/// Prints each failure that `try_seed` returns. `long_test` is the test that repeats one.
+pub fn try_seeds(seeds: Vec<u64>, try_seed: fn(u64) -> Option<String>, long_test: &str) {
+    let seeds = Mutex::new(seeds.into_iter());
+    let failures = Mutex::new(Vec::new());
+    let next_seed = || seeds.lock().unwrap().next();
+    thread::scope(|scope| {
+        for _ in 0..thread::available_parallelism().unwrap().get() {
+            scope.spawn(|| {
+                while let Some(seed) = next_seed() {
+                    if let Some(failure) = try_seed(seed) {
+                        println!("{failure}");
+                        failures.lock().unwrap().push(seed);
+                    }
+                }
+            });
+        }
+    });
+
+    let failures = failures.into_inner().unwrap();
+    assert!(
+        failures.is_empty(),
+        "{} seeds fail: {failures:?}. To repeat one, run `DROPSCALE_TEST_SEEDS=N cargo test -- \
+         --ignored {long_test}`",
+        failures.len()
+    );
+}

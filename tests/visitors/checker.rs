@@ -1,0 +1,136 @@
+//! Judges a shift by the simulator's truth. Traffic can overload any cluster. It is our fault if we
+//! take out a droplet that the known load needs.
+
+use dropscale::worker::ReleaseError;
+
+use super::run::{Attempt, Outcome, TICK_S, Tick};
+use super::shift::{Shift, Task};
+
+const STEP_S: u64 = 120;
+
+/// When a droplet leaves, the newest sample that we can know has ended between these times before.
+const YOUNGEST_SAMPLE_S: u64 = 45;
+const OLDEST_SAMPLE_S: u64 = 285;
+
+/// Between a decision and its effect, an operation waits for this many late responses.
+const LATE_RESPONSES: u64 = 3;
+
+/// Machines differ by 6%, so the mean of the others is only known to within a few points.
+const OVERLOADED_SHARE: f64 = 1.03;
+const TOO_TIGHT_FOR_RELEASE: f64 = 0.96;
+const BUSY_AT_START: f64 = 0.86;
+
+const LONGEST_WAIT_S: u64 = 3600;
+
+/// A removal that autoscaling has begun before a series may end within this time.
+const REMOVAL_S: u64 = 300;
+
+/// Returns the faults.
+pub fn check(shift: &Shift, outcome: &Outcome) -> Vec<String> {
+    let checker = Checker { shift, outcome };
+    let mut faults = Vec::new();
+    for pair in outcome.ticks.windows(2) {
+        faults.extend(checker.check_departure(&pair[0], &pair[1]));
+    }
+    for attempt in &outcome.attempts {
+        faults.extend(check_result(attempt));
+        faults.extend(checker.check_room(attempt));
+    }
+    faults
+}
+
+fn check_result(attempt: &Attempt) -> Option<String> {
+    let Attempt { task, from_second, .. } = attempt;
+    let is_good_release = matches!(task, Task::Release | Task::ReleaseWithExtra);
+    let fault = match &attempt.result {
+        None => "does not end",
+        Some(Err(ReleaseError::NotInUse)) if is_good_release => "rejects a good version",
+        Some(Err(_)) if is_good_release => "fails",
+        Some(_) => return None,
+    };
+    Some(format!("{task:?} from minute {} {fault}", from_second / 60))
+}
+
+struct Checker<'a> {
+    shift: &'a Shift,
+    outcome: &'a Outcome,
+}
+
+impl Checker<'_> {
+    fn check_departure(&self, before: &Tick, after: &Tick) -> Option<String> {
+        if after.serving.len() >= before.serving.len() {
+            return None;
+        }
+        let remaining = after.serving.len();
+        let share = self.known_demand(after.second).min(before.demand) / remaining as f64;
+
+        let mut limit = OVERLOADED_SHARE;
+        if let Some(release) = self.release_at(after.second) {
+            if self.is_exception(release, before, after) {
+                return None;
+            }
+            limit = TOO_TIGHT_FOR_RELEASE;
+        }
+        (share >= limit).then(|| {
+            let minute = after.second / 60;
+            format!("in minute {minute}, {remaining} droplets are left at {:.0}%", share * 100.0)
+        })
+    }
+
+    fn release_at(&self, second: u64) -> Option<&Attempt> {
+        self.outcome.attempts.iter().find(|attempt| {
+            !matches!(attempt.task, Task::RebootAll | Task::Replace)
+                && (attempt.from_second..=attempt.until_second).contains(&second)
+        })
+    }
+
+    fn is_exception(&self, release: &Attempt, before: &Tick, after: &Tick) -> bool {
+        let is_rollback = release.task == Task::Rollback || before.is_rolled_back;
+        let is_swap_of_extra = before.droplets > self.shift.max;
+        if is_rollback || is_swap_of_extra {
+            return true;
+        }
+
+        let at_start = self.between(
+            release.from_second.saturating_sub(OLDEST_SAMPLE_S + STEP_S),
+            release.from_second + STEP_S,
+        );
+        let was_busy =
+            at_start.iter().any(|it| it.demand >= BUSY_AT_START * it.serving.len() as f64);
+        let has_waited = after.second - release.from_second >= LONGEST_WAIT_S;
+        let recent = self.between(after.second.saturating_sub(OLDEST_SAMPLE_S), after.second);
+        let is_one_at_a_time = recent.iter().all(|it| it.serving.len() <= after.serving.len() + 1);
+        (was_busy || has_waited) && is_one_at_a_time
+    }
+
+    /// Returns the least work that the newest sample can have shown. Full processors show no more
+    /// than their capacity.
+    fn known_demand(&self, second: u64) -> f64 {
+        let oldest_s = OLDEST_SAMPLE_S + self.shift.lag.as_secs() * LATE_RESPONSES;
+        let ends = second.saturating_sub(oldest_s)..=second.saturating_sub(YOUNGEST_SAMPLE_S);
+        let sample = |end: u64| {
+            let ticks = self.between(end.saturating_sub(STEP_S), end);
+            let shown = ticks.iter().map(|tick| tick.demand.min(tick.serving.len() as f64));
+            shown.sum::<f64>() / ticks.len() as f64
+        };
+        ends.filter(|end| end.is_multiple_of(STEP_S)).map(sample).fold(f64::INFINITY, f64::min)
+    }
+
+    /// Checks that nothing scales down during a series of reboots.
+    fn check_room(&self, attempt: &Attempt) -> Option<String> {
+        if attempt.task != Task::RebootAll {
+            return None;
+        }
+        let from_second = attempt.from_second + REMOVAL_S + self.shift.lag.as_secs() * 10;
+        let ticks = self.between(from_second, attempt.until_second);
+        let removal = ticks.windows(2).find(|pair| pair[1].droplets < pair[0].droplets)?;
+        Some(format!("in minute {}, a droplet is removed during a series", removal[1].second / 60))
+    }
+
+    fn between(&self, from_second: u64, until_second: u64) -> &[Tick] {
+        let index = |second: u64| usize::try_from(second / TICK_S).unwrap();
+        let ticks = &self.outcome.ticks;
+        let end = (index(until_second) + 1).min(ticks.len());
+        &ticks[index(from_second).min(end)..end]
+    }
+}

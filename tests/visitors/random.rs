@@ -1,0 +1,78 @@
+//! Random shifts. Every second seed has late reads.
+
+use std::time::Duration;
+
+use fastrand::Rng;
+
+use super::checker::check;
+use super::run::run;
+use super::shift::{Ramp, Shift, Surge, Task};
+use crate::sample::sample;
+use crate::seeds::{chosen_seeds, try_seeds};
+
+const RULES: [&str; 5] = [
+    "target.cpu = 60",
+    "target.cpu = 80",
+    "target.cpu = 60\nforecast = 'full'",
+    "target.load = 0.6",
+    "target.requests = 60",
+];
+
+const TASKS: [Task; 8] = [
+    Task::Release,
+    Task::Release,
+    Task::ReleaseWithExtra,
+    Task::BadRelease,
+    Task::Rollback,
+    Task::RebootAll,
+    Task::RebootAll,
+    Task::Replace,
+];
+
+fn between(rng: &mut Rng, least: f64, most: f64) -> f64 {
+    least + rng.f64() * (most - least)
+}
+
+fn draw(seed: u64) -> Shift {
+    let rng = &mut Rng::with_seed(seed);
+    let droplets = rng.usize(2..=7);
+    let max = droplets + rng.usize(0..=5);
+    let mut shift = Shift::new(droplets, between(rng, 25.0, 85.0), max, Task::Release);
+    shift.seed = seed;
+    shift.rule = rng.choice(RULES).unwrap();
+    shift.has_service = rng.u8(0..4) > 0;
+    shift.tasks = (0..rng.usize(1..=3)).map(|_| rng.choice(TASKS).unwrap()).collect();
+    if seed % 2 == 1 {
+        shift.lag = Duration::from_secs(rng.choice([1, 5, 20, 60]).unwrap());
+    }
+
+    for _ in 0..rng.usize(1..=3) {
+        let add = shift.rate() * between(rng, -0.3, 0.5);
+        shift.ramps.push(Ramp { at_minute: rng.u32(0..50), minutes: rng.u32(0..15), add });
+    }
+    if rng.bool() {
+        let serving = droplets + rng.usize(1..=3);
+        let factor = between(rng, 70.0, 92.0) * serving as f64 / shift.rate();
+        shift.surge = Some(Surge { serving, factor: factor.min(2.5), minutes: rng.u32(5..100) });
+    }
+    shift
+}
+
+/// Returns the faults of a seed, and what happened.
+fn try_seed(seed: u64) -> Option<String> {
+    let shift = draw(seed);
+    let outcome = run(&shift);
+    let faults = check(&shift, &outcome).join("; ");
+    (!faults.is_empty()).then(|| format!("seed {seed}: {faults}\n{shift:?}\n{outcome}"))
+}
+
+#[test]
+fn our_own_work_costs_no_request() {
+    try_seeds(sample(21, 0..84).collect(), try_seed, "thousands_of_random_shifts");
+}
+
+#[test]
+#[ignore = "takes many minutes"]
+fn thousands_of_random_shifts() {
+    try_seeds(chosen_seeds(), try_seed, "thousands_of_random_shifts");
+}

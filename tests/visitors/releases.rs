@@ -1,0 +1,102 @@
+//! Releases while the cluster is busy.
+
+use super::checker::check;
+use super::run::{Outcome, run};
+use super::shift::{Shift, Surge, Task};
+
+const WAITING: &str = "Waiting for less load";
+
+#[track_caller]
+fn passes(shift: &Shift) -> Outcome {
+    let outcome = run(shift);
+    assert_eq!(check(shift, &outcome), [""; 0], "{outcome}");
+    outcome
+}
+
+/// Five droplets, whose traffic takes all eight to 85% as soon as the first batch serves.
+fn surging(max: usize, minutes: u32) -> Shift {
+    let shift = Shift::new(5, 50.0, max, Task::Release);
+    let factor = 8.0 * 83.0 / shift.rate();
+    Shift { surge: Some(Surge { serving: 8, factor, minutes }), ..shift }
+}
+
+fn minutes(outcome: &Outcome) -> u64 {
+    let attempt = outcome.attempts.last().unwrap();
+    (attempt.until_second - attempt.from_second) / 60
+}
+
+#[test]
+fn old_droplets_stay_while_the_load_needs_them() {
+    for rule in ["target.cpu = 60", "target.requests = 60"] {
+        for has_service in [false, true] {
+            let outcome = passes(&Shift { rule, has_service, ..surging(8, 30) });
+            assert!(outcome.failed_requests() < 1.0, "{outcome}");
+            assert!(outcome.says(WAITING) && outcome.says("on 7 droplets"), "{outcome}");
+            assert!(!outcome.says("again with --extra") && minutes(&outcome) < 60, "{outcome}");
+        }
+    }
+}
+
+#[test]
+fn a_waiting_release_lets_the_cluster_scale_up() {
+    let outcome = passes(&Shift { has_service: true, ..surging(14, 300) });
+    assert!(outcome.failed_requests() < 1.0 && minutes(&outcome) < 40, "{outcome}");
+    assert!(outcome.counts().last() >= Some(&11), "{outcome}");
+}
+
+#[test]
+fn only_as_many_leave_as_the_rest_can_spare() {
+    let mut shift = surging(8, 30);
+    shift.surge.as_mut().unwrap().factor *= 0.85;
+    let outcome = passes(&shift);
+    assert!(outcome.counts().ends_with(&[8, 7, 5]), "{outcome}");
+}
+
+#[test]
+fn after_an_hour_a_release_keeps_the_droplets_and_swaps_one_at_a_time() {
+    for (max, fewest) in [(8, 7), (9, 8)] {
+        let outcome = passes(&surging(max, 600));
+        assert!(outcome.says("stay as additional clones"), "{outcome}");
+        assert_eq!(outcome.says("run `dropscale up`"), max > 8, "{outcome}");
+        assert!(outcome.counts()[4..].iter().all(|count| *count >= fewest), "{outcome}");
+        assert!((75..120).contains(&minutes(&outcome)), "{outcome}");
+    }
+}
+
+#[test]
+fn errors_of_an_overload_do_not_reject_an_accepted_version() {
+    let mut shift = surging(8, 600);
+    shift.surge.as_mut().unwrap().factor *= 1.15;
+    let outcome = passes(&shift);
+    assert!(outcome.failed_requests() > 1000.0, "{outcome}");
+}
+
+#[test]
+fn a_cluster_that_was_busy_before_is_swapped_without_a_wait() {
+    for cpu_percent in [93.0, 99.0] {
+        let outcome = passes(&Shift::new(4, cpu_percent, 8, Task::Release));
+        assert_eq!(outcome.counts(), [4, 5, 4, 5, 4, 5, 4], "{outcome}");
+        assert!(outcome.says("one droplet at a time") && !outcome.says(WAITING), "{outcome}");
+    }
+}
+
+#[test]
+fn steady_traffic_never_slows_a_release_down() {
+    let calm = passes(&Shift::new(7, 20.0, 12, Task::Release));
+    for cpu_percent in [60.0, 85.0, 88.0] {
+        let outcome = passes(&Shift::new(7, cpu_percent, 12, Task::Release));
+        assert_eq!(minutes(&outcome), minutes(&calm), "{outcome}");
+        assert!(!outcome.says(WAITING), "{outcome}");
+    }
+}
+
+#[test]
+fn the_swap_of_extra_and_a_rollback_never_wait() {
+    let surge = |serving| Some(Surge { serving, factor: 2.2, minutes: 600 });
+    let extra = Shift { surge: surge(5), ..Shift::new(4, 50.0, 4, Task::ReleaseWithExtra) };
+    let rejected = Shift { surge: surge(5), ..Shift::new(4, 50.0, 8, Task::BadRelease) };
+    for shift in [extra, rejected] {
+        let outcome = passes(&shift);
+        assert!(!outcome.says(WAITING) && outcome.counts().last() == Some(&4), "{outcome}");
+    }
+}

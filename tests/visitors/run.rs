@@ -1,0 +1,270 @@
+//! Lives through a shift in virtual time, and keeps what really happened.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::future::pending;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use dropscale::cloud::RebootMethod;
+use dropscale::cluster::{Nonce, Release, ReleaseState, Role};
+use dropscale::control::worker::RebootSeries;
+use dropscale::scaling::{Deployment, Nonces};
+use dropscale::simulator::{Flaw, SharedWorld, SimulatedCloud, TokioClock, World};
+use dropscale::worker::{ClusterSetup, Controller, ReleaseError, Setup, start};
+use jiff::Timestamp;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::shift::{Shift, Task};
+
+/// A sample of the metrics ends at this time.
+const EPOCH_S: i64 = 1_780_000_080;
+pub const TICK_S: u64 = 10;
+
+const LONGEST_TASK: Duration = Duration::from_secs(6 * 3600);
+const PAUSE_BETWEEN_TASKS: Duration = Duration::from_secs(150);
+
+/// The truth at one moment.
+#[derive(Debug, Clone)]
+pub struct Tick {
+    pub second: u64,
+    pub droplets: usize,
+    pub serving: BTreeSet<u64>,
+    /// How many droplets the requests would keep fully busy.
+    pub demand: f64,
+    /// The sum since the start.
+    pub failed_requests: f64,
+    pub is_rolled_back: bool,
+}
+
+#[derive(Debug, Clone)]
+pub struct Attempt {
+    pub task: Task,
+    pub from_second: u64,
+    pub until_second: u64,
+    /// `None` if it did not end.
+    pub result: Option<Result<(), ReleaseError>>,
+}
+
+#[derive(Debug, Default)]
+pub struct Outcome {
+    pub ticks: Vec<Tick>,
+    pub attempts: Vec<Attempt>,
+    /// What the commands have said, by the second.
+    pub said: Vec<(u64, String)>,
+}
+
+impl Outcome {
+    pub fn failed_requests(&self) -> f64 {
+        self.ticks.last().unwrap().failed_requests - self.ticks[0].failed_requests
+    }
+
+    /// Returns the number of serving droplets at the start, and after each change.
+    pub fn counts(&self) -> Vec<usize> {
+        let mut counts: Vec<usize> = self.ticks.iter().map(|tick| tick.serving.len()).collect();
+        counts.dedup();
+        counts
+    }
+
+    pub fn says(&self, text: &str) -> bool {
+        self.said.iter().any(|(_, line)| line.contains(text))
+    }
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut lines = self.said.clone();
+        for pair in self.ticks.windows(2).filter(|pair| pair[0].serving != pair[1].serving) {
+            let Tick { second, serving, demand, failed_requests, .. } = &pair[1];
+            let count = serving.len();
+            let text =
+                format!("[{count} serve, work for {demand:.2}, {failed_requests:.0} failed]");
+            lines.push((*second, text));
+        }
+        lines.sort_by_key(|(second, _)| *second);
+        for (second, text) in lines {
+            writeln!(f, "{:3}m {:02}s {text}", second / 60, second % 60)?;
+        }
+        Ok(())
+    }
+}
+
+struct Stage {
+    world: SharedWorld,
+    cloud: Arc<SimulatedCloud>,
+    setup: ClusterSetup,
+    nonces: Nonces,
+    started_at: Instant,
+    outcome: Mutex<Outcome>,
+}
+
+pub fn run(shift: &Shift) -> Outcome {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()
+        .unwrap();
+    runtime.block_on(async {
+        let stage = Stage::new(shift);
+        let _service = shift.has_service.then(|| {
+            let setup = Setup::new(vec![stage.setup.clone()], stage.nonces.clone());
+            start(stage.cloud.clone(), Setup { focus: None, range: Duration::ZERO, ..setup })
+        });
+        tokio::select! {
+            biased;
+            () = stage.watch(shift) => {}
+            () = Box::pin(stage.work(&shift.tasks)) => {}
+        }
+        stage.outcome.into_inner().unwrap()
+    })
+}
+
+impl Stage {
+    fn new(shift: &Shift) -> Self {
+        let clock = Arc::new(TokioClock::starting_at(Timestamp::from_second(EPOCH_S).unwrap()));
+        let world = SharedWorld::new(&shift.scenario(), shift.seed, clock.clone()).unwrap();
+        let counter = AtomicU64::new(1);
+        Self {
+            cloud: Arc::new(SimulatedCloud::new(world.clone(), clock)),
+            world,
+            setup: shift.setup(),
+            nonces: Arc::new(move || Nonce::new(counter.fetch_add(1, Ordering::Relaxed))),
+            started_at: Instant::now(),
+            outcome: Mutex::default(),
+        }
+    }
+
+    fn second(&self) -> u64 {
+        self.started_at.elapsed().as_secs()
+    }
+
+    fn say(&self, text: &str) {
+        self.outcome.lock().unwrap().said.push((self.second(), text.to_owned()));
+    }
+
+    /// Records the truth, and starts and ends the surge.
+    async fn watch(&self, shift: &Shift) {
+        let mut surge = shift.surge;
+        let mut calm_from_second = None;
+        loop {
+            let tick = self.world.with(|world| truth(world, self.second()));
+            if let Some(due) = surge.take_if(|surge| tick.serving.len() >= surge.serving) {
+                self.world.with(|world| world.set_load_factor(due.factor));
+                calm_from_second = Some(tick.second + u64::from(due.minutes) * 60);
+            }
+            if calm_from_second.is_some_and(|second| tick.second >= second) {
+                self.world.with(|world| world.set_load_factor(1.0));
+            }
+            self.outcome.lock().unwrap().ticks.push(tick);
+            sleep(Duration::from_secs(TICK_S)).await;
+        }
+    }
+
+    async fn work(&self, tasks: &[Task]) {
+        for &task in tasks {
+            sleep(PAUSE_BETWEEN_TASKS).await;
+            let from_second = self.second();
+            self.say(&format!("$ {task:?}"));
+            let result = timeout(LONGEST_TASK, Box::pin(self.carry_out(task))).await.ok();
+            self.say(&format!("{result:?}"));
+
+            let attempt = Attempt { task, from_second, until_second: self.second(), result };
+            self.outcome.lock().unwrap().attempts.push(attempt);
+        }
+        sleep(PAUSE_BETWEEN_TASKS).await;
+    }
+
+    fn controller(&self) -> Controller<SimulatedCloud> {
+        let ClusterSetup { spec, policy, .. } = self.setup.clone();
+        Controller::new(self.cloud.clone(), spec, policy, &[], Duration::ZERO, self.nonces.clone())
+    }
+
+    async fn carry_out(&self, task: Task) -> Result<(), ReleaseError> {
+        match task {
+            Task::Release => self.release(Flaw::None, false).await,
+            Task::ReleaseWithExtra => self.release(Flaw::None, true).await,
+            Task::BadRelease => self.release(Flaw::Errors, false).await,
+            Task::Rollback => self.roll_back().await,
+            Task::RebootAll => self.reboot_all().await,
+            Task::Replace => self.replace().await,
+        }
+    }
+
+    async fn release(&self, flaw: Flaw, has_extra: bool) -> Result<(), ReleaseError> {
+        let name = format!("v{}", self.second());
+        let id = self.world.with(|world| world.add_built_image(&name, flaw));
+        let deployment = loop {
+            let seen = self.controller().read_for_release().await.unwrap();
+            if let Some(image) = seen.snapshots.iter().find(|image| image.id == id) {
+                break Deployment::of(image, None, &seen, &self.setup.spec).unwrap();
+            }
+            sleep(Duration::from_secs(TICK_S)).await;
+        };
+        self.deploy(deployment.with_options(has_extra, None)).await
+    }
+
+    async fn roll_back(&self) -> Result<(), ReleaseError> {
+        let seen = self.controller().read_for_release().await.unwrap();
+        match Deployment::undo(&seen) {
+            Some(deployment) => self.deploy(deployment).await,
+            None => Ok(()),
+        }
+    }
+
+    /// If scaling has taken the last place, the person follows the advice to allow one more.
+    async fn deploy(&self, deployment: Deployment) -> Result<(), ReleaseError> {
+        match self.follow(&deployment).await {
+            Err(stop @ (ReleaseError::Refused(_) | ReleaseError::Blocked(_))) => {
+                self.say(&format!("$ again with --extra, after {stop:?}"));
+                self.follow(&deployment.with_options(true, None)).await
+            }
+            result => result,
+        }
+    }
+
+    async fn follow(&self, deployment: &Deployment) -> Result<(), ReleaseError> {
+        let say = |text: &str| self.say(text);
+        let mut controller = self.controller();
+        Box::pin(controller.release(deployment, &say, Arc::new(|_| {}), pending())).await.result
+    }
+
+    async fn reboot_all(&self) -> Result<(), ReleaseError> {
+        let mut controller = self.controller();
+        let observation = controller.evaluate().await.unwrap().observation;
+        let mut series = RebootSeries::default();
+        for member in observation.members.iter().rev() {
+            series.add(member);
+        }
+        controller.reboot_series(&mut series, RebootMethod::Graceful, Arc::new(|_| {})).await?;
+        match series.failed {
+            Some(state) => Err(ReleaseError::Blocked(state.outcome.unwrap().text().to_owned())),
+            None => Ok(()),
+        }
+    }
+
+    async fn replace(&self) -> Result<(), ReleaseError> {
+        let mut controller = self.controller();
+        let observation = controller.evaluate().await.unwrap().observation;
+        let Some(_clone) = observation.serving().find(|member| member.role == Role::Clone) else {
+            return Ok(());
+        };
+        Ok(())
+    }
+}
+
+fn truth(world: &World, second: u64) -> Tick {
+    let members = &world.balancers().last().unwrap().members;
+    let serving: Vec<_> =
+        world.droplets().filter(|it| members.get(&it.id).is_some_and(|it| it.healthy)).collect();
+    let releases = world.tags().into_iter().filter_map(|(tag, _)| Release::parse("web", tag));
+    let release = releases.max_by_key(|release| release.number);
+    Tick {
+        second,
+        droplets: world.droplets().count(),
+        serving: serving.iter().map(|droplet| droplet.id).collect(),
+        demand: serving.iter().map(|droplet| droplet.machine.demand()).sum(),
+        failed_requests: world.totals().failed_requests,
+        is_rolled_back: release.is_some_and(|release| release.state == ReleaseState::Rejected),
+    }
+}

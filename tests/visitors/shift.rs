@@ -1,0 +1,109 @@
+//! A cluster, its traffic, and what a person does with it.
+
+use std::fmt::Write;
+use std::time::Duration;
+
+use dropscale::simulator::Scenario;
+use dropscale::worker::ClusterSetup;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Task {
+    Release,
+    /// A release with `--extra`.
+    ReleaseWithExtra,
+    /// A release of a version that fails every request.
+    BadRelease,
+    Rollback,
+    RebootAll,
+    /// Replaces the oldest clone.
+    Replace,
+}
+
+/// A change of the requests per second. A hundred keep one droplet fully busy.
+#[derive(Debug, Clone, Copy)]
+pub struct Ramp {
+    pub at_minute: u32,
+    pub minutes: u32,
+    pub add: f64,
+}
+
+/// Traffic that fills the droplets of a release as soon as they serve.
+#[derive(Debug, Clone, Copy)]
+pub struct Surge {
+    /// It starts when this many droplets serve.
+    pub serving: usize,
+    pub factor: f64,
+    pub minutes: u32,
+}
+
+#[derive(Debug, Clone)]
+pub struct Shift {
+    pub seed: u64,
+    pub droplets: usize,
+    pub cpu_percent: f64,
+    pub max: usize,
+    /// The settings by which the cluster scales.
+    pub rule: &'static str,
+    pub has_service: bool,
+    /// How late reads can be.
+    pub lag: Duration,
+    pub ramps: Vec<Ramp>,
+    pub surge: Option<Surge>,
+    pub tasks: Vec<Task>,
+}
+
+impl Shift {
+    /// One task at steady traffic, without a service.
+    pub fn new(droplets: usize, cpu_percent: f64, max: usize, task: Task) -> Self {
+        Self {
+            seed: 1,
+            droplets,
+            cpu_percent,
+            max,
+            rule: "target.cpu = 60",
+            has_service: false,
+            lag: Duration::ZERO,
+            ramps: Vec::new(),
+            surge: None,
+            tasks: vec![task],
+        }
+    }
+
+    /// Returns the requests per second at the start. An idle droplet uses 2%.
+    pub fn rate(&self) -> f64 {
+        self.droplets as f64 * (self.cpu_percent - 2.0)
+    }
+
+    pub fn scenario(&self) -> Scenario {
+        let mut text = format!(
+            "description = 'a shift'\n\
+             history = '30m'\n\
+             cluster = {{ size = 's-1vcpu-2gb', clones = {} }}\n\
+             load_balancer = {{ name = 'web-lb', tag = 'web' }}\n\
+             boot = {{ time = '50s', ready_after = '20s' }}\n\
+             metrics = {{ lag = '45s', past = '7h' }}\n\
+             consistency = {{ lag = '{}s', late_share = 0.5, lag_jitter = 0.5 }}\n\
+             [workload]\nbase = {:?}\nnoise = 0.02\n",
+            self.droplets - 1,
+            self.lag.as_secs(),
+            self.rate(),
+        );
+        for Ramp { at_minute, minutes, add } in &self.ramps {
+            let ramp = format!("at = '{at_minute}m'\nover = '{minutes}m'\nadd = {add:?}");
+            writeln!(text, "[[workload.ramps]]\n{ramp}").unwrap();
+        }
+        Scenario::parse(&text, "shift").unwrap()
+    }
+
+    pub fn setup(&self) -> ClusterSetup {
+        let text = format!(
+            "[clusters.web]\ntag = 'web'\nbase_droplet = 'web-base'\nsnapshot = 'web-snapshot'\n\
+             clone_prefix = 'web'\nload_balancer = 'web-lb'\nmax = {}\n\
+             timing = {{ poll = '30s', step_poll = '10s' }}\n{}",
+            self.max, self.rule
+        );
+        let config = dropscale::config::parse_str(&text, "shift").unwrap();
+        let cluster = config.cluster();
+        ClusterSetup { spec: cluster.spec.clone(), policy: cluster.policy.clone(), auto: true }
+    }
+}
