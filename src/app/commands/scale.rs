@@ -23,7 +23,7 @@ use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
     DropletId, Metric, Observation, Role, format_duration, plural, start_sentence,
 };
-use crate::model::policy::{LoadEstimate, Policy, Refusal};
+use crate::model::policy::{LoadEstimate, Policy, Refusal, RemainingLoad};
 
 #[derive(Debug, Clone, Default, Args)]
 pub struct UpArgs {
@@ -322,16 +322,19 @@ pub(super) fn add_time(
     }
 }
 
-/// Warns if the droplets that remain after a removal cannot handle the current load.
+/// Warns if the droplets that remain after a removal can hardly handle the current load.
 fn overload_warning(plan: &Plan, evaluation: &Evaluation) -> Option<String> {
     let Change::Down(Selection::Droplets(removed)) = &plan.change else { return None };
     let observation = &evaluation.observation;
-    let remaining =
-        observation.serving().filter(|member| !removed.contains(&member.droplet.id)).count();
-    if remaining == observation.serving().count() {
+    if !observation.serving().any(|member| removed.contains(&member.droplet.id)) {
         return None;
     }
-    LoadEstimate::of(observation, &evaluation.policy, remaining)?.overload_warning()
+
+    let policy = &evaluation.policy;
+    if let Some(warning) = LoadEstimate::without(removed, observation, policy)?.overload_warning() {
+        return Some(warning);
+    }
+    RemainingLoad::without(removed, observation, policy)?.warning()
 }
 
 /// Makes the commands that a plan suggests reach the session's cluster.
@@ -455,10 +458,17 @@ pub fn outcome(state: &OperationState) -> &str {
 
 /// The result of an operation in one line.
 pub fn result(state: &OperationState, style: Style) -> String {
-    let (word, ink) = match &state.outcome {
-        Some(Outcome::Done(_)) => ("done", Ink::Good),
-        Some(Outcome::Refused(_)) => ("refused", Ink::Warning),
-        Some(Outcome::Failed(_)) | None => ("failed", Ink::Bad),
+    match &state.outcome {
+        Some(outcome) => outcome_line(outcome, style),
+        None => outcome_line(&Outcome::Failed(outcome(state).to_owned()), style),
+    }
+}
+
+pub(super) fn outcome_line(outcome: &Outcome, style: Style) -> String {
+    let (word, ink) = match outcome {
+        Outcome::Done(_) => ("done", Ink::Good),
+        Outcome::Refused(_) => ("refused", Ink::Warning),
+        Outcome::Failed(_) => ("failed", Ink::Bad),
     };
-    format!("{}: {}\n", style.paint(ink, word), safe(outcome(state), style))
+    format!("{}: {}\n", style.paint(ink, word), safe(outcome.text(), style))
 }

@@ -2,8 +2,8 @@
 
 use super::evaluate::compare_with_thresholds;
 use super::target::{PEAK_ALLOWANCE, is_saturated, round_up};
-use super::{Policy, stepwise};
-use crate::model::cluster::{Metric, Observation, Projection, elapsed, plural};
+use super::{Policy, RemainingLoad, stepwise};
+use crate::model::cluster::{DropletId, Metric, Observation, Projection, elapsed, plural};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum LoadLevel {
@@ -65,6 +65,45 @@ impl LoadEstimate {
         })
     }
 
+    /// Estimates the load once these droplets have left. Behind a load balancer, [`RemainingLoad`]
+    /// decides about the processors.
+    pub fn without(
+        leaving: &[DropletId],
+        observation: &Observation,
+        policy: &Policy,
+    ) -> Option<Self> {
+        let staying = observation.serving().filter(|member| !leaving.contains(&member.droplet.id));
+        let by_count = Self::of(observation, policy, staying.count());
+        let Some(cpu) = RemainingLoad::without(leaving, observation, policy) else {
+            return by_count;
+        };
+
+        let target = target_of(Metric::Cpu, policy);
+        let level = if cpu.is_overloaded() {
+            LoadLevel::Overloaded
+        } else if cpu.is_tight() || target.is_some_and(|target| cpu.after_percent > target) {
+            LoadLevel::AboveTarget
+        } else {
+            LoadLevel::Fine
+        };
+        if let Some(other) = by_count
+            && other.metric != Metric::Cpu
+            && other.level >= level
+        {
+            return by_count;
+        }
+        Some(Self {
+            metric: Metric::Cpu,
+            now: cpu.now_percent,
+            after: cpu.after_percent,
+            target,
+            level,
+            needed: by_count
+                .and_then(|estimate| estimate.needed)
+                .filter(|needed| level != LoadLevel::Overloaded || *needed > cpu.remaining),
+        })
+    }
+
     pub fn is_fine(&self) -> bool {
         self.level == LoadLevel::Fine
     }
@@ -91,6 +130,12 @@ impl LoadEstimate {
     }
 }
 
+/// Returns the target of a metric, or its threshold for scaling up.
+fn target_of(metric: Metric, policy: &Policy) -> Option<f64> {
+    let targets = if policy.targets.is_empty() { &policy.scale_up } else { &policy.targets };
+    targets.get(&metric).copied()
+}
+
 /// Returns the metrics that fall in proportion when droplets are added.
 fn shared_metrics(observation: &Observation, policy: &Policy) -> impl Iterator<Item = Metric> {
     let mut metrics: Vec<Metric> = policy.metrics().collect();
@@ -112,8 +157,7 @@ pub(super) struct SharedLoad {
 
 impl SharedLoad {
     pub fn measure(metric: Metric, observation: &Observation, policy: &Policy) -> Option<Self> {
-        let targets = if policy.targets.is_empty() { &policy.scale_up } else { &policy.targets };
-        let target = targets.get(&metric).copied();
+        let target = target_of(metric, policy);
 
         // Unlike readings, samples stay valid when droplets come and go.
         let newest = observation.history.iter().rfind(|sample| sample.values.contains_key(&metric));

@@ -69,6 +69,21 @@ impl RemainingLoad {
         self.after_percent >= FULL_CPU_PERCENT
     }
 
+    /// Returns how many more droplets would have to remain so that none is overloaded.
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a small count")]
+    pub fn missing_droplets(&self) -> usize {
+        let full_droplets = self.after_percent * self.remaining as f64 / FULL_CPU_PERCENT;
+        (full_droplets as usize + 1).saturating_sub(self.remaining)
+    }
+
+    /// Returns the warning for a plan, if the remaining droplets would be too busy.
+    pub fn warning(&self) -> Option<String> {
+        if self.is_overloaded() {
+            return Some(format!("requests may fail: {self}"));
+        }
+        self.is_tight().then(|| format!("responses may get slow: {self}"))
+    }
+
     /// Describes it in a clause without a capital letter or full stop.
     pub fn describe(&self) -> String {
         self.to_string()

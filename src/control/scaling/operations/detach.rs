@@ -68,7 +68,7 @@ impl Shortage {
             return None;
         }
 
-        let load = LoadEstimate::of(observation, policy, others)?;
+        let load = LoadEstimate::without(&[*id], observation, policy)?;
         let consequence = match load.level {
             LoadLevel::Fine => return None,
             LoadLevel::AboveTarget => {
@@ -82,10 +82,15 @@ impl Shortage {
     }
 
     pub fn advice(&self) -> String {
-        match self.clones {
-            1 => "To add a clone first, run `dropscale up`".to_owned(),
-            count => format!("To add clones first, run `dropscale scale +{count}`"),
-        }
+        advise_addition(self.clones)
+    }
+}
+
+/// Says how to add this many clones before a droplet is taken out.
+pub fn advise_addition(clones: usize) -> String {
+    match clones {
+        1 => "To add a clone first, run `dropscale up`".to_owned(),
+        count => format!("To add clones first, run `dropscale scale +{count}`"),
     }
 }
 

@@ -20,7 +20,7 @@ use crate::io::cloud::{ApiRequest, RebootMethod};
 use crate::model::cluster::{
     Droplet, DropletId, FailureClass, LoadBalancer, Member, Membership, Observation,
 };
-use crate::model::policy::{NotChanged, NotReleased, Refusal};
+use crate::model::policy::{NotChanged, NotReleased, Refusal, RemainingLoad};
 use crate::util::advice;
 
 const REBOOTED: ResultText = ResultText::new(["was rebooted and is back in service"; 2]);
@@ -45,7 +45,11 @@ pub fn plan(
     };
     let text = describe(member, method, observation);
     let plan = context.plan_one(Change::Reboot(id, method), member, text, requests);
-    Ok(Plan { warnings: warnings(method, form, observation), ..plan })
+
+    let mut warnings = warnings(method, form, observation);
+    let load = RemainingLoad::without(&[id], observation, context.policy);
+    warnings.extend(load.and_then(|load| load.warning()));
+    Ok(Plan { warnings, ..plan })
 }
 
 fn check_may_reboot(member: &Member, context: &PlanContext<'_>) -> Result<(), Refusal> {

@@ -9,9 +9,11 @@ use ratatui::text::{Line, Span};
 use super::keep::Keep;
 use super::proposal::{Proposal, Step};
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::control::scaling::{OperationKind, Plan, PlannedDroplets};
-use crate::model::cluster::{Cost, Member, dollars, format_duration, plural, short_list};
-use crate::model::policy::{LoadEstimate, Refusal, ScalingAction, ScalingMode};
+use crate::control::scaling::{Change, OperationKind, Plan, PlannedDroplets, Selection};
+use crate::model::cluster::{
+    Cost, DropletId, Member, dollars, format_duration, plural, short_list,
+};
+use crate::model::policy::{LoadEstimate, Refusal, RemainingLoad, ScalingAction, ScalingMode};
 use crate::tui::autoscaling::{Autoscaling, other_scaler};
 use crate::tui::overlays::confirm::{describe_request, opposite_advice, warnings};
 use crate::tui::view::Context;
@@ -19,6 +21,13 @@ use crate::tui::view::Context;
 /// More droplets than this are not drawn one by one.
 const MAX_SYMBOLS: usize = 20;
 const MAX_NEW_NAMES: usize = 7;
+
+/// Returns the clones that a proposal removes, unless other droplets come or go before them.
+fn leaving_now<'a>(proposal: &'a Proposal<'_>) -> Option<&'a [DropletId]> {
+    let Change::Down(Selection::Droplets(ids)) = &proposal.plan()?.change else { return None };
+    let expected = &proposal.start.expected;
+    (expected.starting.is_empty() && expected.leaving.is_empty()).then_some(ids)
+}
 
 pub struct Text<'a> {
     proposal: &'a Proposal<'a>,
@@ -29,8 +38,11 @@ pub struct Text<'a> {
 impl<'a> Text<'a> {
     pub fn new(proposal: &'a Proposal<'a>, context: &'a Context<'a>) -> Self {
         let cluster = context.cluster;
-        let load = match (&cluster.observation, proposal.plan()) {
-            (Some(observation), Some(_)) => {
+        let load = match (&cluster.observation, proposal.plan(), leaving_now(proposal)) {
+            (Some(observation), _, Some(ids)) => {
+                LoadEstimate::without(ids, observation, &cluster.policy)
+            }
+            (Some(observation), Some(_), None) => {
                 LoadEstimate::of(observation, &cluster.policy, proposal.serving_after())
             }
             _ => None,
@@ -261,6 +273,15 @@ impl<'a> Text<'a> {
         Some(self.row("Starts", vec!["now".into(), self.remark(&remark)]))
     }
 
+    /// Warns of a load that is close to an overload, which the table would name itself.
+    fn tight_load(&self) -> Option<String> {
+        let cluster = self.context.cluster;
+        let observation = cluster.observation.as_ref()?;
+        let load =
+            RemainingLoad::without(leaving_now(self.proposal)?, observation, &cluster.policy)?;
+        if load.is_overloaded() { None } else { load.warning() }
+    }
+
     fn advice(&self) -> Vec<Line<'static>> {
         let mut lines = Vec::new();
         if let Some(obstacle) = &self.proposal.obstacle {
@@ -275,6 +296,7 @@ impl<'a> Text<'a> {
             if self.load.is_none() || self.proposal.removed() > 0 {
                 texts.extend(opposite_advice(self.context, plan.change.kind()));
             }
+            texts.extend(self.tight_load());
             texts.extend_from_slice(&plan.warnings);
             if let Some(limits) = self.proposal.plan_of_limits() {
                 texts.extend(limits.warnings);
