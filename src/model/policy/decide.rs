@@ -17,11 +17,17 @@ use super::{
     Surge, Vote, forecast, stepwise, target,
 };
 use crate::model::cluster::{
-    ClusterSpec, DropletStatus, Member, Metric, Observation, Problem, Role, Scope, Timing, elapsed,
+    ClusterSpec, DropletStatus, Member, Metric, Observation, Problem, RecordedReason, Role, Scope,
+    Timing, elapsed,
 };
 
 /// With the fast path, the load removes no droplet until the newest clone has this age.
 const SURGE_HOLD: Duration = Duration::from_secs(10 * 60);
+
+/// The load removes no droplet for this long after a person has added one, who may need it to start
+/// a series. With a short cooldown, it is at most [`MANUAL_HOLD_COOLDOWNS`] of them.
+const MANUAL_HOLD: Duration = Duration::from_secs(10 * 60);
+const MANUAL_HOLD_COOLDOWNS: u32 = 5;
 
 /// Autoscaling is no person's request, so it leaves clones alone that are off or detached.
 const NOT_REQUESTED: bool = false;
@@ -78,10 +84,12 @@ pub(crate) fn decide_after(
         recommend(&rules, &tracked, forecast, diagnosis, observation, spec, policy);
     let trial =
         diagnosis.health_trial.as_ref().filter(|it| it.limits(&recommendation.reason, &rules));
-    let Recommendation { action: wanted, desired, reason } = match trial {
+    let mut recommendation = match trial {
         Some(trial) => follow_trial(trial, recommendation, observation),
         None => recommendation,
     };
+
+    let Recommendation { action: wanted, desired, reason } = recommendation;
     let blocked_by = match wanted {
         ScalingAction::Up => refusals_up(&rules, &reason, trial, observation, spec, policy),
         ScalingAction::Down => refusals_down(&rules, &reason, observation, spec, policy),
@@ -250,6 +258,19 @@ fn surge_hold(observation: &Observation, policy: &Policy) -> Option<Duration> {
     let clones = observation.serving().filter(|member| member.role == Role::Clone);
     let age = clones.map(|clone| elapsed(clone.droplet.created_at, observation.at)).min()?;
     (policy.paced(SURGE_HOLD) + observation.preparation_time()).checked_sub(age)
+}
+
+/// Returns how long new clones stay because a person has added one. The addition itself takes about
+/// as long as the cooldown, which leaves no time for the next command.
+fn manual_hold(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Option<Duration> {
+    let is_manual = |clone: &&Member| {
+        clone.scaling_record(spec).is_some_and(|it| it.reason == RecordedReason::word("manual"))
+    };
+    let clones = observation.serving().filter(is_manual);
+    let age = clones.map(|clone| elapsed(observation.booted_at(clone), observation.at)).min()?;
+
+    let hold = policy.paced(MANUAL_HOLD).min(policy.scaling_interval * MANUAL_HOLD_COOLDOWNS);
+    (hold + observation.preparation_time()).checked_sub(age)
 }
 
 /// What limits and targets ask for. Several droplets can be added or removed at once.
@@ -556,7 +577,7 @@ pub(super) fn refusals_down(
         }
     }
     let general = refusals(observation, spec, policy).into_iter();
-    if let Some(hold) = hold_instead_of_cooldown(reason, observation, policy) {
+    if let Some(hold) = hold_instead_of_cooldown(reason, observation, spec, policy) {
         found.extend(general.filter(|refusal| !matches!(refusal, Refusal::Cooldown { .. })));
         found.push(Refusal::Cooldown { remaining: hold });
     } else {
@@ -571,17 +592,19 @@ fn ends_trial(reason: &Reason, observation: &Observation, spec: &ClusterSpec) ->
     observation.member(*droplet).is_some_and(|clone| clone.is_failing_trial(spec))
 }
 
-/// Returns the hold after a surge, if it applies to this removal and outlasts the cooldown.
+/// Returns the hold after a surge or an addition by hand, if it applies to this removal and
+/// outlasts the cooldown.
 fn hold_instead_of_cooldown(
     reason: &Reason,
     observation: &Observation,
+    spec: &ClusterSpec,
     policy: &Policy,
 ) -> Option<Duration> {
     let is_for_load = matches!(reason, Reason::Calm | Reason::Target { .. });
     if !is_for_load {
         return None;
     }
-    let hold = surge_hold(observation, policy)?;
+    let hold = surge_hold(observation, policy).max(manual_hold(observation, spec, policy))?;
     match observation.cooldown(policy.scaling_interval) {
         Some(cooldown) if cooldown >= hold => None,
         _ => Some(hold),
