@@ -48,6 +48,11 @@ pub fn expired_tags(observation: &Observation, spec: &ClusterSpec, policy: &Poli
             tags.push(pause.tag(prefix));
         }
     }
+    for hold in observation.series_holds(spec) {
+        if !hold.applies(now) {
+            tags.push(hold.tag(prefix));
+        }
+    }
     for limits in &observation.limits {
         if Some(limits) != observation.temporary_limits() {
             tags.push(limits.tag(prefix));

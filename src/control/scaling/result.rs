@@ -19,7 +19,7 @@ pub(super) const HOW_TO_PUT_BACK: &str = "The droplet may be out of service unti
 pub(crate) enum OperationError {
     /// On purpose. Nothing of it remains.
     Refused(Refusal),
-    /// What a person has confirmed no longer applies, for this reason. Nothing was changed.
+    /// What was confirmed or decided no longer applies, for this reason. Nothing was changed.
     Outdated(String),
     Failed {
         /// The kind of failure, for the backoff.

@@ -48,6 +48,11 @@ impl Recommendation {
         };
         Self { action, desired, reason }
     }
+
+    /// Returns true if the load is the reason to remove a droplet, and the minimum allows that.
+    fn shrinks_for_load(&self, current: usize, policy: &Policy) -> bool {
+        self.action == ScalingAction::Down && self.reason.can_be_low_load() && current > policy.min
+    }
 }
 
 /// Decides what to do with a cluster, and why.
@@ -88,6 +93,9 @@ pub(crate) fn decide_after(
         Some(trial) => follow_trial(trial, recommendation, observation),
         None => recommendation,
     };
+    if diagnosis.series_hold.is_some() && recommendation.shrinks_for_load(current, policy) {
+        recommendation = Recommendation::resize(current, current, recommendation.reason);
+    }
 
     let Recommendation { action: wanted, desired, reason } = recommendation;
     let blocked_by = match wanted {

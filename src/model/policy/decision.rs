@@ -268,6 +268,13 @@ pub enum Reason {
     },
 }
 
+impl Reason {
+    /// Returns true for the reasons with which a low load removes a droplet.
+    pub(crate) fn can_be_low_load(&self) -> bool {
+        matches!(self, Self::Calm | Self::Target { .. } | Self::Forecast { .. })
+    }
+}
+
 /// A decision with every reason.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Decision {

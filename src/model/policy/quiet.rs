@@ -37,6 +37,11 @@ impl Decision {
             return None;
         }
 
+        // Nobody knows when a series ends.
+        if observation.series_hold(spec).is_some() {
+            return None;
+        }
+
         // The last busy sample has to leave the period that decisions are based on.
         let period = policy.stabilization_down + policy.metrics_step;
         let mut at = self.last_busy_sample(observation, policy)?.checked_add(period).ok()?;

@@ -276,6 +276,7 @@ impl Run {
     /// Removes the planned clones.
     pub async fn down(&self) -> Result<Vec<DropletResult>, OperationError> {
         let (observation, planned) = self.lock_cluster().await?;
+        self.check_series_hold(&observation)?;
         self.write_cooldown_tag().await?;
         // If this fails, only `history` is incomplete.
         let record = self.record_tag(&observation, planned.count_after);
@@ -298,6 +299,17 @@ impl Run {
             results.push(Err(limit.into()));
         }
         Ok(results)
+    }
+
+    /// Refuses to scale down for a decision that was made before a series started.
+    fn check_series_hold(&self, observation: &Observation) -> Result<(), OperationError> {
+        if let Some(decision) = &self.operation.decision
+            && decision.reason.can_be_low_load()
+            && let Some(hold) = observation.series_hold(&self.spec)
+        {
+            return Err(OperationError::Outdated(hold.describe(observation.at)));
+        }
+        Ok(())
     }
 
     /// Removes clones. They leave the load balancer one after another, until one fails for a reason

@@ -23,6 +23,7 @@ pub(super) mod operation;
 pub(super) mod preparation;
 pub(super) mod presence;
 pub(super) mod scalings;
+pub(super) mod series;
 pub(super) mod table;
 pub(super) mod tag;
 #[cfg(test)]

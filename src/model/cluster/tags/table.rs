@@ -12,7 +12,7 @@ use crate::model::cluster::releases::proof::approval_from_fields;
 use crate::model::cluster::releases::release::{replaces_from_fields, running_from_fields};
 use crate::model::cluster::{
     Backoff, Lock, Marker, OperationTag, Pause, Presence, Release, ReleaseRecord, ScalingRecord,
-    SnapshotProof, SnapshotRequest, TemporaryLimits,
+    SeriesHold, SnapshotProof, SnapshotRequest, TemporaryLimits,
 };
 
 /// The start of the tag by which a load balancer from `init` selects droplets. The cluster's tag
@@ -419,6 +419,17 @@ const AUTOSCALING: &[TagKind] = &[
         end: "at `<until>`, or with `resume`",
         removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[Sign::Base, Sign::Lasting],
+    },
+    TagKind {
+        start: "dropscale-series:",
+        scope: TagScope::Prefix,
+        fields: "<until>:<nonce>:<host>",
+        read: |fields| SeriesHold::from_fields(fields).map(TagValue::SeriesHold),
+        carrier: Carrier::Base,
+        meaning: "A [series](operations.md#a-series) is running, so nothing scales down",
+        end: "with the series, or after 5 minutes without renewal",
+        removers: &[Remover::CleanUp, Remover::Undo],
+        signs: &[],
     },
     TagKind {
         start: "dropscale:limits:",

@@ -7,7 +7,8 @@ use jiff::Timestamp;
 use super::kind::{Remover, Sign, TagKind, TagScope};
 use crate::model::cluster::{
     Backoff, BusyRelease, ClusterSpec, DropletId, Lock, Marker, OperationTag, Pause, Presence,
-    Release, ReleaseRecord, ScalingRecord, SnapshotProof, SnapshotRequest, TemporaryLimits,
+    Release, ReleaseRecord, ScalingRecord, SeriesHold, SnapshotProof, SnapshotRequest,
+    TemporaryLimits,
 };
 
 /// The start of the tags that stop a version that cannot read them.
@@ -50,6 +51,7 @@ pub(crate) enum TagValue<'a> {
     /// How long `clone.prepare` takes.
     Preparation(Duration),
     Pause(Pause),
+    SeriesHold(SeriesHold),
     Limits(TemporaryLimits),
     Backoff(Backoff),
     Presence(Presence),
@@ -134,6 +136,7 @@ impl TagValue<'_> {
             | Self::BusyRelease(BusyRelease { at, .. })
             | Self::Replaces(_, at) => Some(TagTime::Written(*at)),
             Self::Pause(Pause { until })
+            | Self::SeriesHold(SeriesHold { until, .. })
             | Self::Limits(TemporaryLimits { until, .. })
             | Self::Backoff(Backoff { until, .. })
             | Self::ReleaseBackoff(Backoff { until, .. }) => Some(TagTime::Until(*until)),

@@ -37,7 +37,7 @@ pub(crate) use text::Report;
 
 use super::{Decision, Policy, ScalingAction};
 use crate::model::cluster::{
-    ClusterSpec, DropletId, Metric, Observation, Price, ScalingRecord, Series, elapsed,
+    ClusterSpec, DropletId, Metric, Observation, Price, ScalingRecord, Series, SeriesHold, elapsed,
 };
 
 /// What is known about the past besides the [`Observation`], which is released and cannot grow.
@@ -86,6 +86,8 @@ pub(crate) struct Diagnosis {
     outage: Option<Outage>,
     pub(super) health_trial: Option<HealthTrial>,
     metric_trials: Vec<MetricTrial>,
+    /// During a series, a low load does not mean that a droplet is spare.
+    pub series_hold: Option<SeriesHold>,
 }
 
 /// The inputs of a diagnosis.
@@ -134,6 +136,7 @@ pub(crate) fn diagnose(
         outage: Outage::find(evidence),
         health_trial: HealthTrial::find(evidence),
         metric_trials: MetricTrial::find_all(evidence),
+        series_hold: observation.series_hold(spec),
     }
 }
 

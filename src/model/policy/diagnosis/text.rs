@@ -13,8 +13,8 @@ use super::outage::Outage;
 use super::spread::{Busiest, Spread, Uneven, Work};
 use super::{Cause, Diagnosis, TrialStep};
 use crate::model::cluster::{
-    DropletId, Metric, Observation, RecordedReason, dollars, elapsed, format_duration, plural,
-    short_list,
+    DropletId, Metric, Observation, RecordedReason, SeriesHold, dollars, elapsed,
+    format_duration, plural, short_list,
 };
 use crate::model::policy::explain::NAME_WIDTH;
 use crate::model::policy::{Decision, Explanation, Reason, ScalingAction};
@@ -48,6 +48,11 @@ pub(crate) struct Floor {
 
 impl Diagnosis {
     pub fn floor(&self, decision: &Decision) -> Option<Floor> {
+        if self.deciding_hold(decision).is_some() {
+            let droplets = decision.current;
+            return Some(Floor { droplets, why: "kept for a series", ignores_load: true });
+        }
+
         let Adjustment { droplets, basis } = self.adjustment(&decision.rules, decision.current)?;
         if droplets <= needed_now(&decision.rules, decision.current)? {
             return None;
@@ -107,7 +112,13 @@ impl Diagnosis {
         if let Some(trial) = &self.health_trial {
             trial.explain(decision, &mut explanation);
         }
-        let Some(Adjustment { basis, .. }) = self.deciding(decision) else { return explanation };
+        let Some(Adjustment { basis, .. }) = self.deciding(decision) else {
+            if let Some(hold) = self.deciding_hold(decision) {
+                explanation.cause = hold.describe(self.at);
+                explanation.keeps = Some(decision.current);
+            }
+            return explanation;
+        };
 
         explanation.cause = match self.report_of(basis, decision) {
             Some(report) => report.evidence,
@@ -125,6 +136,15 @@ impl Diagnosis {
             ScalingAction::Down => explanation.recorded = RecordedReason::did_not_help(),
         }
         explanation
+    }
+
+    /// Returns the hold of a series if it keeps droplets that the load does not need.
+    fn deciding_hold(&self, decision: &Decision) -> Option<&SeriesHold> {
+        let needed = needed_now(&decision.rules, decision.current)?.max(self.min_droplets);
+        let is_kept = decision.wanted == ScalingAction::NoChange
+            && decision.reason.can_be_low_load()
+            && needed < decision.current;
+        self.series_hold.as_ref().filter(|_| is_kept)
     }
 
     /// Returns the adjustment that is the reason for a decision. One that has only made a change

@@ -100,7 +100,11 @@ fn obstacle(context: &Context, decision: &Decision, is_up: bool) -> Option<&'sta
         return Some("scaling down is off");
     }
 
-    let floor = context.cluster.diagnosis()?.floor(decision)?;
+    let diagnosis = context.cluster.diagnosis()?;
+    if diagnosis.series_hold.is_some() {
+        return Some("not during a series");
+    }
+    let floor = diagnosis.floor(decision)?;
     (floor.ignores_load && floor.droplets >= decision.current)
         .then_some("not for a low load right now")
 }

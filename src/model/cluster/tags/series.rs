@@ -1,0 +1,73 @@
+//! The hold of a series. Between two steps the lock is free, and autoscaling would remove the
+//! droplet that the next step needs to spare. Earlier releases ignore the tag.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::fields::{host_label, parse_unix_seconds};
+use crate::model::cluster::{ClusterSpec, Nonce, Observation, Tag, TagValue, elapsed};
+
+/// Keeps autoscaling from scaling down while a series of reboots or commands, or a replacement,
+/// runs.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SeriesHold {
+    pub until: Timestamp,
+    /// Keeps the tags of two series apart.
+    nonce: Nonce,
+    host: String,
+}
+
+impl SeriesHold {
+    /// How long a hold outlives a series that was killed, at most.
+    pub const LIFETIME: Duration = Duration::from_secs(5 * 60);
+
+    pub fn new(now: Timestamp, nonce: Nonce, host: &str) -> Self {
+        let until = now.checked_add(Self::LIFETIME).unwrap_or(now);
+        Self { until, nonce, host: host_label(host) }
+    }
+
+    pub(super) fn from_fields(fields: &str) -> Option<Self> {
+        let mut parts = fields.split(':');
+        let until = parse_unix_seconds(parts.next()?)?;
+        let nonce = Nonce::parse(parts.next()?)?;
+        let host = parts.next()?.to_owned();
+        parts.next().is_none().then_some(Self { until, nonce, host })
+    }
+
+    pub fn tag(&self, prefix: &str) -> String {
+        let Self { until, nonce, host } = self;
+        format!("dropscale-series:{prefix}:{}:{nonce}:{host}", until.as_second())
+    }
+
+    /// A hold that ends much later than a new one was written with a wrong clock.
+    pub fn applies(&self, now: Timestamp) -> bool {
+        self.until > now && elapsed(now, self.until) <= Self::LIFETIME * 2
+    }
+
+    /// Says why nothing scales down. The series may have been killed, so this names the tag's end.
+    pub fn describe(&self, now: Timestamp) -> String {
+        let place = if self.host.is_empty() { String::new() } else { format!(" on {}", self.host) };
+        let minutes = elapsed(now, self.until).as_secs().div_ceil(60).max(1);
+        format!(
+            "nothing scales down during a series of reboots, commands or replacements{place} (if \
+             it was killed, that ends within {minutes}m)"
+        )
+    }
+}
+
+impl Observation {
+    /// Returns the holds on the cluster's droplets, including those that have ended.
+    pub(crate) fn series_holds(&self, spec: &ClusterSpec) -> impl Iterator<Item = SeriesHold> {
+        let tags = self.members.iter().flat_map(|member| &member.droplet.tags);
+        tags.filter_map(|tag| match Tag::of(&spec.clone_prefix, tag)?.value {
+            TagValue::SeriesHold(hold) => Some(hold),
+            _ => None,
+        })
+    }
+
+    /// Returns the hold that applies now: of several, the one that ends last.
+    pub(crate) fn series_hold(&self, spec: &ClusterSpec) -> Option<SeriesHold> {
+        self.series_holds(spec).filter(|hold| hold.applies(self.at)).max()
+    }
+}
