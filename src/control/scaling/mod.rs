@@ -18,6 +18,7 @@ mod operations;
 mod plan;
 mod progress;
 mod release_tags;
+mod replacement;
 mod resize;
 mod result;
 mod run;
@@ -33,7 +34,7 @@ pub use kind::OperationKind;
 pub(crate) use operation::ConfirmedRelease;
 pub use operation::Operation;
 pub(crate) use operations::deploy::SNAPSHOT_TIME;
-pub(crate) use operations::detach::Shortage;
+pub(crate) use operations::detach::{Shortage, advise_addition};
 pub(crate) use operations::first_tags;
 pub use operations::{
     Change, RollingTask, Selection, change_to_count, has_unfinished, new_droplet, removal_requests,
@@ -41,6 +42,7 @@ pub use operations::{
 };
 pub use plan::{Plan, PlanOptions, PlannedDroplet, PlannedDroplets};
 pub use progress::{CloneProgress, OperationState, Outcome, Phase, PhaseState};
+pub(crate) use replacement::{NotReplaced, ReplacementOrder, ReplacementPlan, after_addition};
 pub use resize::Resize;
 pub(crate) use resize::WaitingResize;
 pub(crate) use result::{OperationEnd, OperationError};

@@ -85,6 +85,12 @@ impl Plan {
         self
     }
 
+    /// Adds the requests with which a series keeps autoscaling from scaling down.
+    pub(crate) fn add_hold(&mut self) {
+        self.requests.splice(..0, ApiRequest::add_tag("<series>", "<base>"));
+        self.requests.push(ApiRequest::delete_tag("<series>"));
+    }
+
     /// Adds a line to what it does, before the remarks that follow as a paragraph of their own.
     pub(crate) fn add_line(&mut self, line: &str) {
         let paragraph_end = self.text.find("\n\n").unwrap_or(self.text.len());

@@ -1,0 +1,186 @@
+//! Plans the replacement of one clone: a scale-up and a scale-down, each on the cluster that the
+//! other one leaves.
+
+use super::operations::first_tags;
+use super::{Change, Plan, PlanOptions, Selection};
+use crate::model::cluster::{
+    ClusterSpec, Droplet, DropletId, DropletStatus, Health, Member, Observation, Role,
+};
+use crate::model::policy::{Policy, Refusal, RemainingLoad};
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct ReplacementPlan {
+    pub order: ReplacementOrder,
+    pub addition: Plan,
+    pub removal: Plan,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum ReplacementOrder {
+    AddFirst,
+    /// This limit leaves no room for another clone.
+    RemoveFirst(Refusal),
+}
+
+/// Why a clone is not replaced.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum NotReplaced {
+    Refused(Refusal),
+    /// There is no room to add first, and the cluster cannot spare the clone.
+    Needed {
+        no_room: Refusal,
+        why: String,
+    },
+}
+
+impl From<Refusal> for NotReplaced {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+impl NotReplaced {
+    pub fn explain(&self, observation: &Observation) -> String {
+        let (no_room, why) = match self {
+            Self::Refused(refusal) => return refusal.explain(observation),
+            Self::Needed { no_room, why } => (no_room, why),
+        };
+
+        let text =
+            format!("{why}, and no clone can be added first: {}", no_room.explain(observation));
+        if !matches!(no_room, Refusal::AtMaximum { .. }) {
+            return text;
+        }
+        let max = observation.count() + 1;
+        format!("{text}. To make room, run `dropscale limits --max {max} --until 1h`")
+    }
+}
+
+impl ReplacementPlan {
+    pub fn new(
+        id: DropletId,
+        observation: &Observation,
+        spec: &ClusterSpec,
+        policy: &Policy,
+        options: PlanOptions<'_>,
+    ) -> Result<Self, NotReplaced> {
+        let add_to = |cluster: &Observation| Change::Up(1).plan(cluster, spec, policy, options);
+        let remove_from = |cluster: &Observation| {
+            Change::Down(Selection::Droplets(vec![id])).plan(cluster, spec, policy, options)
+        };
+
+        // Only the minimum depends on the order.
+        let early_removal = match remove_from(observation) {
+            Ok(removal) => Some(removal),
+            Err(Refusal::AtMinimum { .. }) => None,
+            Err(refusal) => return Err(refusal.into()),
+        };
+
+        let no_room = match add_to(observation) {
+            Ok(addition) => {
+                let removal = remove_from(&after_addition(&addition, observation, spec))?;
+                return Ok(Self { order: ReplacementOrder::AddFirst, addition, removal });
+            }
+            Err(refusal) if is_lack_of_room(&refusal) => refusal,
+            Err(refusal) => return Err(refusal.into()),
+        };
+
+        let addition = add_to(&after_removal(id, observation))?;
+        let name = observation.droplet(id).map_or("it", |droplet| &droplet.name);
+        let Some(mut removal) = early_removal else {
+            let why = format!("the minimum of {} needs {name}", policy.min.max(1));
+            return Err(NotReplaced::Needed { no_room, why });
+        };
+        if let Some(load) = RemainingLoad::without(&[id], observation, policy) {
+            if load.is_overloaded() {
+                let why = format!("the load needs {name} ({load})");
+                return Err(NotReplaced::Needed { no_room, why });
+            }
+            removal.warnings.extend(load.warning());
+        }
+        Ok(Self { order: ReplacementOrder::RemoveFirst(no_room), addition, removal })
+    }
+
+    pub fn removes_first(&self) -> bool {
+        self.order != ReplacementOrder::AddFirst
+    }
+
+    /// Describes both steps as one plan, for a single confirmation. Its droplet is the old clone.
+    pub fn summary(&self) -> Plan {
+        let name = self.removal.existing().first().map_or("the clone", |clone| &clone.name);
+        let (heading, first, second) = match &self.order {
+            ReplacementOrder::AddFirst => (
+                format!("Two steps. {name} is only removed once the new clone works:"),
+                &self.addition,
+                &self.removal,
+            ),
+            ReplacementOrder::RemoveFirst(_) => {
+                (format!("Two steps. {name} is removed first:"), &self.removal, &self.addition)
+            }
+        };
+
+        let mut plan = first.clone().followed_by(second.clone());
+        plan.text = format!("{heading}\n{}", plan.text);
+        plan.add_hold();
+        plan.count_after = second.count_after;
+        if let ReplacementOrder::RemoveFirst(no_room) = &self.order {
+            plan.warnings.insert(0, format!("no clone can be added first: {no_room}"));
+        }
+        plan
+    }
+}
+
+fn is_lack_of_room(refusal: &Refusal) -> bool {
+    matches!(
+        refusal,
+        Refusal::AtMaximum { .. }
+            | Refusal::SpendingLimit { .. }
+            | Refusal::DropletLimit { .. }
+            | Refusal::LoadBalancerFull { .. }
+    )
+}
+
+/// Returns the cluster once the clones of a plan serve. Its load is not known yet.
+pub(crate) fn after_addition(
+    addition: &Plan,
+    observation: &Observation,
+    spec: &ClusterSpec,
+) -> Observation {
+    let mut after = observation.clone();
+    after.history.clear();
+    for member in &mut after.members {
+        member.readings.clear();
+    }
+    let Some(base) = observation.base_member() else { return after };
+
+    let mut size = base.droplet.size.clone();
+    size.price = observation.clone_price(spec);
+    for (unused_id, name) in (0..=u64::MAX).rev().zip(addition.new_names()) {
+        let droplet = Droplet {
+            id: DropletId(unused_id),
+            name: name.clone(),
+            status: DropletStatus::Active,
+            created_at: observation.at,
+            size: size.clone(),
+            image: observation.snapshot.clone(),
+            tags: first_tags(observation, spec),
+            ..base.droplet.clone()
+        };
+        let is_attached = true;
+        let clone = Member::new(droplet, Role::Clone, is_attached);
+        // Without any health results, a single one would make all other droplets look doubtful.
+        let is_health_known = observation.members.iter().any(|it| it.health == Health::Healthy);
+        let health = if is_health_known { Health::Healthy } else { Health::Unknown };
+        after.members.push(Member { health, ..clone });
+    }
+    after
+}
+
+fn after_removal(id: DropletId, observation: &Observation) -> Observation {
+    let mut after = observation.clone();
+    after.members.retain(|member| member.droplet.id != id);
+    if let Some(balancer) = &mut after.load_balancer {
+        balancer.members.retain(|member| *member != id);
+    }
+    after
+}
