@@ -300,6 +300,8 @@ fn driver_failure(error: DriverError, stopped: &str, failure_code: Exit) -> Fail
             BlockReason::Refused(_, refusal) => refusal.into(),
             other => Failure::new(Exit::Failed, other.to_string()),
         },
+        DriverError::StepFailed(Outcome::Refused(text)) => Failure::new(Exit::Refused, text),
+        DriverError::StepFailed(outcome) => Failure::new(failure_code, outcome.text()),
         DriverError::GaveUp(why) => Failure::new(
             failure_code,
             format!("giving up: {why}. Later, run `dropscale doctor --fix`"),

@@ -11,7 +11,7 @@ use super::scale::{CONFIRMED, is_done, outcome};
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
-use crate::control::next::Goal;
+use crate::control::next::{Goal, Purpose};
 use crate::control::scaling::{Change, RollingTask};
 use crate::control::worker::Driver;
 use crate::io::ssh::{RemoteCommand, RemoteResult, Ssh, SshError};
@@ -135,7 +135,7 @@ async fn wait_for_turn(operator: &mut Operator<'_>, batch: &RollingTask) -> Resu
     operator
         .drive(known.as_ref(), INTERRUPTED, async |driver| driver.yield_to_autoscaling().await)
         .await?;
-    let wait = async |driver: &mut Driver<'_>| driver.wait_for_turn(&batch.droplets).await;
+    let wait = async |driver: &mut Driver<'_>| driver.wait_for_turn(&batch.droplets, Purpose::Work).await;
     operator.drive(None, INTERRUPTED, wait).await.map(drop)
 }
 

@@ -11,7 +11,7 @@ use crate::compat::scaling::Operation;
 use crate::control::journal::JournalWriter;
 use crate::control::next::Goal;
 use crate::control::observe::{CachedMetrics, Samples};
-use crate::control::scaling::{ConfirmedRelease, Nonces, OperationState, Reporter};
+use crate::control::scaling::{ConfirmedRelease, Nonces, OperationState, Reporter, RollingTask};
 use crate::control::worker::{
     ClusterController, Driver, RebootSeries, ReleaseEnd, ReleaseError, cancelled_by,
 };
@@ -141,6 +141,17 @@ impl<C: Cloud> Controller<C> {
     ) -> Result<(), ReleaseError> {
         let mut driver = Driver::new(&mut self.0, &|_| {}, report, CancellationToken::new());
         Ok(Box::pin(driver.reboot_series(series, method)).await?)
+    }
+
+    /// Runs the loop of `run --rolling`, for tests in virtual time.
+    #[doc(hidden)]
+    pub async fn roll_series(
+        &mut self,
+        batches: &[RollingTask],
+        report: Reporter,
+    ) -> Result<(), ReleaseError> {
+        let mut driver = Driver::new(&mut self.0, &|_| {}, report, CancellationToken::new());
+        Ok(Box::pin(driver.roll_series(batches)).await?)
     }
 
     /// Starts a release, or continues it, and makes its steps until it has ended or `stop`

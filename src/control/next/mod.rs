@@ -24,7 +24,7 @@ pub(crate) use finish::clones_to_drain;
 pub(crate) use idle::awaited_clones;
 use jiff::Timestamp;
 pub use request::allows_next;
-pub(crate) use turn::{Obstacle, Overload, Turn, turn};
+pub(crate) use turn::{Obstacle, Overload, Purpose, SeriesStep, Turn, turn};
 
 use crate::control::scaling::{
     ConfirmedRelease, Operation, OperationState, Outcome, Plan, PlanOptions, RollingTask,

@@ -1,25 +1,55 @@
-//! Decides whether a series of reboots or commands may take out its next droplets. A scale-up goes
-//! first, and an overloaded cluster keeps every droplet that serves.
+//! Decides whether a series may take out its next droplets. A scale-up goes first, and a cluster
+//! keeps the droplets without which it would be overloaded.
 
 use std::fmt;
 
+use jiff::Timestamp;
+
 use super::Situation;
-use crate::model::cluster::{DropletId, Metric};
-use crate::model::policy::{Decision, Policy, Reason, Refusal, Rule, ScalingAction, Vote};
+use crate::control::scaling::advise_addition;
+use crate::model::cluster::{DropletId, LoadSample, Metric, Observation, Role, elapsed};
+use crate::model::policy::{
+    Decision, Policy, Reason, Refusal, RemainingLoad, Rule, ScalingAction, TIGHT_CPU_PERCENT, Vote,
+};
 
-/// This is overload under any policy. The machine that scales may have another one.
-const OVERLOADED_CPU_PERCENT: f64 = 90.0;
-
-/// Above their target, the remaining droplets still cope up to this share of their processors.
+/// Above their target, the remaining queue workers still cope up to this share of their processors.
 const BEARABLE_SHARE: f64 = 0.8;
+
+/// For this many metric steps after a droplet has joined or returned, the samples may show its
+/// absence or its boot instead of the traffic.
+const SETTLING_STEPS: u32 = 4;
+
+/// Why a series takes droplets out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// For a reboot or a command.
+    Work,
+    /// A clone leaves before its replacement is added.
+    MakeRoom,
+    /// A clone leaves after its replacement has joined.
+    RemoveReplaced,
+}
+
+/// The next step of a series.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SeriesStep<'a> {
+    pub droplets: &'a [DropletId],
+    pub purpose: Purpose,
+    /// The end of the previous step, if that had droplets outside the load balancer.
+    pub previous_at: Option<Timestamp>,
+}
 
 #[derive(Debug)]
 pub(crate) enum Turn {
     Go,
+    /// The series goes on, with this warning.
+    Tight(String),
     /// Nothing shows the load.
     Unmeasured,
     /// The cluster has just changed, and samples of its load are on their way.
     AwaitSamples,
+    /// The samples show this overload, but a recent change of the cluster may have distorted them.
+    AwaitSettling(String),
     /// This machine is expected to add droplets. `load` describes an overload.
     AwaitScaleUp {
         host: String,
@@ -33,6 +63,10 @@ pub(crate) enum Turn {
 pub(crate) struct Overload {
     pub load: String,
     pub obstacle: Obstacle,
+    /// How many clones a person should add.
+    pub clones: usize,
+    /// The limit that prevents that.
+    limit: Option<Refusal>,
 }
 
 /// Why no scale-up comes.
@@ -40,58 +74,192 @@ pub(crate) struct Overload {
 pub(crate) enum Obstacle {
     #[error("nothing scales it automatically")]
     NoAutoscaling,
+    #[error("autoscaling sees no reason to add one")]
+    NotDue,
     #[error("it cannot scale up: {0}")]
     Refused(Refusal),
     #[error("autoscaling has not relieved it in time")]
     Overdue,
 }
 
-impl fmt::Display for Overload {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "the cluster is too busy to spare a droplet ({}), and {}",
-            self.load, self.obstacle
-        )
+impl Overload {
+    pub fn new(
+        load: String,
+        obstacle: Obstacle,
+        droplets: &[DropletId],
+        situation: Situation<'_>,
+    ) -> Self {
+        let Situation { observation, spec, policy } = situation;
+        let remaining = RemainingLoad::without(droplets, observation, policy);
+        let clones = remaining.map_or(1, |load| load.missing_droplets().max(1));
+
+        let (room, refusal) = policy.room_for_clones(observation, spec);
+        let limit = if room < clones { Some(refusal) } else { None };
+        Self { load, obstacle, clones, limit }
+    }
+
+    /// Describes it without the advice.
+    pub fn reason(&self) -> String {
+        format!("the cluster is too busy to spare a droplet ({}), and {}", self.load, self.obstacle)
     }
 }
 
-/// Decides about these droplets. `configured` is the policy before schedule and temporary limits.
+impl fmt::Display for Overload {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}. ", self.reason())?;
+        let advice = advise_addition(self.clones);
+        match &self.limit {
+            None => f.write_str(&advice),
+            Some(Refusal::AtMaximum { max, .. }) => {
+                let max = max + self.clones;
+                write!(f, "Make room with `dropscale limits --max {max} --until 6h`. {advice}")
+            }
+            Some(limit) if self.obstacle == Obstacle::Refused(limit.clone()) => {
+                f.write_str("Try again when it is less busy")
+            }
+            Some(limit) => write!(f, "Try again when it is less busy, since {limit}"),
+        }
+    }
+}
+
+/// Decides about a step. `configured` is the policy before schedule and temporary limits.
 pub(crate) fn turn(
-    droplets: &[DropletId],
+    step: SeriesStep<'_>,
     decision: &Decision,
     situation: Situation<'_>,
     configured: &Policy,
 ) -> Turn {
-    let leaving = situation
-        .observation
-        .serving()
-        .filter(|member| droplets.contains(&member.droplet.id))
-        .count();
-    let is_serving = leaving > 0;
-    let overload = if is_serving { describe_overload(leaving, decision, situation) } else { None };
+    let Situation { observation, policy, .. } = situation;
+    let leaving =
+        observation.serving().filter(|member| step.droplets.contains(&member.droplet.id)).count();
+    let remaining = RemainingLoad::without(step.droplets, observation, policy);
 
-    match find_scaler(situation, configured) {
-        Ok(host) => {
-            if overload.is_some() || is_scale_up_due(decision) {
-                return Turn::AwaitScaleUp { host, load: overload };
-            }
-        }
-        Err(obstacle) => {
-            if let Some(load) = overload {
-                return Turn::Stop(Overload { load, obstacle });
-            }
-        }
+    // Like `down`, a replacement is no business of the other metrics.
+    let mut other_overload = None;
+    if leaving > 0 && step.purpose == Purpose::Work {
+        other_overload = describe_other_overload(leaving, remaining.is_some(), decision);
+    }
+    let cpu_overload = remaining.filter(RemainingLoad::is_overloaded);
+    let overload = cpu_overload.map(|load| load.describe()).or_else(|| other_overload.clone());
+
+    let scaler = find_scaler(situation, configured);
+    if let Ok(host) = &scaler
+        && is_scale_up_due(decision)
+        && (overload.is_some() || step.purpose == Purpose::Work)
+    {
+        return Turn::AwaitScaleUp { host: host.clone(), load: overload };
     }
 
-    if !is_serving || load_rules(decision).all(is_measured) {
+    if let Some(load) = overload {
+        if let Some(cpu) = cpu_overload
+            && may_overstate(cpu, step, situation)
+        {
+            return Turn::AwaitSettling(load);
+        }
+        // The machine that scales may have another policy, or live samples.
+        let is_busy_now = other_overload.is_some() || cpu_overload.is_some_and(is_tight_now);
+        let is_in_vain = decision.is_addition_in_vain() || decision.is_held_by_health_check();
+        let obstacle = match scaler {
+            Ok(host) if is_busy_now && !is_in_vain => {
+                return Turn::AwaitScaleUp { host, load: Some(load) };
+            }
+            Ok(_) => Obstacle::NotDue,
+            Err(obstacle) => obstacle,
+        };
+        return Turn::Stop(Overload::new(load, obstacle, step.droplets, situation));
+    }
+
+    if leaving == 0 {
         return Turn::Go;
     }
-    if matches!(decision.reason, Reason::WaitingForSamples { .. }) {
-        Turn::AwaitSamples
-    } else {
-        Turn::Unmeasured
+    match remaining {
+        Some(load) => turn_with_room(load, step, decision, observation),
+        None => turn_without_cpu(step, decision, situation),
     }
+}
+
+/// Decides about a step that does not seem to overload the processors.
+fn turn_with_room(
+    load: RemainingLoad,
+    step: SeriesStep<'_>,
+    decision: &Decision,
+    observation: &Observation,
+) -> Turn {
+    if may_understate(load, step, observation) {
+        return Turn::AwaitSamples;
+    }
+    let is_complete = step.purpose != Purpose::Work || load_rules(decision).all(is_measured);
+    if !is_complete && is_waiting_for_samples(decision) {
+        return Turn::AwaitSamples;
+    }
+
+    match load.warning() {
+        Some(warning) => Turn::Tight(warning),
+        None if is_complete => Turn::Go,
+        None => Turn::Unmeasured,
+    }
+}
+
+fn turn_without_cpu(step: SeriesStep<'_>, decision: &Decision, situation: Situation<'_>) -> Turn {
+    let Situation { observation, spec, .. } = situation;
+    // As many droplets serve afterwards as before the replacement.
+    if step.purpose == Purpose::RemoveReplaced {
+        return Turn::Go;
+    }
+
+    // Readings start anew with each scaling, also those that the policy does not wait for.
+    let is_recent = |at| elapsed(at, observation.at) < spec.timing.metrics_window;
+    if spec.has_load_balancer() && observation.last_scaled_at().is_some_and(is_recent) {
+        return Turn::AwaitSamples;
+    }
+
+    if step.purpose != Purpose::Work || load_rules(decision).all(is_measured) {
+        return Turn::Go;
+    }
+    if is_waiting_for_samples(decision) { Turn::AwaitSamples } else { Turn::Unmeasured }
+}
+
+fn is_waiting_for_samples(decision: &Decision) -> bool {
+    matches!(decision.reason, Reason::WaitingForSamples { .. })
+}
+
+fn is_tight_now(load: RemainingLoad) -> bool {
+    load.now_percent >= TIGHT_CPU_PERCENT
+}
+
+fn newest_cpu_sample(observation: &Observation) -> Option<&LoadSample> {
+    observation.history.iter().rfind(|sample| sample.values.contains_key(&Metric::Cpu))
+}
+
+/// Returns true if an overload may only be the trace of a droplet that was out, or is warming up.
+fn may_overstate(load: RemainingLoad, step: SeriesStep<'_>, situation: Situation<'_>) -> bool {
+    let Situation { observation, spec, .. } = situation;
+    let clones = observation.serving().filter(|member| member.role == Role::Clone);
+    let newest_boot = clones.map(|clone| observation.booted_at(clone)).max();
+    let last_change = observation
+        .history
+        .windows(2)
+        .rfind(|pair| (pair[0].serving - pair[1].serving).abs() > f64::EPSILON)
+        .map(|pair| pair[1].at);
+    let Some(changed_at) = step.previous_at.max(newest_boot).max(last_change) else { return false };
+
+    // One booting droplet does not explain that all of them are busy.
+    let is_sample_newer = newest_cpu_sample(observation).is_some_and(|it| it.at > changed_at);
+    if is_sample_newer && is_tight_now(load) {
+        return false;
+    }
+    elapsed(changed_at, observation.at) < spec.timing.metrics_step * SETTLING_STEPS
+}
+
+/// Returns true if the newest sample may hide an overload. While droplets come and go, it can lack
+/// the work of those that the health checks have not counted yet.
+fn may_understate(load: RemainingLoad, step: SeriesStep<'_>, observation: &Observation) -> bool {
+    let Some(previous_at) = step.previous_at else { return false };
+    let is_older = newest_cpu_sample(observation).is_some_and(|sample| sample.at <= previous_at);
+
+    let error_factor = (load.remaining + step.droplets.len()) as f64 / load.remaining as f64;
+    let worst = RemainingLoad { after_percent: load.after_percent * error_factor, ..load };
+    is_older && worst.is_overloaded()
 }
 
 fn is_scale_up_due(decision: &Decision) -> bool {
@@ -128,13 +296,22 @@ fn is_bearable(rule: &Rule, leaving: usize, decision: &Decision) -> bool {
     }
 }
 
-fn describe_overload(
+/// Describes an overload that [`RemainingLoad`] cannot see. If that is known, it has the only say
+/// about the processors.
+fn describe_other_overload(
     leaving: usize,
+    is_cpu_known: bool,
     decision: &Decision,
-    situation: Situation<'_>,
 ) -> Option<String> {
     for rule in load_rules(decision) {
-        if rule.vote != Vote::Up || is_bearable(rule, leaving, decision) {
+        let is_decided = is_cpu_known && matches!(rule.metric, Metric::Cpu | Metric::Load);
+        // A restart is often the cure for slow responses.
+        let is_only_slow = rule.metric == Metric::ResponseTime;
+        if rule.vote != Vote::Up
+            || is_decided
+            || is_only_slow
+            || is_bearable(rule, leaving, decision)
+        {
             continue;
         }
         let Some(need) = rule.need else { return Some(rule.explain_busy(Metric::format)) };
@@ -143,22 +320,7 @@ fn describe_overload(
             return Some(describe_value(need.metric, need.value));
         }
     }
-
-    // Queue workers are meant to use their processors fully.
-    if !situation.spec.has_load_balancer() {
-        return None;
-    }
-    let cpu = mean_cpu(situation);
-    if cpu >= OVERLOADED_CPU_PERCENT { Some(describe_value(Metric::Cpu, cpu)) } else { None }
-}
-
-/// Returns the mean of the serving droplets with a fresh reading, or 0 if there is none.
-fn mean_cpu(situation: Situation<'_>) -> f64 {
-    let Situation { observation, policy, .. } = situation;
-    let readings = observation.serving().filter_map(|member| member.readings.get(&Metric::Cpu));
-    let fresh = readings.filter(|reading| reading.age(observation.at) <= policy.stale_after);
-    let values: Vec<f64> = fresh.map(|reading| reading.value).collect();
-    values.iter().sum::<f64>() / values.len().max(1) as f64
+    None
 }
 
 fn describe_value(metric: Metric, value: f64) -> String {

@@ -74,7 +74,7 @@ pub(crate) struct ClusterController {
     pub(super) observed: watch::Sender<Option<Arc<Observation>>>,
     /// What a driver has said that still matters when it has ended.
     pub(super) remarks: Vec<String>,
-    nonces: Nonces,
+    pub(super) nonces: Nonces,
     journal: Journal,
     next_tag_search: Option<Timestamp>,
     save_cache: Option<SaveCache>,

@@ -40,6 +40,7 @@ impl From<DriverError> for ReleaseError {
                 other => Self::Blocked(other.to_string()),
             },
             DriverError::GaveUp(why) => Self::Blocked(why),
+            DriverError::StepFailed(outcome) => Self::Blocked(outcome.text().to_owned()),
             DriverError::Unauthorized(error) => Self::Unauthorized(error),
             DriverError::Stopped | DriverError::Interrupted | DriverError::Abandoned => {
                 Self::Stopped

@@ -1,6 +1,7 @@
 //! `reboot`: what it does and refuses, and what remains after a failure or a kill at each request.
 
 mod recovery;
+pub mod room;
 mod series;
 
 use std::collections::BTreeSet;
@@ -101,7 +102,7 @@ impl Bench {
     }
 }
 
-fn watch_for(phase: Phase) -> (Reporter, impl Future<Output = ()>) {
+pub fn watch_for(phase: Phase) -> (Reporter, impl Future<Output = ()>) {
     let (sender, mut current) = watch::channel(None);
     let started = async move {
         current.wait_for(|current| *current == Some(phase)).await.unwrap();

@@ -11,7 +11,10 @@ use super::{assert_failed, watch_for};
 use crate::release::driver::{MINUTE, cluster};
 use crate::scaling::bench::Bench;
 
-async fn reboot_all(bench: &Bench, report: Reporter) -> (RebootSeries, Result<(), ReleaseError>) {
+pub async fn reboot_all(
+    bench: &Bench,
+    report: Reporter,
+) -> (RebootSeries, Result<(), ReleaseError>) {
     let mut series = RebootSeries::default();
     for member in bench.look().await.members.iter().rev() {
         series.add(member);

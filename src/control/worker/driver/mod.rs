@@ -7,7 +7,9 @@
 //! - It gives up after [`PATIENCE`] of errors or obstacles. What ends without help is waited for:
 //!   it says what it waits for, and repeats that every few minutes.
 
+mod hold;
 pub(super) mod reboots;
+mod series;
 mod turn;
 
 use std::pin::pin;
@@ -16,6 +18,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use jiff::Timestamp;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -52,12 +55,20 @@ pub(crate) enum DriverError {
     /// There was no progress for too long, for this reason.
     GaveUp(String),
     Unauthorized(CloudError),
+    /// A step of a series was refused, or has failed.
+    StepFailed(Outcome),
     /// It was stopped while no operation ran.
     Stopped,
     /// It was stopped, and the last operation has ended early.
     Interrupted,
     /// It was stopped, and an operation did not end in time.
     Abandoned,
+}
+
+impl From<Refusal> for DriverError {
+    fn from(refusal: Refusal) -> Self {
+        Self::Blocked(Box::new(refusal.into()))
+    }
 }
 
 /// Pursues goals on one cluster, one after another.
@@ -86,6 +97,9 @@ pub(crate) struct Driver<'a> {
     refused_step: Option<String>,
     newest_release: Option<NewestRelease>,
     known_verdict: Option<KnownVerdict>,
+    /// The end of the last step of a series, before which samples may lack a droplet.
+    last_step_at: Option<Timestamp>,
+    has_warned_of_load: bool,
 }
 
 /// The verdict that was announced last.
@@ -131,6 +145,8 @@ impl<'a> Driver<'a> {
             refused_step: None,
             newest_release: None,
             known_verdict: None,
+            last_step_at: None,
+            has_warned_of_load: false,
         }
     }
 

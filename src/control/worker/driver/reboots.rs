@@ -4,13 +4,10 @@
 use std::collections::VecDeque;
 
 use super::{Driver, DriverError};
-use crate::control::next::{Goal, Situation, allows_next};
+use crate::control::next::Purpose;
 use crate::control::scaling::{Change, Operation, OperationState, Outcome};
 use crate::io::cloud::RebootMethod;
-use crate::model::cluster::{Droplet, Member, Observation};
-
-/// How often a reboot is tried if other operations keep taking the lock first.
-const MAX_ATTEMPTS: u32 = 5;
+use crate::model::cluster::{Droplet, Member};
 
 /// The progress of a series of reboots.
 #[derive(Debug, Default)]
@@ -63,6 +60,15 @@ impl Driver<'_> {
         series: &mut RebootSeries,
         method: RebootMethod,
     ) -> Result<(), DriverError> {
+        let hold = self.prepare_hold().await?;
+        hold.during(self.reboot_each(series, method)).await
+    }
+
+    async fn reboot_each(
+        &mut self,
+        series: &mut RebootSeries,
+        method: RebootMethod,
+    ) -> Result<(), DriverError> {
         while let Some(droplet) = series.waiting.front().cloned() {
             let Some(state) = self.reboot_or_skip(&droplet, method, series).await? else {
                 series.waiting.pop_front();
@@ -78,6 +84,7 @@ impl Driver<'_> {
             };
 
             (self.say)(text);
+            self.last_step_at = state.ended_at;
             series.rebooted.push(droplet.name);
             series.waiting.pop_front();
             if !series.waiting.is_empty() {
@@ -97,46 +104,14 @@ impl Driver<'_> {
         let operation = Operation::requested(Change::RebootInSeries(droplet.id, method));
         let mut attempts = 0;
         loop {
-            let observation = self.wait_for_turn(&[droplet.id]).await?;
+            let observation = self.wait_for_turn(&[droplet.id], Purpose::Work).await?;
             if let Some(reason) = reason_to_skip(observation.member(droplet.id)) {
                 series.skip(droplet, reason);
                 return Ok(None);
             }
-
-            let was_possible = self.is_possible(&operation, &observation);
-            let state = self.run_reboot(&operation).await?;
-            attempts += 1;
-
-            // If a possible reboot was refused, another operation has taken the lock first.
-            let was_overtaken = was_possible && state.was_refused_at_start();
-            if !was_overtaken || attempts == MAX_ATTEMPTS {
+            if let Some(state) = self.try_step(&operation, &observation, &mut attempts).await? {
                 return Ok(Some(state));
             }
-            self.yield_to_autoscaling().await?;
         }
-    }
-
-    fn is_possible(&self, operation: &Operation, observation: &Observation) -> bool {
-        let policy = self.controller.policy.in_force(observation);
-        let situation = Situation { observation, spec: &self.controller.spec, policy: &policy };
-        situation.plan(operation).is_ok()
-    }
-
-    /// Runs a reboot on the cluster as it was just read. Returns the last operation that this took.
-    async fn run_reboot(&mut self, reboot: &Operation) -> Result<OperationState, DriverError> {
-        self.is_current = true;
-        let (end, mut operations) = self.pursue(&Goal::Request(reboot.clone())).await;
-        match end {
-            // The state of an interrupted operation says what it has left behind.
-            Ok(()) | Err(DriverError::Interrupted) => {}
-            Err(error) => return Err(error),
-        }
-
-        let last = operations.pop().ok_or(DriverError::Stopped)?;
-        let was_stopped_after_recovery = last.kind.id().is_recovery() && allows_next(&last);
-        if was_stopped_after_recovery {
-            return Err(DriverError::Stopped);
-        }
-        Ok(last)
     }
 }

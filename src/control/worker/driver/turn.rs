@@ -5,9 +5,12 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 use super::{Driver, DriverError, PATIENCE, unless_stopped};
-use crate::control::next::{BlockReason, Goal, Obstacle, Overload, Turn, turn};
+use crate::control::next::{
+    BlockReason, Goal, Obstacle, Overload, Purpose, SeriesStep, Turn, turn,
+};
 use crate::control::worker::Evaluation;
 use crate::model::cluster::{DropletId, Metric, Observation};
+use crate::util::text::capitalize;
 
 /// Autoscaling sees a free lock and takes it within this many refreshes.
 const REFRESHES_FOR_AUTOSCALING: u32 = 2;
@@ -27,12 +30,14 @@ impl Driver<'_> {
     pub async fn wait_for_turn(
         &mut self,
         droplets: &[DropletId],
+        purpose: Purpose,
     ) -> Result<Arc<Observation>, DriverError> {
         let spec = Arc::clone(&self.controller.spec);
         let patience = PATIENCE + self.controller.policy.scaling_interval;
         let mut grown_at = Instant::now();
         let mut most_serving = 0;
         let mut last_overload = None;
+        let step = SeriesStep { droplets, purpose, previous_at: self.last_step_at };
 
         loop {
             let evaluation = self.evaluate_when_idle().await?;
@@ -42,9 +47,13 @@ impl Driver<'_> {
             }
 
             let situation = evaluation.situation(&spec);
-            let verdict = turn(droplets, &evaluation.decision, situation, &self.controller.policy);
+            let verdict = turn(step, &evaluation.decision, situation, &self.controller.policy);
             let text = match verdict {
                 Turn::Go => return Ok(evaluation.observation),
+                Turn::Tight(warning) => {
+                    self.warn_of_load(&warning);
+                    return Ok(evaluation.observation);
+                }
                 Turn::Stop(overload) => return Err(overloaded(overload)),
                 Turn::Unmeasured if last_overload.is_none() => {
                     self.remark("Metrics are missing, so an overload may go unnoticed");
@@ -53,6 +62,11 @@ impl Driver<'_> {
                 // Missing metrics do not end an overload.
                 Turn::Unmeasured | Turn::AwaitSamples => {
                     "Waiting for new samples of the load".to_owned()
+                }
+                Turn::AwaitSettling(load) => {
+                    last_overload = Some(load);
+                    "The cluster seems too busy to spare a droplet. Waiting for the load to settle"
+                        .to_owned()
                 }
                 Turn::AwaitScaleUp { host, load } => {
                     last_overload = load;
@@ -63,14 +77,27 @@ impl Driver<'_> {
             // The wait goes on for as long as the cluster keeps growing.
             if grown_at.elapsed() >= patience {
                 let Some(load) = last_overload else { return Ok(evaluation.observation) };
-                return Err(overloaded(Overload { load, obstacle: Obstacle::Overdue }));
+                return Err(overloaded(Overload::new(
+                    load,
+                    Obstacle::Overdue,
+                    droplets,
+                    situation,
+                )));
             }
             self.report_once(&text, &text);
             self.sleep(evaluation.observation.refresh_interval(spec.timing.poll)).await?;
         }
     }
 
-    async fn evaluate_when_idle(&mut self) -> Result<Evaluation, DriverError> {
+    /// Warns once, because the numbers differ a little with each step.
+    fn warn_of_load(&mut self, warning: &str) {
+        if !self.has_warned_of_load {
+            self.has_warned_of_load = true;
+            self.remark(&capitalize(warning));
+        }
+    }
+
+    pub(super) async fn evaluate_when_idle(&mut self) -> Result<Evaluation, DriverError> {
         self.controller.observer.add_shown(Metric::Cpu);
         let mut failing_since = None;
         loop {

@@ -1,0 +1,133 @@
+//! Keeps autoscaling from scaling down while a series runs. The hold is a tag that is renewed
+//! beside the work, so it ends by itself if this process dies.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::{Driver, DriverError, STOP_TIMEOUT};
+use crate::control::scaling::host_name;
+use crate::io::cloud::DynCloud;
+use crate::model::cluster::{ClusterSpec, DropletId, Nonce, SeriesHold};
+use crate::model::policy::Refusal;
+
+/// Leaves time for further attempts, and for lists that show the new tag late.
+const RENEW_AFTER: Duration = Duration::from_secs(SeriesHold::LIFETIME.as_secs() / 3);
+
+const RETRY_AFTER: Duration = Duration::from_secs(15);
+
+const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The hold of this process.
+pub(crate) struct Hold {
+    cloud: Arc<dyn DynCloud>,
+    spec: Arc<ClusterSpec>,
+    base: DropletId,
+    nonce: Nonce,
+    stop: CancellationToken,
+    /// The tags that may exist, oldest first.
+    tags: Vec<String>,
+    is_failing: bool,
+}
+
+impl Driver<'_> {
+    /// Returns a hold that is not written yet.
+    pub async fn prepare_hold(&mut self) -> Result<Hold, DriverError> {
+        let observation = loop {
+            if let Some(observation) = self.read_droplets().await? {
+                break observation;
+            }
+        };
+        let spec = Arc::clone(&self.controller.spec);
+        observation.require_known_tags().map_err(Refusal::from)?;
+        let base = observation.require_base(&spec).map_err(Refusal::from)?.droplet.id;
+
+        Ok(Hold {
+            cloud: Arc::clone(&self.controller.cloud),
+            spec,
+            base,
+            nonce: (self.controller.nonces)(),
+            stop: self.stop.clone(),
+            tags: Vec::new(),
+            is_failing: false,
+        })
+    }
+}
+
+impl Hold {
+    /// Holds for as long as `work` takes. The work goes on if the tag cannot be written, because
+    /// each of its steps checks the minimum and the load anyway.
+    pub async fn during<T>(mut self, work: impl Future<Output = T>) -> T {
+        let stop = self.stop.clone();
+        unless_overdue(&stop, self.renew()).await;
+
+        let ended = stop.child_token();
+        let work = async {
+            let result = work.await;
+            ended.cancel();
+            result
+        };
+        let keep = unless_overdue(&stop, self.keep_until(&ended));
+        let (result, ()) = tokio::join!(Box::pin(work), Box::pin(keep));
+        result
+    }
+
+    async fn keep_until(&mut self, ended: &CancellationToken) {
+        loop {
+            let wait = if self.is_failing { RETRY_AFTER } else { RENEW_AFTER };
+            if timeout(wait, ended.cancelled()).await.is_ok() {
+                break;
+            }
+            self.renew().await;
+        }
+        self.delete_oldest(self.tags.len()).await;
+    }
+
+    /// Writes the new tag before it deletes the old one, so that there is one at any moment.
+    async fn renew(&mut self) {
+        let hold = SeriesHold::new(self.cloud.clock().now(), self.nonce.clone(), &host_name());
+        let tag = hold.tag(&self.spec.clone_prefix);
+        self.tags.retain(|other| *other != tag);
+        self.tags.push(tag.clone());
+
+        let problem = match timeout(WRITE_TIMEOUT, self.cloud.add_tag(&tag, self.base)).await {
+            Ok(Ok(())) => {
+                self.is_failing = false;
+                self.delete_oldest(self.tags.len() - 1).await;
+                return;
+            }
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => "timed out".to_owned(),
+        };
+        if !self.is_failing {
+            tracing::warn!(
+                cluster = self.spec.name,
+                "Cannot keep autoscaling from scaling down during the series: {problem}. Retrying"
+            );
+        }
+        self.is_failing = true;
+    }
+
+    /// Stops at the first error. The rest expires, unless a later call deletes it.
+    async fn delete_oldest(&mut self, count: usize) {
+        for _ in 0..count {
+            let deletion = timeout(WRITE_TIMEOUT, self.cloud.delete_tag(&self.tags[0])).await;
+            if !matches!(deletion, Ok(Ok(()))) {
+                return;
+            }
+            self.tags.remove(0);
+        }
+    }
+}
+
+/// Runs `work` to its end, but for at most [`STOP_TIMEOUT`] after a stop.
+async fn unless_overdue(stop: &CancellationToken, work: impl Future<Output = ()>) {
+    tokio::select! {
+        biased;
+        () = work => {}
+        () = stop.cancelled().then(|()| sleep(STOP_TIMEOUT)) => {}
+    }
+}

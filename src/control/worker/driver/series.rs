@@ -1,0 +1,188 @@
+//! The steps that series share, and the series of `run --rolling`.
+
+use tokio::time::Instant;
+
+use super::{Driver, DriverError, unless_stopped};
+use crate::control::next::{Goal, Purpose, Situation, allows_next};
+use crate::control::scaling::{Change, Operation, OperationState, Outcome, RollingTask};
+use crate::model::cluster::{ClusterSpec, Droplet, DropletId, Health, Member, Observation};
+
+/// How often a step is tried if other operations keep taking the lock first.
+const MAX_ATTEMPTS: u32 = 5;
+
+impl Driver<'_> {
+    /// Runs a task on one batch of droplets after another, until one fails.
+    pub async fn roll_series(&mut self, batches: &[RollingTask]) -> Result<(), DriverError> {
+        // Like a single reboot, a single droplet is the user's decision, and does not wait.
+        if let [batch] = batches
+            && batch.droplets.len() == 1
+        {
+            return self.roll(batch).await;
+        }
+        if batches.is_empty() {
+            return Ok(());
+        }
+
+        let hold = self.prepare_hold().await?;
+        hold.during(self.roll_each(batches)).await
+    }
+
+    async fn roll_each(&mut self, batches: &[RollingTask]) -> Result<(), DriverError> {
+        for (index, batch) in batches.iter().enumerate() {
+            if index > 0 {
+                self.yield_to_autoscaling().await?;
+            }
+            self.wait_for_turn(&batch.droplets, Purpose::Work).await?;
+            self.roll(batch).await?;
+        }
+        Ok(())
+    }
+
+    async fn roll(&mut self, batch: &RollingTask) -> Result<(), DriverError> {
+        let (end, mut operations) = self.pursue(&Goal::Roll(batch.clone())).await;
+        end?;
+
+        let Some(last) = operations.pop() else { return Ok(()) };
+        if last.was_refused_at_start() {
+            return Ok(());
+        }
+        self.last_step_at = last.ended_at;
+        require_done(&last)
+    }
+
+    /// Adds clones, and returns them once they have proved that they work. `operations` gets what
+    /// this has run.
+    pub async fn add_clones(
+        &mut self,
+        count: usize,
+        operations: &mut Vec<OperationState>,
+    ) -> Result<Vec<Droplet>, DriverError> {
+        let operation = Operation::requested(Change::Up(count));
+        let mut attempts = 0;
+        let state = loop {
+            let observation = self.evaluate_when_idle().await?.observation;
+            if let Some(state) = self.try_step(&operation, &observation, &mut attempts).await? {
+                break state;
+            }
+        };
+        operations.push(state.clone());
+        require_done(&state)?;
+
+        let being_created: Vec<DropletId> = state.left_to_cloud().collect();
+        if !being_created.is_empty() {
+            self.finish_step(being_created, operations).await?;
+        }
+        let clones: Vec<DropletId> = state.droplets().collect();
+        self.wait_until_proven(&clones).await
+    }
+
+    /// Waits for what outlasts an operation: a slow creation, or the jobs of a queue worker.
+    pub(super) async fn finish_step(
+        &mut self,
+        droplets: Vec<DropletId>,
+        operations: &mut Vec<OperationState>,
+    ) -> Result<(), DriverError> {
+        let (end, mut later) = self.pursue(&Goal::Finish(droplets)).await;
+        later.retain(|state| !state.was_refused_at_start());
+        let result = later.last().map_or(Ok(()), require_done);
+        operations.extend(later);
+
+        result?;
+        end
+    }
+
+    /// An addition can succeed without a health result, and another machine may have undone it.
+    pub(super) async fn wait_until_proven(
+        &mut self,
+        clones: &[DropletId],
+    ) -> Result<Vec<Droplet>, DriverError> {
+        let started_at = Instant::now();
+        loop {
+            let request = Box::pin(self.controller.observer.read_with_health());
+            let read = unless_stopped(&self.stop, request).await?;
+            let Some(observation) = self.accept(read).await? else { continue };
+
+            let members: Vec<&Member> =
+                clones.iter().filter_map(|id| observation.member(*id)).collect();
+            if members.len() < clones.len() {
+                return Err(step_failure("the new clone was removed again".to_owned()));
+            }
+            let spec = &self.controller.spec;
+            let Some(unproven) = members.iter().find(|member| !is_proven(member, spec)) else {
+                return Ok(members.iter().map(|member| member.droplet.clone()).collect());
+            };
+
+            let name = &unproven.droplet.name;
+            if started_at.elapsed() >= spec.timing.health_known() {
+                return Err(step_failure(format!("{name} was added, but is not known to work")));
+            }
+            let interval = observation.refresh_interval(spec.timing.poll);
+            let text = format!("Waiting for {name} to pass the health check");
+            self.report_once(&text, &text);
+            self.sleep(interval).await?;
+        }
+    }
+
+    /// Runs a step on the cluster as it was just read. Returns the last operation that this took,
+    /// or `None` if another operation was faster and it is time for the next attempt.
+    pub(super) async fn try_step(
+        &mut self,
+        operation: &Operation,
+        observation: &Observation,
+        attempts: &mut u32,
+    ) -> Result<Option<OperationState>, DriverError> {
+        let was_possible = self.is_possible(operation, observation);
+        let state = self.run_step(operation).await?;
+        *attempts += 1;
+
+        // If a possible step was refused, another operation has taken the lock first.
+        let was_overtaken = was_possible && state.was_refused_at_start();
+        if !was_overtaken || *attempts == MAX_ATTEMPTS {
+            return Ok(Some(state));
+        }
+        self.yield_to_autoscaling().await?;
+        Ok(None)
+    }
+
+    fn is_possible(&self, operation: &Operation, observation: &Observation) -> bool {
+        let policy = self.controller.policy.in_force(observation);
+        let situation = Situation { observation, spec: &self.controller.spec, policy: &policy };
+        situation.plan(operation).is_ok()
+    }
+
+    async fn run_step(&mut self, operation: &Operation) -> Result<OperationState, DriverError> {
+        self.is_current = true;
+        let (end, mut operations) = self.pursue(&Goal::Request(operation.clone())).await;
+        match end {
+            // The state of an interrupted operation says what it has left behind.
+            Ok(()) | Err(DriverError::Interrupted) => {}
+            Err(error) => return Err(error),
+        }
+
+        let last = operations.pop().ok_or(DriverError::Stopped)?;
+        let was_stopped_after_recovery = last.kind.id().is_recovery() && allows_next(&last);
+        if was_stopped_after_recovery {
+            return Err(DriverError::Stopped);
+        }
+        Ok(last)
+    }
+}
+
+/// Without a result of the load balancer, `clone.check` decides. A new clone has passed it already.
+fn is_proven(clone: &Member, spec: &ClusterSpec) -> bool {
+    let needs_result =
+        if spec.has_load_balancer() { spec.clone.check.is_empty() } else { spec.has_own_checks() };
+    clone.serves() && (clone.health == Health::Healthy || !needs_result)
+}
+
+pub(super) fn require_done(state: &OperationState) -> Result<(), DriverError> {
+    match &state.outcome {
+        Some(Outcome::Done(_)) => Ok(()),
+        Some(outcome) => Err(DriverError::StepFailed(outcome.clone())),
+        None => Err(DriverError::Interrupted),
+    }
+}
+
+fn step_failure(text: String) -> DriverError {
+    DriverError::StepFailed(Outcome::Failed(text))
+}
