@@ -42,8 +42,7 @@ pub async fn run(args: &DropletArgs, session: &Session, console: Console) -> Res
     {
         let counted = controller.count_other_droplets(&evaluation).await;
         let addition = plan(&Change::Up(shortage.clones), &counted, session);
-        let may_ask = console.can_ask && !args.yes && !session.dry_run && !session.config.read_only;
-        if may_ask
+        if scale::may_offer(args.yes, session, console)
             && let Ok(addition) = &addition
             && offer(addition, &shortage, member, console)?
         {

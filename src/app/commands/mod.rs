@@ -31,6 +31,7 @@ mod report;
 mod rolling;
 mod run;
 mod scale;
+mod series;
 mod simulate;
 mod ssh;
 mod status;

@@ -7,16 +7,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use futures::FutureExt;
 
 use super::operator::Operator;
-use super::scale::{CONFIRMED, is_done, outcome};
-use crate::app::program::console::Console;
+use super::scale::{self, CONFIRMED};
+use super::series::{Offer, find_overload};
+use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::screen::StepEnd;
 use crate::app::program::session::Session;
-use crate::control::next::{Goal, Purpose};
 use crate::control::scaling::{Change, RollingTask};
-use crate::control::worker::Driver;
+use crate::control::worker::{Driver, DriverError, Evaluation};
 use crate::io::ssh::{RemoteCommand, RemoteResult, Ssh, SshError};
-use crate::model::cluster::{Droplet, DropletId};
-use crate::model::policy::Refusal;
+use crate::model::cluster::{Droplet, DropletId, Observation, plural};
+use crate::model::policy::{Refusal, RemainingLoad};
 
 const INTERRUPTED: &str = "interrupted";
 
@@ -47,6 +48,8 @@ impl Runner {
 pub struct RollingCommand<'a> {
     batches: Vec<RollingTask>,
     runner: Arc<Runner>,
+    /// The clones to add first, if a person has accepted them.
+    offer: Option<Offer>,
     session: &'a Session,
     console: Console,
 }
@@ -74,12 +77,48 @@ impl<'a> RollingCommand<'a> {
             let run = move |droplet: Droplet| Arc::clone(&runner).run_on(droplet).boxed();
             batches.push(RollingTask { droplets: batch.to_vec(), run: Arc::new(run) });
         }
-        Self { batches, runner, session, console }
+        Self { batches, runner, offer: None, session, console }
     }
 
-    /// Refuses if any batch could not leave the load balancer now.
-    pub async fn check(&self) -> Result<(), Failure> {
-        let mut observation = self.session.observer().read_with_health().await?;
+    /// Refuses if the cluster cannot spare the batches, unless a person lets clones be added first.
+    pub async fn check(&mut self, yes: bool) -> Result<(), Failure> {
+        let Self { session, console, .. } = *self;
+        let mut controller = session.scaling_controller();
+        scale::read_cpu(&mut controller);
+        let evaluation = controller.evaluate().await?;
+
+        let batches: Vec<_> = self.batches.iter().map(|batch| batch.droplets.clone()).collect();
+        let count: usize = batches.iter().map(Vec::len).sum();
+        let is_series = count > 1;
+        if is_series
+            && let Some(offer) =
+                Offer::find(&batches, yes, &evaluation, &mut controller, session, console).await
+        {
+            self.check_plans(offer.cluster_after(&evaluation.observation, session))?;
+            let task = format!("run the command on {}", plural(count, "droplet"));
+            offer.confirm("", &task, console)?;
+            self.offer = Some(offer);
+            return Ok(());
+        }
+
+        self.check_plans((*evaluation.observation).clone())?;
+        if is_series && let Some(overload) = find_overload(&batches, &evaluation, session) {
+            if !session.dry_run {
+                return Err(Failure::new(Exit::Failed, overload.to_string()));
+            }
+            self.warn(&format!("the series would stop at once: {overload}"));
+        } else if let Some(warning) = load_warning(&batches, &evaluation) {
+            self.warn(&warning);
+        }
+        Ok(())
+    }
+
+    fn warn(&self, text: &str) {
+        self.console.warn(&safe(&self.session.command_flags.complete(text), self.console.style));
+    }
+
+    /// Refuses if any batch could not leave the load balancer.
+    fn check_plans(&self, mut observation: Observation) -> Result<(), Failure> {
         // Each batch waits for other operations, and lets interrupted ones be finished first. So
         // neither an unfinished operation nor a lock is a reason to refuse.
         if observation.unfinished().next().is_some() {
@@ -109,18 +148,25 @@ impl<'a> RollingCommand<'a> {
     pub async fn run(&self) -> Result<(), Failure> {
         let mut operator =
             Operator::new(self.session.scaling_controller(), self.session, self.console)?;
-        for batch in &self.batches {
-            // Like a single reboot, a single droplet is the user's decision, and does not wait.
-            if self.batches.len() > 1 || batch.droplets.len() > 1 {
-                wait_for_turn(&mut operator, batch).await?;
+        let roll = async |driver: &mut Driver<'_>| {
+            // The output of the command follows, so the step of an addition ends here.
+            self.console.close_board(StepEnd::Done);
+            match driver.roll_series(&self.batches).await {
+                Ok(()) => Ok(None),
+                Err(DriverError::Interrupted) => Ok(Some(INTERRUPTED.to_owned())),
+                Err(DriverError::StepFailed(outcome)) => Ok(Some(outcome.text().to_owned())),
+                Err(error) => Err(error),
             }
-            if let Some(problem) = run_batch(&mut operator, batch).await? {
-                let failure = Failure::new(operator.failure_code(), problem);
-                operator.recover_once().await?;
-                return Err(failure);
-            }
-        }
-        Ok(())
+        };
+        let work = async |driver: &mut Driver<'_>| match &self.offer {
+            Some(offer) => offer.run_before(driver, roll, self.session, self.console).await,
+            None => roll(driver).await,
+        };
+
+        let Some(problem) = operator.drive(None, INTERRUPTED, work).await? else { return Ok(()) };
+        let failure = Failure::new(operator.failure_code(), problem);
+        operator.recover_once().await?;
+        Err(failure)
     }
 
     /// Returns what the command did on a droplet, if it was started there.
@@ -129,30 +175,9 @@ impl<'a> RollingCommand<'a> {
     }
 }
 
-async fn wait_for_turn(operator: &mut Operator<'_>, batch: &RollingTask) -> Result<(), Failure> {
-    // Before the first batch, nothing is known and there is no lock to yield.
-    let known = operator.observation();
-    operator
-        .drive(known.as_ref(), INTERRUPTED, async |driver| driver.yield_to_autoscaling().await)
-        .await?;
-    let wait = async |driver: &mut Driver<'_>| driver.wait_for_turn(&batch.droplets, Purpose::Work).await;
-    operator.drive(None, INTERRUPTED, wait).await.map(drop)
-}
-
-/// Runs one batch. Returns the problem if it was interrupted or has failed.
-async fn run_batch(
-    operator: &mut Operator<'_>,
-    batch: &RollingTask,
-) -> Result<Option<String>, Failure> {
-    let operations = operator.pursue(&Goal::Roll(batch.clone()), None, INTERRUPTED).await?;
-    if operator.signals.was_received {
-        return Ok(Some(INTERRUPTED.to_owned()));
-    }
-    if let Some(last) = operations.last()
-        && !is_done(last)
-        && !last.was_refused_at_start()
-    {
-        return Ok(Some(outcome(last).to_owned()));
-    }
-    Ok(None)
+/// Returns the warning about the batch that leaves the others the most work.
+fn load_warning(batches: &[Vec<DropletId>], evaluation: &Evaluation) -> Option<String> {
+    let Evaluation { observation, policy, .. } = evaluation;
+    let loads = batches.iter().filter_map(|it| RemainingLoad::without(it, observation, policy));
+    loads.max_by(|left, right| left.after_percent.total_cmp(&right.after_percent))?.warning()
 }

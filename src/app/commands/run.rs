@@ -105,8 +105,9 @@ pub async fn run(
     if args.rolling
         && let Some(session) = session
     {
-        let command = RollingCommand::new(&droplets, args.batch.get(), &remote, session, console);
-        command.check().await?;
+        let mut command =
+            RollingCommand::new(&droplets, args.batch.get(), &remote, session, console);
+        Box::pin(command.check(args.yes)).await?;
         rolling = Some(command);
     }
 

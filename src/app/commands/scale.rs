@@ -435,6 +435,11 @@ impl Preview {
     }
 }
 
+/// Returns true if a person is there to accept more than the command has asked for.
+pub(super) fn may_offer(yes: bool, session: &Session, console: Console) -> bool {
+    console.can_ask && !yes && !session.dry_run && !session.config.read_only
+}
+
 /// Asks for confirmation, unless `--yes` has given it.
 pub fn confirm(yes: bool, question: &str, console: Console) -> Result<(), Failure> {
     if yes {

@@ -92,12 +92,18 @@ struct Shown {
     printed: BTreeMap<usize, (Phase, Option<String>)>,
     /// The droplets that are done, also in earlier operations of the step.
     done: BTreeSet<String>,
+    /// The step that `done` is about.
+    label: &'static str,
 }
 
 impl Shown {
     fn update(&mut self, board: &mut Board, state: &OperationState) {
         show_rows(board, state);
         let Some(step) = board.running() else { return };
+        if self.label != step.label {
+            self.label = step.label;
+            self.done.clear();
+        }
 
         if let Some((count, _)) = &mut step.count
             && !state.kind.id().is_recovery()

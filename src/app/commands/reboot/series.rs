@@ -8,6 +8,7 @@ use super::RebootArgs;
 use crate::app::commands::find::find_member;
 use crate::app::commands::operator::Operator;
 use crate::app::commands::scale::{self, CONFIRMED, Preview};
+use crate::app::commands::series::{Offer, find_overload};
 use crate::app::commands::steps;
 use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
@@ -21,35 +22,62 @@ use crate::model::cluster::{Member, Observation, Role, plural, start_sentence};
 pub async fn run(
     args: &RebootArgs,
     evaluation: &Evaluation,
-    controller: ClusterController,
+    mut controller: ClusterController,
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
     let mut series = choose(args, &evaluation.observation)?;
-    let mut plan = plan(&series, args, evaluation, session)?;
+    let batches: Vec<_> = series.waiting.iter().map(|droplet| vec![droplet.id]).collect();
+    let offer =
+        Offer::find(&batches, args.yes, evaluation, &mut controller, session, console).await;
+    let (start, overload) = match &offer {
+        Some(offer) => (offer.cluster_after(&evaluation.observation, session), None),
+        None => ((*evaluation.observation).clone(), find_overload(&batches, evaluation, session)),
+    };
+
+    let mut plan = plan(&series, args, &start, evaluation, session)?;
+    if let Some(overload) = &overload
+        && session.dry_run
+    {
+        plan.warnings.push(format!("the series would stop at once: {overload}"));
+    }
     scale::add_command_flags(&mut plan, session);
     scale::add_time(&mut plan, &evaluation.observation, session, console);
-    let question = format!("Reboot {}?", plural(series.waiting.len(), "droplet"));
     let preview = Preview::new(&plan, console.style);
-    if !preview.confirm(args.yes, &question, Stream::Out, session, console)? {
-        return Ok(Exit::Done);
+
+    let droplets = plural(series.waiting.len(), "droplet");
+    if let Some(offer) = &offer {
+        offer.confirm(&preview.text, &format!("reboot {droplets}"), console)?;
+    } else {
+        // A person is not asked about a series that cannot start.
+        let yes = args.yes || (overload.is_some() && console.can_ask);
+        if !preview.confirm(yes, &format!("Reboot {droplets}?"), Stream::Out, session, console)? {
+            return Ok(Exit::Done);
+        }
+    }
+    if let Some(overload) = overload {
+        let failure = Failure::new(Exit::Failed, overload.to_string());
+        return report(&series, Some(failure), args, &evaluation.observation, session, console);
     }
     args.confirm_interruption(&plan.change, session, console)?;
 
     let mut operator = Operator::new(controller, session, console)?;
-    steps::begin(&plan, &evaluation.observation, session.spec(), console);
-    let reboot =
-        async |driver: &mut Driver<'_>| driver.reboot_series(&mut series, args.method()).await;
-    let failure = match operator.drive(None, "interrupted", reboot).await {
+    let mut reboot = async |driver: &mut Driver<'_>| {
+        steps::begin(&plan, &evaluation.observation, session.spec(), console);
+        driver.reboot_series(&mut series, args.method()).await
+    };
+    let work = async |driver: &mut Driver<'_>| match &offer {
+        Some(offer) => offer.run_before(driver, reboot, session, console).await,
+        None => reboot(driver).await,
+    };
+    let failure = match operator.drive(None, "interrupted", work).await {
         Ok(()) => failed_operation(&series, &operator),
         Err(failure) => Some(failure),
     };
 
     let observation = operator.observation();
     let observation = observation.as_ref().unwrap_or(&evaluation.observation);
-    let continuation =
-        args.command_for(series.waiting.iter().map(|droplet| observation.argument_for(droplet)));
-    report(&series, failure, &continuation, observation, session, console)
+    report(&series, failure, args, observation, session, console)
 }
 
 /// With `--all`, the base droplet comes last, because no snapshot can replace it.
@@ -78,6 +106,7 @@ fn choose(args: &RebootArgs, observation: &Observation) -> Result<RebootSeries, 
 fn plan(
     series: &RebootSeries,
     args: &RebootArgs,
+    observation: &Observation,
     evaluation: &Evaluation,
     session: &Session,
 ) -> Result<Plan, Failure> {
@@ -85,7 +114,7 @@ fn plan(
     let mut plans = Vec::new();
     for droplet in &series.waiting {
         let change = Change::RebootInSeries(droplet.id, args.method());
-        let plan = change.plan(&evaluation.observation, spec, &evaluation.policy, CONFIRMED);
+        let plan = change.plan(observation, spec, &evaluation.policy, CONFIRMED);
         plans.push(plan.map_err(|refusal| scale::refuse(refusal, evaluation))?);
     }
     let Some(mut plan) = plans.into_iter().reduce(Plan::followed_by) else {
@@ -97,6 +126,7 @@ fn plan(
     let is_checked = spec.has_load_balancer() || spec.has_own_checks();
     let promise = if is_checked { ", each healthy again before the next" } else { "" };
     plan.text = format!("One at a time{promise}:\n{}", plan.text);
+    plan.add_hold();
     for droplet in &series.skipped {
         plan.warnings.push(format!("{} is skipped: it {}", droplet.name, droplet.reason));
     }
@@ -126,7 +156,7 @@ fn describe_skipped(series: &RebootSeries) -> Option<String> {
 fn report(
     series: &RebootSeries,
     failure: Option<Failure>,
-    continuation: &str,
+    args: &RebootArgs,
     observation: &Observation,
     session: &Session,
     console: Console,
@@ -144,6 +174,8 @@ fn report(
     }
     lines.extend(describe_skipped(series));
     if !series.waiting.is_empty() {
+        let continuation = args
+            .command_for(series.waiting.iter().map(|droplet| observation.argument_for(droplet)));
         lines.push(format!("Not done. To go on, run `{continuation}`"));
     }
 
