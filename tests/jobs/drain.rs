@@ -393,3 +393,16 @@ async fn the_total_of_a_plan_leaves_a_finishing_clone_out_of_both_count_and_pric
         assert!(plan.text.contains(total), "{}", plan.text);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_replaced_worker_finishes_its_jobs_while_the_new_one_works() {
+    let bench = workers(1, BACKLOG);
+    bench.set_backlog("500");
+    let clone = bench.look().await.members.pop().unwrap().droplet;
+    let mut replacement = dropscale::control::worker::Replacement::new(clone, false);
+
+    let mut controller = bench.controller();
+    let end = controller.replace_clone(&mut replacement, std::sync::Arc::new(|_| {})).await;
+    assert_eq!((end, replacement.is_removed), (Ok(()), true));
+    assert_eq!((bench.names(), bench.queue().killed.len()), (vec!["web002".to_owned()], 0));
+}

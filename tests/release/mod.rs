@@ -3,7 +3,7 @@
 mod base;
 mod cases;
 pub mod driver;
-mod faults;
+pub mod faults;
 pub mod large;
 mod rejection;
 mod renewal;

@@ -22,6 +22,7 @@ mod prepare;
 mod presence;
 pub mod reboot;
 mod records;
+mod replacement;
 mod seed;
 mod several;
 mod spanning_sample;

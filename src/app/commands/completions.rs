@@ -62,6 +62,7 @@ fn command_with_candidates() -> clap::Command {
 
     offer(line::command(), "cluster", clusters)
         .mut_subcommand("down", |down| offer(down, "name", clones))
+        .mut_subcommand("replace", |replace| offer(replace, "name", clones))
         .mut_subcommand("adopt", |adopt| offer(adopt, "names", guests))
         .mut_subcommand("ssh", |ssh| offer(ssh, "name", all_droplets))
         .mut_subcommand("reboot", |reboot| offer(reboot, "name", managed))

@@ -65,7 +65,7 @@ const SECTIONS: [HelpSection; 6] = [
     HelpSection {
         title: "Debug",
         common: &["logs", "ssh", "run"],
-        rare: &["detach", "attach", "power-on", "reboot", "unlock"],
+        rare: &["detach", "attach", "power-on", "reboot", "replace", "unlock"],
     },
     HelpSection {
         title: "More",

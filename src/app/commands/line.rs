@@ -108,6 +108,8 @@ pub enum CliCommand {
     /// Roll back to the previous version, like `deploy --undo`
     #[command(mut_args = DeployArgs::hide_for_rollback)]
     Rollback(DeployArgs),
+    /// Add a new clone, and then remove the named one
+    Replace(DropletArgs),
 }
 
 #[cfg(test)]

@@ -27,6 +27,7 @@ pub mod palette;
 mod pause;
 mod reboot;
 mod rehearse;
+mod replace;
 mod report;
 mod rolling;
 mod run;
@@ -206,6 +207,9 @@ impl Invocation<'_> {
             C::PowerOn(args) => operate(Kind::PowerOn, Some(&args.name), args.yes),
             C::Reboot(args) => {
                 self.change(async |session| reboot::run(args, session, console).await)
+            }
+            C::Replace(args) => {
+                self.change(async |session| replace::run(args, session, console).await)
             }
             C::Deploy(args) => {
                 self.change(async |session| deploy::run(args, session, console).await)

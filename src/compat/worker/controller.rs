@@ -13,7 +13,7 @@ use crate::control::next::Goal;
 use crate::control::observe::{CachedMetrics, Samples};
 use crate::control::scaling::{ConfirmedRelease, Nonces, OperationState, Reporter, RollingTask};
 use crate::control::worker::{
-    ClusterController, Driver, RebootSeries, ReleaseEnd, ReleaseError, cancelled_by,
+    ClusterController, Driver, RebootSeries, ReleaseEnd, ReleaseError, Replacement, cancelled_by,
 };
 use crate::io::cloud::{Cloud, CloudError, RebootMethod};
 use crate::model::cluster::{ClusterSpec, Metric, Observation, Series};
@@ -152,6 +152,17 @@ impl<C: Cloud> Controller<C> {
     ) -> Result<(), ReleaseError> {
         let mut driver = Driver::new(&mut self.0, &|_| {}, report, CancellationToken::new());
         Ok(Box::pin(driver.roll_series(batches)).await?)
+    }
+
+    /// Runs the steps of `replace`, for tests in virtual time.
+    #[doc(hidden)]
+    pub async fn replace_clone(
+        &mut self,
+        replacement: &mut Replacement,
+        report: Reporter,
+    ) -> Result<(), ReleaseError> {
+        let mut driver = Driver::new(&mut self.0, &|_| {}, report, CancellationToken::new());
+        Ok(Box::pin(driver.replace_clone(replacement, &|_| {})).await?)
     }
 
     /// Starts a release, or continues it, and makes its steps until it has ended or `stop`

@@ -35,6 +35,8 @@ pub(crate) use controller::ClusterController;
 pub(crate) use controller::Evaluation;
 #[doc(hidden)]
 pub use driver::reboots::RebootSeries;
+#[doc(hidden)]
+pub use driver::replacement::Replacement;
 pub(crate) use driver::{Driver, DriverError, cancelled_by};
 pub use event::{Event, EventKind};
 pub(crate) use expected::ExpectedCluster;

@@ -14,6 +14,7 @@ mod reboot;
 mod rehearse;
 mod report;
 mod scale;
+mod series;
 mod usage;
 mod wait;
 mod watch;

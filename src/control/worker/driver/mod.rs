@@ -9,6 +9,7 @@
 
 mod hold;
 pub(super) mod reboots;
+pub(super) mod replacement;
 mod series;
 mod turn;
 

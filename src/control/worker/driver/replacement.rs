@@ -1,0 +1,229 @@
+//! Replaces one clone by a series of two operations: a scale-up, and a scale-down of that clone.
+//! Nothing records that they belong together, so a kill between them leaves both clones.
+
+use super::series::require_done;
+use super::{Driver, DriverError};
+use crate::control::next::{BlockReason, Purpose};
+use crate::control::scaling::{
+    Change, Operation, OperationState, Outcome, Plan, PlanOptions, ReplacementOrder,
+    ReplacementPlan, Selection,
+};
+use crate::model::cluster::{Droplet, DropletId, Member, Observation, Role};
+use crate::util::advice;
+
+/// Is told the plan of each step when that begins.
+pub(crate) type StepSink<'a> = &'a (dyn Fn(&Plan) + Sync);
+
+/// The progress of a replacement.
+#[derive(Debug)]
+pub struct Replacement {
+    /// The clone that is replaced.
+    pub droplet: Droplet,
+    /// Whether the confirmed plan lets it leave before the new clone is there.
+    pub may_remove_first: bool,
+    /// The new clone, once it has proved that it works.
+    pub added: Option<Droplet>,
+    pub is_removed: bool,
+    pub operations: Vec<OperationState>,
+    /// Whether an operation was left unfinished, which recovery will continue.
+    is_step_unfinished: bool,
+}
+
+impl Replacement {
+    pub fn new(droplet: Droplet, may_remove_first: bool) -> Self {
+        Self {
+            droplet,
+            may_remove_first,
+            added: None,
+            is_removed: false,
+            operations: Vec::new(),
+            is_step_unfinished: false,
+        }
+    }
+
+    /// Says what has become of both clones, and how to do the rest.
+    pub(crate) fn describe(&self, observation: Option<&Observation>) -> String {
+        let old = &self.droplet.name;
+        let (state, remedy) = match (&self.added, self.is_removed) {
+            (Some(new), true) if new.name == *old => {
+                return format!("{old} was replaced by a new clone with the same name");
+            }
+            (Some(new), true) => return format!("{old} was replaced by {}", new.name),
+            (None, false) => return format!("{old} was not removed"),
+            (Some(new), false) => {
+                let command = match observation {
+                    Some(observation) => observation.command_for("down", &self.droplet),
+                    None => advice::command(["down", &self.droplet.id.to_string()]),
+                };
+                let state = format!("{} was added, but {old} is still there", new.name);
+                (state, format!("To remove it, run `{command}`"))
+            }
+            (None, true) => {
+                let state = format!("{old} was removed, but no clone serves in its place yet");
+                (state, "To add one, run `dropscale up`".to_owned())
+            }
+        };
+        if self.is_step_unfinished { state } else { format!("{state}. {remedy}") }
+    }
+}
+
+impl Driver<'_> {
+    /// Adds a clone, and removes the named one only if the new one works. Without room, and only if
+    /// that was confirmed, it removes first.
+    pub async fn replace_clone(
+        &mut self,
+        replacement: &mut Replacement,
+        begin: StepSink<'_>,
+    ) -> Result<(), DriverError> {
+        let end = Box::pin(self.run_replacement(replacement, begin)).await;
+
+        let has_failed = |state: &OperationState| require_done(state).is_err();
+        let was_cut_short =
+            self.stop.is_cancelled() && replacement.operations.last().is_some_and(has_failed);
+        let shows_work = self
+            .observation
+            .as_ref()
+            .is_some_and(|observation| observation.members.iter().any(Member::is_unfinished));
+        replacement.is_step_unfinished = was_cut_short || shows_work;
+        end
+    }
+
+    async fn run_replacement(
+        &mut self,
+        replacement: &mut Replacement,
+        begin: StepSink<'_>,
+    ) -> Result<(), DriverError> {
+        let hold = self.prepare_hold().await?;
+        hold.during(self.run_both_steps(replacement, begin)).await?;
+        // The jobs of a queue worker can take hours, and there is no next step to keep room for.
+        self.finish_removal(replacement).await
+    }
+
+    async fn run_both_steps(
+        &mut self,
+        replacement: &mut Replacement,
+        begin: StepSink<'_>,
+    ) -> Result<(), DriverError> {
+        let plan = self.plan_replacement(replacement).await?;
+        match plan.order {
+            ReplacementOrder::AddFirst => {
+                begin(&plan.addition);
+                replacement.added = self.add_clones(1, &mut replacement.operations).await?.pop();
+                begin(&plan.removal);
+                self.start_removal(replacement, Purpose::RemoveReplaced).await
+            }
+            ReplacementOrder::RemoveFirst(_) => {
+                begin(&plan.removal);
+                self.start_removal(replacement, Purpose::MakeRoom).await?;
+                self.finish_removal(replacement).await?;
+                begin(&plan.addition);
+                self.fill_free_place(replacement).await
+            }
+        }
+    }
+
+    /// Plans again, because the cluster may have changed since the confirmation.
+    async fn plan_replacement(
+        &mut self,
+        replacement: &Replacement,
+    ) -> Result<ReplacementPlan, DriverError> {
+        let evaluation = self.evaluate_when_idle().await?;
+        let evaluation = self.controller.count_other_droplets(&evaluation).await;
+        let plan = ReplacementPlan::new(
+            replacement.droplet.id,
+            &evaluation.observation,
+            &self.controller.spec,
+            &evaluation.policy,
+            PlanOptions { own: None, force: true },
+        );
+
+        let refused = |text| DriverError::StepFailed(Outcome::Refused(text));
+        let plan = plan.map_err(|why| refused(why.explain(&evaluation.observation)))?;
+        if let ReplacementOrder::RemoveFirst(no_room) = &plan.order
+            && !replacement.may_remove_first
+        {
+            return Err(no_room.clone().into());
+        }
+        Ok(plan)
+    }
+
+    /// Removes the clone. A queue worker may still be finishing its jobs afterwards.
+    async fn start_removal(
+        &mut self,
+        replacement: &mut Replacement,
+        purpose: Purpose,
+    ) -> Result<(), DriverError> {
+        let id = replacement.droplet.id;
+        let operation = Operation::requested(Change::Down(Selection::Droplets(vec![id])));
+        let mut attempts = 0;
+        loop {
+            let observation = self.wait_for_turn(&[id], purpose).await?;
+            let is_left_to_us = observation.member(id).is_some_and(|clone| !clone.is_draining());
+            if !is_left_to_us {
+                return Ok(());
+            }
+
+            if let Some(state) = self.try_step(&operation, &observation, &mut attempts).await? {
+                let result = require_done(&state);
+                replacement.is_removed = result.is_ok() && state.left_finishing().next().is_none();
+                replacement.operations.push(state);
+                return result;
+            }
+        }
+    }
+
+    async fn finish_removal(&mut self, replacement: &mut Replacement) -> Result<(), DriverError> {
+        if replacement.is_removed {
+            return Ok(());
+        }
+        let id = replacement.droplet.id;
+        self.finish_step(vec![id], &mut replacement.operations).await?;
+
+        replacement.is_removed =
+            self.observation.as_ref().is_some_and(|observation| observation.member(id).is_none());
+        if !replacement.is_removed {
+            let text = "the removal was called off".to_owned();
+            return Err(DriverError::StepFailed(Outcome::Refused(text)));
+        }
+        Ok(())
+    }
+
+    /// Adds the new clone, unless autoscaling has been faster to use the place of the old one.
+    async fn fill_free_place(&mut self, replacement: &mut Replacement) -> Result<(), DriverError> {
+        let Some(earlier) = self.observation.clone() else { return Err(DriverError::Stopped) };
+        let error = match self.add_clones(1, &mut replacement.operations).await {
+            Ok(mut clones) => {
+                replacement.added = clones.pop();
+                return Ok(());
+            }
+            Err(error) => error,
+        };
+
+        let was_refused = matches!(error, DriverError::StepFailed(Outcome::Refused(_)));
+        if was_refused && let Some(clone) = self.clone_added_since(&earlier) {
+            replacement.operations.pop();
+            replacement.added = self.wait_until_proven(&[clone]).await?.pop();
+            return Ok(());
+        }
+        Err(error)
+    }
+
+    fn clone_added_since(&self, earlier: &Observation) -> Option<DropletId> {
+        let members = &self.observation.as_ref()?.members;
+        let clones = members.iter().filter(|member| member.role == Role::Clone);
+        clones.map(|clone| clone.droplet.id).find(|id| earlier.member(*id).is_none())
+    }
+}
+
+impl DriverError {
+    /// Says why a series has ended early, for those who have no exit code to choose.
+    pub(crate) fn describe(&self) -> String {
+        match self {
+            Self::Blocked(reason) => BlockReason::to_string(reason),
+            Self::GaveUp(why) => format!("giving up: {why}"),
+            Self::Unauthorized(error) => error.explain(),
+            Self::StepFailed(outcome) => outcome.text().to_owned(),
+            Self::Stopped | Self::Interrupted | Self::Abandoned => "interrupted".to_owned(),
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! `replace`: the order of its two steps, and what remains if one of them fails.
+
+use std::sync::Arc;
+
+use dropscale::cluster::{Metric, PROTECT_TAG};
+use dropscale::control::worker::{ReleaseError, Replacement};
+use dropscale::scaling::{Phase, Reporter};
+use dropscale::simulator::{ApiError, ApiFault};
+use tokio::time::sleep;
+
+use super::bench::Bench;
+use super::reboot::room::busy_cluster;
+use super::reboot::watch_for;
+use crate::release::driver::{MINUTE, cluster};
+use crate::release::faults::kill_at;
+use crate::sample::{pairs, sample};
+
+type End = (Replacement, Result<(), ReleaseError>);
+
+impl Bench {
+    async fn replace_reporting(&self, name: &str, may_remove_first: bool, report: Reporter) -> End {
+        let members = self.look().await.members;
+        let clone = members.into_iter().find(|member| member.droplet.name == name).unwrap();
+        let mut replacement = Replacement::new(clone.droplet, may_remove_first);
+        let end = self.controller().replace_clone(&mut replacement, report).await;
+        (replacement, end)
+    }
+
+    async fn replace(&self, name: &str) -> End {
+        Box::pin(self.replace_reporting(name, true, Arc::new(|_| {}))).await
+    }
+
+    /// The creations and deletions of droplets, in order.
+    fn comings_and_goings(&self) -> Vec<&'static str> {
+        let word = |request: String| match request.as_str() {
+            "POST /v2/droplets" => Some("add"),
+            other => other.starts_with("DELETE /v2/droplets/").then_some("remove"),
+        };
+        // A deletion is repeated until the shutdown has ended.
+        let mut requests = self.mutations();
+        requests.dedup();
+        requests.into_iter().filter_map(word).collect()
+    }
+}
+
+#[track_caller]
+fn assert_ended_with((_, end): &End, text: &str) {
+    assert!(matches!(end, Err(ReleaseError::Blocked(why)) if why.contains(text)), "{end:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_new_clone_comes_first_and_the_service_removes_neither() {
+    for settings in ["", "boot.time = '12m'", "consistency = { lag = '60s', late_share = 0.5 }"] {
+        let mut bench = busy_cluster(3, 15.0, settings).await;
+        bench.configure().targets = [(Metric::Cpu, 60.0)].into();
+        bench.configure().min = 3;
+        let (replacement, end) = bench.beside_service(bench.replace("web001")).await;
+        assert_eq!((end, replacement.is_removed), (Ok(()), true), "{settings}");
+        assert_eq!(bench.comings_and_goings(), ["add", "remove"], "{settings}");
+        assert_eq!((bench.names(), bench.holds()), (vec!["web002".into(), "web003".into()], 0));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_named_clone_stays_unless_the_new_one_has_proved_to_work() {
+    for (settings, lag, why) in [
+        ("boot.ready_after = '24h'", MINUTE / 60, "was not healthy"),
+        ("", MINUTE * 60, "not known to work"),
+    ] {
+        let bench = cluster(1, settings);
+        bench.world.with(|world| world.set_metrics_lag(lag));
+        let end = bench.replace("web001").await;
+        assert_ended_with(&end, why);
+        assert!(bench.clones().iter().any(|clone| clone.name == "web001" && clone.attached));
+    }
+
+    let bench = cluster(1, "");
+    let refusal = ApiFault::Error(ApiError::new(422, "no"));
+    bench.world.with(|world| {
+        world.inject(move |call| {
+            let is_creation = call.method == "POST" && call.path == "/v2/droplets";
+            if is_creation { refusal.clone() } else { ApiFault::None }
+        });
+    });
+    assert!(bench.replace("web001").await.1.is_err());
+    assert_eq!((bench.names(), bench.holds()), (vec!["web001".to_owned()], 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_room_it_removes_first_but_only_if_that_was_confirmed() {
+    let mut bench = busy_cluster(3, 30.0, "").await;
+    bench.configure().max = 3;
+    let (_, end) = bench.replace_reporting("web001", false, Arc::new(|_| {})).await;
+    assert!(matches!(end, Err(ReleaseError::Refused(_))), "{end:?}");
+
+    assert_eq!(bench.replace("web001").await.1, Ok(()));
+    assert_eq!((bench.comings_and_goings(), bench.count()), (vec!["remove", "add"], 3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn removing_first_respects_the_minimum_and_the_load_unless_the_clone_is_sick() {
+    for (percent, min, why) in [(30.0, 3, "the minimum of 3 needs"), (75.0, 1, "the load needs")] {
+        let mut bench = busy_cluster(3, percent, "").await;
+        bench.configure().min = min;
+        bench.configure().max = 3;
+        assert_ended_with(&bench.replace("web001").await, why);
+        assert_eq!(bench.comings_and_goings(), [""; 0]);
+
+        // The service wants the free place as well.
+        bench.by_hand("web001", |world, id| world.set_unhealthy(id, true));
+        sleep(MINUTE * 10).await;
+        assert_eq!(bench.beside_service(bench.replace("web001")).await.1, Ok(()), "{why}");
+        assert_eq!((bench.comings_and_goings(), bench.count()), (vec!["remove", "add"], 3));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_is_removed_first_if_no_clone_could_be_added_afterwards() {
+    let mut bench = cluster(2, "");
+    bench.configure().max = 3;
+    bench.delete_snapshot("web-snapshot");
+    assert_ended_with(&bench.replace("web001").await, "snapshot");
+    assert_eq!(bench.comings_and_goings(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_busy_cluster_gets_its_replacement_unless_it_needs_both_clones() {
+    let bench = busy_cluster(2, 80.0, "").await;
+    assert_eq!(bench.replace("web001").await.1, Ok(()));
+
+    let bench = busy_cluster(2, 80.0, "").await;
+    bench.set_cpu(3, 80.0);
+    sleep(MINUTE * 6).await;
+    let end = bench.replace("web001").await;
+    assert_ended_with(&end, "too busy");
+    assert_eq!((end.0.added.is_some(), bench.count()), (true, 3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_that_is_protected_meanwhile_stays() {
+    let bench = cluster(1, "");
+    let (report, booting) = watch_for(Phase::Boot);
+    let protect = async {
+        booting.await;
+        bench.by_hand("web001", |world, id| {
+            world.create_tag(PROTECT_TAG).unwrap();
+            world.tag_droplet(PROTECT_TAG, id).unwrap();
+        });
+    };
+    let end = tokio::join!(Box::pin(bench.replace_reporting("web001", false, report)), protect).0;
+    assert_ended_with(&end, "it is protected");
+    assert_eq!(bench.names(), ["web001", "web002"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_kill_at_any_request_leaves_a_clone_that_serves() {
+    for (number, is_carried_out) in sample(23, pairs(5.., [false, true])) {
+        let bench = cluster(1, "");
+        let replace = async { drop(bench.replace("web001").await) };
+        let was_killed = kill_at(&bench, number, is_carried_out, replace).await;
+        bench.serve_for(MINUTE * 12).await;
+
+        let clones = bench.clones();
+        let are_settled = clones.iter().all(|clone| clone.attached && clone.tags == ["web"]);
+        assert!(are_settled && !clones.is_empty(), "{number}: {clones:?}");
+        if !was_killed {
+            assert_eq!(bench.names(), ["web002"]);
+            break;
+        }
+    }
+}
