@@ -407,7 +407,7 @@ impl FindingGroup<'_> {
             FindingKind::ForeignOperationTag { .. } => self.with_command("delete the tag"),
             FindingKind::Off => self.or_remove(&self.with_command(&format!("power {them} on"))),
             FindingKind::NeverActive => {
-                self.or_remove(&format!("check {them} at https://cloud.digitalocean.com/droplets"))
+                self.or_replace(&format!("check {them} at https://cloud.digitalocean.com/droplets"))
             }
             FindingKind::Detached => {
                 self.or_remove(&self.with_command(&format!("put {them} back")))
@@ -423,10 +423,10 @@ impl FindingGroup<'_> {
             FindingKind::BaseNotReplaced => self.with_command("let a clone take its place"),
             FindingKind::Untagged { .. } => self.with_command("add the tag"),
             FindingKind::FailsCheck => {
-                self.or_remove(&format!("check {them} with `dropscale ssh`"))
+                self.or_replace(&format!("check {them} with `dropscale ssh`"))
             }
             FindingKind::Unhealthy => {
-                self.or_remove(self.number("check its server", "check their servers"))
+                self.or_replace(self.number("check its server", "check their servers"))
             }
             FindingKind::NoMetrics { silent_for: Some(_) } => {
                 format!("restart the metrics agent on {them}")
@@ -446,17 +446,26 @@ impl FindingGroup<'_> {
     }
 
     fn or_remove(&self, solution: &str) -> String {
+        self.or_else(solution, "remove", "down")
+    }
+
+    /// For sick clones, whose place the cluster may still need.
+    fn or_replace(&self, solution: &str) -> String {
+        self.or_else(solution, "replace", "replace")
+    }
+
+    fn or_else(&self, solution: &str, verb: &str, command: &str) -> String {
         if !self.first().is_removable {
             return solution.to_owned();
         }
-        let [only] = self.findings() else { return format!("{solution}, or remove them") };
+        let [only] = self.findings() else { return format!("{solution}, or {verb} them") };
 
         // A shared name comes with the ID in brackets, so it is never taken as the argument.
         let clone = match only.droplet {
             Some(id) => advice::name_or_id(&only.name, id),
             None => only.name.clone(),
         };
-        format!("{solution}, or remove it with `{}`", advice::command(["down", &clone]))
+        format!("{solution}, or {verb} it with `{}`", advice::command([command, &clone]))
     }
 
     pub(super) fn number(&self, one: &'static str, many: &'static str) -> &'static str {

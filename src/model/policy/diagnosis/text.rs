@@ -13,11 +13,12 @@ use super::outage::Outage;
 use super::spread::{Busiest, Spread, Uneven, Work};
 use super::{Cause, Diagnosis, TrialStep};
 use crate::model::cluster::{
-    DropletId, Metric, Observation, RecordedReason, SeriesHold, dollars, elapsed,
+    DropletId, Metric, Observation, RecordedReason, Role, SeriesHold, dollars, elapsed,
     format_duration, plural, short_list,
 };
 use crate::model::policy::explain::NAME_WIDTH;
 use crate::model::policy::{Decision, Explanation, Reason, ScalingAction};
+use crate::util::advice;
 use crate::util::text::fit_name;
 
 /// The description of one problem: its evidence, its effect and the advice.
@@ -289,11 +290,7 @@ impl Diagnosis {
                     effect: self.describe_cost(extra),
                     advice: format!(
                         "{find_program}, and move it off the cluster. If there is none, {}",
-                        if busiest.is_base() {
-                            "resize the droplet"
-                        } else {
-                            "replace the droplet"
-                        }
+                        advise_other_machine(busiest)
                     ),
                     ..report
                 }
@@ -387,6 +384,17 @@ impl HealthTrial {
             _ => {}
         }
     }
+}
+
+fn advise_other_machine(busiest: &Busiest) -> String {
+    if busiest.is_base() {
+        return "resize the droplet".to_owned();
+    }
+    if busiest.role != Role::Clone {
+        return "replace the droplet".to_owned();
+    }
+    let clone = advice::name_or_id(&busiest.name, busiest.id);
+    format!("run `{}`", advice::command(["replace", &clone]))
 }
 
 fn compare(busiest: &Busiest) -> String {
